@@ -16,6 +16,7 @@ import type { Transport } from '../protocol/transport.interface.js';
 import { takesFields } from '../protocol/versions.js';
 import type { HybridLogicalClock } from '../runtime/hybrid-logical-clock.js';
 import type { Runtime } from '../runtime/runtime.interface.js';
+import { withFields } from '../runtime/with-fields.js';
 import { FrameBatches } from '../tracker/frame-batches.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
@@ -93,7 +94,9 @@ export class StateRecovery {
       throw new WorkerStartError(name, 'its name was taken away while it started');
     if (copy) clock.observe(copy.fence);
     else if (hadHolders) emit({ type: 'state-lost', name, workerType: type });
-    await host.start(copy ? { ...spec, fields: bytesOf(copy.state), revision: copy.revision } : spec);
+    await host.start(
+      copy ? withFields(spec, { fields: bytesOf(copy.state), revision: copy.revision }) : spec,
+    );
   }
 
   onFindStates(from: NodeId, { workers }: FindStatesFrame): void {

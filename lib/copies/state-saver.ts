@@ -132,7 +132,11 @@ export class StateSaver {
     if (!row || row.isPrepared) return;
     const { type, registration, fence, lacksCopies } = row;
     const backup: Backup = {
-      ...{ name, type, registration, state, fence },
+      name,
+      type,
+      registration,
+      state,
+      fence,
       holders: [],
       chosen: [],
       answeredBefore: 0,

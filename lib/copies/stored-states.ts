@@ -10,6 +10,7 @@ import { keepLatest } from '../runtime/keep-latest.js';
 import { jitteredDelay, retryPauseMs } from '../runtime/retry-pause.js';
 import { isSameList } from '../runtime/same-list.js';
 import type { KernelLogger, Runtime } from '../runtime/runtime.interface.js';
+import { withFields } from '../runtime/with-fields.js';
 import {
   type ClaimRequest,
   type ClaimResult,
@@ -165,7 +166,7 @@ export class StoredStates {
     const savedGroups = isSameList(worker.groups, row.groups) ? row.groups : undefined;
     this.states.set(name, { name, claim, state: undefined, savedRevision, savedGroups, isSaving: false });
     await (state
-      ? host.start({ ...spec, fields: state, revision: savedRevision, isSaved: true })
+      ? host.start(withFields(spec, { fields: state, revision: savedRevision, isSaved: true }))
       : recover(spec));
     this.inserted.delete(registration);
   }
@@ -277,7 +278,9 @@ export class StoredStates {
     const { revision } = state;
     const groups = rows.get(name)?.groups;
     const request = { name, fence: claim, node: self, revision, state: bytesOf(state.bytes) };
-    const result = await this.saves.add(stored.savedGroups === groups ? request : { ...request, groups });
+    const result = await this.saves.add(
+      stored.savedGroups === groups ? request : withFields(request, { groups }),
+    );
     if (!this.isCurrent(stored, state)) return;
     stored.savedGroups = groups;
     if (result.isDone) return this.saved(stored, state, revision);
@@ -334,14 +337,14 @@ export class StoredStates {
    */
   private async claim(request: Omit<ClaimRequest, 'fence' | 'node'>, fence: number): Promise<Claimed> {
     const { self, clock, members } = this.parts;
-    const result = await this.claims.add({ ...request, fence, node: self });
+    const result = await this.claims.add(withFields(request, { fence, node: self }));
     const { isDone, worker } = result;
     const { registration = worker?.registration } = request;
     if (isDone || !worker || worker.registration !== registration) return { result, claim: fence };
     clock.observe(worker.fence);
     if (worker.node !== self && members.get(worker.node)) return { result, claim: fence };
     const above = clock.next();
-    return { result: await this.claims.add({ ...request, fence: above, node: self }), claim: above };
+    return { result: await this.claims.add(withFields(request, { fence: above, node: self })), claim: above };
   }
 
   /** Returns false, after a pause, if the store has failed. */

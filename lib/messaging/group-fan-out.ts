@@ -17,6 +17,7 @@ import type { PayloadRules } from '../payload/payload.interface.js';
 import { payloadSizeError } from '../protocol/payload-limit.js';
 import { sendWhenHeld } from '../workers/call-scope.js';
 import { type Body, Message, type ReplyTarget } from '../workers/message.js';
+import { withFields } from '../runtime/with-fields.js';
 import { leaseExpiredError, validForMs } from './answer-validity.js';
 import { describeCycle } from './call-cycles.js';
 import { AnswerCodec, interruptedCallError, unsentAnswerError } from './answer-codec.js';
@@ -161,7 +162,8 @@ export class GroupFanOut {
     const frame = { kind: FrameKind.MultiAnswer, ...part };
     let error: WireError;
     try {
-      if (transport.send(to, validityMs === undefined ? frame : { ...frame, validityMs }) !== 'full') return;
+      if (transport.send(to, validityMs === undefined ? frame : withFields(frame, { validityMs })) !== 'full')
+        return;
       error = unsentAnswerError(self, to);
     } catch (failure) {
       error = toWireError(asSwarmError(failure, 'answers'));

@@ -103,7 +103,13 @@ export class Failover {
       if (await this.tombstoneQuery.hasNotEnded(row, deadline))
         await this.starts.startOrFindHolder(
           {
-            ...{ name, type, args, registration, groups, crashes, isWanted },
+            name,
+            type,
+            args,
+            registration,
+            groups,
+            crashes,
+            isWanted,
             isRestart: true,
             hadHolders: row.holders.length > 0,
           },

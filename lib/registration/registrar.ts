@@ -38,6 +38,7 @@ import type { RegistrationParts } from './registration-parts.js';
 import { Replacement } from './replacement.js';
 import type { TombstoneQuery } from './tombstone-query.js';
 import { jitteredDelay, retryPauseMs } from '../runtime/retry-pause.js';
+import { withFields } from '../runtime/with-fields.js';
 import type { Claim, StartSpec, Starts } from './starts.js';
 
 /** How long `hasStopped` waits for a tombstone that other nodes may have already. */
@@ -203,7 +204,10 @@ export class Registrar {
     const claim = { name, type: definition.type, args: null, ...kept, pinned };
     const row = replace
       ? await this.replacementFor(claim, deadline).run()
-      : await this.starts.startOrFindHolder({ ...claim, isRestart: false, isWanted: () => true }, deadline);
+      : await this.starts.startOrFindHolder(
+          withFields(claim, { isRestart: false, isWanted: () => true }),
+          deadline,
+        );
     if (row === 'elsewhere') throw new NoNodeAvailableError(`"${name}" could not be claimed`);
     if (row.registration === registration) await this.replication.acknowledged(row, deadline);
     return this.assertOwnRegistration(row, registration);
@@ -465,7 +469,7 @@ export class Registrar {
     };
     appendItem(this.pendingStarts, pending);
     const row = this.starts.startOrFindHolder(
-      { ...request, groups: [], crashes: undefined, isRestart: false, isWanted },
+      withFields(request, { groups: [], crashes: undefined, isRestart: false, isWanted }),
       deadline,
     );
     if (row instanceof Promise) row.then(started, gaveUp);

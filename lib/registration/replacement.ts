@@ -10,6 +10,7 @@ import type { Endings } from './endings.js';
 import { sendRequest } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../runtime/retry-pause.js';
+import { withFields } from '../runtime/with-fields.js';
 import type { Claim, Starts } from './starts.js';
 
 /** Delay before the holder is looked up again, times 0.5 to 1.5. */
@@ -80,7 +81,10 @@ export class Replacement {
     else this.withdrawClaim();
     const { claim } = this;
     const isWanted = (): boolean => !this.holder && this.shouldShowClaim === (claim !== undefined);
-    const started = starts.startOrFindHolder({ ...spec, isRestart: false, isWanted, claim }, deadline);
+    const started = starts.startOrFindHolder(
+      withFields(spec, { isRestart: false, isWanted, claim }),
+      deadline,
+    );
     const row = started instanceof Promise ? await started : started;
     if (row === 'elsewhere') return undefined;
     if (row.registration === spec.registration) return row;

@@ -301,7 +301,7 @@ export class Starts {
     const { name, type, args, fence } = row;
     if (spec.isRestart && this.parts.delaysStart(row)) return this.suspend(row);
     if (this.isClosed) return this.startFailed(row, spec.isRestart, new ShuttingDownError());
-    const activation = { ...{ name, type, args, fence }, ...(spec.pinned && { pinned: spec.pinned }) };
+    const activation = { name, type, args, fence, ...(spec.pinned && { pinned: spec.pinned }) };
     const { states } = this.parts;
     const starting = states.start(activation, row, spec);
     if (!starting && !needsAcks) return this.workerStarted(row, spec.isRestart, ringVersion);

@@ -25,8 +25,7 @@ export function sendCall(
   try {
     const { kernel } = holder;
     const name = nameOfTarget(target);
-    const call = outgoingCall(pattern, data, options);
-    return yieldIfDue(kernel.call(name, starter ? { ...call, starter } : call));
+    return yieldIfDue(kernel.call(name, outgoingCall(pattern, data, options, starter)));
   } catch (error) {
     return yieldIfDue(Promise.reject(error as Error));
   }
@@ -57,12 +56,17 @@ export function nameOfTarget(target: unknown): string {
  *
  * @throws NodeUnavailableError if the calling worker may have been replaced
  */
-export function outgoingCall(pattern: string, data: unknown, options: CallOptions | undefined): OutgoingCall {
+export function outgoingCall(
+  pattern: string,
+  data: unknown,
+  options: CallOptions | undefined,
+  starter?: WorkerStarter,
+): OutgoingCall {
   const scope = scopeStorage.getStore();
   scope?.assertMayAct('message');
   assertName('the pattern', pattern);
   const timeoutMs = options === undefined ? undefined : validatedOptions(options).timeoutMs;
-  return { pattern, data, timeoutMs, chain: scope?.chain ?? NO_WORKER_WAITS };
+  return { pattern, data, timeoutMs, chain: scope?.chain ?? NO_WORKER_WAITS, starter };
 }
 
 /**

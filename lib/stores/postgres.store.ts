@@ -1,4 +1,5 @@
 import { SwarmConfigurationError } from '../errors/index.js';
+import { withFields } from '../runtime/with-fields.js';
 import { type PostgresClient, PostgresQueries } from './postgres.queries.js';
 import {
   postgresStatements,
@@ -79,7 +80,7 @@ class PostgresBackend extends StoreBackend {
   }
 
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
-    const changes = requests.map((request) => ({ ...request, due_at: request.dueAt?.toISOString() }));
+    const changes = requests.map((request) => withFields(request, { due_at: request.dueAt?.toISOString() }));
     return this.write(this.statements.save, cluster, changes);
   }
 
@@ -111,7 +112,7 @@ class PostgresBackend extends StoreBackend {
   /** Inserts rows for new names, and returns those rows. */
   private async insert(cluster: string, requests: readonly RowClaim[]): Promise<Map<string, Row>> {
     const rows = requests.flatMap(({ name, fence, node, insert }) =>
-      insert ? [{ ...insert, name, fence, node, revision: 0, format: ROW_FORMAT }] : [],
+      insert ? [withFields(insert, { name, fence, node, revision: 0, format: ROW_FORMAT })] : [],
     );
     const inserted = await this.run(this.statements.insert, cluster, rows);
     return new Map(rows.filter(({ name }) => inserted.has(name)).map((row) => [row.name, row]));
@@ -165,7 +166,7 @@ class PostgresBackend extends StoreBackend {
         ? this.queries.run<R>(statement.textFor(requests.length), [cluster, ...values])
         : this.queries.runPrepared<R>(quickText, [cluster, ...values]),
     );
-    return new Map(rows.map((row) => [row.name, { ...row, ...withNumbers(row) }]));
+    return new Map(rows.map((row) => [row.name, withNumbers(row)]));
   }
 
   /** Runs a query when the table exists. */

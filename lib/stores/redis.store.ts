@@ -1,5 +1,6 @@
 import { SwarmConfigurationError } from '../errors/index.js';
 import { messageOf } from '../errors/thrown.js';
+import { withFields } from '../runtime/with-fields.js';
 import { redisScript, RETURNED_FIELDS } from './redis.script.js';
 import type { StateStore } from './state-store.js';
 import {
@@ -58,8 +59,9 @@ class RedisBackend extends StoreBackend {
     const savedAt = new Date().toISOString();
     const claims = requests.map((request) => {
       const { name, fence, node, insert } = request;
-      const fields = insert && { ...insert, name, fence, node, savedAt, revision: 0, format: ROW_FORMAT };
-      return { ...request, fields };
+      const fields =
+        insert && withFields(insert, { name, fence, node, savedAt, revision: 0, format: ROW_FORMAT });
+      return withFields(request, { fields });
     });
     return this.run('claim', cluster, claims);
   }
@@ -69,7 +71,7 @@ class RedisBackend extends StoreBackend {
     const saves = requests.map((request) => {
       const { revision, state, reminders, groups } = request;
       const dueAt = request.dueAt?.toISOString();
-      return { ...request, fields: { revision, state, reminders, dueAt, groups, savedAt } };
+      return withFields(request, { fields: { revision, state, reminders, dueAt, groups, savedAt } });
     });
     return this.run('save', cluster, saves);
   }
@@ -137,7 +139,10 @@ function resultOf([isDone, ...values]: readonly unknown[], name: string): RowRes
   return {
     isDone: Number(isDone) === 1,
     // A hash without a format does not exist.
-    row: typeof fields.format === 'string' ? withNumbers({ ...fields, name } as unknown as Row) : undefined,
+    row:
+      typeof fields.format === 'string'
+        ? withNumbers(withFields(fields, { name }) as unknown as Row)
+        : undefined,
     state: values[RETURNED_FIELDS.length] as string | null | undefined,
     reminders: values[RETURNED_FIELDS.length + 1] as string | null | undefined,
   };

@@ -1,5 +1,6 @@
 import { setTimeout as passed } from 'node:timers/promises';
 import { SwarmConfigurationError } from '../errors/index.js';
+import { withFields } from '../runtime/with-fields.js';
 import { grantsClaim, grantsRemoval, grantsSave } from './claim-rules.js';
 import type { StateStore } from './state-store.js';
 import {
@@ -80,7 +81,10 @@ class SqliteBackend extends StoreBackend {
       if (!insert) return { isDone: false };
       const { type, args, groups, registration } = insert;
       statements.insert.run(cluster, name, type, args, groups, fence, node, registration, ROW_FORMAT);
-      return { isDone: true, row: { ...insert, name, fence, node, revision: 0, format: ROW_FORMAT } };
+      return {
+        isDone: true,
+        row: withFields(insert, { name, fence, node, revision: 0, format: ROW_FORMAT }),
+      };
     });
   }
 

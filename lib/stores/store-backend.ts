@@ -1,5 +1,6 @@
 // Defines what each database does for the swarm. `WorkerStore` adds what all of them need: readable values, deadlines, batches and
 // errors.
+import { withFields } from '../runtime/with-fields.js';
 import { StateStore } from './state-store.js';
 
 /**
@@ -97,7 +98,7 @@ export abstract class StoreBackend extends StateStore {
 }
 
 /** Converts a row whose integers are texts, as clients of databases return large ones. */
-export function withNumbers(row: Row): Row {
+export function withNumbers<R extends Row>(row: R): R {
   const [fence, revision, format] = [Number(row.fence), Number(row.revision), Number(row.format)];
-  return { ...row, fence, revision, format };
+  return withFields(row, { fence, revision, format }) as R;
 }

@@ -2,6 +2,7 @@
 // that never answers.
 import { IdleWaiters } from '../runtime/idle-waiters.js';
 import type { Runtime } from '../runtime/runtime.interface.js';
+import { withFields } from '../runtime/with-fields.js';
 import { fromReadable, toReadable } from './readable-payload.js';
 import { columnsOfState, type KeptReminder, remindersOfColumn, stateOfColumns } from './stored-state.js';
 import type { StateStore } from './state-store.js';
@@ -273,12 +274,11 @@ function* batchesOf<Q extends Request>(requests: readonly Q[]): Generator<Q[]> {
 }
 
 function rowClaimOf({ insert, ...request }: ClaimRequest): RowClaim {
-  return { ...request, insert: insert && columnsOf(insert) };
+  return withFields(request, { insert: insert && columnsOf(insert) });
 }
 
-function rowSaveOf(request: SaveRequest): RowSave {
-  const { state, groups } = request;
-  return { ...request, ...columnsOfState(state), groups: groups && JSON.stringify(groups) };
+function rowSaveOf({ name, fence, node, revision, state, groups }: SaveRequest): RowSave {
+  return { name, fence, node, revision, ...columnsOfState(state), groups: groups && JSON.stringify(groups) };
 }
 
 function columnsOf(registration: StoredRegistration): RegistrationColumns {
@@ -300,7 +300,13 @@ function workerOf(row: Row | undefined): StoredWorker | undefined {
   if (!row) return undefined;
   const { name, registration, type, args, groups, fence, node, revision, format } = row;
   return {
-    ...{ name, registration, type, fence, node, revision, format },
+    name,
+    registration,
+    type,
+    fence,
+    node,
+    revision,
+    format,
     args: args === null ? null : fromReadable(args),
     groups: groupsOf(groups),
   };

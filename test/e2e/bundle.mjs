@@ -9,6 +9,8 @@ import { rolldown } from 'rolldown';
 const folder = fileURLToPath(new URL('../../build/test/e2e/apps', import.meta.url));
 /** An upgrade runs them with both libraries. Moves of the first are timed, and take longer in a bundle: they stay as they are, too. */
 const UPGRADED = ['load.app.js', 'state.app.js'];
+/** A test looks at how V8 builds the objects of this application, and the bundler rewrites object literals. */
+const UNBUNDLED = 'worker-lives.app.js';
 
 /** The library as it is built, and as it was released. */
 const LIBRARIES = {
@@ -47,7 +49,7 @@ async function bundle(apps, library, target) {
 
 const files = readdirSync(folder).filter((file) => file.endsWith('.app.js'));
 await bundle(
-  files.filter((file) => !UPGRADED.includes(file)),
+  files.filter((file) => !UPGRADED.includes(file) && file !== UNBUNDLED),
   'current',
   folder,
 );
