@@ -67,9 +67,12 @@ export class DurableStates {
   /**
    * Another activation of the name has come or gone. Saves the state of this one once more: above all copies of the other, or to learn
    * from the store which of them may write. Calls `done` when it is saved.
+   *
+   * @param fence the fencing token of the new copies. Holders release no copy while its token is above that of the row.
    */
-  outrankOthers({ name, type }: Row, done: () => void = () => undefined): void {
-    if (!this.parts.isStored(type)) return this.parts.saver.outrankCopies(name, done);
+  outrankOthers(row: Row, done: () => void = () => undefined, fence = row.fence): void {
+    const { name, type } = row;
+    if (!this.parts.isStored(type)) return this.parts.saver.outrankCopies(name, fence, done);
     const state = this.parts.host.stateOf(name);
     state?.renew();
     return state ? state.whenHeld(done) : done();

@@ -1,7 +1,6 @@
 // Saves the states of this node's workers on other nodes after each change, and decides when enough of them hold a revision (promise P9).
 // The row of a worker names its holders. A holder is given up only when others hold everything that was answered.
 import type { Members } from '../cluster/members.js';
-import type { HybridLogicalClock } from '../runtime/hybrid-logical-clock.js';
 import type { LoggerPerType } from '../runtime/limited.logger.js';
 import type { KernelLogger, Runtime } from '../runtime/runtime.interface.js';
 import { RepeatedScan } from '../runtime/repeated-scan.js';
@@ -71,7 +70,6 @@ interface SentStates {
 export interface StateSaverParts {
   readonly self: NodeId;
   readonly runtime: Runtime;
-  readonly clock: HybridLogicalClock;
   readonly transport: Transport;
   readonly members: Members;
   readonly rows: OwnRows;
@@ -180,12 +178,12 @@ export class StateSaver {
    * Saves the state once more, above all copies of other activations: the worker has stayed after a conflict, or has taken in the state of
    * another activation. Calls `done` when it is held.
    */
-  outrankCopies(name: string, done: () => void = () => undefined): void {
+  outrankCopies(name: string, fence: number, done: () => void): void {
     const state = this.parts.host.stateOf(name);
     if (!state || (state.revision === 0 && !this.backups.has(name))) return done();
     state.renew();
     const backup = this.backups.get(name);
-    if (backup) backup.fence = this.parts.clock.next();
+    if (backup) backup.fence = fence;
     return state.whenHeld(done);
   }
 

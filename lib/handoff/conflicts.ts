@@ -325,7 +325,7 @@ export class Conflicts {
 
   /** Gives the offered state to the winner on this node, once. */
   private async takeOffer(from: NodeId, [name, winnerFence, loserFence, state]: Offer): Promise<void> {
-    const { rows, host, handoff, logger, states } = this.parts;
+    const { rows, host, handoff, logger, states, clock } = this.parts;
     const key = `${from} ${loserFence} ${name}`;
     let merged = this.merged.get(key);
     if (!merged) {
@@ -340,16 +340,17 @@ export class Conflicts {
       const merging = fields
         ? host.mergeFields(name, fields, handoff.timeoutMs)
         : host.mergeState(name, state, handoff.timeoutMs);
-      merged = merging.then(
-        // The other activation ends when this one can no longer lose what it has taken in.
-        () => new Promise((held) => states.outrankOthers(row, () => held(true))),
-        (error: unknown) => {
-          // The worker never got the state, because it was busy or has ended.
-          if (error instanceof WorkerBusyError || rows.get(name)?.fence !== winnerFence) return false;
-          logger.error(`${row.type} "${name}" failed in @OnHandoff('conflict'): ${messageOf(error)}`);
-          return true;
-        },
-      );
+      // The offer may arrive before the row of the other activation, and the merged state has to outrank its copies.
+      clock.observe(loserFence);
+      // The other activation ends when this one can no longer lose what it has taken in.
+      const save = (): Promise<boolean> =>
+        new Promise((held) => states.outrankOthers(row, () => held(true), clock.next()));
+      merged = merging.then(save, (error: unknown) => {
+        // The worker never got the state, because it was busy or has ended.
+        if (error instanceof WorkerBusyError || rows.get(name)?.fence !== winnerFence) return false;
+        logger.error(`${row.type} "${name}" failed in @OnHandoff('conflict'): ${messageOf(error)}`);
+        return save();
+      });
       keepLatest(this.merged, key, merged, MAX_MERGED);
     }
     const isTaken = await merged;

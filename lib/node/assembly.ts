@@ -371,7 +371,7 @@ export function assemble(
   );
   const saver: StateSaver = new StateSaver(
     {
-      ...{ self: self.id, runtime, clock, transport, members, rows, stream, host, typeLogger },
+      ...{ self: self.id, runtime, transport, members, rows, stream, host, typeLogger },
       logger: limitedLogger,
       sender: copySender,
       acks: options.acks,

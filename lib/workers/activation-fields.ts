@@ -147,8 +147,8 @@ export class ActivationFields implements DurableStateOwner {
     this.ownReminders?.failed(message);
   }
 
-  /** Reminders have changed. What a handler changes is saved when it ends. */
-  remindersChanged(): void {
+  /** Saves what has changed outside of a message handler. If a handler runs, that happens when it ends. */
+  saveChanges(): void {
     const { durable, owner } = this;
     if (!durable || owner.runsHandler || !owner.hasStarted || owner.isEnded) return;
     try {

@@ -259,11 +259,11 @@ export class Activation
     if (this.isEnded) return;
     this.fields ??= new ActivationFields(this, {}, {});
     this.fields.reminders.add(pattern, when, data);
-    this.fields.remindersChanged();
+    this.fields.saveChanges();
   }
 
   cancelReminder(pattern: string, key: string | undefined): void {
-    if (!this.isEnded && this.fields?.reminders.remove(pattern, key)) this.fields.remindersChanged();
+    if (!this.isEnded && this.fields?.reminders.remove(pattern, key)) this.fields.saveChanges();
   }
 
   sendWhenHeld(send: () => void): void {
@@ -364,7 +364,16 @@ export class Activation
     } catch {
       // The state never leaves this worker, so no copy is needed.
     }
-    return this.runMethod(() => definition.stay?.(instance, copy));
+    return this.runAndSave(() => definition.stay?.(instance, copy));
+  }
+
+  /** Runs a method that gives the worker a state, and saves the fields as after a message: an idle worker may never get another one. */
+  private async runAndSave(method: () => unknown): Promise<void> {
+    try {
+      await this.runMethod(method);
+    } finally {
+      this.fields?.saveChanges();
+    }
   }
 
   /** See `WorkerHost.packFields`. */
@@ -390,7 +399,7 @@ export class Activation
     if (reminders === undefined) return;
     this.fields ??= new ActivationFields(this, {}, {});
     this.fields.reminders.merge(reminders as readonly KeptReminder[]);
-    this.fields.remindersChanged();
+    this.fields.saveChanges();
   }
 
   private async merge(stateOf: () => unknown, timeoutMs: number): Promise<void> {
@@ -399,9 +408,7 @@ export class Activation
     if (this.isEnded || !instance || !this.isStarted) throw this.refusal();
     if (isPinned || !definition.conflict) return;
     const state = stateOf();
-    const merge = async (): Promise<void> => {
-      await this.runMethod(() => definition.conflict?.(instance, state));
-    };
+    const merge = (): Promise<void> => this.runAndSave(() => definition.conflict?.(instance, state));
     await this.ensurePause().runExclusively(timeoutMs, async (leftMs) =>
       this.ensurePause().runMethod('conflict', leftMs, merge),
     );

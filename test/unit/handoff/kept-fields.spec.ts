@@ -126,6 +126,19 @@ describe('a worker with kept fields', () => {
   });
 });
 
+/** Two nodes that are about to meet again. Both run `lamp`, with the totals 3 and 4. */
+async function healedPartition(more: Partial<WorkerDefinition>): Promise<KernelSwarm> {
+  const swarm = new KernelSwarm();
+  const [a, b] = await swarm.form(2, { types: [counter(more)] });
+  await swarm.settle(a!.kernel.register('lamp', 'Device', undefined, {}));
+  swarm.network.cut(a!.key, b!.key);
+  await swarm.until(() => [a!, b!].every(({ kernel }) => kernel.lookup('lamp')?.node === kernel.self.id));
+  await call(swarm, a!, 'set', 3);
+  await call(swarm, b!, 'set', 4);
+  swarm.network.heal();
+  return swarm;
+}
+
 describe('after a partition', () => {
   it('the worker that stays gets the fields of the other by conflict', async () => {
     const merged: unknown[] = [];
@@ -133,17 +146,56 @@ describe('after a partition', () => {
       merged.push(other);
       (worker as Counter).total = Number((worker as Counter).total) + Number((other as Counter).total);
     };
-    const swarm = new KernelSwarm();
-    const [a, b] = await swarm.form(2, { types: [counter({ conflict })] });
-    await swarm.settle(a!.kernel.register('lamp', 'Device', undefined, {}));
-    swarm.network.cut(a!.key, b!.key);
-    await swarm.until(() => [a!, b!].every(({ kernel }) => kernel.lookup('lamp')?.node === kernel.self.id));
-    await call(swarm, a!, 'set', 3);
-    await call(swarm, b!, 'set', 4);
-    swarm.network.heal();
+    const swarm = await healedPartition({ conflict });
     await swarm.until(() => merged.length > 0);
     await swarm.scheduler.advance(2_000);
     expect(merged).toEqual([{ total: expect.toBeOneOf([3, 4]) }]);
-    expect(await call(swarm, a!, 'get')).toBe(7);
+    expect(await call(swarm, swarm.nodes[0]!, 'get')).toBe(7);
+  });
+});
+
+describe('an idle worker keeps through the death of its node', () => {
+  async function totalAfterCrash(swarm: KernelSwarm): Promise<unknown> {
+    await swarm.scheduler.advance(100);
+    swarm.crash(swarm.nodes.find(({ kernel }) => kernel.lookup('lamp')?.node === kernel.self.id)!);
+    const survivor = swarm.nodes[0]!;
+    await swarm.until(() => survivor.kernel.nodes().length === 1);
+    return call(swarm, survivor, 'get');
+  }
+
+  it.each(['returns', 'throws'])('what conflict has merged before it %s', async (end) => {
+    let isMerged = false;
+    const conflict = async (worker: object, other: unknown): Promise<void> => {
+      await Promise.resolve();
+      (worker as Counter).total = Number((worker as Counter).total) + Number((other as Counter).total);
+      isMerged = true;
+      if (end === 'throws') throws();
+    };
+    const swarm = await healedPartition({ isBackedUp: true, conflict });
+    await swarm.until(() => isMerged);
+    expect(await totalAfterCrash(swarm)).toBe(7);
+  });
+
+  it('what stay has put back after a move has failed', async () => {
+    let hasStayed = false;
+    const { swarm, join } = await scene({
+      isBackedUp: true,
+      begin(worker) {
+        if (hasStayed) return ignore();
+        const { total } = worker as Counter;
+        (worker as Counter).total = 0;
+        return resume(total);
+      },
+      end: throws,
+      stay(worker, total) {
+        (worker as Counter).total = total;
+        hasStayed = true;
+      },
+    });
+    await join({
+      kernel: { node: { name: 'heavy', host: '10.0.0.1', weight: 100, labels: {}, hosting: true } },
+    });
+    await swarm.until(() => hasStayed);
+    expect(await totalAfterCrash(swarm)).toBe(7);
   });
 });
