@@ -88,6 +88,7 @@ export class StateSaver {
   /** Holders that wait for the next frame to their node. */
   private readonly waiting = new Map<NodeId, Set<Holder>>();
   private readonly sent = new Map<number, SentStates>();
+  private readonly largeStates = new WeakSet<SavedStateSource>();
   private lastId = 0;
   private lackingCount = 0;
   private readonly scan: RepeatedScan<Backup>;
@@ -347,7 +348,10 @@ export class StateSaver {
     }
   }
 
+  /** Warns once per activation, so that a busy worker does not use up the warnings of its type. */
   private warnOfSize({ name, type, state, chosen }: Backup): void {
+    if (this.largeStates.has(state)) return;
+    this.largeStates.add(state);
     const size = (state.bytes.length / LARGE_STATE_BYTES).toFixed(1);
     this.parts.typeLogger.warn(
       type,
