@@ -19,6 +19,7 @@ import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
 import type { SavedStateSource } from '../workers/durable-state.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
+import { CopyWindow, type SaveEnd } from './copy-window.js';
 import type { HolderChoice } from './holder-choice.js';
 import type { StateCopies } from './state-copies.js';
 
@@ -59,6 +60,8 @@ interface Backup {
   /** The newest revision from which a message may have been answered. */
   answered: number;
   isLacking: boolean;
+  /** Whether the state needs a new holder, and waits for room in the `CopyWindow`. */
+  awaitsCopy: boolean;
 }
 
 /** States in a frame that was not confirmed yet. */
@@ -92,6 +95,7 @@ export class StateSaver {
   private lastId = 0;
   private lackingCount = 0;
   private readonly scan: RepeatedScan<Backup>;
+  private readonly window: CopyWindow<Backup>;
   /** Whether there are other nodes that can hold copies. */
   private hasOthers = false;
 
@@ -103,9 +107,10 @@ export class StateSaver {
     this.scan = new RepeatedScan(
       parts.runtime,
       () => this.backups.values(),
-      (backup) => this.chooseHolders(backup),
+      (backup) => this.checkHolders(backup),
       () => this.warnIfAlone(),
     );
+    this.window = new CopyWindow(parts.runtime, (backup, node) => this.beginCopy(backup, node));
   }
 
   /** How many workers of this node have answered from a state that too few other nodes hold. */
@@ -122,6 +127,8 @@ export class StateSaver {
   stateChanged(name: string, state: SavedStateSource): void {
     const known = this.backups.get(name);
     if (known?.state === state) {
+      // An answer never waits for the window: the former holders may be dead.
+      if (known.awaitsCopy) return this.chooseHolders(known);
       this.save(known);
       if (known.chosen.length === 0 || this.parts.acks === 0) this.update(known);
       return;
@@ -141,6 +148,7 @@ export class StateSaver {
       answeredBefore: 0,
       answered: lacksCopies ? state.revision : 0,
       isLacking: false,
+      awaitsCopy: false,
     };
     this.backups.set(name, backup);
     this.chooseHolders(backup);
@@ -159,6 +167,7 @@ export class StateSaver {
     const backup = this.backups.get(name);
     if (!backup) return;
     this.backups.delete(name);
+    backup.awaitsCopy = false;
     this.setLacking(backup, false);
     if (endsRegistration) return;
     const { registration, fence, state } = backup;
@@ -202,12 +211,12 @@ export class StateSaver {
     this.parts.runtime.after(LINKS_WITHIN_MS, () => {
       if (this.parts.members.get(node)?.linked === false) this.membersChanged();
     });
-    for (const holder of this.waiting.get(node) ?? []) holder.isSaving = false;
+    for (const holder of this.waiting.get(node) ?? []) this.saveEnded(holder, 'dropped');
     this.waiting.delete(node);
     for (const [id, { node: to, states }] of this.sent) {
       if (to !== node) continue;
       this.sent.delete(id);
-      for (const [holder] of states) holder.isSaving = false;
+      for (const [holder] of states) this.saveEnded(holder, 'dropped');
     }
   }
 
@@ -217,7 +226,7 @@ export class StateSaver {
     this.sent.delete(id);
     for (const [holder, revision] of sent.states) {
       const { backup } = holder;
-      holder.isSaving = false;
+      this.saveEnded(holder, 'answered');
       holder.isRefused = refused.includes(backup.name);
       if (holder.isRefused) continue;
       holder.confirmed = revision;
@@ -226,6 +235,11 @@ export class StateSaver {
       this.save(backup);
     }
     if (refused.length > 0) this.nodeFull(from);
+  }
+
+  private saveEnded(holder: Holder, end: SaveEnd): void {
+    holder.isSaving = false;
+    this.window.saveEnded(holder.backup, holder.node, end);
   }
 
   private nodeFull(node: NodeId): void {
@@ -256,11 +270,32 @@ export class StateSaver {
     );
   }
 
-  private chooseHolders(backup: Backup): void {
-    const { members } = this.parts;
-    for (const holder of backup.holders) holder.isRefused &&= this.choice.isFull(holder.node);
+  /** Changes the holders of a worker if necessary. A state that is not being saved gets a new holder in the background. */
+  private checkHolders(backup: Backup): void {
+    const { holders, state } = backup;
+    for (const holder of holders) holder.isRefused &&= this.choice.isFull(holder.node);
     const chosen = this.choose(backup);
     if (chosen === backup.chosen && this.isHeldBy(chosen, backup)) return;
+    const alive = holders.filter((holder) => this.isAlive(holder));
+    const added = chosen.find((node) => !alive.some((holder) => holder.node === node));
+    if (added === undefined || !state.isHeld || holders.some(({ isSaving }) => isSaving))
+      return this.chooseHolders(backup, chosen);
+    backup.awaitsCopy = true;
+    this.setLacking(backup, this.areTooFew(alive, backup));
+    this.window.add(backup, added);
+  }
+
+  /** Returns the size of the state if it is now on its way to the node. */
+  private beginCopy(backup: Backup, node: NodeId): number | undefined {
+    if (!backup.awaitsCopy) return undefined;
+    this.chooseHolders(backup);
+    const isSent = backup.holders.some((holder) => holder.node === node && holder.isSaving);
+    return isSent ? backup.state.bytes.length : undefined;
+  }
+
+  private chooseHolders(backup: Backup, chosen = this.choose(backup)): void {
+    const { members } = this.parts;
+    backup.awaitsCopy = false;
     const holders = backup.holders.filter((holder) => this.isAlive(holder));
     let hasChanged = holders.length < backup.holders.length;
     for (const node of chosen) {
@@ -334,7 +369,10 @@ export class StateSaver {
         const { name, registration, fence, state } = holder.backup;
         if (states.length > 0 && bytes + state.bytes.length > BYTES_PER_FRAME) break;
         waiting.delete(holder);
-        if (!this.isCurrent(holder)) continue;
+        if (!this.isCurrent(holder)) {
+          this.saveEnded(holder, 'dropped');
+          continue;
+        }
         states.push([name, registration, fence, state.revision, state.bytes]);
         sent.push([holder, state.revision]);
         bytes += state.bytes.length + name.length + registration.length;
@@ -382,7 +420,7 @@ export class StateSaver {
       backup.holders = future;
       this.nameHolders(backup, false);
     }
-    this.setLacking(backup, heldBy(backup.holders, Math.max(acks, 1)) < backup.answered);
+    this.setLacking(backup, this.areTooFew(backup.holders, backup));
     // Last, because the answers that leave now may end the worker.
     state.held(held);
   }
@@ -390,6 +428,11 @@ export class StateSaver {
   /** Whether the chosen holders have everything that was answered, so that no former holder is needed. */
   private mayReplace(chosen: readonly Holder[], answered: number): boolean {
     return holdAll(chosen, answered);
+  }
+
+  /** Whether too few of these holders have everything that was answered. */
+  private areTooFew(holders: readonly Holder[], { answered }: Backup): boolean {
+    return heldBy(holders, Math.max(this.parts.acks, 1)) < answered;
   }
 
   private setLacking(backup: Backup, isLacking: boolean): void {

@@ -1,6 +1,7 @@
 // How late the event loops of nodes are that hold states for each other.
 import { setTimeout as passed } from 'node:timers/promises';
 import type { LoopDelay } from '../apps/loop-delay.js';
+import type { LoadReport } from '../apps/steady-load.js';
 import type { Plan } from '../harness/bench-case.interface.js';
 import { BenchSwarm } from '../harness/bench-swarm.js';
 import { idleBeside } from './idle-beside.js';
@@ -37,16 +38,18 @@ export function keptLoopDelays(execArgv: readonly string[]): Plan[] {
           unit: 'ms',
           note: joinNote,
         },
+        { title: 'longest call, 50 k workers when a node joins', unit: 'ms' },
       ],
       sample: async () => {
-        const [steady, join] = await underLoad(MANY, execArgv, async (swarm) => [
-          await steadyDelays(swarm),
-          await joinDelays(swarm),
-        ]);
-        const [steadyMs, joinMs] = await aboveIdle([steady!, join!], execArgv);
-        const own = ofHosts(join!).map(({ ownP99Ms }) => ownP99Ms);
+        const { steady, join, calls } = await underLoad(MANY, execArgv, async (swarm) => ({
+          steady: await steadyDelays(swarm),
+          join: await joinDelays(swarm),
+          calls: await swarm.node(CALLER).ask<Pick<LoadReport, 'longestMs'>>('phase'),
+        }));
+        const [steadyMs, joinMs] = await aboveIdle([steady, join], execArgv);
+        const own = ofHosts(join).map(({ ownP99Ms }) => ownP99Ms);
         const ownOfJoined = own.pop()!;
-        return [steadyMs!, joinMs!, Math.max(...own), ownOfJoined];
+        return [steadyMs!, joinMs!, Math.max(...own), ownOfJoined, calls.longestMs];
       },
     },
     {
@@ -82,6 +85,7 @@ async function steadyDelays(swarm: BenchSwarm): Promise<LoopDelay[]> {
 /** Until the node has its workers, and every state is held by another node again. */
 async function joinDelays(swarm: BenchSwarm): Promise<LoopDelay[]> {
   await swarm.all('startMeter');
+  await swarm.node(CALLER).ask('beginPhase');
   const joined = await swarm.join({ env: { METER: 'boot' } });
   const belong = await joined.ask<number>('belongTo', joined.address, PREFIX, MANY.workers);
   await swarm.node(CALLER).ask('hostsAt', joined.address, belong);
