@@ -86,6 +86,9 @@ export class StateCopies {
     const growth = state.length - (former?.state.length ?? 0);
     if (growth > 0 && this.totalBytes + growth > this.parts.maxBytes) return false;
     const kept = typeof state === 'string' ? state : keepBytes(state);
+    const row = this.parts.index.get(name);
+    // The copy shares the strings of the row, because those of the frame would take memory again.
+    if (row?.registration === registration) ({ name, registration } = row);
     const copy: Copy = { owner, registration, fence, revision, state: kept, seq, next: undefined };
     // Nearly always the only copy of the name gets a new revision.
     if (former && former === newest && !former.next) {
@@ -93,7 +96,7 @@ export class StateCopies {
       this.totalBytes += growth;
     } else this.keep(name, copy);
     // The log of the owner may be ahead of this frame, and may name another holder by now.
-    if (this.parts.index.get(name)?.holders.includes(this.parts.self) !== true) this.rowChanged(name);
+    if (row?.holders.includes(this.parts.self) !== true) this.rowChanged(name);
     return true;
   }
 

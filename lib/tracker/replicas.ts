@@ -13,6 +13,7 @@ import {
 } from '../protocol/frame.js';
 import type { NodeId } from '../protocol/node-info.js';
 import type { Transport } from '../protocol/transport.interface.js';
+import { HolderLists } from './holder-lists.js';
 import type { Tombstones } from './tombstones.js';
 import type { RegistryIndex } from './registry-index.js';
 import { RowTable } from './row-table.js';
@@ -90,6 +91,7 @@ export interface ReplicasParts {
 
 export class Replicas {
   private readonly byNode = new Map<NodeId, Replica>();
+  private readonly holderLists = new HolderLists();
   /** Released rows by name. */
   private readonly releasedRows = new Map<string, ReleasedRow>();
 
@@ -327,6 +329,7 @@ export class Replicas {
     const { index, clock } = this.parts;
     const { table } = replica;
     clock.observe(row.fence);
+    row.holders = this.holderLists.shared(row.holders);
     const previous = table.get(row.name);
     if (previous?.hash === row.hash && previous.fence === row.fence) {
       previous.holders = row.holders;

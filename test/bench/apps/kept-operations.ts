@@ -42,6 +42,7 @@ export function keptOperations(
       return calls;
     },
     copiesHeld: () => cluster.inspect().copies.held,
+    bytesHeld: () => cluster.inspect().copies.bytes,
     /** Resolves when other nodes hold the states of all workers of this one. */
     noneLacksCopies: async () => {
       while (cluster.inspect().copies.lacking > 0) await sleep(20);

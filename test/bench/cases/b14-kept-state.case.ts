@@ -1,5 +1,6 @@
 import type { BenchCase, CaseBench, Plan } from '../harness/bench-case.interface.js';
 import { BenchSwarm } from '../harness/bench-swarm.js';
+import { copyMemory } from './copy-memory.js';
 import { keptLoopDelays } from './kept-loop-delays.js';
 
 const SAMPLE_MS = 300;
@@ -18,7 +19,7 @@ export const keptStateCase: BenchCase = {
   title: `processor time of all 3 processes for a call to a worker that keeps its state, ${IN_FLIGHT} in flight`,
   run: async (bench) => {
     await processorTimes(bench);
-    await bench.measure(keptLoopDelays(bench.execArgv), 0);
+    await bench.measure([...keptLoopDelays(bench.execArgv), copyMemory(bench.execArgv)], 0);
   },
 };
 

@@ -5,7 +5,7 @@ const NAMES = 100_000;
 const IN_FLIGHT = 256;
 
 /** `process.memoryUsage()` after a garbage collection. */
-interface Memory {
+export interface Memory {
   readonly heap: number;
   readonly external: number;
   readonly rss: number;

@@ -170,6 +170,7 @@ export const goals: readonly Goal[] = [
   most('B14', 'event loop, 50 k workers when a node joins, own time: p99', 10, 'ms'),
   most('B14', 'event loop, 50 k workers, own time of the node that joins: p99', 10, 'ms'),
   most('B14', 'event loop, 100 changes/s of 64 KiB: p99', 10, 'ms'),
+  most('B14', 'memory of a copy beyond its bytes', 200, 'B'),
   ...[3, 5, 10].map((nodes) => {
     const id = nodes === 3 ? 'B6' : 'B12';
     const row = (names: string): [string, string] => [
