@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
+import { seeds } from '../support/seeds.js';
 import { durableWorkers } from './durable-worker.js';
+import { HOLDER_CHANGES, otherHolders } from './mutations/holders.history.js';
 import { SimulatedSwarm } from './simulated-swarm.js';
 
 const NAMES = Array.from({ length: 30 }, (_, index) => `name-${index}`);
@@ -43,4 +45,22 @@ it('a full node keeps what it holds and refuses more, and messages are answered 
     const sum = copies.reduce((total, { held, lacking }) => total + held + lacking, 0);
     expect(sum).toBe(NAMES.length);
   }
+});
+
+it.each(HOLDER_CHANGES)(
+  'idle workers lose nothing if a node dies after they got other holders: %s',
+  async (change) => {
+    for (const seed of seeds(3))
+      expect((await otherHolders(seed, change)).violations, `seed ${seed}`).toEqual([]);
+  },
+);
+
+it('the rows that a node has read share their lists of holders', async () => {
+  const swarm = await swarmOf(2);
+  await addToAll(swarm, 'one');
+  const reader = swarm.nodes[0]!;
+  const { id } = reader.kernel.self;
+  const rows = NAMES.map((name) => swarm.visibleRow(reader, name)!).filter(({ node }) => node !== id);
+  expect(rows.length).toBeGreaterThan(1);
+  expect([...new Set(rows.map(({ holders }) => holders))]).toEqual([[id]]);
 });

@@ -28,8 +28,7 @@ export type Death =
   | 'dieWhenWorkersArrive'
   | 'dieWhileHoldersChange'
   | 'dieCutOffFromTheTarget'
-  | 'leaveAndLoseTheHeir'
-  | 'restartTheHolder';
+  | 'leaveAndLoseTheHeir';
 
 export function durableStates(seed: number, deaths: readonly Death[]): Promise<Outcome> {
   const swarm: SimulatedSwarm = new SimulatedSwarm({
@@ -130,25 +129,6 @@ class DurableStates {
     await swarm.advance(CUT_MS);
     this.kill(source);
     swarm.network.healBetween(source.key, target.key);
-  }
-
-  /** A process dies and is started again at once. Then a node dies whose states it had held. */
-  async restartTheHolder(): Promise<void> {
-    const { swarm } = this;
-    const holder = this.anyOf(this.up);
-    const { id } = holder.kernel.self;
-    const owner = this.up.find(
-      (node) =>
-        node !== holder &&
-        NAMES.some((name) => {
-          const row = swarm.visibleRow(node, name);
-          return row?.node === node.kernel.self.id && row.holders.includes(id);
-        }),
-    );
-    this.kill(holder);
-    void swarm.boot(Number(holder.key.split(':')[1])).started.catch(() => undefined);
-    await this.until(() => this.hasRecovered(), 1);
-    if (owner) this.kill(owner);
   }
 
   private kill(node: SimulatedNode): void {

@@ -16,6 +16,7 @@ import { shortCuts } from './cuts.history.js';
 import { keptFields } from './fields.history.js';
 import { floods } from './floods.history.js';
 import { hiddenNode } from './hidden.history.js';
+import { otherHolders, type HolderChange } from './holders.history.js';
 import { halves } from './halves.history.js';
 import { lateHandlers } from './handlers.history.js';
 import { interruptedMoves } from './interrupted.history.js';
@@ -85,6 +86,14 @@ export const changingHolders: SimulatedHistory = {
   name: 'crashes while the holders of states change',
   run: (seed) => durableStates(seed, ['dieWhileHoldersChange']),
 };
+
+/** Many idle workers get other holders, and then a node dies. */
+export function holdersAfter(change: HolderChange): SimulatedHistory {
+  return {
+    name: `a crash after other holders were chosen: ${change}`,
+    run: (seed) => otherHolders(seed, change),
+  };
+}
 
 /** Nodes die that are cut off from the targets of their moves. */
 export const undecidedMoves: SimulatedHistory = {

@@ -1,11 +1,25 @@
 // Faults in the copies of worker states, which survive the death of a node (promises P9, P10).
+import { CopyWindow } from '../../../lib/copies/copy-window.js';
 import { StateCopies } from '../../../lib/copies/state-copies.js';
 import { StateRecovery } from '../../../lib/copies/state-recovery.js';
-import { StateSaver } from '../../../lib/copies/state-saver.js';
+import { StateSaver, type StateSaverParts } from '../../../lib/copies/state-saver.js';
+import { Conflicts } from '../../../lib/handoff/conflicts.js';
+import { Drain } from '../../../lib/handoff/drain.js';
+import type { HandoffParts } from '../../../lib/handoff/handoff-parts.js';
 import { IncomingMoves } from '../../../lib/handoff/incoming-moves.js';
 import { Row } from '../../../lib/tracker/row.js';
+import { ActivationFields } from '../../../lib/workers/activation-fields.js';
 import { DurableState, type Outgoing } from '../../../lib/workers/durable-state.js';
-import { changingHolders, dying, dyingHeirs, dyingTargets, undecidedMoves } from './histories.js';
+import { LocalWorkerHost } from '../../../lib/workers/local-worker.host.js';
+import type { ActivationSpec } from '../../../lib/workers/worker-host.interface.js';
+import {
+  changingHolders,
+  dying,
+  dyingHeirs,
+  dyingTargets,
+  holdersAfter,
+  undecidedMoves,
+} from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 
 export const stateMutations: readonly Mutation[] = [
@@ -80,6 +94,93 @@ export const stateMutations: readonly Mutation[] = [
     firstSeed: 110,
     withinSeeds: 200,
     plant: () => replaceGetter<Row, boolean>(Row, 'lacksCopies', () => false),
+  },
+  {
+    name: 'counts the revisions of a state from 0 in each activation',
+    promise: /^P9: at/,
+    history: holdersAfter('die'),
+    withinSeeds: 5,
+    plant: () =>
+      replaceMethod<LocalWorkerHost, [ActivationSpec], unknown>(LocalWorkerHost, 'start', (_, start, spec) =>
+        start({ ...spec, revision: 0 }),
+      ),
+  },
+  {
+    name: 'counts what a former process of a holder has confirmed',
+    promise: /^P9: at/,
+    history: holdersAfter('restart'),
+    withinSeeds: 20,
+    plant: () =>
+      replaceMethod<{ parts: StateSaverParts }, [{ node: string }], boolean>(
+        StateSaver,
+        'isAlive',
+        ({ parts }, _, { node }) => parts.members.get(node) !== undefined,
+      ),
+  },
+  {
+    name: 'gives up a holder only when the next one has the newest revision',
+    promise: /^P9: .* had to hold copies/,
+    history: holdersAfter('leaveUnderLoad'),
+    withinSeeds: 5,
+    plant: () =>
+      replaceMethod<StateSaver, [Array<{ backup: { state: DurableState } }>, number], boolean>(
+        StateSaver,
+        'mayReplace',
+        (_, mayReplace, chosen) => mayReplace(chosen, chosen[0]?.backup.state.revision ?? 0),
+      ),
+  },
+  {
+    name: 'leaves while other nodes need its copies',
+    promise: /^P9: at/,
+    history: holdersAfter('leave'),
+    withinSeeds: 5,
+    plant: () => replaceMethod(Drain, 'areCopiesNeeded', () => false),
+  },
+  {
+    name: 'ends a worker when another activation has a higher fencing token, as a refused save does with a store',
+    promise: /^P9: at/,
+    history: holdersAfter('heal'),
+    withinSeeds: 5,
+    plant: () =>
+      replaceMethod<{ parts: HandoffParts }, [string], void>(
+        Conflicts,
+        'resolveConflict',
+        ({ parts }, resolve, name) => {
+          const own = parts.rows.get(name);
+          if (
+            own?.isRunning &&
+            parts.index.rowsOf(name).some((row) => row.isRunning && row.fence > own.fence)
+          )
+            parts.supervisor.claimLost(own);
+          resolve(name);
+        },
+      ),
+  },
+  {
+    name: 'does not save what a worker has merged after a partition',
+    promise: /^P9: at/,
+    history: holdersAfter('heal'),
+    withinSeeds: 5,
+    plant: () => replaceMethod(ActivationFields, 'saveChanges', () => undefined),
+  },
+  {
+    name: 'saves copies above the fencing token of their row after a partition',
+    promise: /never became true that each worker has one copy/,
+    history: holdersAfter('heal'),
+    withinSeeds: 5,
+    plant: () =>
+      replaceMethod<StateSaver, [string, number, () => void], void>(
+        StateSaver,
+        'outrankCopies',
+        (_, outrank, name, fence, done) => outrank(name, fence + 1, done),
+      ),
+  },
+  {
+    name: 'sends a new holder only the first window of copies',
+    promise: /never became true that each worker .* has a copy/,
+    history: holdersAfter('die'),
+    withinSeeds: 5,
+    plant: () => replaceMethod(CopyWindow, 'saveEnded', () => undefined),
   },
   {
     name: 'keeps copies that nobody needs',

@@ -1,0 +1,268 @@
+// Many workers with durable state get other holders, and then a node dies (promises P9, P10). Most of the workers are idle, so no later
+// save makes up for a copy that is missing, and there are more of them than a `CopyWindow` takes.
+import { SwarmError } from '../../../lib/errors/index.js';
+import { RowStatus } from '../../../lib/tracker/row.js';
+import { workerType } from '../../unit/node/support/kernel-swarm.js';
+import { isUp, SimulatedSwarm, type SimulatedNode } from '../simulated-swarm.js';
+import { areStatesHeld } from '../state-histories.js';
+import { outcomeOf, type Outcome } from './outcome.js';
+
+const NODES = 3;
+const NAMES = Array.from({ length: 300 }, (_, index) => `name-${index}`);
+const BUSY_NAMES = NAMES.slice(0, 12);
+const SHORTEST_LATENCY_MS = 2;
+/** Less than any round trip, so that a holder never has the newest revision of a busy worker. */
+const CHANGE_EVERY_MS = 2;
+const LEAVES_WITHIN_MS = 3_000;
+/** Time in which a new node gets its copies, and its first workers. */
+const COPIED_WITHIN_MS = 150;
+/** Others declare a silent node dead after 3.5 s. An outage ends before, while, or after they start its workers. */
+const OUTAGE_MS = { least: 2_500, most: 6_000 };
+const WAIT_MS = 15_000;
+
+/** The highest number that a worker was sent under each key. */
+type Marks = Record<string, number>;
+
+function mark(worker: object, added: Marks): Marks {
+  const { marks } = worker as { marks: Marks };
+  for (const [key, value] of Object.entries(added)) marks[key] = Math.max(marks[key] ?? 0, value);
+  return marks;
+}
+
+const MARKER = workerType('Marker', {
+  fields: [{ key: 'marks', name: 'marks' }],
+  isBackedUp: true,
+  create: () => ({ marks: {} }),
+  handler: () => ({ accepts: 'message', invoke: (worker, added) => ({ ...mark(worker, added as Marks) }) }),
+  conflict: (worker, other) => void mark(worker, (other as { marks: Marks }).marks),
+});
+
+/** Why the workers get other holders. */
+export const HOLDER_CHANGES = [
+  'join',
+  'die',
+  'restart',
+  'leave',
+  'leaveUnderLoad',
+  'heal',
+  'cut',
+  'pause',
+] as const;
+export type HolderChange = (typeof HOLDER_CHANGES)[number];
+
+export function otherHolders(seed: number, change: HolderChange): Promise<Outcome> {
+  const swarm = new SimulatedSwarm({
+    seed,
+    // A third of the histories has slow links, and half of them have clocks that differ.
+    latencyMs: (random) => SHORTEST_LATENCY_MS * (1 + random() ** 3 * (seed % 3 === 0 ? 20 : 1)),
+    clocks: (port) => ({ wallAheadMs: (seed % 2) * ((port + seed) % 3) * 2_000 }),
+    definitions: () => new Map([['Marker', MARKER]]),
+  });
+  return outcomeOf(swarm, new OtherHolders(swarm, change));
+}
+
+class OtherHolders {
+  readonly violations: string[] = [];
+  /** The changes that were answered, by name. */
+  private readonly answered = new Map(NAMES.map((name) => [name, { marks: {} as Marks }]));
+  private calls = 0;
+
+  constructor(
+    private readonly swarm: SimulatedSwarm,
+    private readonly change: HolderChange,
+  ) {}
+
+  async run(): Promise<void> {
+    const { swarm } = this;
+    await swarm.form(NODES);
+    const first = this.anyNode();
+    await swarm.settle(
+      Promise.all(NAMES.map((name) => first.kernel.register(name, 'Marker', undefined, {}))),
+    );
+    await swarm.settle(this.markAll(first, NAMES, 'first'));
+    await this[this.change]();
+    swarm.crash(this.anyNode(), true);
+    await this.recovered();
+    await swarm.settle(swarm.boot().started);
+    await this.recovered();
+    await this.check();
+  }
+
+  /** Ends while the new node gets its copies. */
+  async join(): Promise<void> {
+    const { swarm } = this;
+    await swarm.settle(swarm.boot().started);
+    await swarm.advance(COPIED_WITHIN_MS * swarm.random() ** 2);
+  }
+
+  /** Ends in the first moment in which `inspect()` says that no worker lacks a copy. */
+  async die(): Promise<void> {
+    this.swarm.crash(this.anyNode());
+    await this.recovered();
+  }
+
+  /** A process is back under its id before the others have missed it. */
+  async restart(): Promise<void> {
+    const { swarm } = this;
+    const node = this.anyNode();
+    swarm.crash(node);
+    await swarm.settle(swarm.boot(Number(node.key.split(':')[1])).started);
+    await this.recovered();
+  }
+
+  /** Ends in the moment in which the node has left. Its workers have ended, so it has nothing to wait for but its copies. */
+  async leave(): Promise<void> {
+    const { swarm } = this;
+    const node = this.anyNode();
+    const own = NAMES.filter((name) => swarm.ownRows(name)[0]?.node === node.key);
+    for (const name of own) this.answered.delete(name);
+    await swarm.settle(Promise.all(own.map((name) => node.kernel.unregister(name))));
+    const [one, other] = swarm.alive.filter((stays) => stays !== node);
+    // The new copies are late.
+    swarm.network.cut(one!.key, other!.key);
+    swarm.scheduler.schedule(swarm.now + LEAVES_WITHIN_MS, () => swarm.network.heal());
+    await swarm.settle(swarm.stop(node));
+  }
+
+  async leaveUnderLoad(): Promise<void> {
+    const { swarm } = this;
+    const node = this.anyNode();
+    const caller = swarm.alive.find((other) => other !== node)!;
+    const calls = this.keepMarking(caller, 'busy', CHANGE_EVERY_MS, LEAVES_WITHIN_MS, () => node.alive);
+    const began = swarm.now;
+    await swarm.settle(swarm.stop(node));
+    if (swarm.now - began >= LEAVES_WITHIN_MS)
+      this.violations.push(`P9: ${node.key} had to hold copies for as long as their states changed`);
+    await swarm.settle(calls);
+  }
+
+  /** Both sides of a partition change all workers. The busy ones are changed while the sides meet, too. */
+  async heal(): Promise<void> {
+    const { swarm } = this;
+    await swarm.settle(swarm.boot().started);
+    await this.recovered();
+    const left = swarm.alive.slice(0, 1 + Math.floor(swarm.random() * NODES));
+    const right = swarm.alive.slice(left.length);
+    for (const one of left) for (const other of right) swarm.network.cut(one.key, other.key);
+    await this.until('both sides run all workers', () => this.isEachRunning(2));
+    const callers = [left[0]!, right[0]!];
+    for (const caller of callers) await swarm.settle(this.markAll(caller, NAMES, `cut ${caller.key}`));
+    swarm.network.heal();
+    const isSplit = (): boolean => BUSY_NAMES.some((name) => swarm.ownRows(name).length > 1);
+    await swarm.settle(
+      Promise.all(callers.map((node) => this.keepMarking(node, `heal ${node.key}`, 10, WAIT_MS, isSplit))),
+    );
+    await this.recovered();
+  }
+
+  /** Any links are cut, so there may be up to four sides, or none. */
+  async cut(): Promise<void> {
+    const { swarm } = this;
+    await swarm.settle(swarm.boot().started);
+    await swarm.advance(1_000 * swarm.random());
+    for (const [index, one] of swarm.alive.entries())
+      for (const other of swarm.alive.slice(0, index))
+        if (swarm.random() < 0.7) swarm.network.cut(one.key, other.key);
+    await this.markThroughOutage(() => swarm.network.heal());
+  }
+
+  async pause(): Promise<void> {
+    const node = this.anyNode();
+    this.swarm.pause(node);
+    await this.markThroughOutage(() => this.swarm.resume(node));
+  }
+
+  /** All nodes change workers until a second after the outage. Each change has a key of its own, so that no later one hides its loss. */
+  private async markThroughOutage(end: () => void): Promise<void> {
+    const { swarm } = this;
+    const endsAt = swarm.now + OUTAGE_MS.least + (OUTAGE_MS.most - OUTAGE_MS.least) * swarm.random();
+    swarm.scheduler.schedule(endsAt, end);
+    const calls: Array<Promise<unknown>> = [];
+    for (; swarm.now < endsAt + 1_000; await swarm.advance(5)) {
+      const caller = this.anyOf(swarm.awake);
+      calls.push(this.tryToMark(caller, this.anyOf(NAMES), `${caller.key} at ${swarm.now.toFixed(0)}`));
+    }
+    await swarm.settle(Promise.all(calls));
+    await this.until('the nodes are one swarm', () => swarm.isFormed);
+    await this.recovered();
+  }
+
+  private async keepMarking(
+    caller: SimulatedNode,
+    key: string,
+    everyMs: number,
+    forMs: number,
+    goesOn: () => boolean,
+  ): Promise<void> {
+    const { swarm } = this;
+    const calls: Array<Promise<unknown>> = [];
+    for (const end = swarm.now + forMs; swarm.now < end && goesOn();) {
+      calls.push(...BUSY_NAMES.map((name) => this.tryToMark(caller, name, key)));
+      await new Promise<void>((resolve) => swarm.scheduler.schedule(swarm.now + everyMs, resolve));
+    }
+    await Promise.all(calls);
+  }
+
+  /** A call may fail only where the network or a process fails. */
+  private tryToMark(caller: SimulatedNode, name: string, key: string): Promise<unknown> {
+    return this.markAll(caller, [name], key).catch((error: unknown) => {
+      if (this.change === 'leaveUnderLoad' || !(error instanceof SwarmError))
+        this.violations.push(`a call has failed: ${String(error)}`);
+    });
+  }
+
+  private markAll(caller: SimulatedNode, names: readonly string[], key: string): Promise<unknown> {
+    const added = { [key]: ++this.calls };
+    return Promise.all(
+      names.map((name) => this.call(caller, name, added).then(() => mark(this.answered.get(name)!, added))),
+    );
+  }
+
+  private call({ kernel }: SimulatedNode, name: string, data: Marks): Promise<Marks> {
+    return kernel.call(name, { pattern: 'mark', data, timeoutMs: undefined, chain: [] }) as Promise<Marks>;
+  }
+
+  private anyNode(): SimulatedNode {
+    return this.anyOf(this.swarm.alive.filter(({ kernel }) => isUp(kernel)));
+  }
+
+  private anyOf<T>(items: readonly T[]): T {
+    return items[Math.floor(this.swarm.random() * items.length)]!;
+  }
+
+  private isEachRunning(times: number): boolean {
+    return [...this.answered.keys()].every((name) => {
+      const rows = this.swarm.ownRows(name);
+      return rows.length === times && rows.every(({ status }) => status === RowStatus.running);
+    });
+  }
+
+  /** A node that is alone has nobody to hold its copies. */
+  private recovered(): Promise<void> {
+    const { swarm } = this;
+    return this.until(
+      'each worker runs once and has a copy',
+      () => (swarm.alive.length === 1 || areStatesHeld(swarm)) && this.isEachRunning(1),
+    );
+  }
+
+  private async until(what: string, condition: () => boolean): Promise<void> {
+    const { swarm } = this;
+    for (const end = swarm.now + WAIT_MS; !condition(); await swarm.advance(1))
+      if (swarm.now >= end) throw new Error(`it never became true that ${what}`);
+  }
+
+  private async check(): Promise<void> {
+    const { swarm, answered } = this;
+    const caller = this.anyNode();
+    const checks = Array.from(answered, async ([name, { marks }]) => {
+      const found = await this.call(caller, name, {});
+      for (const [key, value] of Object.entries(marks))
+        if ((found[key] ?? 0) < value)
+          this.violations.push(`P9: at the end "${name}" lacks the change "${key}"`);
+    });
+    await swarm.settle(Promise.all(checks));
+    const held = (): number => swarm.alive.reduce((sum, { kernel }) => sum + kernel.inspect().copies.held, 0);
+    await this.until('each worker has one copy', () => held() === answered.size);
+  }
+}
