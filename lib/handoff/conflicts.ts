@@ -325,7 +325,7 @@ export class Conflicts {
 
   /** Gives the offered state to the winner on this node, once. */
   private async takeOffer(from: NodeId, [name, winnerFence, loserFence, state]: Offer): Promise<void> {
-    const { rows, host, handoff, logger, states, clock } = this.parts;
+    const { rows, host, handoff, logger } = this.parts;
     const key = `${from} ${loserFence} ${name}`;
     let merged = this.merged.get(key);
     if (!merged) {
@@ -340,11 +340,7 @@ export class Conflicts {
       const merging = fields
         ? host.mergeFields(name, fields, handoff.timeoutMs)
         : host.mergeState(name, state, handoff.timeoutMs);
-      // The offer may arrive before the row of the other activation, and the merged state has to outrank its copies.
-      clock.observe(loserFence);
-      // The other activation ends when this one can no longer lose what it has taken in.
-      const save = (): Promise<boolean> =>
-        new Promise((held) => states.outrankOthers(row, () => held(true), clock.next()));
+      const save = (): Promise<boolean> => this.saveMerged(row, loserFence).then(() => true);
       merged = merging.then(save, (error: unknown) => {
         // The worker never got the state, because it was busy or has ended.
         if (error instanceof WorkerBusyError || rows.get(name)?.fence !== winnerFence) return false;
@@ -357,5 +353,17 @@ export class Conflicts {
     // The worker never got the state, so the next offer counts as the first.
     if (!isTaken) this.merged.delete(key);
     this.resultBatches.add(from, [name, loserFence, isTaken ? 1 : 0]);
+  }
+
+  /** Resolves when the winner can no longer lose what it has taken in, so that the other activation may end. */
+  private async saveMerged(row: Row, loserFence: number): Promise<void> {
+    const { states, clock, host } = this.parts;
+    // The offer may arrive before the row of the other activation, and the merged state has to outrank its copies.
+    clock.observe(loserFence);
+    await new Promise<void>((held) => states.outrankOthers(row, held, clock.next()));
+    if (!host.stateOf(row.name)) return;
+    // The end of a conflict gives the row a token above these copies. That is needed also if the other row has gone already.
+    this.contested.add(row.name);
+    this.check(row.name);
   }
 }

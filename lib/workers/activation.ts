@@ -27,6 +27,7 @@ import type { Body, Message } from './message.js';
 import { MessageContext } from './message.context.js';
 import { type ContextSource, ActivationContext } from './activation.context.js';
 import type { ReminderTime } from './reminder-time.js';
+import { WorkerBusyError } from './worker-busy.error.js';
 import { StateReturn, type StateOwner } from './state-return.js';
 import { type Effect, type ActivationStatus, whyStale } from './stale-activation.js';
 import type { WorkerContext } from './worker-context.js';
@@ -120,7 +121,7 @@ export class Activation
   }
 
   get runsHandler(): boolean {
-    return this.mailbox.isBusy;
+    return this.mailbox.isBusy || this.currentPause?.hasGrantedAccess === true;
   }
 
   /** The state of which other nodes hold copies. */
@@ -364,16 +365,13 @@ export class Activation
     } catch {
       // The state never leaves this worker, so no copy is needed.
     }
-    return this.runAndSave(() => definition.stay?.(instance, copy));
+    return this.runMethod(() => definition.stay?.(instance, copy));
   }
 
-  /** Runs a method that gives the worker a state, and saves the fields as after a message: an idle worker may never get another one. */
-  private async runAndSave(method: () => unknown): Promise<void> {
-    try {
-      await this.runMethod(method);
-    } finally {
-      this.fields?.saveChanges();
-    }
+  /** Saves what `conflict` or `stay` has changed: an idle worker may never get another message. */
+  accessEnded(): void {
+    this.fields?.saveChanges();
+    this.wake();
   }
 
   /** See `WorkerHost.packFields`. */
@@ -395,8 +393,16 @@ export class Activation
       await this.merge(
         () => Object.fromEntries(this.runMethod(() => unpackedFields(type, fields, values))),
         timeoutMs,
-      );
-    if (reminders === undefined) return;
+      ).catch((error: unknown) => {
+        // The other activation ends although `conflict` has failed. Only a worker that was busy gets the state again.
+        if (!(error instanceof WorkerBusyError)) this.mergeReminders(reminders);
+        throw error;
+      });
+    this.mergeReminders(reminders);
+  }
+
+  private mergeReminders(reminders: unknown): void {
+    if (reminders === undefined || this.isEnded) return;
     this.fields ??= new ActivationFields(this, {}, {});
     this.fields.reminders.merge(reminders as readonly KeptReminder[]);
     this.fields.saveChanges();
@@ -408,7 +414,9 @@ export class Activation
     if (this.isEnded || !instance || !this.isStarted) throw this.refusal();
     if (isPinned || !definition.conflict) return;
     const state = stateOf();
-    const merge = (): Promise<void> => this.runAndSave(() => definition.conflict?.(instance, state));
+    const merge = async (): Promise<void> => {
+      await this.runMethod(() => definition.conflict?.(instance, state));
+    };
     await this.ensurePause().runExclusively(timeoutMs, async (leftMs) =>
       this.ensurePause().runMethod('conflict', leftMs, merge),
     );

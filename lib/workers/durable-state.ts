@@ -5,7 +5,7 @@ import { areSameBytes, bytesOf, type KeptBytes } from '../payload/kept-bytes.js'
 
 /** Dependencies of a durable state on its worker. */
 export interface DurableStateOwner {
-  /** Whether a message handler runs. */
+  /** Whether a message handler, `conflict` or `stay` runs. The fields are encoded when it ends. */
   readonly runsHandler: boolean;
   /** Monotonic time. */
   now(): number;

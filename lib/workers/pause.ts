@@ -20,6 +20,8 @@ export interface PauseOwner {
   lateFailure(phase: string, error: unknown): void;
   /** Messages, or the next method that waits for exclusive access, may be able to run now. */
   wake(): void;
+  /** As `wake`, after a method with exclusive access has ended or timed out. */
+  accessEnded(): void;
 }
 
 /**
@@ -56,6 +58,11 @@ export class Pause {
     return (
       (this.paused && !this.letsMessagesIn) || this.isAccessGranted || this.nextForAccess() !== undefined
     );
+  }
+
+  /** Whether a method has exclusive access. */
+  get hasGrantedAccess(): boolean {
+    return this.isAccessGranted;
   }
 
   get isUnused(): boolean {
@@ -120,7 +127,7 @@ export class Pause {
         if (outcome === 'reached') {
           const ended = (): void => {
             this.isAccessGranted = false;
-            this.owner.wake();
+            this.owner.accessEnded();
           };
           work(until - this.runtime.now())
             .finally(ended)
