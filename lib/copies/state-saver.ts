@@ -60,6 +60,8 @@ interface Backup {
   /** The newest revision from which a message may have been answered. */
   answered: number;
   isLacking: boolean;
+  /** Whether the state lacks a copy that a chosen node is going to hold. */
+  isCopying: boolean;
   /** Whether the state needs a new holder, and waits for room in the `CopyWindow`. */
   awaitsCopy: boolean;
 }
@@ -94,6 +96,7 @@ export class StateSaver {
   private readonly largeStates = new WeakSet<SavedStateSource>();
   private lastId = 0;
   private lackingCount = 0;
+  private copyingCount = 0;
   private readonly scan: RepeatedScan<Backup>;
   private readonly window: CopyWindow<Backup>;
   /** Whether there are other nodes that can hold copies. */
@@ -118,9 +121,9 @@ export class StateSaver {
     return this.lackingCount;
   }
 
-  /** Whether copies are on their way to nodes that lack them. */
-  get isCopying(): boolean {
-    return this.lackingCount > 0 && this.hasOthers;
+  /** How many of them wait for copies. The others have all copies that the present nodes can hold. */
+  get copying(): number {
+    return this.copyingCount;
   }
 
   /** A worker has a revision that other nodes do not hold. */
@@ -148,6 +151,7 @@ export class StateSaver {
       answeredBefore: 0,
       answered: lacksCopies ? state.revision : 0,
       isLacking: false,
+      isCopying: false,
       awaitsCopy: false,
     };
     this.backups.set(name, backup);
@@ -168,7 +172,7 @@ export class StateSaver {
     if (!backup) return;
     this.backups.delete(name);
     backup.awaitsCopy = false;
-    this.setLacking(backup, false);
+    this.setLacking(backup, false, false);
     if (endsRegistration) return;
     const { registration, fence, state } = backup;
     const { revision, bytes } = state;
@@ -281,13 +285,14 @@ export class StateSaver {
     if (added === undefined || !state.isHeld || holders.some(({ isSaving }) => isSaving))
       return this.chooseHolders(backup, chosen);
     backup.awaitsCopy = true;
-    this.setLacking(backup, this.areTooFew(alive, backup));
+    this.countCopies(backup, alive, chosen);
     this.window.add(backup, added);
   }
 
   /** Returns the size of the state if it is now on its way to the node. */
   private beginCopy(backup: Backup, node: NodeId): number | undefined {
-    if (!backup.awaitsCopy) return undefined;
+    // Without a link all states would pile up behind the window. The scan that follows each broken link queues them again.
+    if (!backup.awaitsCopy || !this.parts.members.get(node)?.linked) return undefined;
     this.chooseHolders(backup);
     const isSent = backup.holders.some((holder) => holder.node === node && holder.isSaving);
     return isSent ? backup.state.bytes.length : undefined;
@@ -420,7 +425,7 @@ export class StateSaver {
       backup.holders = future;
       this.nameHolders(backup, false);
     }
-    this.setLacking(backup, this.areTooFew(backup.holders, backup));
+    this.countCopies(backup, backup.holders, chosen);
     // Last, because the answers that leave now may end the worker.
     state.held(held);
   }
@@ -430,15 +435,20 @@ export class StateSaver {
     return holdAll(chosen, answered);
   }
 
-  /** Whether too few of these holders have everything that was answered. */
-  private areTooFew(holders: readonly Holder[], { answered }: Backup): boolean {
-    return heldBy(holders, Math.max(this.parts.acks, 1)) < answered;
+  /** Notes whether too few of these holders have everything that was answered. */
+  private countCopies(backup: Backup, holders: readonly Holder[], chosen: readonly NodeId[]): void {
+    const wanted = Math.max(this.parts.acks, 1);
+    let copies = 0;
+    for (const { confirmed } of holders) if (confirmed >= backup.answered) copies++;
+    const isLacking = backup.answered > 0 && copies < wanted;
+    this.setLacking(backup, isLacking, isLacking && copies < chosen.length);
   }
 
-  private setLacking(backup: Backup, isLacking: boolean): void {
-    if (backup.isLacking === isLacking) return;
+  private setLacking(backup: Backup, isLacking: boolean, isCopying: boolean): void {
+    this.lackingCount += Number(isLacking) - Number(backup.isLacking);
+    this.copyingCount += Number(isCopying) - Number(backup.isCopying);
     backup.isLacking = isLacking;
-    this.lackingCount += isLacking ? 1 : -1;
+    backup.isCopying = isCopying;
   }
 }
 

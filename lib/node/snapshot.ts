@@ -26,7 +26,7 @@ export function pendingWorkOf(assembly: Assembly): string | undefined {
     moves: rebalancer.size,
     arrivals: incomingMoves.size,
     conflicts: conflicts.size,
-    copies: saver.isCopying ? saver.lacking : 0,
+    copies: saver.copying,
   };
   const queues = Object.entries(busy).filter(([, size]) => size > 0);
   return queues.length > 0 ? queues.map(([queue, size]) => `${size} ${queue}`).join(', ') : undefined;

@@ -54,6 +54,18 @@ describe('when the holder of many states has died', () => {
     expect(lacking()).toBe(200);
   });
 
+  it('the swarm settles although too few nodes are left for `acks` copies', async () => {
+    const { swarm, owner, lacking } = await holderDied(10, 10, { kernel: { acks: 2 } });
+    await swarm.settle(owner.kernel.settled({}));
+    expect(lacking()).toBe(10);
+  });
+
+  it('the swarm settles only when all copies are made', async () => {
+    const { swarm, owner, held } = await holderDied(300, 200, { bytesPerMs: 100 });
+    await swarm.settle(owner.kernel.settled({}));
+    expect(held()).toBe(300);
+  });
+
   it('only a few large states are on their way at a time', async () => {
     let unconfirmed = 0;
     let most = 0;
@@ -72,9 +84,11 @@ describe('when the holder of many states has died', () => {
     expect(await until(() => lacking() === 0)).toBeLessThan(1_000);
   });
 
-  it('the copies go on after the link to the new holder has broken', async () => {
+  it('the copies go on, a few at a time, after the link to the new holder has broken', async () => {
     const { swarm, owner, heir, lacking, held, until } = await holderDied(200, 10);
     swarm.network.breakLink(owner.key, heir.key);
+    await until(() => held() > WINDOW_STATES);
+    expect(held()).toBeLessThanOrEqual(3 * WINDOW_STATES);
     await until(() => lacking() === 0);
     expect(held()).toBe(200);
   });
