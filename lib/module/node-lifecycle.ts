@@ -96,6 +96,7 @@ export class SwarmNodeLifecycle {
     ];
     this.node = { kernel, monitor, options: resolved, runtime: parts.runtime, jobs, warnings };
     this.holder.setKernel(kernel, (instance) => explorer.definitionFor(instance), monitor);
+    given.nodeBuilt?.(() => this.stop());
   }
 
   /** Listens, joins and logs one line. Resolves when the node is up, or after `joinTimeoutMs`. */

@@ -16,6 +16,8 @@ export interface TestParts {
   readonly runtime?: Runtime;
   readonly logger?: KernelLogger;
   readonly createKernel?: (options: KernelOptions, parts: KernelParts) => Kernel;
+  /** Gets a function that stops the node, because Nest returns no application to close if its boot fails. */
+  readonly nodeBuilt?: (stop: () => Promise<void>) => void;
 }
 
 /** Returns the parts that a test has put into the options; empty in production. */

@@ -5,7 +5,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { DynamicModule, INestApplicationContext, LoggerService, LogLevel, Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import type { DiscoveryProvider } from '../discovery/discovery-provider.interface.js';
-import { KernelNode } from '../node/kernel-node.js';
 import type { Kernel } from '../node/kernel.interface.js';
 import { NodeRuntime } from '../runtime/node.runtime.js';
 import type { KernelLogger, Runtime } from '../runtime/runtime.interface.js';
@@ -124,11 +123,11 @@ export class SwarmTestCluster {
     const boots = await Promise.allSettled(
       nodes.map(async (node, index) => {
         const runtime = new SeededRuntime(seed * size + index);
-        let kernel: Kernel | undefined;
+        let stopNode: (() => Promise<void>) | undefined;
         const parts: TestParts & { readonly runtime: Runtime } = {
           transport: network.transport(node.address),
           runtime,
-          createKernel: (kernelOptions, kernelParts) => (kernel = new KernelNode(kernelOptions, kernelParts)),
+          nodeBuilt: (stop) => (stopNode = stop),
           ...(logger === false && { logger: SILENT }),
         };
         const given = optionsOf(node.address, addresses, parts);
@@ -140,12 +139,12 @@ export class SwarmTestCluster {
         } catch (error) {
           // A hook of another module may have failed after the node was up. Nobody else can stop the node,
           // because the application is not returned.
-          await kernel?.stop();
+          await stopNode?.();
           throw error;
         }
         // Such a node would use real sockets or no swarm at all, and later steps of the test would fail with
         // misleading errors.
-        if (!kernel) throw new Error(unusedOptions(index));
+        if (!stopNode) throw new Error(unusedOptions(index));
       }),
     );
     try {

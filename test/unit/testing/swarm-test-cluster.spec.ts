@@ -11,7 +11,8 @@ import {
 } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { EMPTY, of } from 'rxjs';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { NodeMonitor } from '../../../lib/monitoring/node-monitor.js';
 import {
   AlreadyRegisteredError,
   type DieReason,
@@ -449,6 +450,9 @@ describe('errors of handlers', () => {
 
 describe('SwarmTestCluster', () => {
   it('stops all nodes if a hook fails after the nodes are up', async () => {
+    // The timer of a monitor would keep the process alive.
+    const monitorsClosed = vi.spyOn(NodeMonitor.prototype, 'close');
+    onTestFinished(() => monitorsClosed.mockRestore());
     let hooks = 0;
     const swarms: SwarmCluster[] = [];
     @Injectable()
@@ -469,6 +473,7 @@ describe('SwarmTestCluster', () => {
     });
     await expect(faulty).rejects.toThrow('no database');
     expect(swarms).toHaveLength(2);
+    expect(monitorsClosed).toHaveBeenCalledTimes(2);
     for (const swarm of swarms) expect(() => swarm.ownerOf('x')).toThrow(ShuttingDownError);
   });
 
