@@ -218,6 +218,9 @@ export class Conflicts {
         isPacked = true;
         continue;
       }
+      // This worker was stopped after it had packed its state. The winner takes a state only when it runs, and does not start while this
+      // row is there.
+      if (row.isSuspended && winner.isSuspended) packed = {};
       let given = this.canTakeState(row, winner) ? this.stateFor(winner, packed) : null;
       if (given && this.isTooLarge(row, winner, given)) {
         packed = {};
