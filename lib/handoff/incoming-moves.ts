@@ -18,6 +18,7 @@ import {
 import { splitState } from '../protocol/moved-state.js';
 import type { NodeId, NodeInfo } from '../protocol/node-info.js';
 import { rowContentOf, type RowContent } from '../protocol/row-content.js';
+import type { Failover } from '../registration/failover.js';
 import { FrameBatches } from '../tracker/frame-batches.js';
 import type { HandoffParts } from './handoff-parts.js';
 
@@ -54,7 +55,10 @@ export class IncomingMoves {
   private isRequestDue = false;
   private isClosed = false;
 
-  constructor(private readonly parts: HandoffParts) {
+  constructor(
+    private readonly parts: HandoffParts,
+    private readonly failover: Pick<Failover, 'keepGroups'>,
+  ) {
     const { runtime, sender } = parts;
     this.deadlines = new Deadlines(runtime);
     this.results = new FrameBatches(
@@ -373,32 +377,28 @@ export class IncomingMoves {
    * Whether the source has died without releasing the worker. It may have aborted this move and changed the state since. The worker then
    * starts with the newest copy, as after any crash.
    */
-  private isLeftToFailover({ row, source, isSourceDown, isCommitted, isDurable }: IncomingMove): boolean {
+  private isLeftToFailover(move: IncomingMove): boolean {
+    const { row, isSourceDown, isCommitted, isDurable } = move;
     if (!isSourceDown || isCommitted) return false;
     // A temporary worker has ended with its node.
     if (!row.outlivesNode) return true;
-    return (
-      isDurable &&
-      this.parts.index
-        .rowsOf(row.name)
-        .some((other) => other.orphaned && other.node === source && other.registration === row.registration)
-    );
+    return isDurable && this.orphanOf(move) !== undefined;
+  }
+
+  /** The row that the dead source has left of the worker. */
+  private orphanOf({ row: { name, registration }, source }: IncomingMove): Row | undefined {
+    return this.parts.index
+      .rowsOf(name)
+      .find((row) => row.orphaned && row.node === source && row.registration === registration);
   }
 
   /**
    * The groups that the worker had at its dead source, which may have changed after the state was packed, with the changes that
    * were made here since.
    */
-  private groupsOf({
-    row: { name, registration, groups },
-    source,
-    groupChanges = new Map(),
-  }: IncomingMove): string[] {
-    const sourceRow = this.parts.index
-      .rowsOf(name)
-      .find((row) => row.orphaned && row.node === source && row.registration === registration);
-    const joined = new Set(sourceRow?.groups ?? groups);
-    for (const [group, joins] of groupChanges) {
+  private groupsOf(move: IncomingMove): string[] {
+    const joined = new Set((this.orphanOf(move) ?? move.row).groups);
+    for (const [group, joins] of move.groupChanges ?? []) {
       if (joins) joined.add(group);
       else joined.delete(group);
     }
@@ -418,8 +418,11 @@ export class IncomingMoves {
   }
 
   /** The worker continues at its source, or starts elsewhere. What it has opened here is closed. */
-  private abort({ row }: IncomingMove): void {
+  private abort(move: IncomingMove): void {
     const { rows, host, idleWaiters } = this.parts;
+    const { row } = move;
+    const orphan = move.groupChanges && this.orphanOf(move);
+    if (orphan) this.failover.keepGroups(orphan, this.groupsOf(move));
     this.moves.delete(row.name);
     host.stop(row.name, 'moved');
     rows.untrack(row, UntrackReason.withdrawn);

@@ -477,7 +477,7 @@ export function assemble(
     handoff: options.handoff,
   };
   const outgoingMoves = new OutgoingMoves(handoff);
-  const incomingMoves = new IncomingMoves(handoff);
+  const incomingMoves = new IncomingMoves(handoff, failover);
   const conflicts = new Conflicts(handoff, outgoingMoves);
   // Uses the unlimited logger: messages about the node itself must appear however many were logged about its
   // workers.

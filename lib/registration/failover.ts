@@ -13,6 +13,8 @@ import type { Starts } from './starts.js';
 const RESCAN_MS = 1_000;
 
 export class Failover {
+  /** Groups that have changed here since the node of an orphan died. */
+  private readonly changedGroups = new WeakMap<Row, readonly string[]>();
   readonly slots: RestartSlots;
   /** Orphans that this node has to start, by registration. Those whose start has begun are in `starting`. */
   private readonly queue = new FifoMap<string, Row>();
@@ -28,6 +30,11 @@ export class Failover {
     private readonly tombstoneQuery: TombstoneQuery,
   ) {
     this.slots = new RestartSlots(parts.runtime, () => this.startLater());
+  }
+
+  /** A move of the orphan's worker to this node has failed, after its groups were changed here. The worker starts in these groups. */
+  keepGroups(orphan: Row, groups: readonly string[]): void {
+    this.changedGroups.set(orphan, groups);
   }
 
   /** Number of orphans that this node has to start. A scan that may find more counts as one. */
@@ -91,7 +98,8 @@ export class Failover {
 
   private async start(row: Row): Promise<void> {
     const { runtime, registerTimeoutMs, placements, index, self, logger, history, trace } = this.parts;
-    const { name, type, args, registration, groups, node } = row;
+    const { name, type, args, registration, node } = row;
+    const groups = this.changedGroups.get(row) ?? row.groups;
     const crashes = latestCrashes(index, row);
     const isWanted = (): boolean => placements.ownerOf(name, type) === self && this.mayStart(row);
     this.starting.add(registration);

@@ -38,6 +38,14 @@ const FOUND = [
   ],
   [160_085_940, 'an unregistered name was shown for seconds by a node that had missed its last move'],
   [170_028_641, 'joining a group timed out, because another node left it for the worker at once'],
+  [
+    210_049_793,
+    'a worker lost a group that it had joined after its source died, because its move then failed',
+  ],
+  [
+    210_091_344,
+    'two stopped workers of one name waited for each other, because one had packed its state before',
+  ],
 ] as const;
 
 it.each(FOUND)('seed %s keeps its promises: %s', async (seed) => {
