@@ -4,7 +4,7 @@ import type { Hello } from './node-info.js';
  * The protocol versions that this build speaks. A released version is frozen, because a node closes the link when it receives a
  * frame, field, or value that it doesn't know.
  */
-export const PROTOCOL = { min: 4, max: 6 } as const;
+export const PROTOCOL = { min: 4, max: 7 } as const;
 
 /**
  * The protocol version that introduced each frame, and each field or value that was added later. This is the
@@ -74,7 +74,7 @@ export const SINCE = {
   'NodeInfo.entry': 5,
   'Batch.tag': 5,
 
-  // Unreleased: every new frame, field, and value belongs here.
+  // Release 0.3.0
   Cancel: 6,
   StreamItems: 6,
   StreamCredit: 6,
@@ -88,6 +88,8 @@ export const SINCE = {
   'Call.attempt': 6,
   'NodeInfo.retryable': 6,
   'FoundStates.doubts': 6,
+
+  // Unreleased: every new frame, field, and value belongs here.
 } as const;
 
 /** A frame, field, or value of the protocol. */
