@@ -14,7 +14,11 @@ const USED = 'This is a breaking change: existing applications depend on the rel
 const COMPILED_WITHIN_MS = 180_000;
 
 /** The module that exports `resolveOptions` in each release. */
-const RESOLUTIONS = { '0.1.0': 'swarm-options.resolution', '0.2.0': 'options/resolve-options' };
+const RESOLUTIONS = {
+  '0.1.0': 'swarm-options.resolution',
+  '0.2.0': 'options/resolve-options',
+  '0.3.0': 'nest/options/resolve-options',
+};
 
 const require = createRequire(import.meta.url);
 let before: Library;

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 export const RELEASES = {
   '0.1.0': { package: 'nestjs-swarm-released', protocol: 4 },
   '0.2.0': { package: 'nestjs-swarm-0.2', protocol: 5 },
+  '0.3.0': { package: 'nestjs-swarm-0.3', protocol: 6 },
 } as const;
 
 export type Release = keyof typeof RELEASES;

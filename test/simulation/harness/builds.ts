@@ -1,7 +1,8 @@
-// The library builds that simulated nodes can run: the current code and, to simulate upgrades, the latest
-// release.
+// The library builds that simulated nodes can run: the current code and, to simulate upgrades, the
+// unmodified releases.
+import { SwarmError } from '../../../lib/common/errors/index.js';
 import { IgnoreList } from '../../../lib/kernel/cluster/ignore-list.js';
-import { fromWireError } from '../../../lib/kernel/messaging/wire-error.js';
+import { fromWireError, type toWireError } from '../../../lib/kernel/messaging/wire-error.js';
 import { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
 import { FrameDecoder, FrameEncoder, type EncodedFrame } from '../../../lib/protocol/codec/frame-codec.js';
 import { createPayloadCodec } from '../../../lib/common/payload/payload-codec.js';
@@ -15,20 +16,57 @@ import type {
   TransportSnapshot,
 } from '../../../lib/protocol/transport.interface.js';
 import type { StoreBackend } from '../../../lib/stores/index.js';
-import { assertMayAct } from '../../../lib/kernel/workers/call-scope.js';
+import { assertMayAct, scopeStorage } from '../../../lib/kernel/workers/call-scope.js';
 import { readDecision, type HandoffDecision } from '../../../lib/kernel/workers/handoff-decision.js';
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
 import { releasedModule, RELEASES } from '../../released/released-build.js';
 
+/** Where each release that can be simulated keeps its modules, below `dist`. */
+const MODULES = {
+  '0.2.0': {
+    node: 'node/kernel-node',
+    host: 'workers/local-worker.host',
+    ignoreList: 'cluster/ignore-list',
+    payloads: 'payload/payload.codec',
+    scope: 'workers/call-scope',
+    codec: 'protocol/codec/frame.codec',
+    decisions: 'workers/handoff-decision',
+    errors: 'errors/index',
+    wireErrors: 'messaging/wire-error',
+    stores: 'stores/store-backend',
+  },
+  '0.3.0': {
+    node: 'kernel/assembly/kernel-node',
+    host: 'kernel/workers/local-worker-host',
+    ignoreList: 'kernel/cluster/ignore-list',
+    payloads: 'common/payload/payload-codec',
+    scope: 'kernel/workers/call-scope',
+    codec: 'protocol/codec/frame-codec',
+    decisions: 'kernel/workers/handoff-decision',
+    errors: 'common/errors/index',
+    wireErrors: 'kernel/messaging/wire-error',
+    stores: 'stores/store-backend',
+  },
+} as const;
+
+export type SimulatedRelease = keyof typeof MODULES;
+
+export const LATEST_RELEASE: SimulatedRelease = '0.3.0';
+
+export const SIMULATED_RELEASES = Object.keys(MODULES) as SimulatedRelease[];
+
 /** The parts of a library build that a simulated node needs. */
 export interface SimulatedBuild {
-  readonly isReleased: boolean;
+  /** The build's version, or `undefined` for the current code. */
+  readonly release: SimulatedRelease | undefined;
   readonly KernelNode: typeof KernelNode;
   readonly LocalWorkerHost: typeof LocalWorkerHost;
   readonly IgnoreList: typeof IgnoreList;
   readonly createPayloadCodec: typeof createPayloadCodec;
   readonly assertMayAct: typeof assertMayAct;
+  readonly scopeStorage: typeof scopeStorage;
+  readonly SwarmError: typeof SwarmError;
   /** Connects a node of this build to the simulated network. */
   transport(network: Transport): Transport;
   /** Adapts a simulated database client to this build. */
@@ -40,92 +78,106 @@ export interface SimulatedBuild {
 }
 
 export const CURRENT: SimulatedBuild = {
-  ...{ isReleased: false, KernelNode, LocalWorkerHost, IgnoreList, createPayloadCodec, assertMayAct },
+  release: undefined,
+  SwarmError,
+  ...{ KernelNode, LocalWorkerHost, IgnoreList, createPayloadCodec, assertMayAct, scopeStorage },
   transport: (network) => network,
   store: (client) => client,
   definition: (definition) => definition,
   kernel: (kernel) => kernel,
 };
 
-const RELEASE = '0.2.0';
-const RELEASED_PROTOCOL = RELEASES[RELEASE].protocol;
-
 type Codec = typeof import('../../../lib/protocol/codec/frame-codec.js');
 type Decisions = typeof import('../../../lib/kernel/workers/handoff-decision.js');
 
-const [node, host, ignoreList, payloads, scope, codec, decisions, errors, stores] = await Promise.all([
-  releasedModule<Pick<SimulatedBuild, 'KernelNode'>>(RELEASE, 'node/kernel-node'),
-  releasedModule<Pick<SimulatedBuild, 'LocalWorkerHost'>>(RELEASE, 'workers/local-worker.host'),
-  releasedModule<Pick<SimulatedBuild, 'IgnoreList'>>(RELEASE, 'cluster/ignore-list'),
-  releasedModule<Pick<SimulatedBuild, 'createPayloadCodec'>>(RELEASE, 'payload/payload.codec'),
-  releasedModule<Pick<SimulatedBuild, 'assertMayAct'>>(RELEASE, 'workers/call-scope'),
-  releasedModule<Codec>(RELEASE, 'protocol/codec/frame.codec'),
-  releasedModule<Decisions>(RELEASE, 'workers/handoff-decision'),
-  releasedModule<typeof import('../../../lib/common/errors/index.js')>(RELEASE, 'errors/index'),
-  releasedModule<{ readonly StoreBackend: typeof StoreBackend }>(RELEASE, 'stores/store-backend'),
-]);
-
-export const RELEASED: SimulatedBuild = {
-  isReleased: true,
-  KernelNode: node.KernelNode,
-  LocalWorkerHost: host.LocalWorkerHost,
-  IgnoreList: ignoreList.IgnoreList,
-  createPayloadCodec: payloads.createPayloadCodec,
-  transport: (network) => new ReleasedTransport(network),
-  // The release accepts only instances of its own class.
-  store: (client) => new Proxy(client, { getPrototypeOf: () => stores.StoreBackend.prototype }),
-  definition: ({ begin, ...definition }) => ({
-    ...definition,
-    ...(begin && { begin: async (instance: object) => releasedDecision(await begin(instance)) }),
-  }),
-  assertMayAct: (what) => translating(() => scope.assertMayAct(what)),
-  kernel: (kernel) =>
-    new Proxy(kernel, {
-      get(target, key) {
-        const value: unknown = translating(() => Reflect.get(target, key, target));
-        if (typeof value !== 'function') return value;
-        return (...args: unknown[]) => translating(() => Reflect.apply(value, target, args) as unknown);
-      },
-    }),
-};
-
-function releasedDecision(decision: unknown): HandoffDecision<unknown> {
-  const read = readDecision(decision);
-  if (read?.kind === 'resume') return decisions.resume(read.state);
-  return read?.kind === 'restart' ? decisions.restart() : decisions.ignore();
-}
-
 const REFS: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
 
-/**
- * Runs `work` and converts errors from the released build to the current build's classes, as if they came
- * from another node.
- */
-function translating<T>(work: () => T): T {
-  const fail = (error: unknown): never => {
-    if (!(error instanceof errors.SwarmError)) throw error;
-    const { code, message } = error;
-    throw fromWireError({ code, message, details: { ...error } }, REFS);
-  };
-  try {
-    const value = work();
-    return value instanceof Promise ? (value.catch(fail) as T) : value;
-  } catch (error) {
-    return fail(error);
+async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild> {
+  const paths = MODULES[release];
+  const [node, host, ignoreList, payloads, scope, codec, decisions, errors, wireErrors, stores] =
+    await Promise.all([
+      releasedModule<Pick<SimulatedBuild, 'KernelNode'>>(release, paths.node),
+      releasedModule<Pick<SimulatedBuild, 'LocalWorkerHost'>>(release, paths.host),
+      releasedModule<Pick<SimulatedBuild, 'IgnoreList'>>(release, paths.ignoreList),
+      releasedModule<Pick<SimulatedBuild, 'createPayloadCodec'>>(release, paths.payloads),
+      releasedModule<Pick<SimulatedBuild, 'assertMayAct' | 'scopeStorage'>>(release, paths.scope),
+      releasedModule<Codec>(release, paths.codec),
+      releasedModule<Decisions>(release, paths.decisions),
+      releasedModule<typeof import('../../../lib/common/errors/index.js')>(release, paths.errors),
+      releasedModule<{ readonly toWireError: typeof toWireError }>(release, paths.wireErrors),
+      releasedModule<{ readonly StoreBackend: typeof StoreBackend }>(release, paths.stores),
+    ]);
+
+  function releasedDecision(decision: unknown): HandoffDecision<unknown> {
+    const read = readDecision(decision);
+    if (read?.kind === 'resume') return decisions.resume(read.state);
+    return read?.kind === 'restart' ? decisions.restart() : decisions.ignore();
   }
+
+  /** Runs `work` and converts the release's errors to the current classes, as if they came from another node. */
+  function translating<T>(work: () => T): T {
+    const fail = (error: unknown): never => {
+      throw error instanceof errors.SwarmError ? fromWireError(wireErrors.toWireError(error), REFS) : error;
+    };
+    try {
+      const value = work();
+      return value instanceof Promise ? (value.catch(fail) as T) : value;
+    } catch (error) {
+      return fail(error);
+    }
+  }
+
+  return {
+    release,
+    KernelNode: node.KernelNode,
+    LocalWorkerHost: host.LocalWorkerHost,
+    IgnoreList: ignoreList.IgnoreList,
+    createPayloadCodec: payloads.createPayloadCodec,
+    scopeStorage: scope.scopeStorage,
+    SwarmError: errors.SwarmError,
+    transport: (network) => new ReleasedTransport(network, codec, RELEASES[release].protocol),
+    // The release accepts only instances of its own class.
+    store: (client) => new Proxy(client, { getPrototypeOf: () => stores.StoreBackend.prototype }),
+    definition: ({ begin, ...definition }) => ({
+      ...definition,
+      ...(begin && { begin: async (instance: object) => releasedDecision(await begin(instance)) }),
+    }),
+    assertMayAct: (what) => translating(() => scope.assertMayAct(what)),
+    kernel: (kernel) =>
+      new Proxy(kernel, {
+        get(target, key) {
+          const value: unknown = translating(() => Reflect.get(target, key, target));
+          if (typeof value !== 'function') return value;
+          return (...args: unknown[]) => translating(() => Reflect.apply(value, target, args) as unknown);
+        },
+      }),
+  };
 }
 
+export const RELEASED: Readonly<Record<SimulatedRelease, SimulatedBuild>> = {
+  '0.2.0': await releasedBuild('0.2.0'),
+  '0.3.0': await releasedBuild('0.3.0'),
+};
+
 /**
- * Connects a node running the released build to the network. As between real processes, one build encodes
+ * Connects a node running a release to the network. As between real processes, one build encodes
  * each frame and the other decodes it.
  */
 class ReleasedTransport implements Transport {
-  private readonly theirEncoder = new codec.FrameEncoder();
-  private readonly theirDecoder = new codec.FrameDecoder(RELEASED_PROTOCOL);
+  private readonly theirEncoder: FrameEncoder;
+  private readonly theirDecoder: FrameDecoder;
   private readonly encoder = new FrameEncoder();
-  private readonly decoder = new FrameDecoder(RELEASED_PROTOCOL);
+  private readonly decoder: FrameDecoder;
 
-  constructor(private readonly network: Transport) {}
+  constructor(
+    private readonly network: Transport,
+    codec: Codec,
+    private readonly protocol: number,
+  ) {
+    this.theirEncoder = new codec.FrameEncoder();
+    this.theirDecoder = new codec.FrameDecoder(protocol);
+    this.decoder = new FrameDecoder(protocol);
+  }
 
   open(handlerFor: (bound: Address) => TransportHandler): Promise<void> {
     return this.network.open((bound) => {
@@ -176,7 +228,7 @@ class ReleasedTransport implements Transport {
   }
 
   private received(frame: Frame): Frame {
-    const encoded = this.encoder.encode(frame, undefined, RELEASED_PROTOCOL);
+    const encoded = this.encoder.encode(frame, undefined, this.protocol);
     return this.theirDecoder.decode(encoded.kind, bytesOf(encoded));
   }
 }

@@ -16,8 +16,8 @@ export interface NodeRegistry {
 }
 
 /**
- * Returns a node's registry internals, or `undefined` if the node isn't running. Also works for the latest
- * release.
+ * Returns a node's registry internals, or `undefined` if the node isn't running. Also works for
+ * released builds.
  */
 export function registryOf(kernel: KernelNode): NodeRegistry | undefined {
   const { assembly } = kernel as unknown as { readonly assembly: Assembly | undefined };

@@ -1,14 +1,14 @@
 // Workers whose calls are retried, and the oracle for guarantee P12. Each change has a number, which its handler
 // appends to the worker's ledger. The reply is the entry's position, so a repeated run can't give the same reply.
-import { IdempotencyError, RemoteError, SwarmError } from '../../../lib/common/errors/index.js';
+import { IdempotencyError, RemoteError, type SwarmError } from '../../../lib/common/errors/index.js';
 import type { OutgoingCall } from '../../../lib/kernel/messaging/outgoing-call.js';
-import { scopeStorage } from '../../../lib/kernel/workers/call-scope.js';
 import { wasNotHandled } from '../../../lib/kernel/workers/not-handled.error.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
 } from '../../../lib/kernel/workers/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import type { SimulatedBuild } from './builds.js';
 import { Operations } from './operations.js';
 import { isUp, type SimulatedApp, type SimulatedNode, type SimulatedSwarm } from './simulated-swarm.js';
 
@@ -85,16 +85,17 @@ export class RetriedLedgers {
   write(caller: SimulatedNode, change: Change, timeoutMs: number, failed?: () => void): void {
     const { name, pattern, entry, key } = change;
     const call = { pattern, data: entry, timeoutMs, ...(key !== undefined && { idempotencyKey: key }) };
-    // A released node sends only plain calls.
-    const isRetried = !caller.build.isReleased && (key !== undefined || this.types.get(name) === 'Retried');
+    // A 0.2.0 node sends only plain calls.
+    const isRetried =
+      caller.build.release !== '0.2.0' && (key !== undefined || this.types.get(name) === 'Retried');
     change.mayBeHandled++;
     this.call(caller, name, call, (error, reply) => {
       const thrown = error instanceof RemoteError ? /threw at (\d+)/.exec(error.message) : undefined;
       if (thrown && !isRetried) return undefined;
       if (!error || thrown) return void change.positions.add(Number(thrown ? thrown[1] : reply));
       if (error instanceof IdempotencyError) this.violate(`the repeat of change ${entry} was rejected`);
-      // A released node's errors don't say whether the message was handled.
-      if (wasNotHandled(error) && !caller.build.isReleased) change.mayBeHandled--;
+      // A 0.2.0 node's errors don't say whether the message was handled.
+      if (wasNotHandled(error) && caller.build.release !== '0.2.0') change.mayBeHandled--;
       if (isRetried) this.retriedCallFailed(caller, call, error);
       return failed?.();
     });
@@ -166,18 +167,18 @@ export class RetriedLedgers {
       const position = add(ledger, entry);
       const ms = LONGEST_HANDLER_MS * swarm.random();
       // A timer of the worker saves in the middle of the handler. Release 0.2.0 would save half of the call.
-      const save = (): void => void worker.save().catch(assertSwarmError);
-      if (!build.isReleased) runtime.after(ms / 4, () => scopeStorage.exit(save));
+      const save = (): void => void worker.save().catch((error) => assertSwarmError(build, error));
+      if (build.release !== '0.2.0') runtime.after(ms / 4, () => build.scopeStorage.exit(save));
       return new Promise((resolve) => void runtime.after(ms, () => resolve(position)));
     };
     // Only a recorded call's error acknowledges the change. A plain call gets the error even if the save fails.
     const addAndThrow = (ledger: object, entry: unknown): never => {
       const position = add(ledger, entry);
-      throw new Error(build.isReleased ? 'threw' : `threw at ${position}`);
+      throw new Error(build.release === '0.2.0' ? 'threw' : `threw at ${position}`);
     };
     // Release 0.2.0 doesn't serialize the state of a quorum worker, so it wouldn't undo this change.
     const corrupt = (ledger: object): void => {
-      if (!build.isReleased) (ledger as Ledger).entries.push(() => undefined);
+      if (build.release !== '0.2.0') (ledger as Ledger).entries.push(() => undefined);
     };
     const accepts = 'message';
     return {
@@ -197,6 +198,6 @@ export class RetriedLedgers {
 }
 
 /** A save may fail during a disruption, but only with one of the library's errors. */
-function assertSwarmError(error: unknown): void {
+function assertSwarmError({ SwarmError }: SimulatedBuild, error: unknown): void {
   if (!(error instanceof SwarmError)) throw error;
 }

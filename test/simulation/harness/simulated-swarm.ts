@@ -17,7 +17,7 @@ import type { Hello, Address } from '../../../lib/protocol/node-info.js';
 import type { RefFactory } from '../../../lib/common/payload/payload.interface.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
 import { QuietLogger } from '../../support/quiet.logger.js';
-import { CURRENT, RELEASED, type SimulatedBuild } from './builds.js';
+import { CURRENT, LATEST_RELEASE, RELEASED, type SimulatedBuild, type SimulatedRelease } from './builds.js';
 import { FenceLog } from './fence-log.js';
 import { onceWorker } from './simulated-once.js';
 import { Activations, simulatedWorkers, type OwnRow } from './simulated-worker.js';
@@ -51,6 +51,8 @@ export interface SimulationOptions {
   readonly nodesAt?: (port: number) => SimulatedNodeOptions;
   /** Returns true if the node with this index should run the released build. By default, none does. */
   readonly isReleased?: (index: number) => boolean;
+  /** The version of the released build. Defaults to the latest release. */
+  readonly release?: SimulatedRelease | undefined;
   /**
    * Returns the protocol versions supported by the node with this index, if it runs the current build.
    * Defaults to all.
@@ -167,7 +169,9 @@ export class SimulatedSwarm {
   ): { node: SimulatedNode; started: Promise<void> } {
     const runtime = new VirtualRuntime(this.scheduler, this.options.clocks?.(port));
     const index = this.nodes.length;
-    const build = this.options.isReleased?.(index) ? RELEASED : CURRENT;
+    const build = this.options.isReleased?.(index)
+      ? RELEASED[this.options.release ?? LATEST_RELEASE]
+      : CURRENT;
     const key = `${HOST}:${port}`;
     const logger = new QuietLogger(`n${port}`, () => this.now, this.story);
     const refs: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
@@ -247,7 +251,7 @@ export class SimulatedSwarm {
       pausedMs: 0,
     };
     this.nodes.push(node);
-    this.log(`boot ${key}${build.isReleased ? ', released' : ''}`);
+    this.log(`boot ${key}${build.release ? `, release ${build.release}` : ''}`);
     return { node, started: node.kernel.start() };
   }
 

@@ -46,7 +46,7 @@ export interface StoredOutcome extends Outcome {
   readonly answered: number;
 }
 
-export interface StoredOptions extends Pick<SimulationOptions, 'isReleased'> {
+export interface StoredOptions extends Pick<SimulationOptions, 'isReleased' | 'release'> {
   /** The number of workers. The load and the cost of a run grow with it. */
   readonly names?: number;
 }

@@ -4,6 +4,7 @@ import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { REPLICA_CHANGES, replicaNodeChange } from '../mutations/holders.history.js';
 import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../mutations/quorum-states.history.js';
 import { retriedCalls } from '../mutations/retries.history.js';
+import { LATEST_RELEASE } from '../harness/builds.js';
 import { DISRUPTIONS, storedStates } from '../harness/stored-history.js';
 import {
   durable,
@@ -85,7 +86,12 @@ const RETRIES = [
   unplanned('retries, quorum', (seed) => retriedCalls(seed, { hasQuorum: true })),
   unplanned('retries, store, quorum', (seed) => retriedCalls(seed, { hasStore: true, hasQuorum: true })),
   unplanned('retries, upgrading', (seed) =>
-    retriedCalls(seed, { isUpgrading: true, hasStore: seed % 8 < 4, hasQuorum: seed % 11 < 3 }),
+    retriedCalls(seed, {
+      // Release 0.2.0 keeps no call records, so retries must avoid it.
+      release: seed % 13 < 5 ? '0.2.0' : LATEST_RELEASE,
+      hasStore: seed % 8 < 4,
+      hasQuorum: seed % 11 < 3,
+    }),
   ),
 ];
 

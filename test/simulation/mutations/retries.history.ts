@@ -1,6 +1,7 @@
 // Every node calls workers whose calls are retried, while nodes crash, move their workers, and are partitioned
 // (guarantee P12). Each disruption starts during a burst of calls, so that it interrupts some at every stage.
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import type { SimulatedRelease } from '../harness/builds.js';
 import { advanceUntil, haveRecovered } from '../harness/recovery.js';
 import { RetriedLedgers, type Change, type LedgerType } from '../harness/retried-ledgers.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -43,8 +44,8 @@ export interface RetrySetup {
   readonly hasQuorum?: boolean;
   /** True to persist the state. Workers then sleep between messages if the seed is even. */
   readonly hasStore?: boolean;
-  /** True if about half of the hosts run the released build. */
-  readonly isUpgrading?: boolean;
+  /** The release that about half of the hosts run. By default, all run the current build. */
+  readonly release?: SimulatedRelease;
 }
 
 /**
@@ -59,7 +60,7 @@ export function retriedCalls(
     ? HIDDEN_FAILURES
     : [...HIDDEN_FAILURES, ...ROUGH_FAILURES, ...(setup.hasStore ? STORE_FAILURES : [])],
 ): Promise<Outcome> {
-  const { hasQuorum, hasStore = false, isUpgrading } = setup;
+  const { hasQuorum, hasStore = false, release } = setup;
   const options = {
     strategy: hasQuorum ? QUORUM : undefined,
     idleMs: hasStore && seed % 2 === 0 ? IDLE_MS : undefined,
@@ -71,7 +72,7 @@ export function retriedCalls(
     latencyMs: (random) => 0.5 + random() ** 3 * (seed % 5 === 0 ? 40 : 4),
     clocks: (port) => ({ wallAheadMs: seed % 7 === 0 ? (port % 3) * 2_000 : 0 }),
     nodesAt: (port) => ({ hosting: port !== CLIENT_PORT }),
-    ...(isUpgrading && { isReleased: (index: number) => index > 0 && releasedIn(seed)(index) }),
+    ...(release && { release, isReleased: (index: number) => index > 0 && releasedIn(seed)(index) }),
     definitions: (app) => ledgers.definitions(app, options),
   });
   const ledgers: RetriedLedgers = new RetriedLedgers(swarm, NAMES);
@@ -88,9 +89,10 @@ class RetriedCalls {
     private readonly failures: readonly RetryFailure[],
   ) {
     const hidden: readonly RetryFailure[] = HIDDEN_FAILURES;
-    ledgers.hidesFailures = !setup.isUpgrading && failures.every((failure) => hidden.includes(failure));
-    // A quorum with a released node has no replicas.
-    ledgers.keepsState = !(setup.isUpgrading && setup.hasQuorum && !setup.hasStore);
+    ledgers.hidesFailures =
+      setup.release !== '0.2.0' && failures.every((failure) => hidden.includes(failure));
+    // A quorum with a 0.2.0 node has no replicas.
+    ledgers.keepsState = !(setup.release === '0.2.0' && setup.hasQuorum && !setup.hasStore);
   }
 
   get violations(): readonly string[] {
@@ -294,7 +296,8 @@ class RetriedCalls {
     // A serialization error also fails the calls that share its capture.
     if (choice < 0.17 && !ledgers.hidesFailures) return ledgers.send(caller, name, 'corrupt', TIMEOUT_MS);
     const pattern = this.anyOf(['add', 'add', 'slowAdd', 'addAndThrow'] as const);
-    const hasKey = !caller.build.isReleased && swarm.random() < (NAMES.get(name) === 'Keyed' ? 0.7 : 0.2);
+    const hasKey =
+      caller.build.release !== '0.2.0' && swarm.random() < (NAMES.get(name) === 'Keyed' ? 0.7 : 0.2);
     const change = ledgers.newChange(caller, name, pattern, hasKey);
     if (!hasKey) return ledgers.write(caller, change, this.timeoutMs());
     this.writeWithKey(caller, change, MOST_REPEATS);
@@ -310,7 +313,8 @@ class RetriedCalls {
 
   private repeat(change: Change, repeats: number): void {
     const caller = this.anyCaller();
-    if (this.isCalling && caller && !caller.build.isReleased) this.writeWithKey(caller, change, repeats);
+    if (this.isCalling && caller && caller.build.release !== '0.2.0')
+      this.writeWithKey(caller, change, repeats);
   }
 
   /** Some calls time out in the middle of a failover, unless no call may fail. */

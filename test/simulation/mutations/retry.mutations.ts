@@ -98,7 +98,7 @@ export const retryMutations: readonly Mutation[] = [
   {
     name: 'sends a retry to a node that is too old to have its record',
     promise: APPLIED_TWICE,
-    history: under({ isUpgrading: true }, 'crash'),
+    history: under({ release: '0.2.0' }, 'crash'),
     firstSeed: 7,
     withinSeeds: 40,
     plant: () => replaceMethod(RetriedCall, 'mayRetryAt', () => true),

@@ -1,4 +1,4 @@
-// A stored worker with an idempotency key fails over to a released node, which doesn't read the key from the
+// A stored worker with an idempotency key fails over to a 0.2.0 node, which doesn't read the key from the
 // store. The worker then moves to a current node, where the key is repeated (guarantee P12).
 import { advanceUntil } from '../harness/recovery.js';
 import { RetriedLedgers } from '../harness/retried-ledgers.js';
@@ -13,6 +13,7 @@ export function keyAcrossRollback(seed: number): Promise<Outcome> {
     seed,
     hasDatabase: true,
     isReleased: (index) => index === 1,
+    release: '0.2.0',
     definitions: (app) => ledgers.definitions(app, {}),
   });
   const ledgers: RetriedLedgers = new RetriedLedgers(swarm, new Map([[NAME, 'Keyed']]));

@@ -197,6 +197,7 @@ describe('a quorum worker', () => {
   });
 
   describe('beside release 0.2.0', () => {
+    const release = '0.2.0';
     let runsRelease = false;
     const isReleased = (): boolean => runsRelease;
 
@@ -212,7 +213,7 @@ describe('a quorum worker', () => {
 
     it('keeps its state in a rolling deploy and a rollback, and has replicas only in between', async () => {
       runsRelease = true;
-      await form(3, { isReleased });
+      await form(3, { release, isReleased });
       for (const old of swarm.alive) {
         expect(held()).toBe(0);
         await replace(old, false);
@@ -239,7 +240,7 @@ describe('a quorum worker', () => {
 
     it("doesn't continue from a fenced host's state after an older release has changed the worker", async () => {
       runsRelease = false;
-      await form(3, { isReleased, names: 30 });
+      await form(3, { release, isReleased, names: 30 });
       const [fenced, ...others] = swarm.alive as [SimulatedNode, SimulatedNode, SimulatedNode];
       ledgers.isolate(fenced);
       await ledgers.restored(others);
@@ -256,7 +257,7 @@ describe('a quorum worker', () => {
 
     it("doesn't continue from a replica that predates an older release's seat", async () => {
       runsRelease = false;
-      await form(3, { isReleased, names: 1 });
+      await form(3, { release, isReleased, names: 1 });
       const [host, replica, third] = ledgers.nodesOf(NAME) as [SimulatedNode, SimulatedNode, SimulatedNode];
       ledgers.isolate(replica);
       await ledgers.restored([host, third]);

@@ -120,10 +120,11 @@ describe.each([
   });
 });
 
-it('fails streams and subscriptions to a worker on a released node', async () => {
+it('fails streams and subscriptions to a worker on a 0.2.0 node', async () => {
   const swarm = new SimulatedSwarm({
     seed: 1,
     isReleased: (index) => index === 1,
+    release: '0.2.0',
     definitions: (app) => new Map([['List', listWorker(app, {})]]),
   });
   await swarm.form(2);
@@ -143,7 +144,7 @@ it('fails streams and subscriptions to a worker on a released node', async () =>
     expect(items).toEqual([]);
   }
   expect(kernel.inspect().streams).toEqual({ readers: 0, channels: 0 });
-  // The released node didn't run the stream's handler as an ordinary call.
+  // The 0.2.0 node didn't run the stream's handler as an ordinary call.
   const call = { pattern: 'entries', data: null, timeoutMs: undefined, chain: [] };
   expect(await swarm.settle(kernel.call(name, call))).toMatchObject({ entries: [] });
 });

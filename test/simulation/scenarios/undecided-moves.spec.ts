@@ -5,6 +5,7 @@ import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-defini
 import { DEFAULT_SUPERVISION } from '../../../lib/kernel/workers/worker-definition.interface.js';
 import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
 import { FrameKind, type Frame } from '../../../lib/protocol/frame.js';
+import { SIMULATED_RELEASES, type SimulatedRelease } from '../harness/builds.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { registryOf } from '../harness/node-registry.js';
 import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -48,11 +49,12 @@ class InterruptedMove {
   private lostCount = 0;
   private tokens = 0;
 
-  constructor(changes: Partial<WorkerDefinition>, released?: Role) {
+  constructor(changes: Partial<WorkerDefinition>, released?: Role, release?: SimulatedRelease) {
     this.swarm = new SimulatedSwarm({
       seed: 1,
       hasDatabase: changes.isStored === true,
       isReleased: (index) => released !== undefined && index === ROLES[released],
+      release,
       definitions: (app) => changedCounter(app, () => changes),
       loses: (_random, from, to, { kind }) => {
         if (this.lost.has(kind)) this.lostCount++;
@@ -135,8 +137,9 @@ async function interrupted(
   workerClass: WorkerClass,
   decision: Decision,
   released?: Role,
+  release?: SimulatedRelease,
 ): Promise<InterruptedMove> {
-  const move = new InterruptedMove(CLASSES[workerClass], released);
+  const move = new InterruptedMove(CLASSES[workerClass], released, release);
   await move.register();
   await move.interrupt(decision);
   return move;
@@ -166,11 +169,15 @@ describe.each(['undecided', 'committed'] as const)('when the source crashes with
     },
   );
 
-  describe.each(['source', 'target', 'newcomer'] as const)('and the %s runs 0.2.0', (released) => {
+  describe.each(
+    SIMULATED_RELEASES.flatMap((release) =>
+      (['source', 'target', 'newcomer'] as const).map((role) => [role, release] as const),
+    ),
+  )('and the %s runs %s', (released, release) => {
     it.each(['begin and end', 'replicas'] as const)(
       'keeps the state of a class with %s',
       async (workerClass) => {
-        const move = await interrupted(workerClass, decision, released);
+        const move = await interrupted(workerClass, decision, released, release);
         await move.join();
         move.crashSource();
         await move.expectAtRest(2);

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
+import { SIMULATED_RELEASES } from '../harness/builds.js';
 import { Load } from '../harness/load.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { namesWhere, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
@@ -11,35 +12,38 @@ const SEEDS = seeds(10);
 /** The left and right nodes run the current build, and the node between them runs the released build. */
 const [LEFT, BETWEEN, RIGHT] = [0, 1, 2];
 
-it(`loses no calls or counts over a link relayed by a released node (${SEEDS.length} seeds)`, async () => {
-  for (const seed of SEEDS) {
-    const swarm = new SimulatedSwarm({ seed, isReleased: (index) => index === BETWEEN });
-    await swarm.form(3);
-    const [left, right] = [swarm.nodes[LEFT]!, swarm.nodes[RIGHT]!];
-    const register = (from: typeof left, names: readonly string[]): Promise<unknown> =>
-      Promise.all(names.map((name) => from.kernel.register(name, 'Counter', undefined, {})));
-    await swarm.settle(register(left, NAMES.slice(0, 30)));
-    swarm.network.cut(left.key, right.key);
-    const isRelayed = (): boolean =>
-      [left, right].every(({ kernel }) =>
-        kernel.inspect().transport.links.some(({ via }) => via === swarm.nodes[BETWEEN]!.kernel.self.id),
-      );
-    expect(await swarm.scheduler.runUntil(isRelayed, 10_000), `seed ${seed}`).toBe(true);
+it.each(SIMULATED_RELEASES)(
+  `loses no calls or counts over a link relayed by %s (${SEEDS.length} seeds)`,
+  async (release) => {
+    for (const seed of SEEDS) {
+      const swarm = new SimulatedSwarm({ seed, release, isReleased: (index) => index === BETWEEN });
+      await swarm.form(3);
+      const [left, right] = [swarm.nodes[LEFT]!, swarm.nodes[RIGHT]!];
+      const register = (from: typeof left, names: readonly string[]): Promise<unknown> =>
+        Promise.all(names.map((name) => from.kernel.register(name, 'Counter', undefined, {})));
+      await swarm.settle(register(left, NAMES.slice(0, 30)));
+      swarm.network.cut(left.key, right.key);
+      const isRelayed = (): boolean =>
+        [left, right].every(({ kernel }) =>
+          kernel.inspect().transport.links.some(({ via }) => via === swarm.nodes[BETWEEN]!.kernel.self.id),
+        );
+      expect(await swarm.scheduler.runUntil(isRelayed, 10_000), `seed ${seed}`).toBe(true);
 
-    const load = new Load(swarm, NAMES.slice(0, 30), 5);
-    await swarm.settle(register(right, NAMES.slice(30)));
-    // Workers move between the left and right nodes while a fourth node, which both can reach, joins.
-    await swarm.settle(swarm.boot().started);
-    await swarm.settle(Promise.all(swarm.alive.map(({ kernel }) => kernel.settled({}))));
-    await load.end();
-    const story = (): string => `seed ${seed}\n${swarm.story.join('\n')}`;
-    expect(load.failures, story()).toEqual([]);
-    expect(load.calls).toBeGreaterThan(0);
-    expect(await load.differences(NAMES.slice(0, 30)), story()).toEqual([]);
-    for (const { kernel } of swarm.alive) expect(kernel.count(), story()).toBe(NAMES.length);
-    expect(swarm.activations.violations, story()).toEqual([]);
-  }
-});
+      const load = new Load(swarm, NAMES.slice(0, 30), 5);
+      await swarm.settle(register(right, NAMES.slice(30)));
+      // Workers move between the left and right nodes while a fourth node, which both can reach, joins.
+      await swarm.settle(swarm.boot().started);
+      await swarm.settle(Promise.all(swarm.alive.map(({ kernel }) => kernel.settled({}))));
+      await load.end();
+      const story = (): string => `seed ${seed}\n${swarm.story.join('\n')}`;
+      expect(load.failures, story()).toEqual([]);
+      expect(load.calls).toBeGreaterThan(0);
+      expect(await load.differences(NAMES.slice(0, 30)), story()).toEqual([]);
+      for (const { kernel } of swarm.alive) expect(kernel.count(), story()).toBe(NAMES.length);
+      expect(swarm.activations.violations, story()).toEqual([]);
+    }
+  },
+);
 
 const TOTAL = { key: 'total', name: 'total' } as const;
 
@@ -99,12 +103,16 @@ it.each<[string, Partial<SimulationOptions>]>([
   expect(await count(swarm, names, 'total')).toEqual(names.map(() => 1));
 });
 
-it('loses no acknowledged change or reminder while nodes of both builds share a store', async () => {
-  for (const seed of seeds(2)) {
-    const { violations, story, answered } = await storedStates(seed, DISRUPTIONS, undefined, undefined, {
-      isReleased: (index) => index % 2 === 1,
-    });
-    expect(violations, `seed ${seed}\n${story.join('\n')}`).toEqual([]);
-    expect(answered).toBeGreaterThan(0);
-  }
-});
+it.each(SIMULATED_RELEASES)(
+  'loses no acknowledged change or reminder in a store shared with %s',
+  async (release) => {
+    for (const seed of seeds(2)) {
+      const { violations, story, answered } = await storedStates(seed, DISRUPTIONS, undefined, undefined, {
+        isReleased: (index) => index % 2 === 1,
+        release,
+      });
+      expect(violations, `seed ${seed}\n${story.join('\n')}`).toEqual([]);
+      expect(answered).toBeGreaterThan(0);
+    }
+  },
+);

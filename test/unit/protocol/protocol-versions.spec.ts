@@ -9,7 +9,7 @@ import {
   type RelayControlFrame,
 } from '../../../lib/protocol/frame.js';
 import type { Hello, NodeInfo } from '../../../lib/protocol/node-info.js';
-import { PROTOCOL, SINCE } from '../../../lib/protocol/versions.js';
+import { PROTOCOL, protocolHas, SINCE } from '../../../lib/protocol/versions.js';
 import { ALL_RELEASES, releasedModule, RELEASES } from '../../released/released-build.js';
 import { frames, hello, messageFrames } from '../transport/support/random-frame.js';
 import { Random } from '../transport/support/random.js';
@@ -22,8 +22,11 @@ interface ReleasedCodec {
 const CODECS = {
   '0.1.0': await releasedModule<ReleasedCodec>('0.1.0', 'transport/codec/frame.codec'),
   '0.2.0': await releasedModule<ReleasedCodec>('0.2.0', 'protocol/codec/frame.codec'),
+  '0.3.0': await releasedModule<ReleasedCodec>('0.3.0', 'protocol/codec/frame-codec'),
 };
-const FRAME_MODULES = { '0.1.0': 'transport/frame', '0.2.0': 'protocol/frame' };
+const FRAME_MODULES = { '0.1.0': 'transport/frame', '0.2.0': 'protocol/frame', '0.3.0': 'protocol/frame' };
+
+const ALL_KINDS = Array.from({ length: 255 }, (_, index) => index + 1);
 
 function bytesOf({ head, tail }: EncodedFrame): Buffer {
   return Buffer.concat(tail === undefined ? [head] : [head, tail]);
@@ -67,15 +70,15 @@ describe.each(ALL_RELEASES)('compatibility with %s', (release) => {
       release,
       FRAME_MODULES[release],
     );
-    const allKinds = Array.from({ length: 255 }, (_, index) => index + 1);
-    expect(allKinds.filter((kind) => protocolHasFrame(protocol, kind))).toEqual(
+    expect(ALL_KINDS.filter((kind) => protocolHasFrame(protocol, kind))).toEqual(
       Object.values(known.FrameKind),
     );
   });
 
-  it('omits the envelope, producing the same bytes as the release', () => {
+  it('encodes messages with the same bytes as the release, which may have no envelope', () => {
     const envelope = new Envelope('request-1', new Map([['tenant', Uint8Array.of(1)]]));
-    const own = messageFrames(undefined).map((frame) => bytesOf(new released.FrameEncoder().encode(frame)));
+    const known = protocolHas(protocol, 'Message.envelope') ? envelope : undefined;
+    const own = messageFrames(known).map((frame) => bytesOf(new released.FrameEncoder().encode(frame)));
     expect(messageFrames(envelope).map((frame) => encode(frame, protocol))).toEqual(own);
   });
 
@@ -106,10 +109,11 @@ describe.each(ALL_RELEASES)('compatibility with %s', (release) => {
   });
 
   it('throws when encoding a newer frame, even inside a relay frame', () => {
-    const frame = { kind: 47 } as unknown as Frame;
+    const kind = ALL_KINDS.find((one) => !protocolHasFrame(protocol, one));
+    const frame = { kind } as unknown as Frame;
     const relayed = { kind: FrameKind.Relay, from: 'a@h:1', to: 'b@h:2', linkId: 1, frame } as Frame;
     for (const one of [frame, relayed])
-      expect(() => encode(one, protocol)).toThrow(`protocol version ${protocol} has no frame 47`);
+      expect(() => encode(one, protocol)).toThrow(`protocol version ${protocol} has no frame ${kind}`);
   });
 
   it("still supports the release's protocol version, and develops on a newer one", () => {

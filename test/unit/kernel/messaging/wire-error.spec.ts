@@ -6,7 +6,7 @@ import { NotHandledError, wasNotHandled } from '../../../../lib/kernel/workers/n
 import { FrameDecoder, FrameEncoder } from '../../../../lib/protocol/codec/frame-codec.js';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
 import type { RefFactory } from '../../../../lib/common/payload/payload.interface.js';
-import { ALL_RELEASES, RELEASES } from '../../../released/released-build.js';
+import { RELEASES } from '../../../released/released-build.js';
 import { indescribable } from '../../../support/indescribable.js';
 
 const refs: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
@@ -125,7 +125,7 @@ describe('NotHandledError', () => {
     expect([notHandled, unknown].map((error) => wasNotHandled(sent(sent(error))))).toEqual([true, false]);
   });
 
-  it.each(ALL_RELEASES)('is reported as an unknown outcome on a link to %s', (release) => {
+  it.each(['0.1.0', '0.2.0'] as const)('is reported as an unknown outcome on a link to %s', (release) => {
     const { protocol } = RELEASES[release];
     const received = sent(notHandled, protocol);
     expect(received).toStrictEqual(sent(unknown, protocol));
