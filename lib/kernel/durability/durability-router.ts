@@ -49,14 +49,17 @@ export class DurabilityRouter {
     const { host, recovery, stored, isStored, isBackedUp, hasQuorumReplicas } = this.parts;
     // If the row lists no in-sync nodes, any replica is left over from before a period without replication.
     if (hasQuorumReplicas(row.type))
-      return row.replicaNodes.length > 0 ? recovery.startUnderQuorum(spec, row) : host.start(spec);
-    const startFromReplica = (given: ActivationSpec): Promise<void> | void =>
-      isRestart && (hadReplicas || isBackedUp(row.type))
-        ? recovery.start(given, row, hadReplicas)
-        : host.start(given);
-    if (stored && !spec.pinned && isStored(row.type))
-      return stored.start(spec, row, origin, startFromReplica);
-    return startFromReplica(spec);
+      return row.replicaNodes.length > 0
+        ? host.startLater(spec, (later) => recovery.startUnderQuorum(later, row))
+        : host.start(spec);
+    const mayHaveReplicas = isRestart && (hadReplicas || isBackedUp(row.type));
+    const startFromReplica = (later: ActivationSpec): Promise<void> =>
+      recovery.start(later, row, hadReplicas);
+    if (stored && !spec.pinned && isStored(row.type)) {
+      const recover = mayHaveReplicas ? startFromReplica : (later: ActivationSpec) => host.start(later);
+      return host.startLater(spec, (later) => stored.start(later, row, origin, recover));
+    }
+    return mayHaveReplicas ? host.startLater(spec, startFromReplica) : host.start(spec);
   }
 
   /**

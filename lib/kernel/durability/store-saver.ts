@@ -10,7 +10,7 @@ import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clo
 import { isSameList } from '../../common/collections/same-list.js';
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
 import { withProperties } from '../../common/collections/with-properties.js';
-import { type StoredWorker, StoreError } from '../../stores/index.js';
+import { type ClaimRequest, type StoredWorker, StoreError } from '../../stores/index.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { Row } from '../tracker/row.js';
 import type { Tombstones } from '../tracker/tombstones.js';
@@ -133,14 +133,20 @@ export class StoreSaver {
     // If the store has an earlier registration with the same name, a new registration claims that one too.
     // The earlier registration's worker then starts instead.
     const expected = isRestart || isAsleep ? registration : undefined;
-    let { result, claim } = claimed ?? (await names.claim({ name, registration: expected }, fence));
+    const claimName = async (request: Pick<ClaimRequest, 'registration' | 'insert'>): Promise<Claimed> => {
+      const reply = await names.claim({ name, ...request }, fence);
+      // A canceled start must not insert a row, or replace the status of the name's next activation.
+      spec.assertWanted?.();
+      return reply;
+    };
+    let { result, claim } = claimed ?? (await claimName({ registration: expected }));
     if (
       result.worker &&
       result.worker.registration !== registration &&
       tombstones.has(result.worker.registration)
     ) {
       await names.discard(result.worker);
-      ({ result, claim } = await names.claim({ name, registration: expected }, fence));
+      ({ result, claim } = await claimName({ registration: expected }));
     }
     if (!result.isDone && !result.worker) {
       if (isAsleep) throw new EndedAsleepError(name);
@@ -148,13 +154,11 @@ export class StoreSaver {
       if (!alwaysHasState(host.definition(type) ?? {})) return recover(spec);
       const insert = { registration, type, args, groups };
       this.inserted.add(registration);
-      ({ result, claim } = await names.claim({ name, registration, insert }, fence));
+      ({ result, claim } = await claimName({ registration, insert }));
       if (isRestart && !hadReplicas) this.stateLost(row, 'its node is gone, and the store has no row for it');
     }
     if (result.worker && result.worker.registration !== registration)
       throw new StoredNameError(result.worker, result.isDone ? { result, claim } : undefined);
-    if (rows.get(name)?.fence !== fence)
-      throw new WorkerStartError(name, 'its registration changed while it was starting');
     if (!result.isDone)
       throw new WorkerStartError(name, `${result.worker?.node ?? 'another node'} has claimed its state`);
     const { state, worker, isCleared } = result;

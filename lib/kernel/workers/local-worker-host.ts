@@ -3,6 +3,7 @@ import type { StateBytes } from '../../common/payload/state-bytes.js';
 import { UnknownWorkerTypeError, WorkerNotFoundError, WorkerStartError } from '../../common/errors/index.js';
 import { inspectableError } from '../../common/errors/thrown.js';
 import { topOf } from '../../common/collections/top-of.js';
+import { withProperties } from '../../common/collections/with-properties.js';
 import { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
 import type { SavedReminder } from '../../stores/index.js';
 import { emptyAsyncContext, NodeAsyncContext } from '../../common/runtime/node-async-context.js';
@@ -63,6 +64,8 @@ export class LocalWorkerHost implements WorkerHost {
    * activation waits for its promise.
    */
   private readonly endings = new Map<string, Promise<void>>();
+  /** The starts that are still loading their worker's state, by name. */
+  private readonly loading = new Map<string, ActivationSpec>();
   private readonly gates: ReadonlyMap<string, Gate>;
   /** The gate for `registerLocal` objects, which don't need a lease. */
   private readonly alwaysOpen = new Gate();
@@ -127,6 +130,7 @@ export class LocalWorkerHost implements WorkerHost {
     const { name } = spec;
     let activation: Activation;
     try {
+      spec.assertWanted?.();
       const hosted = this.hostedFor(spec);
       const former = this.activations.get(name);
       if (former && !former.isEnded) throw new WorkerStartError(name, "it's already running on this node");
@@ -141,6 +145,20 @@ export class LocalWorkerHost implements WorkerHost {
       return starting && starting.catch((error: unknown) => this.startFailed(activation, spec, error));
     } catch (error) {
       return this.startFailed(activation, spec, error);
+    }
+  }
+
+  async startLater(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<void>): Promise<void> {
+    const { name } = spec;
+    const isWanted = (): boolean => this.loading.get(name) === spec;
+    const assertWanted = (): void => {
+      if (!isWanted()) throw new WorkerStartError(name, 'it was stopped while starting');
+    };
+    this.loading.set(name, spec);
+    try {
+      await load(withProperties(spec, { assertWanted }));
+    } finally {
+      if (isWanted()) this.loading.delete(name);
     }
   }
 
@@ -205,6 +223,7 @@ export class LocalWorkerHost implements WorkerHost {
   }
 
   stop(name: string, reason: DieReason, endsRegistration = reason === 'unregistered'): StoppedWorker {
+    this.loading.delete(name);
     const activation = this.activations.get(name);
     if (!activation || activation.isEnded) {
       activation?.markStale(reason);

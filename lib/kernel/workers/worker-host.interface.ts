@@ -43,6 +43,8 @@ export interface ActivationSpec {
    * An object passed to `registerLocal`, along with its handlers. Used instead of a new instance of `type`.
    */
   readonly pinned?: { readonly definition: WorkerDefinition; readonly instance: object };
+  /** Throws `WorkerStartError` if the start has been canceled. Set by `WorkerHost.startLater`. */
+  readonly assertWanted?: () => void;
 }
 
 /** A worker's serialized state fields and their revision. */
@@ -145,6 +147,12 @@ export interface WorkerHost {
    * runs so that it can clean up.
    */
   start(spec: ActivationSpec): Promise<void> | void;
+  /**
+   * Runs a start that has to load the worker's state first. `load` passes the spec that it receives to `start`.
+   * Until then, `stop` or another `startLater` cancels the start, so that a slow load can't create an activation
+   * that has no row.
+   */
+  startLater(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<void>): Promise<void>;
   /** True if the worker is starting or running on this node. */
   has(name: string): boolean;
   /**

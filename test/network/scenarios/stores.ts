@@ -73,7 +73,9 @@ const scenarios: readonly Scenario[] = [
     },
   },
   ...CUTS.map((cut) => longScenario('postgres', cut)),
-  ...CUTS.slice(0, 2).map((cut) => longScenario('redis', cut)),
+  longScenario('redis', CUTS[0]!),
+  // The full suite runs this one too, because here a start's claim outlasts its conflict.
+  { ...longScenario('redis', CUTS[1]!), isLong: false },
   {
     ...base,
     name: 'keeps state in PostgreSQL through a one-minute database outage',

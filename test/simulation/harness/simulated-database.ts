@@ -17,6 +17,8 @@ export class SimulatedDatabase {
   /** Nodes that cannot reach the database. */
   readonly unreachable = new Set<string>();
   isAway = false;
+  /** The statements that are held up on their way to the database, by node. */
+  private readonly stalled = new Map<string, Array<() => void>>();
 
   constructor(
     private readonly scheduler: VirtualScheduler,
@@ -34,6 +36,16 @@ export class SimulatedDatabase {
     this.rows.forgetClaims();
   }
 
+  /** Holds up a node's statements, as TCP does during a partition, until the returned function is called. */
+  stall(key: string): () => void {
+    const statements: Array<() => void> = [];
+    this.stalled.set(key, statements);
+    return () => {
+      this.stalled.delete(key);
+      for (const send of statements.splice(0)) send();
+    };
+  }
+
   /** Returns a database client for one node. */
   clientFor(key: string, runtime: VirtualRuntime): StoreBackend {
     return new SimulatedClient(this, key, runtime);
@@ -44,6 +56,11 @@ export class SimulatedDatabase {
     const { scheduler } = this;
     const way = (): number => LONGEST_WAY_MS * this.random();
     return new Promise((resolve, reject) => {
+      const stalled = this.stalled.get(key);
+      if (stalled) {
+        stalled.push(() => this.run(key, runtime, statement).then(resolve, reject));
+        return;
+      }
       if (this.isAway || this.unreachable.has(key)) {
         runtime.after(REFUSED_AFTER_MS, () => reject(new Error('the connection was refused')));
         return;

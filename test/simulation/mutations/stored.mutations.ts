@@ -11,9 +11,11 @@ import { TombstoneQuery } from '../../../lib/kernel/registration/tombstone-query
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import type { SavedReminder } from '../../../lib/stores/index.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
+import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
 import type { Message } from '../../../lib/kernel/workers/message.js';
 import { Reminders } from '../../../lib/kernel/workers/reminders.js';
 import { lastNode, lostRows, sleeping, stored, storedInParts, storedMoves } from './histories.js';
+import { lateClaim } from './late-claims.history.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 
 interface MovedState {
@@ -53,6 +55,18 @@ export const storedMutations: readonly Mutation[] = [
       >(StoreSaver, 'start', async (_, start, spec, row, origin, recover) => {
         await start(spec, row, origin, recover).catch(() => recover(spec));
       }),
+  },
+  {
+    name: 'starts a worker whose start was abandoned while it waited for the store',
+    promise: /^P3: .* no running row/,
+    history: { name: 'a claim that outlasts a conflict', run: (seed) => lateClaim(seed, 'conflict', false) },
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod<LocalWorkerHost, Parameters<LocalWorkerHost['startLater']>, Promise<void>>(
+        LocalWorkerHost,
+        'startLater',
+        (_, _startLater, spec, load) => load(spec),
+      ),
   },
   {
     name: 'replies even though another node has claimed the state',

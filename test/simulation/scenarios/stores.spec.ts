@@ -4,6 +4,7 @@ import { durableWorkers } from '../harness/durable-worker.js';
 import { SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import type { ShownState } from '../harness/state-histories.js';
 import { storedStates } from '../harness/stored-history.js';
+import { ABANDONMENTS, lateClaim } from '../mutations/late-claims.history.js';
 
 const NAMES = Array.from({ length: 30 }, (_, index) => `name-${index}`);
 
@@ -160,3 +161,13 @@ it('treats a name that exists only in the database as taken until it is unregist
   expect(await swarm.settle(kernel.unregister(NAMES[1]!))).toBe(false);
   await register(NAMES[1]!);
 });
+
+it.each(
+  ABANDONMENTS.flatMap((abandonment) => [true, false].map((hasFields) => ({ abandonment, hasFields }))),
+)(
+  "doesn't start a worker whose claim arrives after a $abandonment (state fields: $hasFields)",
+  async ({ abandonment, hasFields }) => {
+    const { violations, story } = await lateClaim(1, abandonment, hasFields);
+    expect(violations, story.join('\n')).toEqual([]);
+  },
+);
