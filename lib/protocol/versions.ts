@@ -90,6 +90,8 @@ export const SINCE = {
   'FoundStates.doubts': 6,
 
   // Unreleased: every new frame, field, and value belongs here.
+  /** A stored worker's revision that its source couldn't save. */
+  'MovedState.unsaved': 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -10,10 +10,11 @@ import {
 } from './store-backend.js';
 
 export function grantsClaim(row: Row, request: RowClaim): boolean {
+  const { ifNode = row.node } = request;
   return (
     row.format <= ROW_FORMAT &&
     (request.registration === undefined || request.registration === row.registration) &&
-    (row.fence < request.fence || isSameClaim(row, request))
+    (isSameClaim(row, request) || (row.fence < request.fence && (row.node === ifNode || row.revision === 0)))
   );
 }
 

@@ -81,7 +81,8 @@ const CHANGE_COLUMNS = { name: 'text', fence: 'bigint', node: 'text' };
  */
 const GRANTS_CLAIM = `stored.format <= ${ROW_FORMAT}
     and (request.registration is null or request.registration = stored.registration)
-    and (stored.fence < request.fence or (stored.fence = request.fence and stored.node = request.node))
+    and ((stored.fence = request.fence and stored.node = request.node)
+      or (stored.fence < request.fence and (stored.node = coalesce(request.ifNode, stored.node) or stored.revision = 0)))
     and set_config('synchronous_commit', 'off', true) = 'off'`;
 const HAS_CLAIM = `stored.format <= ${ROW_FORMAT} and stored.fence = request.fence and stored.node = request.node`;
 const GRANTS_REMOVAL = `${HAS_CLAIM} and stored.revision = coalesce(request.ifRevision, stored.revision)`;
@@ -208,7 +209,7 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
 select name from inserted`,
     ),
     claim: change(
-      { name: 'text', registration: 'text', fence: 'bigint', node: 'text' },
+      { name: 'text', registration: 'text', fence: 'bigint', node: 'text', ifNode: 'text' },
       UPDATE,
       (target) => `update ${target} set fence = request.fence, node = request.node`,
       GRANTS_CLAIM,

@@ -31,7 +31,7 @@ export const RETURNED_FIELDS = [
 export const ROW_ERROR = 'BADROW';
 
 /**
- * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request five
+ * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request six
  * arguments, the number of fields and values to write, and those. Fencing tokens and revisions are compared as numbers but stored as
  * the strings that were sent, because Lua rounds large numbers when it formats them.
  *
@@ -90,14 +90,15 @@ for index = 2, #KEYS do
     if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
     return reject(row, row.fault)
   end
-  local fence, node, revision, registration, due_at, count = unpack(ARGV, at, at + 5)
+  local fence, node, revision, registration, if_node, due_at, count = unpack(ARGV, at, at + 6)
   requests[index - 1] = {
     name = name, row = row, shadowed = shadowed, fence = fence, node = node, revision = revision,
-    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 6, at + 5 + count)},
+    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 7, at + 6 + count)},
     is_own = row.is_known and row.fence == tonumber(fence) and row.node == node,
     has_revision = revision == '' or row.revision == tonumber(revision),
+    has_node = if_node == '' or row.node == if_node or row.revision == 0,
   }
-  at = at + 6 + count
+  at = at + 7 + count
 end
 
 for _, request in ipairs(requests) do
@@ -131,7 +132,7 @@ local results = {}
 for index, request in ipairs(requests) do
   local row, shadowed = request.row, request.shadowed
   if operation == 'claim' and row.is_known and (request.registration == '' or request.registration == row.registration)
-      and (request.is_own or row.fence < tonumber(request.fence)) then
+      and (request.is_own or (row.fence < tonumber(request.fence) and request.has_node)) then
     redis.call('HSET', row.key, 'fence', request.fence, 'node', request.node)
     -- Otherwise, the shadowed row's reminder would wake the worker forever.
     if shadowed then redis.call('ZREM', shadowed.due, request.name) end

@@ -80,6 +80,7 @@ interface ScriptRequest extends Partial<RowRemoval> {
   readonly name: string;
   readonly revision?: number;
   readonly registration?: string | undefined;
+  readonly ifNode?: string | undefined;
   readonly dueAt?: Date | null;
   /** The fields to write. */
   readonly fields?: Fields | undefined;
@@ -255,11 +256,11 @@ class RedisBackend extends StoreBackend {
 
 /** Returns a request's ARGV entries in the order that `rowsScript` expects. */
 function argumentsOf(request: ScriptRequest): string[] {
-  const { fence, node, revision = request.ifRevision, registration, dueAt, fields = {} } = request;
+  const { fence, node, revision = request.ifRevision, registration, ifNode, dueAt, fields = {} } = request;
   const values = Object.entries(fields).flatMap(([field, value]) =>
     value === null || value === undefined ? [] : [field, String(value)],
   );
-  const known = [fence, node, revision, registration, dueAt?.getTime(), values.length];
+  const known = [fence, node, revision, registration, ifNode, dueAt?.getTime(), values.length];
   return [...known.map((value) => String(value ?? '')), ...values];
 }
 

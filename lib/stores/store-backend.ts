@@ -40,6 +40,8 @@ export interface RowClaim extends StoreClaim {
   readonly name: string;
   /** If set, the claim is refused unless the row has this registration ID. */
   readonly registration?: string | undefined;
+  /** If set, the claim is refused if the row has a saved state and was last claimed by a different node. */
+  readonly ifNode?: string | undefined;
   /** The row to insert if none exists for the name. */
   readonly insert?: RegistrationColumns | undefined;
 }

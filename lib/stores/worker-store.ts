@@ -51,6 +51,8 @@ export interface ClaimRequest extends StoreClaim {
   readonly name: string;
   /** If set, the claim is refused unless the stored row has this registration ID. */
   readonly registration?: string | undefined;
+  /** See `RowClaim.ifNode`. */
+  readonly ifNode?: string | undefined;
   /**
    * The row to insert if the name isn't in the store. If this is omitted, a claim for an unknown name is
    * refused. No other request inserts rows.

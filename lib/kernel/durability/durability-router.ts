@@ -1,7 +1,9 @@
 // Routes each worker's state changes to its replicas or to the store, and starts workers with the state saved
 // there.
 import type { LoggerPerType } from '../../common/runtime/limited-logger.js';
+import type { NodeId } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
+import { protocolHas } from '../../protocol/versions.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
@@ -150,8 +152,24 @@ export class DurabilityRouter {
     this.parts.stored?.stateEnded(name);
   }
 
-  /** Called when the row's worker starts running on this node. */
-  workerRuns(row: Row, hasMoved = false): void {
+  /**
+   * Calls `done` once a paused worker's state may be sent to a move's target, or with false if it must not be.
+   * A stored state is saved first, because that reveals whether this activation is stale. If the store is
+   * failing, the target has to check this node's claim instead, which older releases don't do.
+   */
+  whenMovable({ name, type }: Row, protocol: number, done: (isMovable: boolean) => void): void {
+    const { stored, isStored } = this.parts;
+    if (!stored || !isStored(type)) return done(true);
+    const canBeChecked = (): boolean => protocolHas(protocol, 'MovedState.unsaved') && stored.hasClaim(name);
+    return stored.awaitSave(name, (isSaved) => done(isSaved || canBeChecked()));
+  }
+
+  /**
+   * Called when the row's worker starts running on this node.
+   *
+   * @param storedBy the source of the worker's move, if that node persisted the worker's state
+   */
+  workerRuns(row: Row, hasMoved = false, storedBy?: NodeId): void {
     const { host, stored, saver, isStored, hasQuorumReplicas } = this.parts;
     const state = host.stateOf(row.name);
     // An older release doesn't number a quorum worker's revisions, so a state that it sent looks like an
@@ -160,7 +178,7 @@ export class DurabilityRouter {
     if (!isStored(row.type)) return saver.workerRuns(row);
     // Save any groups that `onWorkerStart` joined.
     if (stored?.lacksGroups(row.name)) state?.renew();
-    else if (state && !state.isSaved) stored?.stateChanged(row, state);
+    else if (state && !state.isSaved) stored?.stateChanged(row, state, storedBy);
     return undefined;
   }
 

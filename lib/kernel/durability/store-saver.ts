@@ -47,6 +47,15 @@ interface StoredState {
   claim: number | undefined;
   /** The worker's state, or `undefined` until the worker has started. */
   state: SavedStateSource | undefined;
+  /**
+   * The row's revision when this activation first claimed it. If the claim is lost and the row then has a higher
+   * revision, another activation has written it.
+   */
+  claimedRevision: number | undefined;
+  /** The node that the worker moved from, which must still have the claim for the worker to continue. */
+  source?: NodeId | undefined;
+  /** Called when the next attempt to save fails. */
+  onFailure?: (() => void) | undefined;
   /** The latest revision in the store. */
   savedRevision: number;
   /** The worker's groups as saved in the store. */
@@ -166,7 +175,8 @@ export class StoreSaver {
     // The registry forgets a worker's groups while it sleeps.
     if (!isRestart && worker.groups.length > 0) rows.setGroups(row, worker.groups);
     const savedGroups = isSameList(worker.groups, row.groups) ? row.groups : undefined;
-    this.states.set(name, { name, claim, state: undefined, savedRevision, savedGroups, isSaving: false });
+    const status = { claim, claimedRevision: savedRevision, savedRevision, savedGroups };
+    this.states.set(name, { name, state: undefined, isSaving: false, ...status });
     await (state
       ? host.start(
           withProperties(spec, { fields: state, revision: savedRevision, isSaved: true, isFresh: isCleared }),
@@ -183,18 +193,54 @@ export class StoreSaver {
     return this.inserted.delete(row.registration) ? this.names.remove(row) : undefined;
   }
 
-  /** Called when a worker has a new revision to persist. */
-  stateChanged(row: Row, state: SavedStateSource): void {
+  /**
+   * Called when a worker has a new revision to persist.
+   *
+   * @param source the node that persisted the state so far, if the worker has just moved here
+   */
+  stateChanged(row: Row, state: SavedStateSource, source?: NodeId): void {
     // A worker that is moving here is saved once the source node releases it.
     if (row.isPrepared) return;
     const { name } = row;
     let stored = this.states.get(name);
     if (!stored || (stored.state && stored.state !== state)) {
-      stored = { name, claim: undefined, state, savedRevision: 0, savedGroups: undefined, isSaving: false };
+      const status = {
+        claim: undefined,
+        claimedRevision: undefined,
+        savedRevision: 0,
+        savedGroups: undefined,
+      };
+      stored = { name, state, source, isSaving: false, ...status };
       this.states.set(name, stored);
     }
     stored.state = state;
     if (!stored.isSaving) void this.save(stored, state);
+  }
+
+  /**
+   * Calls `done` with true once a worker's latest revision is saved, or with false if the store is failing. Doesn't
+   * call it if the worker stops first.
+   */
+  awaitSave(name: string, done: (isSaved: boolean) => void): void {
+    const stored = this.states.get(name);
+    if (!stored?.state || stored.state.isSaved) return done(true);
+    if (this.store.failureOf(name) !== undefined) return done(false);
+    const finish = (isSaved: boolean): void => {
+      if (stored.onFailure !== onFailure) return;
+      stored.onFailure = undefined;
+      done(isSaved);
+    };
+    const onFailure = (): void => finish(false);
+    stored.onFailure = onFailure;
+    return stored.state.whenSaved(
+      () => finish(true),
+      () => undefined,
+    );
+  }
+
+  /** True if the worker's activation has claimed its name, as far as this node knows. */
+  hasClaim(name: string): boolean {
+    return this.states.get(name)?.claim !== undefined;
   }
 
   /**
@@ -245,6 +291,7 @@ export class StoreSaver {
       } catch (error) {
         if (failures === 0) store.unsaved++;
         if (this.isCurrent(stored, state)) this.saveFailed(stored, error, failures === 0);
+        if (this.isCurrent(stored, state)) stored.onFailure?.();
         await store.backOff(failures++);
       }
     }
@@ -329,12 +376,16 @@ export class StoreSaver {
     if (!row) return this.stateEnded(name);
     const { registration, type, args, groups, fence } = row;
     const insert = { registration, type, args, groups };
-    // Never override a later claim, because another activation may have already continued from this state.
-    const result = await this.store.claims.add({ name, fence, node: this.parts.self, registration, insert });
+    // Never override the claim of a third activation, which may have acknowledged changes. Comparing revisions
+    // isn't enough, because it and a stale source both count up from the same one.
+    const claim = { name, fence, node: this.parts.self, registration, insert, ifNode: stored.source };
+    const result = await this.store.claims.add(claim);
     if (!this.isCurrent(stored, state)) return undefined;
-    if (!result.isDone || result.worker.revision > state.foundRevision)
+    if (!result.isDone || result.worker.revision > (stored.claimedRevision ?? state.foundRevision))
       return this.refused(stored, result.worker);
     stored.claim = fence;
+    stored.claimedRevision ??= result.worker.revision;
+    stored.source = undefined;
     state.rowClaimed(result.state);
     stored.savedGroups = isSameList(result.worker.groups, groups) ? groups : undefined;
     if (result.worker.revision === state.revision) this.saved(stored, state, state.revision);

@@ -47,6 +47,8 @@ interface IncomingMove {
   readonly ringVersion: number | undefined;
   /** True if the transferred state is also replicated or persisted. */
   readonly isDurable: boolean;
+  /** True if the source persisted the worker's state, and should therefore have the claim in the store. */
+  readonly wasStored: boolean;
   phase: IncomingMovePhase;
   /** How long the worker took to start, in milliseconds. */
   startMs: number;
@@ -222,6 +224,9 @@ export class IncomingMoves {
       startedAt: runtime.now(),
       ringVersion: owner === self ? membership.members.ringVersion : undefined,
       isDurable: (replicaFields.lacksReplicas || this.parts.isStored(type)) && brought.fields !== undefined,
+      // Release 0.2.0 doesn't announce which types it stores.
+      wasStored:
+        sender.store?.types.includes(type) ?? (sender.hasStore === true && replicaNodes.length === 0),
       phase: 'starting',
       startMs: 0,
       isSourceDown: false,
@@ -402,7 +407,7 @@ export class IncomingMoves {
       row = rows.replace(row, { ...rowContentOf(row), status: RowStatus.running, fence: clock.next() });
     }
     host.resume(row.name, row.fence);
-    states.workerRuns(row, true);
+    states.workerRuns(row, true, move.wasStored ? source : undefined);
     emit({ type: 'worker-started', name: row.name, workerType: row.type, fence: row.fence });
     history.note(row.name, `moved here from ${source}`);
     trace(() => `"${row.name}" moved here from ${source} with fencing token ${row.fence}`);

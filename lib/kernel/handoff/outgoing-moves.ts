@@ -1,6 +1,6 @@
 // The source's side of a move (guarantee P5). Only the source decides whether a move commits:
 //
-//   1. The source pauses the worker, serializes its state, and sends it to the target.
+//   1. The source pauses the worker, serializes its state, and sends it to the target. A stored state is saved first.
 //   2. The target starts the worker, but delivers no messages to it.
 //   3. Once the target is ready and its row has arrived, the source removes its own row and commits.
 //
@@ -359,8 +359,17 @@ export class OutgoingMoves {
     );
     if (tooLarge) return this.abort(move, { kind: 'unmovable', reason: tooLarge.message });
     if (packed.length <= LARGE_STATE_BYTES || rules.maySendLarge(packed.length))
-      return this.prepare(move, packed);
+      return this.prepareWhenSaved(move, packed);
     return this.abort(move, { kind: 'large' });
+  }
+
+  private prepareWhenSaved(move: Move, state: Uint8Array): void {
+    const { states, membership } = this.parts;
+    states.whenMovable(move.row, membership.members.get(move.to)?.protocol ?? 0, (isMovable) => {
+      if (!this.isOpen(move)) return;
+      if (isMovable) this.prepare(move, state);
+      else this.abort(move, { kind: 'refused', reason: "its state couldn't be saved to the store" });
+    });
   }
 
   private prepare(move: Move, state: Uint8Array | null): void {

@@ -4,6 +4,7 @@
 // With even seeds, workers go to sleep between messages.
 import type { DistributionStrategy } from '../../../lib/kernel/distribution/index.js';
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
+import { changingOnMove } from './changing-on-move.js';
 import { durableWorkers } from './durable-worker.js';
 import { outcomeOf, type Outcome } from '../mutations/outcome.js';
 import { isUp, SimulatedSwarm, type SimulatedNode, type SimulationOptions } from './simulated-swarm.js';
@@ -62,7 +63,11 @@ export async function storedStates(
     seed,
     hasDatabase: true,
     ...options,
-    definitions: (app) => durableWorkers(app, () => swarm, strategy, seed % 2 === 0 ? IDLE_MS : undefined),
+    definitions(app) {
+      const workers = durableWorkers(app, () => swarm, strategy, seed % 2 === 0 ? IDLE_MS : undefined);
+      // Between two older releases, such a move can overwrite an acknowledged change.
+      return app.build.release ? workers : changingOnMove(workers);
+    },
   });
   swarm.states.mayReadOld = disruptions.some((one) => one === 'part' || one === 'cutOffTargets');
   const history = new StoredHistory(

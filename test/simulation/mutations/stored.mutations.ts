@@ -1,3 +1,4 @@
+import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
 import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store-saver.js';
 import {
   DurableState,
@@ -17,6 +18,7 @@ import { Reminders } from '../../../lib/kernel/workers/reminders.js';
 import { lastNode, lostRows, sleeping, stored, storedInParts, storedMoves } from './histories.js';
 import { lateClaim } from './late-claims.history.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+import { staleMove } from './stale-move.history.js';
 
 interface MovedState {
   readonly name: string;
@@ -106,6 +108,33 @@ export const storedMutations: readonly Mutation[] = [
           moved.claim = (await self.names.claim(row, row.fence)).claim;
           return undefined;
         },
+      ),
+  },
+  {
+    name: "continues an incoming worker without checking its source's claim",
+    promise: /^P10: /,
+    history: { name: 'a stale move during an outage', run: (seed) => staleMove(seed, { store: 'down' }) },
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod<StoreSaver, [Row, SavedStateSource], void>(
+        StoreSaver,
+        'stateChanged',
+        (_, stateChanged, row, state) => stateChanged(row, state),
+      ),
+  },
+  {
+    name: 'moves an unsaved revision to an older release',
+    promise: /^P10: /,
+    history: {
+      name: 'a stale move to an older release',
+      run: (seed) => staleMove(seed, { store: 'slow', older: { role: 'target', release: '0.3.0' } }),
+    },
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod<DurabilityRouter, Parameters<DurabilityRouter['whenMovable']>, void>(
+        DurabilityRouter,
+        'whenMovable',
+        (_, _whenMovable, _row, _protocol, done) => done(true),
       ),
   },
   {

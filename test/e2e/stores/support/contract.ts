@@ -143,6 +143,32 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
         expect(await find(name)).toEqual(present);
       });
 
+      it.each([1, 2])(
+        'takes over a saved state only from the node in ifNode (batch of %i)',
+        async (count) => {
+          const batch = Array.from({ length: count }, newName);
+          const claimAll = async (request: Omit<ClaimRequest, 'name'>) =>
+            states(
+              await store.claim(
+                batch.map((name) => ({ name, ...request })),
+                TIMEOUT_MS,
+              ),
+            );
+          const all = (outcome: unknown) => batch.map(() => outcome);
+          for (const name of batch) await claim(firstClaim(name));
+          // A row without a state has nothing to protect.
+          expect(await claimAll({ fence: 2, node: 'b', ifNode: 'z' })).toEqual(all(null));
+          for (const name of batch)
+            await save({ name, fence: 2, node: 'b', revision: 1, state: encoded('b') });
+          expect(await claimAll({ fence: 3, node: 'c', ifNode: 'a' })).toEqual(all('refused'));
+          expect(await claimAll({ fence: 3, node: 'b', ifNode: 'a' })).toEqual(all('refused'));
+          expect(await claimAll({ fence: 1, node: 'c', ifNode: 'b' })).toEqual(all('refused'));
+          expect(await find(batch[0]!)).toMatchObject({ fence: 2, node: 'b' });
+          for (let attempt = 0; attempt < 2; attempt++)
+            expect(await claimAll({ fence: 3, node: 'c', ifNode: 'b' })).toEqual(all('b'));
+        },
+      );
+
       it('refuses a name that belongs to another registration', async () => {
         const name = newName();
         await claim(firstClaim(name));

@@ -1,0 +1,64 @@
+// During a partition, a stored worker runs on both sides, and the newer activation acknowledges a change. The stale
+// one then moves to a third node with a change of its own, which has the same revision number. The acknowledged
+// change must survive (guarantees P9 and P10).
+import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import type { SimulatedRelease } from '../harness/builds.js';
+import { changingOnMove } from '../harness/changing-on-move.js';
+import { durableWorkers } from '../harness/durable-worker.js';
+import { advanceUntil } from '../harness/recovery.js';
+import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
+import { outcomeOf, type Outcome } from './outcome.js';
+
+const ROLES = ['source', 'target', 'other'] as const;
+/** Longer than a move takes, and shorter than a statement's timeout. */
+const SLOW_MS = 1_000;
+const TIMEOUT_MS = 30_000;
+
+export interface StaleMove {
+  /** The state of the source's database connection during the move. */
+  readonly store: 'slow' | 'down';
+  /** The node that runs an older release, if any. */
+  readonly older?: { readonly role: 'source' | 'target'; readonly release: SimulatedRelease };
+}
+
+export function staleMove(seed: number, { store, older }: StaleMove): Promise<Outcome> {
+  const swarm: SimulatedSwarm = new SimulatedSwarm({
+    seed,
+    hasDatabase: true,
+    ...(older && { release: older.release, isReleased: (index: number) => ROLES[index] === older.role }),
+    definitions: (app) => changingOnMove(durableWorkers(app, () => swarm)),
+  });
+  swarm.states.mayReadOld = true;
+  const name = namesWhere(1, (home) => home(7000, 7001, 7002) === 7000)[0]!;
+  const add = async ({ kernel }: SimulatedNode, data: string): Promise<void> => {
+    const call = { pattern: 'add', data, timeoutMs: TIMEOUT_MS, chain: [] };
+    swarm.states.answered(await swarm.settle(kernel.call(name, call)));
+  };
+
+  async function run(): Promise<void> {
+    await swarm.form(ROLES.length);
+    const [source, target, other] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+    await swarm.settle(source.kernel.register(name, 'Counter', undefined, {}));
+    await add(source, 'before the partition');
+    for (const { key } of [source, target]) swarm.network.cut(key, other.key);
+    await advanceUntil(
+      swarm,
+      'both sides run the worker',
+      () => swarm.activations.nodesOf(name).length === 2 && source.kernel.nodes().length === 2,
+    );
+    await add(other, 'on the other side');
+
+    if (store === 'down') swarm.database.unreachable.add(source.key);
+    const deliver = store === 'slow' ? swarm.database.stall(source.key) : undefined;
+    const stopped = swarm.stop(source);
+    await swarm.advance(SLOW_MS);
+    deliver?.();
+    await swarm.settle(stopped);
+    await advanceUntil(swarm, 'the worker runs on the target', () =>
+      swarm.ownRows(name).some(({ node, status }) => node === target.key && status !== RowStatus.prepared),
+    );
+    await add(target, 'after the move');
+  }
+
+  return outcomeOf(swarm, { violations: swarm.states.violations, run });
+}
