@@ -2,7 +2,6 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import ts from 'typescript';
 import { afterAll, expect, it } from 'vitest';
 import { AppProcess, type Termination } from '../../e2e/support/app-process.js';
@@ -16,6 +15,10 @@ const REQUEST_EVERY_MS = 10;
 /** One in this many requests creates a new counter. */
 const NEW_ONE_IN = 10;
 const COUNTERS = 200;
+/** The number of requests before the deploy, and at least as many follow it. */
+const REQUESTS_AT_REST = 100;
+/** The load continues after the deploy until it has sent this many requests. */
+const MIN_REQUESTS = 1_000;
 /** How long a new pod has to become ready. */
 const READY_WITHIN_MS = 60_000;
 
@@ -107,7 +110,9 @@ it('replaces every pod of the documented Deployment without a failed request', a
     underWay.add(sent);
   };
   const load = setInterval(send, REQUEST_EVERY_MS);
-  await sleep(1_000);
+  const untilSent = (count: number): Promise<void> =>
+    waitUntil(() => requests >= count, `${count} requests are sent`);
+  await untilSent(REQUESTS_AT_REST);
 
   const terminated: Array<Promise<Termination>> = [];
   for (const { process } of old) {
@@ -116,12 +121,11 @@ it('replaces every pod of the documented Deployment without a failed request', a
     terminated.push(process.terminate(terminationGracePeriodSeconds * 1_000));
   }
   const ends = await Promise.all(terminated);
-  await sleep(1_000);
+  await untilSent(Math.max(MIN_REQUESTS, requests + REQUESTS_AT_REST));
   clearInterval(load);
   await Promise.all(underWay);
 
   expect(failures).toEqual([]);
-  expect(requests).toBeGreaterThan(1_000);
   for (const { tookMs, signal } of ends) {
     expect(signal).toBe('SIGTERM');
     expect(tookMs).toBeLessThan(terminationGracePeriodSeconds * 1_000);
