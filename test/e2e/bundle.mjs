@@ -12,7 +12,7 @@ const folder = fileURLToPath(new URL('../../build/test/e2e/apps', import.meta.ur
  * timed moves in `load.app`.
  */
 const UPGRADED = ['load.app.js', 'state.app.js'];
-/** Upgrade tests also run this with 0.2.0, the first release that has stores. */
+/** Upgrade tests also run this with the releases that have stores. */
 const STORED = 'stored.app.js';
 const STORES = ['postgres', 'redis', 'sqlite'];
 /**
@@ -26,6 +26,7 @@ const LIBRARIES = {
   current: fileURLToPath(new URL('../../dist/', import.meta.url)),
   '0.1.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-released/dist/', import.meta.url)),
   '0.2.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.2/dist/', import.meta.url)),
+  '0.3.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.3/dist/', import.meta.url)),
 };
 
 /** Bundles the given applications with one version of the library. */
@@ -40,7 +41,7 @@ async function bundle(apps, library, target) {
         ...Object.fromEntries(
           STORES.map((store) => [
             `nestjs-swarm/${store}`,
-            join(LIBRARIES[library], `stores/${store}${library === 'current' ? '-' : '.'}store.js`),
+            join(LIBRARIES[library], `stores/${store}${library === '0.2.0' ? '.' : '-'}store.js`),
           ]),
         ),
         'nestjs-swarm/opentelemetry': join(LIBRARIES[library], 'opentelemetry/index.js'),
@@ -67,7 +68,11 @@ async function bundle(apps, library, target) {
 
 // These come first, because the last bundle overwrites its inputs.
 for (const library of Object.keys(LIBRARIES))
-  await bundle(library === '0.2.0' ? [...UPGRADED, STORED] : UPGRADED, library, join(folder, library));
+  await bundle(
+    ['current', '0.1.0'].includes(library) ? UPGRADED : [...UPGRADED, STORED],
+    library,
+    join(folder, library),
+  );
 const files = readdirSync(folder).filter((file) => file.endsWith('.app.js'));
 await bundle(
   files.filter((file) => !UPGRADED.includes(file) && file !== UNBUNDLED),

@@ -8,4 +8,4 @@ it.each(SETUPS.filter((setup) => setup !== 'redis' && setup !== 'sqlite'))(
 );
 
 it('applies every call exactly once in a rolling deploy from 0.2.0 and back', () =>
-  deployAndRollBack('ring()', 'current', 1));
+  deployAndRollBack('0.2.0', 'ring()', 'current', 1));

@@ -89,9 +89,16 @@ describe.each(ALL_RELEASES)('compared with %s, this build', async (release) => {
       RESOLUTIONS[release],
     );
     const { kernel, listen, port, mailboxLimit, inheritAppConfig } = resolution.resolveOptions({}).resolved!;
-    // The first three aren't options. `cluster` is compared separately, because setting it explicitly changes
+    // The first four aren't options. `cluster` is compared separately, because setting it explicitly changes
     // the result.
-    const { ignoreList: _list, entry: _entry, isClusterUnnamed: _isUnnamed, cluster, ...options } = kernel;
+    const {
+      ignoreList: _list,
+      entry: _entry,
+      isClusterUnnamed: _isUnnamed,
+      isDiscoveryExact: _isExact,
+      cluster,
+      ...options
+    } = kernel;
     const node = { ...kernel.node, listen, port };
     // The first two are compared by identity, so pass the same ones to both sides. With `localMachine()` alone, a
     // lone node no longer waits by default (see the changelog), so compare `aloneAfterMs` beside another provider.

@@ -1,4 +1,4 @@
-// Passes a worker with call records through a real 0.2.0 node, as a rollback and a second upgrade do.
+// Passes a worker with call records through a real node of a release, as a rollback and a second upgrade do.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,12 +11,18 @@ import * as stores from '../support/all-stores.js';
 import { openSqlite } from '../e2e/stores/support/open-sqlite.mjs';
 import { freePort } from '../support/free-port.js';
 import { releasedModule } from './released-build.js';
+import { releasedStores } from './support/stores.js';
 import { PATIENT } from '../e2e/support/patience.js';
 
 type Library = typeof current;
 
 const released = await releasedModule<Library>('0.2.0', 'index');
-const releasedStores = await releasedModule<typeof stores>('0.2.0', 'stores/index');
+const withRecords = await releasedModule<Library>('0.3.0', 'index');
+const STORES = new Map([
+  [current, stores],
+  [released, await releasedStores('0.2.0')],
+  [withRecords, await releasedStores('0.3.0')],
+]);
 const KEY = { idempotencyKey: 'order-1' };
 
 /** Returns a function that adds a node to one cluster. */
@@ -31,7 +37,7 @@ async function clusterOf(hasStore: boolean) {
   });
   return async (library: Library, nodes: number, hosting = true) => {
     const { SwarmModule, SwarmState, SwarmWorker } = library;
-    @SwarmWorker({ type: 'Ledger', ...(library === current && { retryCalls: true }) })
+    @SwarmWorker({ type: 'Ledger', ...(library !== released && { retryCalls: true }) })
     class Ledger {
       @SwarmState() private entries: unknown[] = [];
 
@@ -51,7 +57,7 @@ async function clusterOf(hasStore: boolean) {
       aloneAfterMs: 50,
       node: { host: '127.0.0.1', port: ports.shift()!, hosting },
       discovery: [library.staticPeers(peers)],
-      ...(hasStore && { store: (library === current ? stores : releasedStores).sqliteStore(database) }),
+      ...(hasStore && { store: STORES.get(library)!.sqliteStore(database) }),
     };
     @Module({ imports: [SwarmModule.forRoot(options)], providers: [Ledger] })
     class AppModule {}
@@ -109,3 +115,21 @@ it.each(['a move', 'a restart'])(
     expect([await ref.call('add', 'keyed', KEY), await ref.call('show')]).toEqual([1, ['keyed', 'plain']]);
   },
 );
+
+it.each([
+  ['replicas', false],
+  ['a store', true],
+])('shares keys with 0.3.0 through an upgrade and a rollback (%s)', async (_title, hasStore) => {
+  const boot = await clusterOf(hasStore);
+  const first = await boot(withRecords, 1);
+  expect(await first.ref.call('add', 'before', KEY)).toBe(1);
+  const upgraded = await boot(current, 2);
+  await first.close();
+  expect(await upgraded.ref.call('add', 'before', KEY)).toBe(1);
+  const newKey = { idempotencyKey: 'order-2' };
+  expect(await upgraded.ref.call('add', 'after', newKey)).toBe(2);
+  const { ref } = await boot(withRecords, 2);
+  await upgraded.close();
+  expect([await ref.call('add', 'before', KEY), await ref.call('add', 'after', newKey)]).toEqual([1, 2]);
+  expect(await ref.call('show')).toEqual(['before', 'after']);
+});

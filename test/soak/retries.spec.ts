@@ -2,6 +2,7 @@
 import { describe, it } from 'vitest';
 import type { Outcome } from '../e2e/apps/state/serve-tallies.js';
 import { deployAndRollBack, killHosts, SETUPS } from '../e2e/support/retried-calls.js';
+import { STORING_RELEASES } from '../released/support/stores.js';
 import { expectBoundedRecords } from '../unit/kernel/workers/support/attempts.js';
 
 const KILLS = 20;
@@ -16,10 +17,12 @@ describe.each(SETUPS)('with %s', (setup) => {
     report(await killHosts(setup, KILLS));
   });
 
-  it.each(['current', 'released'] as const)(
-    'applies every call of a %s node exactly once in two rolling deploys from 0.2.0 and back',
-    async (caller) => report(await deployAndRollBack(setup, caller, 2)),
-  );
+  describe.each(STORING_RELEASES)('and %s', (release) => {
+    it.each(['current', 'released'] as const)(
+      'applies every call of a %s node exactly once in two rolling deploys and rollbacks',
+      async (caller) => report(await deployAndRollBack(release, setup, caller, 2)),
+    );
+  });
 });
 
 it('keeps the records bounded over a million calls', () => expectBoundedRecords(1_000_000));

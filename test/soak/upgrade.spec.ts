@@ -5,6 +5,7 @@ import { databaseKinds, startDatabase } from '../e2e/support/databases.js';
 import { Tallies } from '../e2e/support/tallies.js';
 import { type Order, Upgrade, type UpgradeOptions } from '../e2e/support/upgrade.js';
 import { ALL_RELEASES } from '../released/released-build.js';
+import { STORING_RELEASES } from '../released/support/stores.js';
 import { Authority } from '../support/certificates.js';
 
 const ROUNDS = Number(process.env['UPGRADE_ROUNDS'] ?? 3);
@@ -77,19 +78,19 @@ describe.each(ALL_RELEASES)('with %s', (release) => {
   });
 });
 
-describe('with state fields on 0.2.0', () => {
+describe.each(STORING_RELEASES)('with state fields on %s', (release) => {
   it("restores state from the other build's replicas", async () => {
     const tallies = new Tallies();
     onTestFinished(() => tallies.end());
-    await tallies.begin(3, 'keeps on 0.2.0');
-    for (const version of ['keeps', 'keeps on 0.2.0'] as const)
+    await tallies.begin(3, `keeps on ${release}`);
+    for (const version of ['keeps', `keeps on ${release}`] as const)
       for (let kill = 0; kill < 3; kill++) await tallies.kill(version);
     await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE');
   });
 
   it('registers, calls, and unregisters across builds that share a store', async () => {
     const env = { DATABASE: await startDatabase(databaseKinds[0]!) };
-    const upgrade = await begin({ ...SMALL, release: '0.2.0', env });
+    const upgrade = await begin({ ...SMALL, release, env });
     await thereAndBack(upgrade, 'new first', 'old first');
     await finish(upgrade);
   });
@@ -97,11 +98,11 @@ describe('with state fields on 0.2.0', () => {
   it.each(databaseKinds)('keeps acknowledged changes in %s through deploys and crashes', async (kind) => {
     const tallies = new Tallies({ DATABASE: await startDatabase(kind) });
     onTestFinished(() => tallies.end());
-    await tallies.begin(3, 'stores on 0.2.0');
+    await tallies.begin(3, `stores on ${release}`);
     await tallies.kill('stores');
     await tallies.deploy('stores');
-    await tallies.kill('stores on 0.2.0');
-    await tallies.deploy('stores on 0.2.0');
+    await tallies.kill(`stores on ${release}`);
+    await tallies.deploy(`stores on ${release}`);
     const totals = (await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE')).map(({ found }) => found);
     expect(await tallies.restartCluster('stores')).toEqual(totals);
   });

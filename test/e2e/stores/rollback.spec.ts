@@ -1,4 +1,4 @@
-// Alternates between the published 0.2.0 package and this build on one database, with a full cluster restart
+// Alternates between a published package and this build on one database, with a full cluster restart
 // in between.
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -8,17 +8,23 @@ import * as library from '../../../lib/index.js';
 import * as stores from '../../support/all-stores.js';
 import { databaseKinds } from '../support/databases.js';
 import { releasedModule } from '../../released/released-build.js';
+import { releasedStores, STORING_RELEASES, type StoringRelease } from '../../released/support/stores.js';
 import { TIMEOUT_MS } from './support/contract.js';
 import { openDatabase, type OpenStore } from './support/open-database.js';
 
 const HOUR_MS = 3_600_000;
 
+async function releasedBuild(release: StoringRelease) {
+  return {
+    library: await releasedModule<typeof library>(release, 'index'),
+    stores: await releasedStores(release),
+  };
+}
+
 const BUILDS = {
   current: { library, stores },
-  '0.2.0': {
-    library: await releasedModule<typeof library>('0.2.0', 'index'),
-    stores: await releasedModule<typeof stores>('0.2.0', 'stores/index'),
-  },
+  '0.2.0': await releasedBuild('0.2.0'),
+  '0.3.0': await releasedBuild('0.3.0'),
 };
 type Build = keyof typeof BUILDS;
 
@@ -98,36 +104,39 @@ function mockWallClock(): () => void {
 }
 
 describe.each(databaseKinds)('%s', (kind) => {
-  it('keeps state, groups, and reminders through an upgrade from 0.2.0 and a rollback', async () => {
-    const { openStore } = await openDatabase(kind);
-    const passReminders = mockWallClock();
+  it.each(STORING_RELEASES)(
+    'keeps state, groups, and reminders through an upgrade from %s and a rollback',
+    async (release) => {
+      const { openStore } = await openDatabase(kind);
+      const passReminders = mockWallClock();
 
-    const before = await startApplication('0.2.0', openStore);
-    await before.create('cart-1', 'tea');
-    await before.create('removed', 'salt');
-    await before.close();
-    passReminders();
+      const before = await startApplication(release, openStore);
+      await before.create('cart-1', 'tea');
+      await before.create('removed', 'salt');
+      await before.close();
+      passReminders();
 
-    const upgraded = await startApplication('current', openStore);
-    await upgraded.expectReminders({ 'cart-1': 'tea', removed: 'salt' });
-    await upgraded.expectCart('cart-1', 'tea');
-    await upgraded.registry.call('cart-1', 'add', 'milk');
-    await upgraded.create('cart-2', 'rice');
-    expect(await upgraded.registry.unregister('removed')).toBe(true);
-    await upgraded.close();
-    passReminders();
+      const upgraded = await startApplication('current', openStore);
+      await upgraded.expectReminders({ 'cart-1': 'tea', removed: 'salt' });
+      await upgraded.expectCart('cart-1', 'tea');
+      await upgraded.registry.call('cart-1', 'add', 'milk');
+      await upgraded.create('cart-2', 'rice');
+      expect(await upgraded.registry.unregister('removed')).toBe(true);
+      await upgraded.close();
+      passReminders();
 
-    const rolledBack = await startApplication('0.2.0', openStore);
-    await rolledBack.expectReminders({ 'cart-1': 'milk', 'cart-2': 'rice' });
-    await rolledBack.expectCart('cart-1', 'tea', 'milk');
-    await rolledBack.expectCart('cart-2', 'rice');
-    await expect(rolledBack.registry.call('removed', 'show')).rejects.toMatchObject({
-      name: 'WorkerNotFoundError',
-    });
-    await rolledBack.registry.call('cart-2', 'add', 'beans');
-    await rolledBack.close();
+      const rolledBack = await startApplication(release, openStore);
+      await rolledBack.expectReminders({ 'cart-1': 'milk', 'cart-2': 'rice' });
+      await rolledBack.expectCart('cart-1', 'tea', 'milk');
+      await rolledBack.expectCart('cart-2', 'rice');
+      await expect(rolledBack.registry.call('removed', 'show')).rejects.toMatchObject({
+        name: 'WorkerNotFoundError',
+      });
+      await rolledBack.registry.call('cart-2', 'add', 'beans');
+      await rolledBack.close();
 
-    const upgradedAgain = await startApplication('current', openStore);
-    await upgradedAgain.expectCart('cart-2', 'rice', 'beans');
-  });
+      const upgradedAgain = await startApplication('current', openStore);
+      await upgradedAgain.expectCart('cart-2', 'rice', 'beans');
+    },
+  );
 });

@@ -1,9 +1,10 @@
 // Scenarios in which 64 callers increment 200 workers that have `retryCalls`. Each call has 30 seconds. No call may
 // fail, and every total must equal the worker's acknowledged calls.
 import { onTestFinished } from 'vitest';
+import type { StoringRelease } from '../../released/support/stores.js';
 import type { Outcome } from '../apps/state/serve-tallies.js';
 import { databaseKinds, startDatabase } from './databases.js';
-import { Tallies } from './tallies.js';
+import { Tallies, type Version } from './tallies.js';
 
 /** Where the workers save their state: in replicas under either strategy, or in a database. */
 export const SETUPS = ['ring()', 'a quorum', ...databaseKinds] as const;
@@ -17,13 +18,17 @@ export async function killHosts(setup: Setup, kills: number): Promise<readonly O
   return tallies.finish();
 }
 
-/** Upgrades three 0.2.0 hosts and rolls them back, `rounds` times. The callers' node isn't replaced. */
+/** Upgrades three hosts of a release and rolls them back, `rounds` times. The callers' node isn't replaced. */
 export async function deployAndRollBack(
+  release: StoringRelease,
   setup: Setup,
   caller: 'current' | 'released',
   rounds: number,
 ): Promise<readonly Outcome[]> {
-  const { tallies, ...versions } = await prepare(setup);
+  const { tallies, verb, current } = await prepare(setup);
+  // Release 0.2.0 has no `retryCalls`.
+  const released: Version = release === '0.2.0' ? `${verb} on 0.2.0` : `${current} on ${release}`;
+  const versions = { current, released };
   await tallies.begin(3, versions.released, versions[caller]);
   for (let round = 0; round < rounds; round++) {
     await tallies.deploy(versions.current);
@@ -40,5 +45,5 @@ async function prepare(setup: Setup) {
   });
   onTestFinished(() => tallies.end());
   const verb = hasStore ? 'stores' : 'keeps';
-  return { tallies, current: `${verb} and retries`, released: `${verb} on 0.2.0` } as const;
+  return { tallies, verb, current: `${verb} and retries` } as const;
 }

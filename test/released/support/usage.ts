@@ -4,7 +4,7 @@ import { HIDDEN, isForeign } from './surface.js';
 import type { Library } from './library.js';
 
 /** Matches lifecycle hooks, which only Nest calls. */
-const HOOK = /\.on(?:Module|Application)\w+$/;
+const HOOK = /\.(?:on|before)(?:Module|Application)\w+$/;
 
 /** Returns the exports and members that no test program uses. */
 export function unusedIn({ entries, program, programs }: Library): string[] {
