@@ -44,8 +44,8 @@ import type { NameClaim, StartSpec, Starts } from './starts.js';
 
 /** How long `hasStopped` waits for a tombstone that may still be in transit. */
 const PROPAGATION_MS = 1_000;
-/** How many times a registration can be redirected to another owner before it fails. */
-const MAX_HOPS = 8;
+/** How many redirects in a row a registration follows. After that, it waits for the nodes to agree on the owner. */
+const MAX_HOPS = 3;
 /** The delay before a request is retried, with ±50% jitter. */
 const RETRY_MS = 25;
 /**
@@ -55,9 +55,9 @@ const RETRY_MS = 25;
 const STALE_REPLY_RETRY_MS = 5;
 /**
  * The maximum retry delay while nodes disagree about the owner. They can disagree for seconds about which
- * nodes are down.
+ * nodes are down, or which have a quorum seat.
  */
-const RETRY_MAX_MS = 1_000;
+const RETRY_MAX_MS = 500;
 /** The retry delay if the coordinator replied with a row that this node hasn't received yet. */
 const UNREAD_ROW_RETRY_MS = 100;
 /**
@@ -150,7 +150,14 @@ export class Registrar {
     const { runtime, index, placements, self, tombstones, waiters } = this.parts;
     const { name, type, registration } = content;
     const request = { kind: FrameKind.Register, ...content } as const;
-    const timeoutError = (): Error => new OperationTimeoutError(`registering "${name}"`, timeoutMs);
+    /** How many attempts ended without a node that considers itself the owner. */
+    let disputes = 0;
+    const timeoutError = (): Error =>
+      new OperationTimeoutError(
+        `registering "${name}"`,
+        timeoutMs,
+        disputes > 0 ? 'the nodes disagreed about which of them owns it' : '',
+      );
     /** True if a link was lost before the owner replied, so the worker may already have been started. */
     let wasReplyLost = false;
     for (let hops = 0, redirectedTo: NodeId | undefined; ;) {
@@ -164,6 +171,7 @@ export class Registrar {
       if (known?.isRunningOrPrepared && !isStale && (!wasReplyLost || known.registration === registration))
         return known;
       const owner = redirectedTo ?? placements.ownerOf(name, type);
+      hops = redirectedTo === undefined ? 0 : hops + 1;
       redirectedTo = undefined;
       if (owner === undefined) {
         if (await this.untilViewChangedWhileJoining(name, deadline)) continue;
@@ -195,17 +203,20 @@ export class Registrar {
         continue;
       }
       wasReplyLost ||= started === 'unreachable';
-      if (typeof started === 'object' && ++hops > MAX_HOPS) {
-        throw new NoNodeAvailableError(`The nodes disagree about which of them owns "${name}"`);
-      }
-      if (typeof started === 'object' && started.owner !== null && started.owner !== owner) {
+      if (started !== 'unreachable') {
         // Follow the redirect: the other node applied the type's strategy, which this node may not know.
-        redirectedTo = started.owner;
-        continue;
+        if (started.owner !== null && started.owner !== owner && hops < MAX_HOPS) {
+          redirectedTo = started.owner;
+          continue;
+        }
+        disputes++;
       }
-      if (runtime.now() >= deadline) throw timeoutError();
-      const pauseMs = backoffMs(RETRY_MS, Math.max(0, hops - 1), RETRY_MAX_MS);
-      await jitteredDelay(this.parts, Math.min(pauseMs, (deadline - runtime.now()) / 1.5));
+      const pauseMs = backoffMs(RETRY_MS, Math.max(0, disputes - 1), RETRY_MAX_MS);
+      const leftMs = deadline - runtime.now();
+      // Don't send a last request that has no time for its reply, because its error wouldn't name the cause.
+      if (leftMs > RETRY_MS) await jitteredDelay(this.parts, Math.min(pauseMs, leftMs / 2));
+      else if (!(await waiters.untilChanged(name, deadline)) || runtime.now() >= deadline)
+        throw timeoutError();
     }
   }
 

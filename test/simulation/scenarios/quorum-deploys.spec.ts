@@ -1,0 +1,66 @@
+// A node that joins right after another has left doesn't know that the leaver still holds its seat. Until that seat
+// is free, the nodes disagree about the owners of new names. Calls to those names must wait, not fail.
+import { expect, it } from 'vitest';
+import { type DistributionStrategy, staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { changedCounter } from '../harness/changed-counter.js';
+import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
+
+const LEASE_MS = 3_000;
+const STEPS = 3;
+/** The time from a node's exit until the next one starts. */
+const STEP_MS = LEASE_MS / 3;
+const NAMES_PER_NODE = 5;
+
+it.each([
+  ['a new ID', false],
+  ['the ID of the node that left last', true],
+])('fails no call to a new name during a fast deploy in which each node has %s', async (_, reusesIds) => {
+  const kernel = { strategy: staticQuorumRing({ size: 2 }), leaseMs: LEASE_MS };
+  const swarm = new SimulatedSwarm({ seed: 1, kernel });
+  await swarm.form(3);
+  const hosts = [...swarm.alive];
+  await swarm.settle(swarm.boot(undefined, { hosting: false }).started);
+  await swarm.advance(LEASE_MS);
+
+  let names = 0;
+  const callNewName = (caller: SimulatedNode): Promise<unknown> => {
+    const starter = { missing: { type: 'Counter', args: undefined } };
+    const call = { pattern: 'total', data: undefined, timeoutMs: undefined, chain: [], starter };
+    return caller.kernel.call(`name-${++names}`, call).catch(String);
+  };
+  let freePort: number | undefined;
+  for (let step = 0; step < STEPS; step++) {
+    const { node, started } = swarm.boot(reusesIds ? freePort : undefined);
+    await swarm.settle(started);
+    hosts.push(node);
+    const oldest = hosts.shift()!;
+    const callers = swarm.alive.filter((caller) => caller !== oldest);
+    const calls = callers.flatMap((caller) =>
+      Array.from({ length: NAMES_PER_NODE }, () => callNewName(caller)),
+    );
+    await swarm.advance(STEP_MS / 2);
+    const stopped = swarm.stop(oldest);
+    expect(await swarm.settle(Promise.all(calls)), `step ${step}`).toEqual(calls.map(() => 0));
+    expect(await swarm.settle(stopped)).toMatchObject({ left: [] });
+    freePort = Number(oldest.key.split(':')[1]);
+    await swarm.advance(STEP_MS);
+  }
+  expect(swarm.activations.violations).toEqual([]);
+});
+
+it('explains a registration that times out because the nodes never agree on the owner', async () => {
+  const onAnyBut = (key: string): DistributionStrategy => ({
+    place: (nodes) => ({ nodeFor: () => nodes.find(({ id }) => !id.endsWith(key))?.id }),
+  });
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    latencyMs: () => 0,
+    definitions: (app) => changedCounter(app, () => ({ strategy: onAnyBut(app.key) })),
+  });
+  await swarm.form(2);
+  const registered = swarm.alive[0]!.kernel.register('name', 'Counter', undefined, {});
+  await expect(swarm.settle(registered)).rejects.toMatchObject({
+    code: 'ERR_SWARM_OPERATION_TIMEOUT',
+    message: expect.stringContaining('the nodes disagreed about which of them owns it'),
+  });
+});
