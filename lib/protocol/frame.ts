@@ -59,7 +59,8 @@ export type Frame =
   | QueryAnswerFrame
   | CancelFrame
   | StreamItemsFrame
-  | StreamCreditFrame;
+  | StreamCreditFrame
+  | ReplicaOfferFrame;
 
 /** The number that identifies each frame on the wire. Never reuse a number. */
 export const FrameKind = {
@@ -111,6 +112,7 @@ export const FrameKind = {
   Cancel: 47,
   StreamItems: 48,
   StreamCredit: 49,
+  ReplicaOffer: 50,
 } as const;
 
 /**
@@ -652,7 +654,15 @@ export interface StateOfferFrame {
   >;
 }
 /**
- * The reply to `StateOffer`. `taken` is 1 if the winning worker received the state, and 0 if the state must
+ * Sends replicas of a dead node's workers to the node that now runs their names without having fetched them. The
+ * receiver replies with `StateOfferResult`.
+ */
+export interface ReplicaOfferFrame {
+  readonly kind: typeof FrameKind.ReplicaOffer;
+  readonly states: readonly SavedState[];
+}
+/**
+ * The reply to `StateOffer` or `ReplicaOffer`. `taken` is 1 if the winning worker received the state, and 0 if the state must
  * be offered again.
  */
 export interface StateOfferResultFrame {
@@ -717,12 +727,16 @@ export interface FoundStatesFrame {
   /** Absent if the link's protocol version doesn't have it. The receiver then doubts every replica. */
   readonly doubts?: ReplicaDoubts | undefined;
 }
-/** What a takeover under a quorum needs to know to judge the replicas in a `FoundStates` frame. */
+/** A process that crashed or went silent. */
+export type FailedNode = readonly [id: NodeId, firstIncarnation: number];
+/** What a takeover needs to know to judge the replicas in a `FoundStates` frame. */
 export interface ReplicaDoubts {
-  /** The registrations whose replicas may have been superseded by a quorum that the sender missed. */
+  /** The registrations whose replicas may have been superseded while the sender was stalled or had no lease. */
   readonly registrations: readonly string[];
   /** The hosts of quorum types that went silent and may still return with a newer replica. */
   readonly silentNodes: readonly NodeId[];
+  /** The processes that failed in the last minute. A node that joined since then hasn't seen them fail. */
+  readonly failedNodes: readonly FailedNode[];
 }
 
 // Monitoring

@@ -92,6 +92,10 @@ export const SINCE = {
   // Unreleased: every new frame, field, and value belongs here.
   /** A stored worker's revision that its source couldn't save. */
   'MovedState.unsaved': 7,
+  ReplicaOffer: 7,
+  'FoundStates.failedNodes': 7,
+  /** The receiver of a `StateOffer` compares lineages, and accepts a `begin` hook's result along with the fields. */
+  'StateOffer.lineage': 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */

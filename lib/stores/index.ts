@@ -12,7 +12,14 @@ export {
   type StoreClaim,
 } from './store-backend.js';
 export { StoreError, type StoreOperation } from './store.error.js';
-export { asStateObject, RECORDS, REMINDERS, remindersOfColumn, type SavedReminder } from './state-columns.js';
+export {
+  asStateObject,
+  LINEAGE,
+  RECORDS,
+  REMINDERS,
+  remindersOfColumn,
+  type SavedReminder,
+} from './state-columns.js';
 export {
   MAX_BATCH_NAMES,
   WorkerStore,

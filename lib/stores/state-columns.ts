@@ -8,8 +8,11 @@ import type { StateColumns } from './store-backend.js';
 /** The key that holds the reminders in an encoded state. */
 export const REMINDERS = '@reminders';
 
-/** The key that holds the call records in an encoded state. Its value is a `Buffer`, and it comes last. */
+/** The key that holds the call records in an encoded state. Its value is a `Buffer`. */
 export const RECORDS = '@swarm.calls';
+
+/** The key that holds the lineage in a replicated state. Its value is a `Buffer`, and it's never stored. */
+export const LINEAGE = '@swarm.lineage';
 
 /** A reminder in the form that is saved with a worker's state. */
 export interface SavedReminder {

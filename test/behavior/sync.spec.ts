@@ -79,7 +79,7 @@ async function split(seed: number): Promise<Split> {
 
 describe('syncing with a peer', () => {
   // Original: should set the sync node and ref and keep the tracker clock
-  it('keeps serving calls, reads, and registrations during a sync', async () => {
+  it('serves calls and reads during a sync, and registrations once the rows have arrived', async () => {
     const { swarm, node, peer } = await alone();
     const before = await swarm.settle(node.kernel.register('before', 'Worker', undefined, {}));
     // The peer sends the first part of its rows, but not the rest.
@@ -87,14 +87,14 @@ describe('syncing with a peer', () => {
     peer.answer = () => peer.send({ ...slice, first: true, last: false, rows: [wireRow('remote-1')] });
     await peer.link();
     await until(swarm, 'the first part is read', () => node.kernel.lookup('remote-1') !== undefined);
-    const linkedAt = swarm.now;
     expect(await call(swarm, node, 'before', 'add', 1), 'calls are served').toBe(1);
     expect(namesOf(node), 'so are reads').toEqual(['before', 'remote-1']);
-    const during = await swarm.settle(node.kernel.register('during', 'Worker', undefined, {}));
-    expect(swarm.now - linkedAt, 'so are registrations, after a bounded time').toBeLessThan(POLL_MS + 100);
-    expect(during.fence).toBeGreaterThan(before.fence);
+    const during = node.kernel.register('during', 'Worker', undefined, {});
+    await swarm.advance(3 * POLL_MS);
+    expect(namesOf(node), 'the name could be among the missing rows').toEqual(['before', 'remote-1']);
     peer.send({ ...slice, first: false, last: true, rows: [wireRow('remote-2')] });
     peer.adopt();
+    expect((await swarm.settle(during)).fence).toBeGreaterThan(before.fence);
     await swarm.settle(node.kernel.settled({}));
     expect(namesOf(node)).toEqual(['before', 'during', 'remote-1', 'remote-2']);
   });

@@ -20,6 +20,8 @@ import { ring } from '../distribution/ring-strategy.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { IncomingMoves } from '../handoff/incoming-moves.js';
 import { Conflicts } from '../handoff/conflicts.js';
+import { ReplicaOffers } from '../handoff/replica-offers.js';
+import { RecentFailures } from '../durability/recent-failures.js';
 import { Drain } from '../handoff/drain.js';
 import type { HandoffParts } from '../handoff/handoff-parts.js';
 import { OutgoingMoves } from '../handoff/outgoing-moves.js';
@@ -163,6 +165,7 @@ export function assemble(
 
   const nameSearch = new NameSearch(runtime, index);
   const lostNodes = new LostNodes(runtime);
+  const recentFailures = new RecentFailures(runtime);
   const reports = membershipReports(self.id, events, logger);
   const membership: Membership = new Membership({
     runtime,
@@ -179,6 +182,7 @@ export function assemble(
         const { id, incarnation } = member.info;
         awaitingFirstLogRequest.add(id);
         lostNodes.nodeLinked(id);
+        recentFailures.nodeReturned(member.info);
         retryable.nodeSeen(member.info);
         stream.nodeLinked(id);
         orphans.revive(id, incarnation, (table) => peerRows.nodeLinked(id, incarnation, table));
@@ -192,6 +196,7 @@ export function assemble(
       nodeDown(member, reason, isReincarnated, cause) {
         const { id, incarnation } = member.info;
         lostNodes.nodeDown(member, reason, cause);
+        if (cause !== 'left' && !isReincarnated) recentFailures.nodeFailed(member.info);
         missedQuorums.nodeDown(member, reason, cause, isReincarnated);
         if (announcedMembers.delete(id)) events.emit({ type: 'node-down', node: id, reason });
         const table = peerRows.takeTable(id);
@@ -218,6 +223,13 @@ export function assemble(
       trustedUntil(until) {
         for (const type of host.types) if (!quorums.has(type)) host.allowMessagesUntil(type, until, false);
       },
+      stallEnded(hasWitness) {
+        if (!hasWitness) conflicts.rivals.reportUnwitnessed();
+        conflicts.nodeSynced();
+        saver.resume();
+        membershipChanged();
+      },
+      areOrphansSettled: (): boolean => orphans.isSettled,
       nodeStatusChanged: (member) => announce(member),
       nodeSynced() {
         conflicts.nodeSynced();
@@ -237,7 +249,7 @@ export function assemble(
       sendAfterOrphans: (peer, frame) => orphans.sendAfterOrphans(peer, frame),
     },
   });
-  const { members, fencing, leases } = membership;
+  const { members, fencing, leases, stall } = membership;
   const retryable: RetryableHandlers = new RetryableHandlers((node) => {
     const member = members.get(node);
     return member === members.self || protocolHas(member?.protocol ?? 0, 'Call.attempt')
@@ -259,6 +271,7 @@ export function assemble(
   };
   const view = new CoalescedChanges(runtime, options.coalesceMs, viewChanged);
   function membershipChanged(): void {
+    stall.check();
     waiters.wakeAll();
     viewWaiters.wakeAll();
     router.parked.retryAll();
@@ -350,9 +363,11 @@ export function assemble(
     parts.store !== undefined,
   );
   const routing = routingRules(members, peerRows, placements, transport);
+  const isContested = (name: string): boolean => conflicts.rivals.isContested(name);
   const copies = new HostedReplicas({
     ...{ self: self.id, runtime, members, index, peerRows, tombstones, completeness, sender },
     maxBytes: options.maxBackupBytes,
+    offer: (replica, row): boolean => replicaOffers.offer(replica, row),
     released: idleWaiters.recheck,
   });
   const replicaNodeChoice: ReplicaNodeChoice = new ReplicaNodeChoice(
@@ -369,6 +384,7 @@ export function assemble(
       logger: limitedLogger,
       sender: replicaSender,
       acks: options.acks,
+      mustWait: (name, type) => stall.isStalled || (isContested(name) && !host.definition(type)?.conflict),
     },
     replicaNodeChoice,
     copies,
@@ -376,6 +392,7 @@ export function assemble(
   const recovery = new ReplicaRecovery(
     {
       ...{ runtime, clock, transport, members, rows, host, index, completeness, missedQuorums },
+      ...{ codec, quorums, stall, recentFailures, acks: options.acks },
       silentNodes: () => lostNodes.silentQuorumHosts([...members.peers()]),
       sender: replicaSender,
       emit: (event) => events.emit(event),
@@ -425,6 +442,7 @@ export function assemble(
     );
   const states = new DurabilityRouter({
     ...{ rows, index, host, saver, recovery, store, typeLogger, isStored, isBackedUp, hasQuorumReplicas },
+    copies,
     quorumReplicas,
     stored: storeSaver,
   });
@@ -504,18 +522,22 @@ export function assemble(
   const handoff: HandoffParts = {
     ...shared,
     replication,
+    starts,
     endings,
+    recovery,
     supervisor,
     crashes,
     sender,
     stateSender,
     suspendIfWithoutSeat: (row) => quorumSupervisor.suspendIfWithoutSeat(row),
     maxPayloadBytesFor: routing.maxPayloadBytesFor,
+    mayBeReplaced: (row) => states.mayDiverge(row) && (stall.isStalled || isContested(row.name)),
     handoff: options.handoff,
   };
   const outgoingMoves = new OutgoingMoves(handoff);
   const incomingMoves = new IncomingMoves(handoff, failover);
   const conflicts = new Conflicts(handoff, outgoingMoves);
+  const replicaOffers = new ReplicaOffers(handoff, conflicts.rivalStates, isContested);
   // Bypass the rate-limited logger, so that a flood of messages about workers can't suppress those about the
   // node itself.
   const quorumSupervisor = new QuorumSupervisor({
@@ -593,6 +615,7 @@ export function assemble(
     reminderFailed: (failure) => events.emit({ type: 'reminder-failed', ...failure }),
     isDurable,
     isStored,
+    isContested,
     stateChanged: (name, state) => states.stateChanged(name, state),
     storeFailureOf: (name) => states.storeFailureOf(name),
     verifySaved: (name) => states.verifySaved(name),
@@ -659,6 +682,7 @@ export function assemble(
     outgoingMoves,
     incomingMoves,
     conflicts,
+    replicaOffers,
     rebalancer,
     drain,
     remainingWorkers,

@@ -18,6 +18,7 @@ import { FrameKind, type Frame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Queries } from './queries.js';
 import type { Streams } from '../streams/streams.js';
+import type { ReplicaOffers } from '../handoff/replica-offers.js';
 
 export interface FrameReceivers extends Pick<
   RegistrationParts,
@@ -37,6 +38,7 @@ export interface FrameReceivers extends Pick<
   readonly outgoingMoves: OutgoingMoves;
   readonly incomingMoves: IncomingMoves;
   readonly conflicts: Conflicts;
+  readonly replicaOffers: ReplicaOffers;
   readonly drain: Drain;
   readonly queries: Queries;
   /** Returns true for the peer's first log request on its current link. */
@@ -126,7 +128,10 @@ export function dispatch(to: FrameReceivers, from: NodeId, frame: Frame): void {
       return to.outgoingMoves.onMoveDecisionRequest(from, frame);
     case FrameKind.StateOffer:
       return to.conflicts.onStateOffer(from, frame);
+    case FrameKind.ReplicaOffer:
+      return to.replicaOffers.onReplicaOffer(from, frame);
     case FrameKind.StateOfferResult:
+      to.replicaOffers.onStateOfferResult(from, frame);
       return to.conflicts.onStateOfferResult(from, frame);
     case FrameKind.SaveStates:
       return to.copies.onSaveStates(from, frame);

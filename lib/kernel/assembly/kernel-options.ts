@@ -28,6 +28,8 @@ export interface KernelOptions {
   readonly aloneAfterMs: number;
   /** See `JoinBarrierParts.isDiscoveryExact`. */
   readonly isDiscoveryExact?: boolean;
+  /** See `JoinBarrierParts.minNodes`. */
+  readonly minNodes?: number;
   readonly joinTimeoutMs: number;
   readonly acks: number;
   readonly callTimeoutMs: number;

@@ -3,7 +3,7 @@
 // decides whether a silent node is down.
 //
 // The detector checks its own node first. If the event loop was blocked, frames from peers are still unread,
-// and the peers may have declared this node down in the meantime.
+// and the peers may have declared this node down in the meantime (see `Stall`).
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { RecentMaximum } from '../../common/collections/recent-maximum.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
@@ -12,6 +12,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { Member } from './member.js';
 import type { Members } from './members.js';
+import type { Stall } from './stall.js';
 
 /** Number of timeout checks per heartbeat. Silence is detected at most a quarter of a heartbeat late. */
 const CHECKS_PER_HEARTBEAT = 4;
@@ -46,11 +47,7 @@ export interface FailureDetectorParts {
   nodeSilent(member: Member): void;
   /** Called when leases need recalculating, because time has passed or a ping was acknowledged. */
   leasesDue(): void;
-  /**
-   * Reports the time until which no peer can have declared this node down. After this process has stalled for
-   * long, the value is `-Infinity` until the peers have responded.
-   */
-  trustedUntil(until: number): void;
+  readonly stall: Pick<Stall, 'detected' | 'pingsSent' | 'pongReceived' | 'check'>;
 }
 
 /** Pings all linked members and reports the silent ones. */
@@ -62,13 +59,6 @@ export class FailureDetector {
   private delayMs = 0;
   private readonly recentDelays = new RecentMaximum();
   private readonly sentAt = new Map<number, number>();
-  /**
-   * The peers that must respond to a new ping (or be declared down) before this node resumes after a long
-   * stall. Frames that queued up during the stall don't count, because the peers may have declared this node
-   * down after sending them.
-   */
-  private resyncPeers: Set<NodeId> | undefined;
-  private resyncSince = 0;
 
   constructor(private readonly parts: FailureDetectorParts) {}
 
@@ -105,11 +95,7 @@ export class FailureDetector {
 
   /** Called for every pong, including those that don't count toward a lease. */
   pongReceived(id: NodeId, ping: number): void {
-    if (this.resyncPeers && (this.sentAt.get(ping) ?? -Infinity) >= this.resyncSince) this.nodeDown(id);
-  }
-
-  nodeDown(id: NodeId): void {
-    if (this.resyncPeers?.delete(id)) this.endResyncIfDone();
+    this.parts.stall.pongReceived(id, this.sentAt.get(ping) ?? -Infinity);
   }
 
   /** Returns true if the member's link has been silent long enough to suggest packet loss. */
@@ -146,7 +132,7 @@ export class FailureDetector {
   }
 
   private checkMembers(): void {
-    const { runtime, members, heartbeatMs, suspectAfterMs } = this.parts;
+    const { runtime, members, heartbeatMs, suspectAfterMs, stall } = this.parts;
     const now = runtime.now();
     const lateMs = now - this.checkedAt - heartbeatMs / CHECKS_PER_HEARTBEAT;
     this.checkedAt = now;
@@ -155,7 +141,10 @@ export class FailureDetector {
     // This node was blocked or paused, so its peers' silence doesn't mean anything yet.
     if (lateMs > suspectAfterMs / 2)
       for (const member of members.peers()) member.lastHeardAt = member.lastFrameAt = now;
-    if (now - this.lastPingAt > suspectAfterMs) this.startResync();
+    if (now - this.lastPingAt > suspectAfterMs) {
+      this.nextPingAt = now;
+      stall.detected(now);
+    }
     // After a delay, read the queued frames before reporting any member as quiet.
     const isInTime = lateMs < heartbeatMs / CHECKS_PER_HEARTBEAT;
     for (const member of [...members.peers()]) {
@@ -166,30 +155,11 @@ export class FailureDetector {
       this.nextPingAt = now + heartbeatMs;
       this.pingAll();
       this.lastPingAt = now;
+      stall.pingsSent(now + suspectAfterMs);
       this.delayMs = this.delayMs < 1 ? 0 : this.delayMs * DELAY_DECAY;
     }
-    this.endResyncIfDone();
+    stall.check();
     this.parts.leasesDue();
     runtime.after(heartbeatMs / CHECKS_PER_HEARTBEAT, () => this.checkMembers());
-  }
-
-  private startResync(): void {
-    this.resyncPeers = new Set([...this.parts.members.peers()].map(({ info }) => info.id));
-    this.nextPingAt = this.checkedAt;
-    this.resyncSince = this.checkedAt;
-    this.parts.trustedUntil(-Infinity);
-  }
-
-  /**
-   * Ends the resync that follows a long stall, once every peer has responded or is down. If this node was
-   * fenced during the stall, it must rejoin first.
-   */
-  private endResyncIfDone(): void {
-    const { members, suspectAfterMs, trustedUntil } = this.parts;
-    for (const id of this.resyncPeers ?? []) if (!members.get(id)) this.resyncPeers?.delete(id);
-    if (this.resyncPeers !== undefined && (this.resyncPeers.size > 0 || members.self.status === 'joining'))
-      return;
-    this.resyncPeers = undefined;
-    trustedUntil(this.lastPingAt + suspectAfterMs);
   }
 }

@@ -1,6 +1,7 @@
 // The join barrier decides when this node may start workers (guarantee P1). It opens once every running
 // member has added this node to its hash ring and sent its existing registry rows. A node that finds no peers
 // starts alone, but only after searching for `aloneAfterMs`, unless discovery proves that there are none.
+// With `minNodes`, a new process keeps searching until it has seen that many nodes.
 import type { Dialer } from './dialer.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { UnlinkableNodes } from './unlinkable-nodes.js';
@@ -13,6 +14,8 @@ export interface JoinBarrierParts {
   readonly members: Members;
   readonly dialer: Dialer;
   readonly aloneAfterMs: number;
+  /** The number of nodes, including this one, that a new process must see at the same time. */
+  readonly minNodes: number;
   /**
    * True if every node announces itself before it looks for others. If such a discovery finds nobody, any node
    * that starts later will find this one, so there's no need to wait.
@@ -29,6 +32,8 @@ export interface JoinBarrierParts {
 /** The conditions that a joining node must meet before it can start workers. */
 export class JoinBarrier {
   private since: number;
+  /** Stays true, so that an outage can't keep a node from rejoining. */
+  private hasSeenMinNodes = false;
 
   constructor(private readonly parts: JoinBarrierParts) {
     this.since = parts.listeningSince;
@@ -42,6 +47,8 @@ export class JoinBarrier {
   /** Returns true if this node may change from `joining` to `up`. */
   isOpen(): boolean {
     const { members, dialer, aloneAfterMs, memberLists, unlinkable } = this.parts;
+    this.hasSeenMinNodes ||= members.peerCount + 1 >= this.parts.minNodes;
+    if (!this.hasSeenMinNodes) return false;
     if (this.isAwaitingAcceptance || memberLists().isAnyUnread || unlinkable.isAny) return false;
     if (dialer.isIdle) return true;
     const isSearchOver = members.peerCount > 0 || (this.parts.isDiscoveryExact && dialer.wasLastRoundEmpty);
@@ -55,15 +62,18 @@ export class JoinBarrier {
     return expected.isAnyAwaited || members.pendingAcceptances > 0;
   }
 
-  /** Returns the IDs of the nodes that prevent this node from finishing its join. */
+  /** Describes what prevents this node from finishing its join, which is usually the IDs of other nodes. */
   blockers(): string[] {
-    const { expected, memberLists, members, unlinkable } = this.parts;
+    const { expected, memberLists, members, unlinkable, minNodes } = this.parts;
     const waiting = new Set<NodeId>([
       ...expected.awaited(),
       ...memberLists().unreadPeers(),
       ...unlinkable.ids(),
     ]);
     for (const { acceptedUs, info } of members.peers()) if (!acceptedUs) waiting.add(info.id);
+    const missing = this.hasSeenMinNodes ? 0 : minNodes - 1 - members.peerCount;
+    if (missing > 0)
+      waiting.add(`${missing} more ${missing === 1 ? 'node' : 'nodes'} (minNodes is ${minNodes})`);
     return [...waiting];
   }
 }

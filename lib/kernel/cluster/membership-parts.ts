@@ -18,6 +18,7 @@ export interface MembershipOptions {
   readonly pollMs: number;
   readonly aloneAfterMs: number;
   readonly isDiscoveryExact?: boolean;
+  readonly minNodes?: number;
   readonly leaseMs: number;
   readonly ignoreList: IgnoreList;
 }
@@ -68,7 +69,19 @@ export interface MembershipListener {
    * whether it was fenced. The listener must stop the workers of these types and then call `done`.
    */
   leaseStale(types: readonly string[], done: () => void): void;
+  /**
+   * Reports the time until which no peer can have declared this node down. After a stall, the value is `-Infinity`
+   * until this node has caught up.
+   */
   trustedUntil(until: number): void;
+  /**
+   * Called when this node has caught up after a stall.
+   *
+   * @param hasWitness false if all of its peers are gone, so that no node can tell what happened in the meantime
+   */
+  stallEnded(hasWitness: boolean): void;
+  /** Returns true if the survivors agree on the rows of all dead nodes. */
+  areOrphansSettled(): boolean;
   /**
    * Returns how far this node has read the incarnation's registry log. Flushes this node's own pending log
    * entries first.

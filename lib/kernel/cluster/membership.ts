@@ -6,7 +6,7 @@
 //
 //   linking            dialer.ts, expected-members.ts, member-lists.ts
 //   joining            join-barrier.ts, unlinkable-nodes.ts
-//   failure detection  failure-detector.ts, suspicions.ts
+//   failure detection  failure-detector.ts, suspicions.ts, stall.ts
 //   quorums            quorum/index.ts
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
@@ -41,6 +41,7 @@ import type { MembershipParts } from './membership-parts.js';
 import { MemberLists } from './member-lists.js';
 import { Fencing, hasJoined, Leases, type DownCause, QuorumViews, VoterStatus } from './quorum/index.js';
 import { Suspicions } from './suspicions.js';
+import { Stall } from './stall.js';
 
 /**
  * Maximum number of down nodes whose last incarnation is remembered, to keep older incarnations from linking.
@@ -72,6 +73,7 @@ export class Membership {
   readonly members: Members;
   readonly barrier: JoinBarrier;
   readonly detector: FailureDetector;
+  readonly stall: Stall;
   readonly suspicions: Suspicions;
   readonly fencing: Fencing;
   readonly leases: Leases;
@@ -97,9 +99,9 @@ export class Membership {
   private readonly refusalThrottle = new WarningThrottle();
   /**
    * Peers that may still be sending their existing registry rows. This node doesn't start workers for unknown
-   * names until those peers finish or `pollMs` has passed.
+   * names until those peers finish or are down. A peer that can't have many unread rows gets only `pollMs`.
    */
-  private readonly rowsPending = new Map<NodeId, Timer>();
+  private readonly rowsPending = new Map<NodeId, Timer | undefined>();
   private hasWarnedOfClock = false;
   /** True once this node has left the cluster and rejects new links. */
   private closing = false;
@@ -147,6 +149,7 @@ export class Membership {
     });
     this.barrier = new JoinBarrier({
       isDiscoveryExact: options.isDiscoveryExact ?? false,
+      minNodes: options.minNodes ?? 1,
       members,
       dialer: this.dialer,
       aloneAfterMs: options.aloneAfterMs,
@@ -201,6 +204,18 @@ export class Membership {
       unreachableNodeNamed: (info) => this.fencing.addUnreachable(info),
       pingAgain: (peer) => this.detector.ping(peer),
     });
+    this.stall = new Stall({
+      runtime,
+      members,
+      dialer: this.dialer,
+      hasAllRows: () =>
+        members.pendingAcceptances === 0 &&
+        !this.expected.isAny &&
+        !this.memberLists.isAnyUnread &&
+        listener.areOrphansSettled(),
+      trustedUntil: listener.trustedUntil,
+      stallEnded: listener.stallEnded,
+    });
     this.detector = new FailureDetector({
       runtime,
       transport,
@@ -212,7 +227,7 @@ export class Membership {
       nodeQuiet: (member) => this.dialQuiet(member),
       nodeSilent: (member) => this.suspect(member, silentFor(options.suspectAfterMs)),
       leasesDue: () => this.leases.renew(),
-      trustedUntil: listener.trustedUntil,
+      stall: this.stall,
     });
     this.suspicions = new Suspicions({
       runtime,
@@ -238,10 +253,7 @@ export class Membership {
     this.comeUpIfReady();
   }
 
-  /**
-   * Returns true if a peer other than `except` may still be sending its existing rows. Each peer gets at most
-   * `pollMs`.
-   */
+  /** Returns true if a peer other than `except` may still be sending its existing rows. */
   isSyncing(except?: NodeId): boolean {
     return this.rowsPending.size > (except !== undefined && this.rowsPending.has(except) ? 1 : 0);
   }
@@ -371,7 +383,7 @@ export class Membership {
   }
 
   linkOpened(hello: Hello): void {
-    const { runtime, listener, options, relays, clock, transport } = this.parts;
+    const { runtime, listener, relays, clock, transport } = this.parts;
     const { id, incarnation, firstIncarnation } = hello.node;
     const { self } = this.members;
     clock.observe(incarnation);
@@ -415,16 +427,12 @@ export class Membership {
     this.suspicions.nodeLinked(id);
     this.fencing.nodeLinked(hello.node);
     this.memberLists.digestReceived(id, hello.roll);
-    if (before) this.memberLists.peerReturned(id);
+    const isMerge =
+      self.status !== 'joining' && !member.wasSynced && !this.isNewcomer(hello.node, hello.status);
+    if (before || isMerge) this.memberLists.peerReturned(id);
     // The hello was created before the link opened, and either node may have come up since.
     this.sendStatus(id);
-    if (self.status !== 'joining') {
-      this.rowsPending.get(id)?.cancel();
-      this.rowsPending.set(
-        id,
-        runtime.after(options.pollMs, () => this.rowsReceived(id)),
-      );
-    }
+    if (self.status !== 'joining') this.awaitRows(member, hello);
     listener.nodeLinked(member);
     this.quorumViews.sendTo(id);
     this.detector.ping(id);
@@ -604,12 +612,21 @@ export class Membership {
     return this.members.self.status !== 'joining' && status === 'joining' && incarnation === firstIncarnation;
   }
 
+  /**
+   * Waits for a peer's rows on a new link. If they have never been read, a timeout would free the names of all of
+   * that peer's workers.
+   */
+  private awaitRows(member: Member, { node, status }: Hello): void {
+    const { runtime, options } = this.parts;
+    const mayGiveUp = member.wasSynced || this.isNewcomer(node, status);
+    const timer = mayGiveUp ? runtime.after(options.pollMs, () => this.rowsReceived(node.id)) : undefined;
+    this.rowsPending.get(node.id)?.cancel();
+    this.rowsPending.set(node.id, timer);
+  }
+
   private rowsReceived(id: NodeId): void {
-    const timer = this.rowsPending.get(id);
-    if (!timer) return;
-    timer.cancel();
-    this.rowsPending.delete(id);
-    this.membershipChanged();
+    this.rowsPending.get(id)?.cancel();
+    if (this.rowsPending.delete(id)) this.membershipChanged();
   }
 
   /**
@@ -872,7 +889,6 @@ export class Membership {
     this.suspicions.cancelPoll(id);
     this.suspicions.processEnded(id);
     this.suspicions.nodeDown(id);
-    this.detector.nodeDown(id);
     keepLatest(this.downNodes, id, { incarnation, firstAckAt: member.firstAckAt }, DOWN_LIMIT);
     this.dialer.stopDialing(member.info);
     if (cause.kind !== 'left') this.dialer.rememberLost(member.info);

@@ -14,17 +14,20 @@ import type { ReplicaRecovery } from './replica-recovery.js';
 import type { ReplicaSaver } from './replica-saver.js';
 import type { StoreConnection } from './store-connection.js';
 import type { StartOrigin, StoreSaver } from './store-saver.js';
+import type { FoundReplica } from './found-replicas.js';
+import type { HostedReplicas } from './hosted-replicas.js';
 
 /** The state size that triggers a warning, because every change sends the entire state. */
 const LARGE_STATE_BYTES = 1024 * 1024;
 
-type PreviousRow = Pick<RowContent, 'name' | 'type' | 'registration' | 'replicaNodes'>;
+type WorkerRow = Pick<RowContent, 'name' | 'type' | 'registration' | 'replicaNodes'>;
 
 export interface DurabilityRouterParts {
   readonly rows: OwnRows;
   readonly index: RegistryIndex;
   readonly host: WorkerHost;
   readonly saver: ReplicaSaver;
+  readonly copies: Pick<HostedReplicas, 'retain'>;
   readonly recovery: ReplicaRecovery;
   readonly quorumReplicas: Pick<QuorumReplicas, 'countFor' | 'maySend'>;
   readonly stored: StoreSaver | undefined;
@@ -47,16 +50,15 @@ export class DurabilityRouter {
    * Starts a worker with the state saved by its last activation. Not used for workers that are moving here.
    */
   start(spec: ActivationSpec, row: Row, origin: StartOrigin): Promise<void> | void {
-    const { isRestart, hadReplicas = false } = origin;
+    const { isRestart, previous } = origin;
     const { host, recovery, stored, isStored, isBackedUp, hasQuorumReplicas } = this.parts;
     // If the row lists no in-sync nodes, any replica is left over from before a period without replication.
     if (hasQuorumReplicas(row.type))
       return row.replicaNodes.length > 0
         ? host.startLater(spec, (later) => recovery.startUnderQuorum(later, row))
         : host.start(spec);
-    const mayHaveReplicas = isRestart && (hadReplicas || isBackedUp(row.type));
-    const startFromReplica = (later: ActivationSpec): Promise<void> =>
-      recovery.start(later, row, hadReplicas);
+    const mayHaveReplicas = isRestart && (previous?.replicaNodes?.length || isBackedUp(row.type));
+    const startFromReplica = (later: ActivationSpec): Promise<void> => recovery.start(later, row, previous);
     if (stored && !spec.pinned && isStored(row.type)) {
       const recover = mayHaveReplicas ? startFromReplica : (later: ActivationSpec) => host.start(later);
       return host.startLater(spec, (later) => stored.start(later, row, origin, recover));
@@ -65,20 +67,19 @@ export class DurabilityRouter {
   }
 
   /**
-   * Returns the replica fields of a new activation's row. Under a quorum, the row inherits the in-sync nodes,
-   * which have every acknowledged change until the new activation has replicas of its own.
+   * Returns the replica fields of a new activation's row. The row inherits the replica nodes, which have
+   * every acknowledged change until the new activation has replicas of its own.
    *
    * @param isCurrent true if `previous` is known to be the worker's latest row. Otherwise, a newer one may
    * be in the registry, for example if this node was fenced and the worker's next host has crashed.
    */
-  replicaFieldsAfter(previous: PreviousRow, isCurrent = false): Pick<Row, 'replicaNodes' | 'lacksReplicas'> {
-    const { isBackedUp, hasQuorumReplicas } = this.parts;
+  replicaFieldsAfter(previous: WorkerRow, isCurrent = false): Pick<Row, 'replicaNodes' | 'lacksReplicas'> {
+    const { isBackedUp, isStored } = this.parts;
     const { type, replicaNodes = [] } = previous;
-    if (!hasQuorumReplicas(type))
-      return { replicaNodes: [], lacksReplicas: replicaNodes.length > 0 || isBackedUp(type) };
+    if (isStored(type)) return { replicaNodes: [], lacksReplicas: replicaNodes.length > 0 };
     if (this.ignoresReplicas(type)) return { replicaNodes: [], lacksReplicas: false };
-    const inSync = (isCurrent ? undefined : this.newestRowOf(previous))?.replicaNodes ?? replicaNodes;
-    return { replicaNodes: inSync, lacksReplicas: inSync.length > 0 || isBackedUp(type) };
+    const nodes = (isCurrent ? undefined : this.newestRowOf(previous))?.replicaNodes ?? replicaNodes;
+    return { replicaNodes: nodes, lacksReplicas: nodes.length > 0 || isBackedUp(type) };
   }
 
   /**
@@ -89,11 +90,35 @@ export class DurabilityRouter {
     return this.parts.hasQuorumReplicas(type) && this.parts.quorumReplicas.countFor(type) === 0;
   }
 
-  private newestRowOf({ name, registration }: PreviousRow): Row | undefined {
+  /** Returns the registration's row with the highest fencing token, on any node. */
+  newestRowOf({ name, registration }: WorkerRow): Row | undefined {
     return this.parts.index
       .rowsOf(name)
       .filter((row) => row.registration === registration && row.outlivesNode)
       .sort((a, b) => b.fence - a.fence)[0];
+  }
+
+  /** Returns true if a local worker's state is replicated, and a second activation could change it too. */
+  mayDiverge({ name, type }: Row): boolean {
+    return this.parts.host.stateOf(name)?.lineage !== undefined && !this.parts.hasQuorumReplicas(type);
+  }
+
+  /**
+   * Returns true if a local worker saves nothing during a conflict. Without a hook, only one state survives, and an
+   * unacknowledged change can be dropped safely.
+   */
+  pausesSaving(row: Row): boolean {
+    return this.mayDiverge(row) && !this.parts.host.definition(row.type)?.conflict;
+  }
+
+  /** See `ReplicaSaver.resume`. */
+  resumeSaving(name: string): void {
+    this.parts.saver.resume(name);
+  }
+
+  /** Makes a replica the state from which a stopped local worker restarts. */
+  retain({ name, registration }: Row, replica: FoundReplica): void {
+    this.parts.copies.retain(name, { ...replica, registration });
   }
 
   /** Called when a worker has a new revision to save. */

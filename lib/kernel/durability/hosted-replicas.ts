@@ -11,6 +11,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { FrameKind, type SavedState, type SaveStatesFrame } from '../../protocol/frame.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { RepeatedScan } from '../../common/runtime/repeated-scan.js';
+import type { Row } from '../tracker/row.js';
 
 /** A replica of one activation's state. */
 export interface Replica {
@@ -29,6 +30,8 @@ export interface Replica {
   readonly ownerIncarnation: number;
   /** This node's incarnation when it received the replica. */
   readonly incarnation: number;
+  /** The last node that fetched this replica, or compared it with its own worker's state. */
+  seenBy: NodeId | undefined;
   /** The next older replica of the same name. */
   next: Replica | undefined;
 }
@@ -44,6 +47,8 @@ export interface HostedReplicasParts {
   /** Maximum total size of the replicas on this node. */
   readonly maxBytes: number;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
+  /** See `ReplicaOffers.offer`. */
+  offer(replica: Replica, row: Row): boolean;
   /** Called after replicas may have been released. */
   released(): void;
 }
@@ -110,6 +115,7 @@ export class HostedReplicas {
       seq,
       ownerIncarnation,
       incarnation,
+      seenBy: undefined,
       next: undefined,
     };
     // Fast path: the name has a single replica, and this is its new revision.
@@ -122,8 +128,26 @@ export class HostedReplicas {
     return true;
   }
 
+  /** Keeps a stopped local worker's state for its next activation. */
+  retain(name: string, saved: Pick<Replica, 'registration' | 'fence' | 'revision' | 'state'>): void {
+    const { registration, fence, revision, state } = saved;
+    const { id: owner, incarnation } = this.parts.members.self.info;
+    this.keep(name, {
+      owner,
+      registration,
+      fence,
+      revision,
+      state,
+      seq: 0,
+      ownerIncarnation: incarnation,
+      incarnation,
+      seenBy: undefined,
+      next: undefined,
+    });
+  }
+
   /** Adds a replica, replacing any earlier one from the same owner. */
-  keep(name: string, replica: Replica): void {
+  private keep(name: string, replica: Replica): void {
     const others = this.replicasOf(name).filter(({ owner }) => owner !== replica.owner);
     this.replace(name, [...others, replica].sort(newestFirst));
   }
@@ -171,10 +195,19 @@ export class HostedReplicas {
     if (this.isRowUnread(replica)) return true;
     const row = index.get(name);
     if (!row) return !completeness.isComplete;
+    // Until a conflict is resolved, either activation may need the other's replicas.
+    if (!row.isRunning || index.hasSeveralRows(name)) return true;
+    if (this.isUnseen(replica, row) && this.parts.offer(replica, row)) return true;
     // The row's activation hasn't replicated its own state yet, or isn't the newest activation.
-    if (!row.isRunning || row.lacksReplicas || row.fence < replica.fence) return true;
+    if (row.lacksReplicas || row.fence < replica.fence) return true;
     // A quorum worker's row lists its host too, but a running worker's state supersedes the host's replica.
     return row.node === replica.owner && row.node !== self && row.replicaNodes.includes(self);
+  }
+
+  /** True if the replica's activation can no longer offer its state, and the row's node has never seen it. */
+  private isUnseen({ owner, ownerIncarnation, seenBy }: Replica, { node }: Row): boolean {
+    if (seenBy === node) return false;
+    return (this.parts.members.get(owner)?.info.firstIncarnation ?? Infinity) > ownerIncarnation;
   }
 
   /** True if this node hasn't yet read the log entry that made it a replica node. */

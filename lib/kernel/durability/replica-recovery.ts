@@ -2,7 +2,7 @@
 // them could have it.
 //
 // Under a quorum, the newest replica is known to have every acknowledged change only if one of the in-sync
-// nodes in the worker's row has a replica and doesn't doubt it.
+// nodes in the worker's row has a replica and doesn't doubt it. Without a quorum, `FoundReplicas` decides.
 import type { Member } from '../cluster/member.js';
 import type { Members } from '../cluster/members.js';
 import { WorkerStartError } from '../../common/errors/index.js';
@@ -28,26 +28,20 @@ import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
-import type { Replica, HostedReplicas } from './hosted-replicas.js';
+import type { HostedReplicas } from './hosted-replicas.js';
 import type { MissedQuorums } from './missed-quorums.js';
-
-type FoundReplica = Pick<Replica, 'fence' | 'revision' | 'state'>;
-
-/** The result of a search. */
-interface Found {
-  newest: FoundReplica | undefined;
-  /** The nodes that have a replica and don't doubt it. */
-  readonly witnesses: NodeId[];
-  /** The hosts of quorum types that went silent, according to any node that replied. */
-  readonly silentNodes: Set<NodeId>;
-}
+import type { PayloadCodec } from '../../common/payload/payload.interface.js';
+import type { Stall } from '../cluster/stall.js';
+import { type FoundReplica, FoundReplicas, type PreviousRow } from './found-replicas.js';
+import type { RecentFailures } from './recent-failures.js';
 
 /** A search for one registration's state. */
-interface Search extends Found {
+interface Search {
   readonly name: string;
   /** The nodes that haven't replied yet. */
   readonly awaiting: Set<NodeId>;
-  readonly found: (result: Found) => void;
+  readonly found: FoundReplicas;
+  readonly callers: Array<(found: FoundReplicas) => void>;
 }
 
 export interface ReplicaRecoveryParts {
@@ -60,7 +54,13 @@ export interface ReplicaRecoveryParts {
   readonly sender: PacedSender;
   readonly index: RegistryIndex;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
+  readonly codec: PayloadCodec;
+  /** The quorum size of each worker type that has one. */
+  readonly quorums: ReadonlyMap<string, number>;
+  readonly acks: number;
   readonly missedQuorums: Pick<MissedQuorums, 'doubts'>;
+  readonly stall: Pick<Stall, 'hasMissed'>;
+  readonly recentFailures: Pick<RecentFailures, 'list'>;
   /** Returns the hosts of quorum types that went silent and may still return. */
   silentNodes(): readonly NodeId[];
   emit(event: SwarmEventContent): void;
@@ -94,7 +94,11 @@ export class ReplicaRecovery {
         return {
           kind: FrameKind.FoundStates,
           states,
-          doubts: { registrations, silentNodes: parts.silentNodes() },
+          doubts: {
+            registrations,
+            silentNodes: parts.silentNodes(),
+            failedNodes: parts.recentFailures.list(),
+          },
         };
       },
     );
@@ -105,17 +109,20 @@ export class ReplicaRecovery {
     return this.startCount;
   }
 
-  /**
-   * Restarts a worker from its newest replica. Emits `state-lost` if the worker's last row listed replica
-   * nodes but no replica is found.
-   */
+  /** Restarts a worker from its newest replica. Emits `state-lost` if that may lack an acknowledged change. */
   async start(
     spec: ActivationSpec,
     { registration }: Pick<RowContent, 'registration'>,
-    hadReplicas: boolean,
+    previous: PreviousRow | undefined,
   ): Promise<void> {
-    const { newest } = await this.findFor(spec, registration);
-    await this.startFrom(newest, spec, hadReplicas && !newest);
+    const found = await this.findFor(spec, registration);
+    const { replica, isLoss } = found.choose(this.parts.codec);
+    await this.startFrom(
+      replica,
+      found,
+      spec,
+      isLoss || (previous !== undefined && found.mayLackChangesOf(previous)),
+    );
   }
 
   /**
@@ -126,12 +133,13 @@ export class ReplicaRecovery {
    */
   async startUnderQuorum(spec: ActivationSpec, row: Row): Promise<void> {
     const peers = this.describePeers();
-    const { newest, witnesses, silentNodes } = await this.findFor(spec, row.registration);
-    if (this.isSure(row, witnesses)) return this.startFrom(newest, spec, false);
+    const found = await this.findFor(spec, row.registration);
+    const { newest, witnesses, silentNodes } = found;
+    if (this.isSure(row, witnesses)) return this.startFrom(newest, found, spec, false);
     // A node that joined or rejoined during the search hasn't been asked.
     if (this.describePeers() !== peers) return this.startUnderQuorum(spec, row);
     const awaited = this.awaitedNodes(silentNodes);
-    if (awaited === undefined) return this.startFrom(newest, spec, true);
+    if (awaited === undefined) return this.startFrom(newest, found, spec, true);
     throw new WorkerStartError(spec.name, `it's waiting for ${awaited}, which may have its newest state`);
   }
 
@@ -153,7 +161,7 @@ export class ReplicaRecovery {
     ).join();
   }
 
-  private async findFor({ name, fence }: ActivationSpec, registration: string): Promise<Found> {
+  private async findFor({ name, fence }: ActivationSpec, registration: string): Promise<FoundReplicas> {
     this.startCount++;
     const found = await this.find(name, registration);
     this.startCount--;
@@ -166,27 +174,33 @@ export class ReplicaRecovery {
 
   private async startFrom(
     replica: FoundReplica | undefined,
+    { newest }: FoundReplicas,
     spec: ActivationSpec,
     isLost: boolean,
   ): Promise<void> {
     const { host, emit, clock } = this.parts;
-    if (replica) clock.observe(replica.fence);
+    if (newest) clock.observe(newest.fence);
     if (isLost) emit({ type: 'state-lost', name: spec.name, workerType: spec.type });
     await host.start(
       replica ? withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }) : spec,
     );
   }
 
-  /** Returns true if this node has a replica that a quorum may have superseded without its knowledge. */
+  /** Returns true if this node has a replica that may have been superseded without its knowledge. */
   private isDoubtful(name: string, registration: string): boolean {
-    const { index, missedQuorums } = this.parts;
+    const { index, missedQuorums, stall, quorums } = this.parts;
     const replica = this.replicas.find(name, registration);
-    return replica !== undefined && missedQuorums.doubts(index.get(name)?.type, replica.incarnation);
+    const type = index.get(name)?.type;
+    if (!replica) return false;
+    if (type !== undefined && !quorums.has(type))
+      return stall.hasMissed(replica.owner, replica.ownerIncarnation);
+    return missedQuorums.doubts(type, replica.incarnation);
   }
 
   onFindStates(from: NodeId, { workers }: FindStatesFrame): void {
     for (const [name, registration] of workers) {
       const replica = this.replicas.find(name, registration);
+      if (replica) replica.seenBy = from;
       this.replies.add(
         from,
         replica
@@ -200,10 +214,12 @@ export class ReplicaRecovery {
     for (const [, registration, fence, revision, state] of states) {
       const search = this.searches.get(registration);
       if (!search?.awaiting.has(from)) continue;
-      if (fence > 0 && isNewer({ fence, revision }, search.newest))
-        search.newest = { fence, revision, state };
-      if (fence > 0 && doubts?.registrations.includes(registration) === false) search.witnesses.push(from);
-      for (const node of doubts?.silentNodes ?? []) search.silentNodes.add(node);
+      const { found } = search;
+      if (fence > 0) found.add({ fence, revision, state });
+      // A node before protocol 6 doesn't say what it doubts. Under a quorum, it never has a listed replica.
+      if (fence > 0 && !doubts?.registrations.includes(registration)) found.witnesses.push(from);
+      for (const node of doubts?.silentNodes ?? []) found.silentNodes.add(node);
+      found.addFailures(doubts?.failedNodes ?? []);
       this.replied(registration, search, from);
     }
   }
@@ -225,22 +241,28 @@ export class ReplicaRecovery {
   }
 
   /**
-   * Returns a registration's newest replica. Any member could have that replica, so this waits until each one
-   * has replied or is declared down.
+   * Searches for a registration's replicas. Any member could have one, so this waits until each has replied or is
+   * declared down.
    */
-  private find(name: string, registration: string): Promise<Found> {
+  find(name: string, registration: string): Promise<FoundReplicas> {
+    const { members, acks, recentFailures } = this.parts;
+    const { id: self } = members.self.info;
     const awaiting = new Set<NodeId>();
     // A node's protocol version is unknown until its first link opens.
-    for (const { info, protocol, linked } of this.parts.members.peers())
+    for (const { info, protocol, linked } of members.peers())
       if (takesFields(protocol) || !linked) awaiting.add(info.id);
-    return new Promise((found) => {
-      const former = this.searches.get(registration);
-      const newest = this.replicas.find(name, registration);
-      const witnesses =
-        newest && !this.isDoubtful(name, registration) ? [this.parts.members.self.info.id] : [];
-      const search: Search = { name, awaiting, newest, witnesses, silentNodes: new Set(), found };
+    const found = new FoundReplicas(Math.max(acks, 1), (node) => members.get(node) !== undefined);
+    found.addFailures(recentFailures.list());
+    const own = this.replicas.find(name, registration);
+    if (own) {
+      own.seenBy = self;
+      found.add(own);
+      if (!this.isDoubtful(name, registration)) found.witnesses.push(self);
+    }
+    return new Promise((resolve) => {
+      const callers = [...(this.searches.get(registration)?.callers ?? []), resolve];
+      const search: Search = { name, awaiting, found, callers };
       this.searches.set(registration, search);
-      former?.found(former);
       for (const node of awaiting) this.ask(node, name, registration);
       this.finishIfComplete(registration, search);
     });
@@ -259,13 +281,6 @@ export class ReplicaRecovery {
   private finishIfComplete(registration: string, search: Search): void {
     if (search.awaiting.size > 0) return;
     this.searches.delete(registration);
-    search.found(search);
+    for (const resolve of search.callers) resolve(search.found);
   }
-}
-
-function isNewer(
-  { fence, revision }: Pick<FoundReplica, 'fence' | 'revision'>,
-  than: FoundReplica | undefined,
-): boolean {
-  return !than || fence > than.fence || (fence === than.fence && revision > than.revision);
 }

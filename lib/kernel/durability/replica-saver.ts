@@ -4,6 +4,9 @@
 //
 // Under a quorum, the row lists the in-sync nodes instead: the host and the replica nodes that have every
 // acknowledged change. While they're being replaced, nothing is acknowledged, so the list stays true.
+//
+// Without a quorum, a host lists itself only if it has acknowledged changes without any replica. Its crash is then
+// reported as a loss.
 import type { Members } from '../cluster/members.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { RepeatedScan } from '../../common/runtime/repeated-scan.js';
@@ -27,6 +30,7 @@ import type { ReplicaNodeChoice } from './replica-node-choice.js';
 import type { HostedReplicas } from './hosted-replicas.js';
 import { InSyncList } from './in-sync-list.js';
 import type { QuorumReplicas } from './quorum-replicas.js';
+import { runSliced } from '../../common/runtime/slices.js';
 
 /** Target size of a frame of replicated states. The limit keeps one frame from delaying others. */
 const BYTES_PER_FRAME = 56 * 1024;
@@ -67,6 +71,8 @@ interface Backup {
   acknowledgedAtChoice: number;
   /** The latest revision that may have been acknowledged to a caller. */
   acknowledged: number;
+  /** True if changes were acknowledged without a replica, and no replica node has caught up since. */
+  isAlone: boolean;
   isLacking: boolean;
   /** True if the state is under-replicated, and a chosen node has yet to catch up. */
   isCopying: boolean;
@@ -96,6 +102,8 @@ export interface ReplicaSaverParts {
   /** The number of other nodes that must confirm a change before the reply is sent. */
   readonly acks: number;
   readonly quorumReplicas: QuorumReplicas;
+  /** Returns true if a worker must neither replicate nor acknowledge, because it may have been replaced. */
+  mustWait(name: string, type: string): boolean;
 }
 
 export class ReplicaSaver {
@@ -103,6 +111,8 @@ export class ReplicaSaver {
   /** Replicas that are waiting for the next frame, by destination node. */
   private readonly waiting = new Map<NodeId, Set<ReplicaNode>>();
   private readonly sent = new Map<number, SentStates>();
+  /** The workers that `ReplicaSaverParts.mustWait` has held up. */
+  private readonly held = new Set<Backup>();
   private lastId = 0;
   private lackingCount = 0;
   private copyingCount = 0;
@@ -162,6 +172,7 @@ export class ReplicaSaver {
       chosen: [],
       acknowledgedAtChoice: 0,
       acknowledged: lacksReplicas ? state.revision : 0,
+      isAlone: false,
       isLacking: false,
       isCopying: false,
       awaitsTransfer: false,
@@ -187,25 +198,31 @@ export class ReplicaSaver {
     const backup = this.backups.get(name);
     if (!backup) return;
     this.backups.delete(name);
+    this.held.delete(backup);
     backup.awaitsTransfer = false;
     backup.inSync?.close();
     this.setLacking(backup, false, false);
     if (endsRegistration) return;
     const { registration, fence, state } = backup;
-    const { revision, bytes } = state;
-    const { self, members } = this.parts;
-    const { incarnation } = members.self.info;
-    this.replicas.keep(name, {
-      owner: self,
-      registration,
-      fence,
-      revision,
-      state: bytes,
-      seq: 0,
-      ownerIncarnation: incarnation,
-      incarnation,
-      next: undefined,
-    });
+    const bytes = state.replicaBytes(state.isRejected);
+    this.replicas.retain(name, { registration, fence, revision: state.revision, state: bytes });
+  }
+
+  /** Continues the saves of one worker, or of all workers, that `ReplicaSaverParts.mustWait` has held up. */
+  resume(name?: string): void {
+    if (name === undefined)
+      return runSliced(this.parts.runtime, [...this.held], (one) => this.resume(one.name));
+    const backup = this.backups.get(name);
+    if (!backup || !this.held.delete(backup)) return undefined;
+    this.save(backup);
+    return this.update(backup);
+  }
+
+  private isHeld(backup: Backup): boolean {
+    if (backup.inSync || !backup.state.lineage || !this.parts.mustWait(backup.name, backup.type))
+      return false;
+    this.held.add(backup);
+    return true;
   }
 
   /**
@@ -376,13 +393,17 @@ export class ReplicaSaver {
   }
 
   private listReplicaNodes(
-    { name, registration, replicaNodes, chosen }: Backup,
+    { name, registration, replicaNodes, chosen, isAlone }: Backup,
     lacksReplicas?: boolean,
   ): void {
     const row = this.parts.rows.get(name);
     if (row?.registration !== registration) return;
     const nodes = replicaNodes.length === chosen.length ? chosen : replicaNodes.map(({ node }) => node);
-    this.setReplicaNodes(row, nodes, lacksReplicas ?? row.lacksReplicas);
+    this.setReplicaNodes(
+      row,
+      isAlone ? [this.parts.self, ...nodes] : nodes,
+      lacksReplicas ?? row.lacksReplicas,
+    );
   }
 
   private setReplicaNodes(row: Row, replicaNodes: readonly NodeId[], lacksReplicas: boolean): void {
@@ -425,11 +446,11 @@ export class ReplicaSaver {
         const { name, registration, fence, state } = replicaNode.backup;
         if (states.length > 0 && bytes + state.bytes.length > BYTES_PER_FRAME) break;
         waiting.delete(replicaNode);
-        if (!this.isCurrent(replicaNode)) {
+        if (!this.isCurrent(replicaNode) || this.isHeld(replicaNode.backup)) {
           this.saveEnded(replicaNode, 'dropped');
           continue;
         }
-        states.push([name, registration, fence, state.revision, state.bytes]);
+        states.push([name, registration, fence, state.revision, state.replicaBytes()]);
         sent.push([replicaNode, state.revision]);
         bytes += state.bytes.length + name.length + registration.length;
       }
@@ -449,6 +470,7 @@ export class ReplicaSaver {
   /** Recomputes the saved revision after replica nodes have changed or confirmed a revision. */
   private update(backup: Backup): void {
     if (backup.inSync) return this.updateUnderQuorum(backup, backup.inSync);
+    if (this.isHeld(backup)) return undefined;
     const { acks, rows } = this.parts;
     const { state, replicaNodes, chosen, name } = backup;
     const needed = Math.min(acks, chosen.length);
@@ -461,11 +483,13 @@ export class ReplicaSaver {
     const counting = allConfirmed(future, backup.acknowledgedAtChoice) ? future : replicaNodes;
     const saved = needed === 0 ? state.revision : confirmedBy(counting, needed);
     backup.acknowledged = Math.max(backup.acknowledged, saved);
+    const isAlone = future.length === 0;
     if (
       this.mayReplace(future, backup.acknowledged) &&
-      (replicaNodes.length > future.length || rows.get(name)?.lacksReplicas)
+      (replicaNodes.length > future.length || isAlone !== backup.isAlone || rows.get(name)?.lacksReplicas)
     ) {
       backup.replicaNodes = future;
+      backup.isAlone = isAlone;
       this.listReplicaNodes(backup, false);
     }
     this.countReplicas(backup, backup.replicaNodes, chosen);

@@ -19,15 +19,14 @@ import { alwaysHasState } from '../workers/worker-definition.interface.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
 import type { StoreConnection } from './store-connection.js';
 import type { Claimed, StoredNames } from './stored-names.js';
+import type { PreviousRow } from './found-replicas.js';
 
 /** Describes where a starting worker comes from. */
 export interface StartOrigin {
   /** True if the registration existed before this start and already has a row in the registry. */
   readonly isRestart: boolean;
-  /**
-   * True if the worker's last row listed replica nodes, so finding no replica means that its state is lost.
-   */
-  readonly hadReplicas?: boolean | undefined;
+  /** The worker's last row, which says where its replicas should be. */
+  readonly previous?: PreviousRow | undefined;
   /**
    * True if the worker is being woken, so its registration should be in the store. A missing registration
    * means that the worker was unregistered.
@@ -132,7 +131,7 @@ export class StoreSaver {
   async start(
     spec: ActivationSpec,
     row: Row,
-    { isRestart, hadReplicas = false, isAsleep = false, claimed }: StartOrigin,
+    { isRestart, previous, isAsleep = false, claimed }: StartOrigin,
     recover: (spec: ActivationSpec) => Promise<void> | void,
   ): Promise<void> {
     const { host, rows, tombstones } = this.parts;
@@ -164,7 +163,8 @@ export class StoreSaver {
       const insert = { registration, type, args, groups };
       this.inserted.add(registration);
       ({ result, claim } = await claimName({ registration, insert }));
-      if (isRestart && !hadReplicas) this.stateLost(row, 'its node is gone, and the store has no row for it');
+      if (isRestart && !previous?.replicaNodes?.length)
+        this.stateLost(row, 'its node is gone, and the store has no row for it');
     }
     if (result.worker && result.worker.registration !== registration)
       throw new StoredNameError(result.worker, result.isDone ? { result, claim } : undefined);

@@ -1,6 +1,10 @@
 // Resolves conflicts between activations of the same name, typically after a partition heals (guarantee P3).
 // Every node picks the same winner (`winsConflict`), and the loser's node takes action: it serializes its
 // worker's state, offers the state to the winner, and stops the worker once the winner has accepted it.
+//
+//   rivals.ts          makes workers with replicated state wait until the conflict is resolved
+//   rival-states.ts    merges the loser's state, or makes an outdated winner step down
+//   replica-offers.ts  does the same for a replica whose activation has crashed
 import { messageOf } from '../../common/errors/thrown.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { RowStatus, type Row } from '../tracker/row.js';
@@ -13,12 +17,14 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
 import { joinState, splitState, type MovedState } from '../../protocol/moved-state.js';
 import { payloadSizeError } from '../../protocol/payload-limit.js';
-import { takesFields } from '../../protocol/versions.js';
-import { WorkerBusyError } from '../workers/worker-busy.error.js';
+import { protocolHas, takesFields } from '../../protocol/versions.js';
 import { FrameBatches } from '../tracker/frame-batches.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { OutgoingMoves } from './outgoing-moves.js';
 import { isDifferentClass } from './class-identity.js';
+import type { PackedFields } from '../workers/worker-host.interface.js';
+import { RivalStates } from './rival-states.js';
+import { Rivals } from './rivals.js';
 
 /** The delay before a rejected offer is retried, with ±50% jitter. */
 const RETRY_MS = 50;
@@ -34,35 +40,12 @@ type Offer = StateOfferFrame['offers'][number];
  */
 const NO_STATE = new Uint8Array(0);
 
-type ConflictsParts = Pick<
-  HandoffParts,
-  | 'runtime'
-  | 'clock'
-  | 'membership'
-  | 'index'
-  | 'rows'
-  | 'peerRows'
-  | 'orphans'
-  | 'tombstones'
-  | 'waiters'
-  | 'host'
-  | 'states'
-  | 'logger'
-  | 'history'
-  | 'idleWaiters'
-  | 'isStored'
-  | 'emit'
-  | 'trace'
-  | 'cancelMove'
-  | 'rowSettled'
-  | 'endings'
-  | 'sender'
-  | 'stateSender'
-  | 'maxPayloadBytesFor'
-  | 'handoff'
->;
+/** A losing worker's serialized state. */
+type PackedState = MovedState & Partial<PackedFields>;
 
 export class Conflicts {
+  readonly rivals: Rivals;
+  readonly rivalStates: RivalStates;
   /**
    * Local workers that lost a name conflict and must give up their name (yield). Those that haven't started
    * yielding are also in `queue`.
@@ -92,10 +75,12 @@ export class Conflicts {
   private isStartDue = false;
 
   constructor(
-    private readonly parts: ConflictsParts,
+    private readonly parts: HandoffParts,
     private readonly moves: OutgoingMoves,
   ) {
     const { runtime, sender, stateSender } = parts;
+    this.rivalStates = new RivalStates(parts, moves, (name) => this.renewFenceLater(name));
+    this.rivals = new Rivals(parts, moves, this.rivalStates, (name) => this.check(name));
     this.offerBatches = new FrameBatches(
       runtime,
       stateSender,
@@ -107,6 +92,8 @@ export class Conflicts {
       sender,
       ([name]) => name.length + 16,
       (results) => ({ kind: FrameKind.StateOfferResult, results }),
+      // If the winner has stepped down, the loser then sees that along with the reply.
+      () => parts.stream.log.flush(),
     );
   }
 
@@ -121,7 +108,7 @@ export class Conflicts {
     this.toCheck.add(name);
   }
 
-  /** Called when all of a peer's rows have arrived. Rechecks the conflicts that were waiting for them. */
+  /** Called when all of a peer's rows have arrived, or a stall has ended. Rechecks the waiting conflicts. */
   nodeSynced(): void {
     runSliced(this.parts.runtime, [...this.contested, ...this.awaitingSync], (name) => this.check(name));
   }
@@ -130,11 +117,13 @@ export class Conflicts {
   leaseRegained(): void {
     const names = [...this.awaitingLease];
     this.awaitingLease.clear();
-    runSliced(this.parts.runtime, names, (name) => {
-      // The token is renewed when a contested name turns out to have no rival left.
-      this.contested.add(name);
-      this.check(name);
-    });
+    runSliced(this.parts.runtime, names, (name) => this.renewFenceLater(name));
+  }
+
+  /** Gives a local worker a new fencing token once it has no rival, even if it has none now. */
+  private renewFenceLater(name: string): void {
+    this.contested.add(name);
+    this.check(name);
   }
 
   isContested(name: string): boolean {
@@ -170,6 +159,7 @@ export class Conflicts {
   private resolveConflict(name: string): void {
     const { index, orphans, rows, peerRows, rowSettled, membership } = this.parts;
     peerRows.rowContested(name);
+    const isWaiting = this.rivals.review(name, this.yielding.has(name));
     const [best, ...others] = index.rowsOf(name);
     this.awaitingSync.delete(name);
     const holder = index.rowsOf(name).find((row) => this.isRival(row));
@@ -180,9 +170,9 @@ export class Conflicts {
     let own = rows.get(name);
     const before = own;
     const rivals = own?.occupiesName ? others.concat(best ?? []).filter((row) => row !== before) : [];
-    if (own && rivals.some((row) => row.orphaned && row.registration === before?.registration))
+    if (own && !isWaiting && rivals.some((row) => row.orphaned && row.registration === before?.registration))
       own = this.replaceOrphan(own);
-    const isContested = rivals.some((row) => this.isRival(row));
+    const isContested = isWaiting || rivals.some((row) => this.isRival(row));
     // Force a save, so that the store decides which activation may write.
     if (isContested && own?.isRunning && !this.contested.has(name) && this.parts.isStored(own.type))
       this.parts.states.outrankOthers(own);
@@ -261,7 +251,7 @@ export class Conflicts {
     const row = rows.get(name);
     if (!row?.occupiesName || !this.winnerOver(row)) return;
     this.parts.cancelMove(row);
-    let packed: MovedState = {};
+    let packed: PackedState = {};
     let isPacked = false;
     while (rows.has(row)) {
       const winner = this.winnerOver(row);
@@ -281,7 +271,7 @@ export class Conflicts {
       // winner accepts state only once it's running, and can't start while this row exists.
       if (row.isSuspended && winner.isSuspended) packed = {};
       let given = this.canTakeState(row, winner) ? this.stateFor(winner, packed) : null;
-      if (given && this.isTooLarge(row, winner, given)) {
+      if (given && this.isTooLarge(row, winner, given.length - (packed.recordBytes ?? 0))) {
         packed = {};
         given = null;
       }
@@ -292,6 +282,7 @@ export class Conflicts {
       // The worker was still starting when the offer was made. It may have handled messages since, and may
       // now be the winner.
       if (row.status === RowStatus.running && !isPacked) continue;
+      this.discardState(row, winner, given !== null);
       orphans.yieldedTo(winner);
       endings.yieldName(row);
       emit({ type: 'conflict-resolved', name, winner: winner.node, loser: row.node });
@@ -310,28 +301,49 @@ export class Conflicts {
   }
 
   private stateFor({ node }: Row, packed: MovedState): Uint8Array | null {
-    const { members } = this.parts.membership;
-    return packed.fields && !takesFields(members.get(node)?.protocol) ? null : joinState(packed);
+    const { state, fields } = packed;
+    const protocol = this.parts.membership.members.get(node)?.protocol ?? 0;
+    // An older release skips its `conflict` hook if the result of `begin` comes with fields.
+    if (state && !protocolHas(protocol, 'StateOffer.lineage')) return state;
+    return fields && !takesFields(protocol) ? null : joinState(packed);
+  }
+
+  /**
+   * Drops a losing worker's unacknowledged changes. Reports its acknowledged changes as lost if the winner neither
+   * merged nor compared them.
+   */
+  private discardState(row: Row, winner: Row, wasOffered: boolean): void {
+    const { host, states, membership, emit } = this.parts;
+    const { name, type } = row;
+    const state = host.stateOf(name);
+    const isDiscarded = states.pausesSaving(row);
+    if (isDiscarded && !state?.isSaved) state?.reject();
+    const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
+    if (state?.lineage?.acknowledged.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
+      emit({ type: 'state-lost', name, workerType: type });
   }
 
   /**
    * Pauses a worker and serializes its state for the winner. Uses the result of `@OnHandoff('begin')` if
-   * there is one, and the state fields otherwise. Returns an empty object if there is no state to offer.
+   * there is one, and the state fields if they're replicated or there is none. Returns an empty object if there is no state to offer.
    */
-  private async packState(row: Row): Promise<MovedState> {
-    const { rows, host, handoff, logger, membership } = this.parts;
+  private async packState(row: Row): Promise<PackedState> {
+    const { rows, host, handoff, logger, membership, states } = this.parts;
     const { name, type } = row;
     // Without a lease, the worker may already have a successor, which must not receive this stale state.
     if (row.isPinned || !membership.leases.isHeld(type)) return {};
     try {
+      // The worker is already waiting, and a pause would wait in turn for changes that aren't being saved.
+      if (states.pausesSaving(row)) return { ...host.packFields(name, true) };
       await host.pause(name, handoff.timeoutMs);
       // The winner continues from the state in the store. Only a worker with no stored fields has anything to
       // offer.
       const isInStore = this.parts.isStored(type) && host.stateOf(name) !== undefined;
       if (!rows.has(row) || isInStore) return {};
       const answer = await host.packState(name, handoff.timeoutMs);
-      if (answer.kind === 'resume') return { state: answer.state };
-      return rows.has(row) ? { ...host.packFields(name, false) } : {};
+      const state = answer.kind === 'resume' ? answer.state : undefined;
+      if (!rows.has(row) || (state && !host.stateOf(name)?.lineage)) return { state };
+      return { state, ...host.packFields(name) };
     } catch (error) {
       logger.warn(
         `${type} "${name}" lost a conflict, and its state is lost because it couldn't be serialized: ${messageOf(error)}`,
@@ -340,9 +352,9 @@ export class Conflicts {
     }
   }
 
-  private isTooLarge({ type, name }: Row, { node }: Row, state: Uint8Array): boolean {
+  private isTooLarge({ type, name }: Row, { node }: Row, bytes: number): boolean {
     const { maxPayloadBytesFor, logger } = this.parts;
-    const tooLarge = payloadSizeError(node, maxPayloadBytesFor(node), 'state', state.length);
+    const tooLarge = payloadSizeError(node, maxPayloadBytesFor(node), 'state', bytes);
     if (tooLarge)
       logger.warn(`${type} "${name}" lost a conflict, and its state is lost: ${tooLarge.message}`);
     return tooLarge !== undefined;
@@ -394,53 +406,38 @@ export class Conflicts {
       this.offerBatches.add(winner.node, [name, winner.fence, fence, state]);
     });
     if (taken) return true;
-    await jitteredDelay(this.parts, RETRY_MS);
+    if (this.winnerOver(row)) await jitteredDelay(this.parts, RETRY_MS);
     return false;
   }
 
-  /** Merges an offered state into the local winner. A repeated offer isn't merged again. */
-  private async takeOffer(from: NodeId, [name, winnerFence, loserFence, state]: Offer): Promise<void> {
-    const { rows, host, handoff, logger } = this.parts;
+  /** Passes an offered state to the local winner. A repeated offer isn't merged again. */
+  private async takeOffer(from: NodeId, offer: Offer): Promise<void> {
+    const [name, , loserFence] = offer;
     const key = `${from} ${loserFence} ${name}`;
-    let merged = this.merged.get(key);
-    if (!merged) {
-      const row = rows.get(name);
-      const stays = row?.fence === winnerFence && !this.moves.has(name) && !this.yielding.has(name);
-      const isReady = state.length === 0 ? row?.occupiesName : row?.isRunning;
-      if (!row || !stays || !isReady || this.winnerOver(row)) {
-        return this.resultBatches.add(from, [name, loserFence, 0]);
-      }
-      if (state.length === 0) return this.resultBatches.add(from, [name, loserFence, 1]);
-      const { fields } = splitState(state);
-      const merging = fields
-        ? host.mergeFields(name, fields, handoff.timeoutMs)
-        : host.mergeState(name, state, handoff.timeoutMs);
-      const save = (): Promise<boolean> => this.saveMerged(row, loserFence).then(() => true);
-      merged = merging.then(save, (error: unknown) => {
-        // The worker never received the state, because it was busy or has stopped.
-        if (error instanceof WorkerBusyError || rows.get(name)?.fence !== winnerFence) return false;
-        logger.error(`${row.type} "${name}" threw in @OnHandoff('conflict'): ${messageOf(error)}`);
-        return save();
-      });
-      keepLatest(this.merged, key, merged, MAX_MERGED);
-    }
+    const merged = this.merged.get(key) ?? this.consider(from, offer);
+    keepLatest(this.merged, key, merged, MAX_MERGED);
     const isTaken = await merged;
     // Nothing was merged, so treat a retry as a new offer.
     if (!isTaken) this.merged.delete(key);
     this.resultBatches.add(from, [name, loserFence, isTaken ? 1 : 0]);
   }
 
-  /** Resolves once the merged state is saved. Only then is it safe for the loser to stop. */
-  private async saveMerged(row: Row, loserFence: number): Promise<void> {
-    const { states, clock, host } = this.parts;
-    // The merged state must supersede the loser's replicas. The offer can arrive before the loser's row, so
-    // the clock may not have seen that token yet.
-    clock.observe(loserFence);
-    await new Promise<void>((saved) => states.outrankOthers(row, saved, clock.next()));
-    if (!host.stateOf(row.name)) return;
-    // Resolving the conflict gives the row a token newer than those replicas. Force that step, even if the
-    // loser's row is already gone.
-    this.contested.add(row.name);
-    this.check(row.name);
+  /** Resolves to true if the local winner stays, and the loser can stop. */
+  private async consider(from: NodeId, [name, winnerFence, loserFence, bytes]: Offer): Promise<boolean> {
+    const { rows, peerRows, states, membership } = this.parts;
+    const row = rows.get(name);
+    if (row?.fence !== winnerFence || !row.occupiesName || this.winnerOver(row)) return false;
+    if (this.moves.has(name) || this.yielding.has(name) || (bytes.length > 0 && !row.isRunning)) return false;
+    const state = bytes.length > 0 ? splitState(bytes) : undefined;
+    const rival = peerRows.tableOf(from)?.get(name);
+    const loser = { registration: rival?.registration ?? row.registration, fence: loserFence };
+    if (!states.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
+    // A stalled node may not know all of its rivals yet.
+    if (!row.isRunning || rival?.fence !== loserFence || membership.stall.isStalled) return false;
+    // The loser's replicas are retained only for as long as it has a row.
+    if (!state?.fields && !(await this.rivalStates.compareReplicas(row, [rival]))) return false;
+    if (state && !(await this.rivalStates.takeOffer(row, state, loser))) return false;
+    this.rivals.compared(rival);
+    return true;
   }
 }

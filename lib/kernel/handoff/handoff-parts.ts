@@ -6,11 +6,15 @@ import type { Supervisor } from '../registration/supervisor.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
+import type { ReplicaRecovery } from '../durability/replica-recovery.js';
+import type { Starts } from '../registration/starts.js';
 
 /** The dependencies shared by the handoff classes. */
 export interface HandoffParts extends RegistrationParts {
   readonly replication: Replication;
+  readonly starts: Starts;
   readonly endings: Endings;
+  readonly recovery: ReplicaRecovery;
   readonly supervisor: Supervisor;
   readonly crashes: ProcessCrashes;
   /** Sends control frames for moves and conflicts. Queued frames are dropped if the link breaks. */
@@ -27,5 +31,7 @@ export interface HandoffParts extends RegistrationParts {
    * that case. See `QuorumSupervisor.suspendIfWithoutSeat`.
    */
   suspendIfWithoutSeat(row: Row): boolean;
+  /** Returns true if a local worker with replicated state may have been replaced, so it must not move. */
+  mayBeReplaced(row: Row): boolean;
   readonly handoff: { readonly timeoutMs: number; readonly concurrency: number; readonly forwardMs: number };
 }

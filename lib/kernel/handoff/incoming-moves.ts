@@ -68,10 +68,10 @@ type IncomingMovesParts = Pick<
   | 'stream'
   | 'peerRows'
   | 'orphans'
-  | 'completeness'
   | 'tombstones'
   | 'host'
   | 'states'
+  | 'starts'
   | 'replication'
   | 'sender'
   | 'history'
@@ -212,6 +212,7 @@ export class IncomingMoves {
     if (refusal !== undefined) return this.results.add(from, [name, fence, 'refused', refusal, 0]);
     const replicaFields = states.replicaFieldsAfter(content, state !== null);
     const brought = splitState(state);
+    const origin = { isRestart: true, previous: states.newestRowOf(content) ?? content };
     const move: IncomingMove = {
       row: rows.track({
         ...content,
@@ -237,10 +238,7 @@ export class IncomingMoves {
     const mayLackRecords = !protocolHas(membership.members.get(from)?.protocol ?? 0, 'Call.attempt');
     const activation = { name, type, args, fence, ...brought, isMove: true, mayLackRecords };
     // No state was transferred, so start the worker as a restart would, from its replicas or the store.
-    const starting =
-      state === null
-        ? states.start(activation, move.row, { isRestart: true, hadReplicas: replicaNodes.length > 0 })
-        : host.start(activation);
+    const starting = state === null ? states.start(activation, move.row, origin) : host.start(activation);
     if (starting) this.awaitStart(starting, move, deadline);
     else this.workerReady(move, deadline);
     return undefined;
@@ -276,6 +274,7 @@ export class IncomingMoves {
     // A leaving node may need to host workers from other leaving nodes until the new nodes have their quorum
     // seats.
     if (this.isClosed || (status !== 'up' && owner !== self)) return `${self} is ${status}`;
+    if (membership.stall.isStalled) return `${self} is catching up after a stall`;
     if (!membership.leases.isHeld(type)) return `${self} has no lease for ${type}`;
     if (this.parts.placements.awaitsStore(self, type)) return `${self} hasn't reached its store yet`;
     if (owner !== self && !this.mayHostForLeaving(type, owner, from))
@@ -362,7 +361,7 @@ export class IncomingMoves {
     if (move.phase !== 'orphaned') return undefined;
     const { row } = move;
     // Temporary workers don't outlive their node.
-    if (!row.outlivesNode || this.isSuperseded(move) || this.isStateOutdated(move)) return this.abort(move);
+    if (!row.outlivesNode || this.isSuperseded(move)) return this.abort(move);
     if (this.isContested(row)) return this.transition(move, 'contested');
     // Without a quorum seat, this node will never get the lease that it needs to claim the name.
     if (this.parts.suspendIfWithoutSeat(row)) this.parts.rowSettled(row);
@@ -380,7 +379,8 @@ export class IncomingMoves {
       this.setGroups(move, (this.orphanOf(move) ?? row).groups);
     }
     if (from === 'orphaned') this.failover.release(row);
-    if (to === 'active') this.activate(move, from === 'committed');
+    if (event === 'granted' && this.isStateOutdated(move)) this.restart(move);
+    else if (to === 'active') this.activate(move, from === 'committed');
     if (to === 'orphaned')
       this.failover.adopt({
         row,
@@ -416,17 +416,32 @@ export class IncomingMoves {
   }
 
   /**
+   * Replaces the prepared worker with one that starts from its replicas or the store. The row stays throughout: if
+   * the source returns and had released the worker, no other node has one.
+   */
+  private restart(move: IncomingMove): void {
+    const { rows, host, starts, history, rowSettled } = this.parts;
+    const { row, source } = move;
+    const { replicaNodes, lacksReplicas } = this.orphanOf(move) ?? row;
+    this.remove(move);
+    host.stop(row.name, 'moved');
+    rows.setReplicaNodes(row, replicaNodes, lacksReplicas);
+    rows.transition(row, 'suspend');
+    history.note(row.name, `failed over from ${source}, which is down`);
+    void starts.restart(row);
+    // A leaving node starts no workers, and passes the row on instead.
+    if (rows.has(row)) rowSettled(row);
+  }
+
+  /**
    * Returns true if the move's source node is known to have stopped, and the surviving nodes agree on which
    * rows it left behind. Until they agree, it's unknown whether the source released the worker.
    */
   private hasSourceStopped(move: IncomingMove): boolean {
     const { source, incarnation, row, isSourceDown } = move;
-    const { membership, orphans, completeness } = this.parts;
+    const { membership, orphans } = this.parts;
     // A source that has rejoined makes the decision itself. `nodeLinked` is about to be called for it.
     if (!isSourceDown || this.sourceOf(move)) return false;
-    // A move with an outdated state is aborted in favor of a failover, which needs a complete registry. If the
-    // source returned before that failover, and had released the worker, no node would have a row for it.
-    if (move.phase !== 'committed' && this.isStateOutdated(move) && !completeness.isComplete) return false;
     return orphans.isSettled && membership.fencing.isConfirmedStopped(source, incarnation, row.type);
   }
 
@@ -453,8 +468,7 @@ export class IncomingMoves {
 
   /**
    * Returns true if the replicas or the store may have newer state than the move transferred. If the source
-   * crashed without releasing the worker, it may have aborted the move first and handled more messages. The
-   * worker must then restart through normal failover.
+   * crashed without releasing the worker, it may have aborted the move first and handled more messages.
    */
   private isStateOutdated(move: IncomingMove): boolean {
     return move.isDurable && this.orphanOf(move) !== undefined;

@@ -95,6 +95,7 @@ type RebalancerParts = Pick<
   | 'trace'
   | 'supervisor'
   | 'crashes'
+  | 'mayBeReplaced'
   | 'handoff'
 >;
 
@@ -336,7 +337,7 @@ export class Rebalancer {
       return this.parts.idleWaiters.recheck();
     }
     // Resolve the conflict first. The winner's placement is rechecked afterward.
-    if (this.isContested(row)) return this.retryLater(name);
+    if (this.isContested(row) || this.parts.mayBeReplaced(row)) return this.retryLater(name);
     if (!membership.members.get(to)?.linked) return this.retryLater(name);
     const attempt: Attempt = {
       name,

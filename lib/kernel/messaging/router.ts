@@ -483,6 +483,7 @@ export class Router {
       return this.parked.park(message);
     }
     if (row.node === self && message.kind === 'marker') return message.reply(undefined);
+    if (row.node !== self && this.isContested(row)) return this.parked.park(message);
     if (row.node === self) {
       if (this.parts.hasSuccessor?.(row)) return this.parked.park(message);
       return message.sender?.prepare(message, row) === false ? undefined : this.local.deliver(message, now);
@@ -492,6 +493,17 @@ export class Router {
     if (message.sender?.prepare(message, row) === false) return undefined;
     message.isJoint = row.replicaNodes.length > 0;
     return this.forward(row.node, message, isAccepted, now);
+  }
+
+  /**
+   * True if a worker with replicas runs on two nodes. The winner may be outdated and not know of its rival yet, so a
+   * message could make their states diverge.
+   */
+  private isContested({ name }: Row): boolean {
+    const { index } = this.parts;
+    if (!index.hasSeveralRows(name)) return false;
+    const active = index.rowsOf(name).filter((row) => row.occupiesName && !row.isSuspended);
+    return active.length > 1 && active.some(({ replicaNodes }) => replicaNodes.length > 0);
   }
 
   /**

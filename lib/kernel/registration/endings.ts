@@ -213,6 +213,14 @@ export class Endings {
     this.reportStopped(row, 'conflict');
   }
 
+  /** Stops a worker whose state is outdated, and parks its row. Its queued messages wait for the next activation. */
+  stepDown(row: Row): void {
+    const { host, rows, reroute } = this.parts;
+    const { waiting } = host.stop(row.name, 'conflict');
+    rows.transition(row, 'suspend');
+    reroute(row.name, waiting);
+  }
+
   onTombstones({ registrations }: TombstonesFrame): void {
     for (const [name, registration] of registrations) this.addTombstone(name, registration);
   }

@@ -186,7 +186,7 @@ export class Failover {
       isWanted: () => this.isWanted(orphan),
       isRestart: true,
       replicaNodes,
-      hadReplicas: replicaNodes.length > 0,
+      previous: orphan,
     };
   }
 

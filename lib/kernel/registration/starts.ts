@@ -29,6 +29,8 @@ import type { RegistrationParts } from './registration-parts.js';
  */
 const RETRY_MS = 20;
 const MAX_FAILURES = 1_000;
+/** A ring version that forces a check of the worker's placement once it has started. */
+const UNKNOWN_RING = -1;
 
 export interface StartSpec extends RegistrationContent, StartOrigin {
   readonly pinned?: ActivationSpec['pinned'];
@@ -108,11 +110,11 @@ export class Starts {
     return this.track(spec, RowStatus.claiming);
   }
 
-  /** Restarts a suspended local worker as a new activation. This node must be the name's owner. */
+  /** Restarts a suspended local worker as a new activation. If another node is its owner, it then moves there. */
   async restart(row: Row): Promise<void> {
-    const { rows, clock, runtime, registerTimeoutMs, membership, cancelMove, states } = this.parts;
+    const { rows, clock, runtime, registerTimeoutMs, cancelMove, states } = this.parts;
     if (this.isClosed || !rows.can(row, 'restart')) return;
-    const hadReplicas = row.replicaNodes.length > 0;
+    const previous = states.newestRowOf(row);
     this.count++;
     // Another node may have owned the name a moment ago, so a move could still be waiting for its target.
     cancelMove(row);
@@ -123,14 +125,13 @@ export class Starts {
     });
     try {
       const deadline = runtime.now() + registerTimeoutMs;
-      const { ringVersion } = membership.members;
       await this.startWorker(
         restarted,
-        { isRestart: true, hadReplicas },
+        { isRestart: true, previous },
         false,
         deadline,
         registerTimeoutMs,
-        ringVersion,
+        UNKNOWN_RING,
       );
     } catch {
       // Either the name was taken away, or this node is leaving and another one will start the worker.
@@ -405,9 +406,8 @@ export class Starts {
     const { name, type, args, registration, groups } = worker;
     const start = (spec: NameClaim & Pick<StartSpec, 'isRestart'>) => {
       // The stored type may have a different owner, so force a placement check.
-      const unknownRing = -1;
       const tracked = this.track(spec, RowStatus.starting);
-      return this.startWorker(tracked, spec, needsAcks, deadline, timeoutMs, unknownRing);
+      return this.startWorker(tracked, spec, needsAcks, deadline, timeoutMs, UNKNOWN_RING);
     };
     this.parts.rows.transition(row, 'withdraw');
     const kept = { crashes: undefined, isRestart: true, isAsleep: true, claimed };

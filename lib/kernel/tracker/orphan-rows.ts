@@ -140,8 +140,8 @@ export class OrphanRows {
       if (!row.orphaned) continue;
       if (isNewer(row, holder) || this.parts.isNewerRegistration(row, holder)) continue;
       // Don't tombstone a registration that is still running elsewhere. It ends once its worker has yielded
-      // to the holder.
-      if (row.fence > holder.fence && !living.has(row.registration))
+      // to the holder. A tombstone would also release the replicas that the holder has yet to compare.
+      if (row.fence > holder.fence && !living.has(row.registration) && row.replicaNodes.length === 0)
         this.parts.tombstones.add(row.name, row.registration);
       this.remove(row);
     }

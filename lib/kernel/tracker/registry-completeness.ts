@@ -5,10 +5,13 @@ import type { NodeId } from '../../protocol/node-info.js';
 import type { Membership } from '../cluster/membership.js';
 import type { Members } from '../cluster/members.js';
 import type { Orphans } from './orphans.js';
+import type { Stall } from '../cluster/stall.js';
 
 export interface RegistryCompletenessParts {
   readonly members: Pick<Members, 'self' | 'peers'>;
-  readonly membership: Pick<Membership, 'isSyncing' | 'isExpectingMembers'>;
+  readonly membership: Pick<Membership, 'isSyncing' | 'isExpectingMembers'> & {
+    readonly stall: Pick<Stall, 'isCatchingUp'>;
+  };
   readonly orphans: Pick<Orphans, 'isSettled'>;
   /** The quorum size of each worker type that has one. */
   readonly quorums: ReadonlyMap<string, number>;
@@ -35,6 +38,7 @@ export class RegistryCompleteness {
   whyIncomplete(except?: NodeId): string | undefined {
     const { members, membership, orphans } = this.parts;
     if (members.self.status === 'joining') return 'it is joining';
+    if (membership.stall.isCatchingUp) return 'it is catching up after a stall';
     if (membership.isSyncing(except)) return "it is reading another node's registry";
     if (membership.isExpectingMembers) return "it hasn't connected to a member that other nodes know";
     if (!orphans.isSettled) return "the nodes haven't agreed on a dead node's workers yet";

@@ -69,6 +69,10 @@ export class RegistryIndex {
     return best ? [best, ...(this.shadowed.get(name) ?? [])] : [];
   }
 
+  hasSeveralRows(name: string): boolean {
+    return this.shadowed.size > 0 && this.shadowed.has(name);
+  }
+
   membersOf(group: string): Iterable<Row> {
     return this.byGroup.get(group) ?? [];
   }

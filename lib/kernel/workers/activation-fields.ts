@@ -1,7 +1,7 @@
 // Manages an activation's state, which consists of its state fields and reminders. Restores the state at
 // startup, and serializes it for moves, replicas, and the store.
 import type { SwarmError } from '../../common/errors/index.js';
-import { bytesOf, type StateBytes, toStateBytes } from '../../common/payload/state-bytes.js';
+import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
 import type { ActingWorker } from './call-scope.js';
 import { DurableState, type DurableStateOwner } from './durable-state.js';
@@ -17,7 +17,9 @@ import type { ActivationReaders } from './readers/activation-readers.js';
 import type { DieReason } from './worker-definition.interface.js';
 import type { ActivationSpec, PackedFields } from './worker-host.interface.js';
 import { CallRecords } from './call-records.js';
-import { splitRecords } from './record-format.js';
+import { splitRecords, withRecords } from './record-format.js';
+import { type Lineage, OwnLineage, readLineage } from './lineage.js';
+import { alwaysHasState } from './worker-definition.interface.js';
 
 /**
  * Maximum time that a `fail()` call in a reminder's handler waits for the handler to return and for the
@@ -46,6 +48,8 @@ export class ActivationFields implements DurableStateOwner {
   /** The state's revision tracker. Set only if the state is replicated or persisted. */
   readonly durable: DurableState | undefined;
   readonly serializer: FieldSerializer;
+  /** See `SavedStateSource.lineage`. */
+  readonly lineage: OwnLineage | undefined;
   /** The outcomes of calls that may be retried. Set once the worker has had one, or if its class has `retryCalls`. */
   records: CallRecords | undefined;
   /** True until the store has told whether it has records that the move didn't bring. */
@@ -70,15 +74,22 @@ export class ActivationFields implements DurableStateOwner {
   ) {
     const { fields, revision = 0, isSaved = false, mayLackRecords = false } = spec;
     const { definition, parts, isDurable, isStored } = owner.hosted;
-    const split = fields && isDurable ? splitRecords(parts.codec, fields) : undefined;
+    const split = fields && splitRecords(parts.codec, fields);
     this.serializer = new FieldSerializer(owner, instance);
-    const reminders = fields && this.serializer.setFields(split ? bytesOf(split.fields) : fields);
+    const reminders = split && this.serializer.setFields(bytesOf(split.fields));
     if (reminders) this.reminders.adopt(reminders);
     if (!isDurable) return;
-    const bytes = fields ? toStateBytes(fields) : this.encodeFields();
-    this.durable = new DurableState(this, bytes, revision, isSaved || revision === 0, split?.fields);
-    if (split || definition.retryCalls) this.keepRecords();
-    if (split) this.records?.restore(split.records);
+    if (!isStored && alwaysHasState(definition))
+      this.lineage = new OwnLineage(
+        owner.fence,
+        parts.services.node,
+        split && readLineage(split.lineage, revision),
+      );
+    const { fields: found = this.encodeFields(), records } = split ?? {};
+    const bytes = records === undefined ? found : withRecords(found, records);
+    this.durable = new DurableState(this, bytes, revision, isSaved || revision === 0, found);
+    if (records !== undefined || definition.retryCalls) this.keepRecords();
+    if (records !== undefined) this.records?.restore(records);
     else this.awaitsRecords = mayLackRecords && isStored && !this.durable.isSaved;
   }
 
@@ -90,9 +101,10 @@ export class ActivationFields implements DurableStateOwner {
     return this.owner.isMidHandler;
   }
 
-  /** True if the worker must not handle messages, because it has called `fail()` or still lacks its records. */
+  /** True if the worker must not handle messages: it has called `fail()`, lacks its records, or has a rival. */
   get blocksMessages(): boolean {
-    return this.failWorker !== undefined || this.awaitsRecords;
+    if (this.failWorker !== undefined || this.awaitsRecords) return true;
+    return this.lineage !== undefined && this.owner.hosted.parts.services.isContested(this.owner.name);
   }
 
   /** True if a `save()` from the calling code must wait, so that no revision holds half of a call that is retried. */
@@ -108,10 +120,10 @@ export class ActivationFields implements DurableStateOwner {
     if (!this.awaitsRecords) return false;
     this.awaitsRecords = false;
     try {
-      const split = stored && splitRecords(this.owner.hosted.parts.codec, stored);
-      if (!split) return false;
+      const records = stored ? splitRecords(this.owner.hosted.parts.codec, stored).records : undefined;
+      if (records === undefined) return false;
       this.keepRecords();
-      this.records?.restore(split.records);
+      this.records?.restore(records);
       return true;
     } catch (error) {
       // The worker has brought its own state, which is about to replace the damaged row.
@@ -162,16 +174,33 @@ export class ActivationFields implements DurableStateOwner {
    * Serializes the state for a move or a name conflict. If the state is durable, the result excludes an
    * unfinished handler's changes.
    */
-  pack(includesRecords: boolean): PackedFields {
+  pack(isAcknowledgedOnly: boolean): PackedFields {
     const { durable } = this;
     if (!durable) return { fields: bytesOf(this.encodeFields()), revision: 0 };
     if (!this.isMidHandler) durable.capture();
-    const bytes = includesRecords ? durable.bytes : durable.fields;
+    const bytes = durable.replicaBytes(isAcknowledgedOnly);
     return {
       fields: bytesOf(bytes),
       revision: durable.revision,
       recordBytes: bytes.length - durable.fields.length,
     };
+  }
+
+  /**
+   * Takes over the reminders of an activation that lost a conflict. If one state includes the other, only its
+   * reminders survive, because the other's may have run or been canceled since.
+   */
+  mergeReminders(reminders: readonly SavedReminder[], lineage: Lineage | undefined): void {
+    const verdict = lineage && this.lineage?.compare(lineage);
+    if (verdict?.isLoss !== false) this.reminders.merge(reminders);
+    else if (verdict.keeps === 'other') this.reminders.restore(reminders);
+    if (lineage) this.lineage?.absorb(lineage);
+  }
+
+  /** See `CallRecords.merge`. */
+  mergeRecords(records: string): void {
+    this.keepRecords();
+    this.records?.merge(records);
   }
 
   /** Saves a finished handler's state changes, and replies to the caller once they're saved. */

@@ -11,7 +11,7 @@ import {
   WorkerStartError,
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
-import { REMINDERS, type SavedReminder } from '../../stores/index.js';
+import { RECORDS, REMINDERS, type SavedReminder } from '../../stores/index.js';
 import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
 import { ActivationFields, type FieldsOwner } from './activation-fields.js';
 import { ACTIVATION_TRANSITIONS, type ActivationEvent, type ActivationPhase } from './activation-phase.js';
@@ -31,7 +31,6 @@ import { NotHandledError } from './not-handled.error.js';
 import { type ContextSource, ActivationContext } from './activation-context.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder-time.js';
 import { Sleep, type SleepOwner } from './sleep.js';
-import { WorkerBusyError } from './worker-busy.error.js';
 import { StateReturn, type StateOwner } from './state-return.js';
 import { type Effect, type ActivationStatus, whyStale } from './stale-activation.js';
 import type { WorkerContext } from './worker-context.js';
@@ -48,6 +47,9 @@ import { END_OF_ITEMS } from './readers/outgoing-stream.js';
 import { ReadOnlyRun } from './readers/read-only-run.js';
 import type { ReadersOwner } from './readers/readers-owner.interface.js';
 import { attemptRefusal } from './attempt-refusal.js';
+import type { MovedState } from '../../protocol/moved-state.js';
+import type { Lineage } from './lineage.js';
+import { Buffer } from 'node:buffer';
 
 const NO_CALLERS: readonly string[] = [];
 
@@ -559,52 +561,43 @@ export class Activation
   }
 
   /** See `WorkerHost.packFields`. */
-  packFields(includesRecords: boolean): PackedFields | undefined {
+  packFields(isAcknowledgedOnly: boolean): PackedFields | undefined {
     if (!this.hasStarted) throw this.refusal();
     if (this.hosted.isPinned) return undefined;
-    return this.fields?.pack(includesRecords);
+    return this.fields?.pack(isAcknowledgedOnly);
   }
 
-  mergeState(bytes: Uint8Array, timeoutMs: number): Promise<void> {
-    return this.merge(() => this.hosted.parts.codec.decode(bytes), timeoutMs);
-  }
-
-  async mergeFields(bytes: Uint8Array, timeoutMs: number): Promise<void> {
-    const { definition, parts } = this.hosted;
-    const { type, begin, fields = [] } = definition;
-    const { [REMINDERS]: reminders, ...values } = parts.codec.decode(bytes) as StateValues;
-    if (!begin || this.isEnded)
-      await this.merge(
-        () => Object.fromEntries(this.runMethod(() => unpackedFields(type, fields, values))),
-        timeoutMs,
-      ).catch((error: unknown) => {
-        // The losing activation stops even if the `conflict` hook fails, so take over its reminders now. If
-        // this worker was only busy, the loser's state will be offered again.
-        if (!(error instanceof WorkerBusyError)) this.mergeReminders(reminders);
-        throw error;
-      });
-    this.mergeReminders(reminders);
-  }
-
-  private mergeReminders(reminders: unknown): void {
-    if (reminders === undefined || this.isEnded) return;
-    this.fields ??= new ActivationFields(this, {}, {});
-    this.fields.reminders.merge(reminders as readonly SavedReminder[]);
-    this.fields.saveChanges();
-  }
-
-  private async merge(stateOf: () => unknown, timeoutMs: number): Promise<void> {
+  /** See `WorkerHost.mergeState`. */
+  async mergeState({ state, fields }: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void> {
     const { instance } = this;
-    const { definition, isPinned } = this.hosted;
+    const { definition, parts, isPinned } = this.hosted;
+    const { type, begin, conflict } = definition;
     if (!this.hasStarted || !instance) throw this.refusal();
-    if (isPinned || !definition.conflict) return;
-    const state = stateOf();
-    const merge = async (): Promise<void> => {
-      await this.runMethod(() => definition.conflict?.(instance, state));
+    const saved = (fields ? parts.codec.decode(fields) : {}) as StateValues;
+    const { [REMINDERS]: reminders, [RECORDS]: records } = saved;
+    const mergeReminders = (): void => {
+      if (reminders === undefined && !lineage) return;
+      this.fields ??= new ActivationFields(this, {}, {});
+      this.fields.mergeReminders((reminders ?? []) as readonly SavedReminder[], lineage);
     };
-    await this.ensurePause().runExclusively(timeoutMs, async (leftMs) =>
-      this.ensurePause().runMethod('conflict', leftMs, merge),
-    );
+    if (isPinned || !conflict || (!state && begin)) {
+      mergeReminders();
+      return this.fields?.saveChanges();
+    }
+    const other = (): unknown =>
+      state
+        ? parts.codec.decode(state)
+        : Object.fromEntries(unpackedFields(type, definition.fields ?? [], saved));
+    const hook = async (): Promise<void> => {
+      await this.runMethod(() => conflict(instance, other()));
+    };
+    // Everything is saved in one revision when the exclusive access ends. The other activation stops even if the
+    // hook fails, so its reminders come first.
+    return this.ensurePause().runExclusively(timeoutMs, async (leftMs) => {
+      mergeReminders();
+      await this.ensurePause().runMethod('conflict', leftMs, hook);
+      if (lineage && Buffer.isBuffer(records)) this.fields?.mergeRecords(records.toString('latin1'));
+    });
   }
 
   /** Stops the activation and returns its queued messages. See `WorkerHost.stop` for `endsRegistration`. */
@@ -737,7 +730,7 @@ export class Activation
 
   private open(): void {
     const { definition, isStored } = this.hosted;
-    this.durable?.capture();
+    this.durable?.capture(undefined, true);
     if (definition.feeds && this.instance) this.ensureReaders().topics.listen(this.instance);
     this.transition('started');
     if (isStored && definition.idleMs !== undefined) this.sleep = new Sleep(this, definition.idleMs);

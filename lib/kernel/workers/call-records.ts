@@ -90,6 +90,23 @@ export class CallRecords implements RevisionRecords {
     this.expireLater();
   }
 
+  /** Adds the records of another activation, whose changes a `conflict` hook has merged into this one's. */
+  merge(saved: string): void {
+    const reader = new RecordReader(saved);
+    if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
+    for (let count = reader.number(); count > 0; count--) {
+      const other = CallerRecords.read(reader);
+      this.callerOf(other.node, other.process).merge(other);
+    }
+    if (!reader.isDone) this.ownKeys().merge(reader, this.owner.hosted.parts.runtime.calendar.wallClock());
+    this.mustSave = true;
+    this.expireLater();
+  }
+
+  get addsKey(): boolean {
+    return this.newKey !== undefined;
+  }
+
   /** True if a handler is running, and the calling code isn't part of it. */
   get isOutsideHandler(): boolean {
     return this.owner.isMidHandler && (!this.scope || scopeStorage.getStore() !== this.scope);

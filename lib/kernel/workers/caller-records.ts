@@ -55,7 +55,19 @@ export class CallerRecords {
       caller.add(calls.number(), calls.text());
     caller.save();
     caller.captured();
+    // Even without records, the caller's `oldestPending` rejects attempts that waited in a paused node.
+    caller.isSaved = true;
     return caller;
+  }
+
+  /** Adds the same caller's records from another activation, whose changes were merged into this one's. */
+  merge(other: CallerRecords): void {
+    for (const { sequence } of other.records)
+      if (this.find(sequence) === undefined) this.add(sequence, other.find(sequence)!);
+    this.acknowledge(other.oldestPending);
+    this.expiresAt = Math.max(this.expiresAt, other.expiresAt);
+    this.save();
+    this.isSaved = true;
   }
 
   /** The saved form of this caller. */

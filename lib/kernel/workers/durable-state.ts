@@ -13,11 +13,15 @@
 // This class does no I/O. ReplicaSaver (replicas) or StoreSaver (a store) does the saving and reports back
 // through `markSaved()`.
 import { areSameBytes, bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
+import type { OwnLineage } from './lineage.js';
+import { withLineage } from './record-format.js';
 
 /** Data that is saved with each revision, but doesn't count as a state change. See `CallRecords`. */
 export interface RevisionRecords {
   /** True if a revision is needed even if the state hasn't changed. */
   readonly mustSave: boolean;
+  /** True if the next revision adds an idempotency key, which counts as a change in the state's lineage. */
+  readonly addsKey: boolean;
   /** Returns the bytes of a new revision. */
   addTo(fields: StateBytes): StateBytes;
   /** Called after each successful capture. */
@@ -34,6 +38,7 @@ export interface DurableStateOwner {
   /** True if the worker handles one message at a time, and a handler has started but not finished. */
   readonly isMidHandler: boolean;
   readonly records?: RevisionRecords | undefined;
+  readonly lineage?: OwnLineage | undefined;
   /** Takes over the records of a stored state, if this activation lacks them. Returns true if it did. */
   adoptRecords?(stored: Uint8Array | null): boolean;
   /** Returns monotonic time in milliseconds. */
@@ -73,7 +78,18 @@ export interface SavedStateSource {
   readonly revision: number;
   /** The revision this activation started from. */
   readonly foundRevision: number;
+  /** The latest revision without its lineage. */
   readonly bytes: StateBytes;
+  /** Set if the class has state fields, and they're replicated. */
+  readonly lineage: OwnLineage | undefined;
+  /** True from `reject()` until a revision is saved. */
+  readonly isRejected: boolean;
+  /**
+   * Returns the latest revision with its lineage, as it's sent to other nodes.
+   *
+   * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
+   */
+  replicaBytes(isAcknowledgedOnly?: boolean): StateBytes;
   /** True if the latest revision is saved and no state changes are waiting to be serialized. */
   readonly isSaved: boolean;
   /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
@@ -85,8 +101,8 @@ export interface SavedStateSource {
   /** Called with the state in the store once a moved worker's row has been claimed, before the row is written. */
   rowClaimed(stored: Uint8Array | null): void;
   /**
-   * Records that the store won't accept the unsaved revisions. Casts and publishes that would expose those
-   * revisions are dropped.
+   * Records that the unsaved revisions are discarded, because the store won't accept them or a conflict was lost.
+   * Casts and publishes that would expose those revisions are dropped.
    */
   reject(): void;
   /**
@@ -106,7 +122,6 @@ export class DurableState implements SavedStateSource {
   readonly foundRevision: number;
   private savedRevision: number;
   lastSavedAt: number | undefined;
-  /** True from `reject()` until a revision is saved. */
   isRejected = false;
   /** Monotonic time when the wait for the next save began, or `Infinity` if every revision is saved. */
   private waitingSince = Infinity;
@@ -139,6 +154,15 @@ export class DurableState implements SavedStateSource {
     this.foundRevision = revision;
     this.savedRevision = isSaved ? revision : revision - 1;
     if (!isSaved) this.waitingSince = owner.now();
+  }
+
+  get lineage(): OwnLineage | undefined {
+    return this.owner.lineage;
+  }
+
+  replicaBytes(isAcknowledgedOnly = false): StateBytes {
+    const { bytes, lineage, revision } = this;
+    return lineage ? withLineage(bytes, lineage.textAt(revision, isAcknowledgedOnly)) : bytes;
   }
 
   get isSaved(): boolean {
@@ -223,22 +247,24 @@ export class DurableState implements SavedStateSource {
    * @param isExposed true if the state is about to become visible outside the worker. Even an unchanged
    * initial state must then be saved, because the next activation might initialize differently (for example,
    * with a random ID).
+   * @param isStart true after `onWorkerStart`. Its changes don't count in the lineage, because every activation
+   * makes its own.
    * @throws any error from `encodeFields`
    */
-  capture(isExposed = this.staged.length > 0): void {
+  capture(isExposed = this.staged.length > 0, isStart = false): void {
     if (this.afterHandler) this.staged.push(...this.afterHandler.splice(0));
     this.isCapturePending = false;
     try {
       const { records } = this.owner;
       const fields = this.owner.encodeFields();
-      const isNew =
-        !areSameBytes(this.fields, fields) || (isExposed && this.revision === 0) || records?.mustSave;
+      const isChange = !areSameBytes(this.fields, fields) || records?.addsKey === true;
+      const isNew = isChange || (isExposed && this.revision === 0) || records?.mustSave;
       if (isNew) {
         this.fields = fields;
         this.bytes = records ? records.addTo(fields) : fields;
       }
       records?.captured();
-      if (isNew) this.addRevision();
+      if (isNew) this.addRevision(isChange && !isStart);
     } catch (error) {
       this.owner.restoreFields(bytesOf(this.fields));
       const replies = this.staged.filter((message) => message.rolledBack);
@@ -277,6 +303,7 @@ export class DurableState implements SavedStateSource {
     if (revision <= this.savedRevision) return;
     this.isRejected = false;
     this.savedRevision = revision;
+    this.lineage?.revisionSaved(revision, this.foundRevision);
     this.lastSavedAt = this.owner.now();
     // Revisions have no timestamps, so restart the clock. This can only underestimate the wait.
     this.waitingSince = this.isLatestRevisionSaved ? Infinity : this.lastSavedAt;
@@ -340,9 +367,10 @@ export class DurableState implements SavedStateSource {
     this.flushStaged();
   }
 
-  private addRevision(): void {
+  private addRevision(isChange = false): void {
     if (this.isLatestRevisionSaved) this.waitingSince = this.owner.now();
     this.revision++;
+    this.lineage?.revisionAdded(this.revision, isChange);
     this.owner.stateChanged();
   }
 

@@ -39,6 +39,14 @@ export class KeyRecords {
     while (!reader.isDone) this.add(readKey(reader));
   }
 
+  /** Like `read`, but for another activation's records. Keys that are in use here keep their outcomes. */
+  merge(reader: RecordReader, now: number): void {
+    while (!reader.isDone) {
+      const record = readKey(reader);
+      if (!this.find(record.key, now)) this.add(record);
+    }
+  }
+
   /** Returns a key's record, unless it has expired. */
   find(key: string, now: number): KeyRecord | undefined {
     const found = this.byKey.get(key);

@@ -31,6 +31,8 @@ import type {
 } from './worker-host.interface.js';
 import { NotHandledError } from './not-handled.error.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
+import type { MovedState } from '../../protocol/moved-state.js';
+import type { Lineage } from './lineage.js';
 
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -191,6 +193,10 @@ export class LocalWorkerHost implements WorkerHost {
     this.activations.get(name)?.resume(fence);
   }
 
+  wake(name: string): void {
+    this.activations.get(name)?.wake();
+  }
+
   packState(name: string, timeoutMs: number): PackedDecision | Promise<PackedDecision> {
     try {
       return this.activationOf(name).packState(timeoutMs);
@@ -199,8 +205,8 @@ export class LocalWorkerHost implements WorkerHost {
     }
   }
 
-  packFields(name: string, includesRecords = true): PackedFields | undefined {
-    return this.activationOf(name).packFields(includesRecords);
+  packFields(name: string, isAcknowledgedOnly = false): PackedFields | undefined {
+    return this.activationOf(name).packFields(isAcknowledgedOnly);
   }
 
   stateOf(name: string): SavedStateSource | undefined {
@@ -214,12 +220,8 @@ export class LocalWorkerHost implements WorkerHost {
     return fields && (fields.durable?.fields ?? fields.encodeFields());
   }
 
-  async mergeState(name: string, state: Uint8Array, timeoutMs: number): Promise<void> {
-    return this.activationOf(name).mergeState(state, timeoutMs);
-  }
-
-  async mergeFields(name: string, fields: Uint8Array, timeoutMs: number): Promise<void> {
-    return this.activationOf(name).mergeFields(fields, timeoutMs);
+  async mergeState(name: string, state: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void> {
+    return this.activationOf(name).mergeState(state, timeoutMs, lineage);
   }
 
   stop(name: string, reason: DieReason, endsRegistration = reason === 'unregistered'): StoppedWorker {

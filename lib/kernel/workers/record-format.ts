@@ -23,7 +23,7 @@ import {
   type StateBytes,
   toStateBytes,
 } from '../../common/payload/state-bytes.js';
-import { asStateObject, RECORDS } from '../../stores/index.js';
+import { asStateObject, LINEAGE, RECORDS } from '../../stores/index.js';
 import type { Body } from './message.js';
 
 export const RECORDS_VERSION = 1;
@@ -44,9 +44,14 @@ const REPLY = 'r';
 const ERROR = 'e';
 const RULES = { root: 'the call records', instances: 'flatten', maxBytes: Infinity } as const;
 
-/** The encoded key of the records in a state object, and the tag of their value. */
-const RECORDS_HEAD = `${String.fromCharCode(PayloadTag.ShortString | RECORDS.length)}${RECORDS}${String.fromCharCode(PayloadTag.Buffer)}`;
+const RECORDS_HEAD = headOf(RECORDS);
+const LINEAGE_HEAD = headOf(LINEAGE);
 const MAX_SHORT_OBJECT = PayloadTag.ShortObject | 0x0f;
+
+/** Returns a reserved key of a state object in its encoded form, followed by the tag of its value. */
+function headOf(key: string): string {
+  return `${String.fromCharCode(PayloadTag.ShortString | key.length)}${key}${String.fromCharCode(PayloadTag.Buffer)}`;
+}
 
 /** Encodes a Latin-1 string with its length. */
 export function sized(text: string): string {
@@ -121,11 +126,21 @@ function savedErrorOf(error: SwarmError): SavedError {
   return { remote: { name: error.name, message: error.message } };
 }
 
-/**
- * Adds records to an encoded state object as its last key, without decoding it. A node that doesn't know
- * records preserves them like any field that its class doesn't declare.
- */
+/** Adds call records to an encoded state. */
 export function withRecords(fields: StateBytes, records: string): StateBytes {
+  return withKey(fields, RECORDS_HEAD, records);
+}
+
+/** Adds a lineage to an encoded state. */
+export function withLineage(state: StateBytes, lineage: string): StateBytes {
+  return withKey(state, LINEAGE_HEAD, lineage);
+}
+
+/**
+ * Appends a key to an encoded state object, without decoding it. A node that doesn't know the key preserves it like
+ * any field that its class doesn't declare.
+ */
+function withKey(fields: StateBytes, keyHead: string, text: string): StateBytes {
   const start = typeof fields === 'string' ? fields : latin1Of(fields.subarray(0, 8));
   let count = start.charCodeAt(0) - PayloadTag.ShortObject;
   let headLength = 1;
@@ -141,27 +156,46 @@ export function withRecords(fields: StateBytes, records: string): StateBytes {
     tag <= MAX_SHORT_OBJECT
       ? String.fromCharCode(tag)
       : String.fromCharCode(PayloadTag.Object) + varint(count + 1);
-  const tail = RECORDS_HEAD + varint(records.length) + records;
+  const tail = keyHead + varint(text.length) + text;
   if (typeof fields !== 'string')
     return Buffer.concat([bytesOf(head), fields.subarray(headLength), bytesOf(tail)]);
   const state = head + fields.slice(headLength) + tail;
   return state.length > MAX_STRING_BYTES ? bytesOf(state) : state;
 }
 
+/** An encoded state's fields and reminders, and the saved forms of its records and lineage, if it has them. */
+export interface SplitState {
+  readonly fields: StateBytes;
+  readonly records?: string | undefined;
+  readonly lineage?: string | undefined;
+}
+
 /**
- * Separates an encoded state's records from its fields and reminders. Returns `undefined` if it has no
- * records.
+ * Separates an encoded state's records and lineage from its fields and reminders.
  *
  * @throws UnserializableError or TypeError if the state is corrupt
  */
-export function splitRecords(
-  codec: PayloadCodec,
-  state: Uint8Array,
-): { readonly fields: StateBytes; readonly records: string } | undefined {
-  if (!bufferOf(state).includes(RECORDS_HEAD, 0, 'latin1')) return undefined;
-  const { [RECORDS]: records, ...fields } = asStateObject(codec.decode(state));
-  if (!Buffer.isBuffer(records)) return undefined;
-  return { fields: toStateBytes(codec.encode(fields, RULES)), records: records.toString('latin1') };
+export function splitRecords(codec: PayloadCodec, state: Uint8Array): SplitState {
+  if (!hasKey(state, RECORDS_HEAD) && !hasKey(state, LINEAGE_HEAD)) return { fields: toStateBytes(state) };
+  const { [RECORDS]: records, [LINEAGE]: lineage, ...fields } = asStateObject(codec.decode(state));
+  return {
+    fields: toStateBytes(codec.encode(fields, RULES)),
+    records: textOf(records),
+    lineage: textOf(lineage),
+  };
+}
+
+/** Like `splitRecords`, but returns only the lineage. */
+export function lineageTextOf(codec: PayloadCodec, state: Uint8Array): string | undefined {
+  return hasKey(state, LINEAGE_HEAD) ? textOf(asStateObject(codec.decode(state))[LINEAGE]) : undefined;
+}
+
+function hasKey(state: Uint8Array, keyHead: string): boolean {
+  return bufferOf(state).includes(keyHead, 0, 'latin1');
+}
+
+function textOf(value: unknown): string | undefined {
+  return Buffer.isBuffer(value) ? value.toString('latin1') : undefined;
 }
 
 function varint(value: number): string {

@@ -5,6 +5,8 @@ import type { SavedStateSource } from './durable-state.js';
 import type { Message } from './message.js';
 import type { DieReason, WorkerDefinition } from './worker-definition.interface.js';
 import type { Channel } from './readers/channel.interface.js';
+import type { MovedState } from '../../protocol/moved-state.js';
+import type { Lineage } from './lineage.js';
 
 /** Describes an activation to start. */
 export interface ActivationSpec {
@@ -51,7 +53,7 @@ export interface ActivationSpec {
 export interface PackedFields {
   readonly fields: Uint8Array;
   readonly revision: number;
-  /** How many bytes of `fields` are call records, which don't count toward `maxPayloadBytes`. */
+  /** How many bytes of `fields` are call records and lineage, which don't count toward `maxPayloadBytes`. */
   readonly recordBytes?: number;
 }
 
@@ -78,6 +80,8 @@ export interface WorkerServices {
   isDurable(type: string): boolean;
   /** True if this type's state is persisted to a store. */
   isStored(type: string): boolean;
+  /** True if a worker must not handle messages until `WorkerHost.wake`, because its name has another activation. */
+  isContested(name: string): boolean;
   /** Starts saving the latest revision of a worker's state. */
   stateChanged(name: string, state: SavedStateSource): void;
   /** Returns the database's error if the worker is waiting for a store that is failing. */
@@ -181,6 +185,8 @@ export interface WorkerHost {
    * @param fence the new fencing token, if it has changed
    */
   resume(name: string, fence?: number): void;
+  /** Lets a worker continue that was waiting for `WorkerServices.isContested`. */
+  wake(name: string): void;
   /**
    * Runs a paused worker's `@OnHandoff('begin')` hook and serializes the handoff state. The decision is
    * `restart` for a class without the hook, and `ignore` for a `registerLocal` object. Returns synchronously
@@ -197,11 +203,11 @@ export interface WorkerHost {
   /**
    * Serializes a paused worker's state fields and reminders. Returns `undefined` if it has neither.
    *
-   * @param includesRecords false to leave out the call records, which only hold for this activation's state
+   * @param isAcknowledgedOnly true to leave the unsaved changes out of the state's lineage
    * @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function
    * @throws WorkerNotFoundError or NodeUnavailableError if the worker has stopped
    */
-  packFields(name: string, includesRecords?: boolean): PackedFields | undefined;
+  packFields(name: string, isAcknowledgedOnly?: boolean): PackedFields | undefined;
   /** Returns the durable state of a starting or running worker, or `undefined` if it has none. */
   stateOf(name: string): SavedStateSource | undefined;
   /**
@@ -213,20 +219,16 @@ export interface WorkerHost {
   peekFields(name: string): StateBytes | undefined;
   /**
    * Passes the state of an activation that lost a name conflict to the worker's `@OnHandoff('conflict')`
-   * hook, between two messages. Resolves immediately if the class has no such hook or the worker is a
-   * `registerLocal` object.
+   * hook, between two messages, and takes over its reminders. The hook gets the result of `@OnHandoff('begin')`,
+   * or the state fields if the class has no `begin` hook. A `registerLocal` object's hook isn't called.
    *
    * If the worker is busy, paused for a move, or stopped, the hook isn't called, and this method rejects with
    * `WorkerBusyError`, `WorkerNotFoundError`, or `NodeUnavailableError`. In that case, offer the state again.
    * An error from the hook, or any other `OperationTimeoutError`, means that the worker received the state.
+   *
+   * @param lineage the other state's lineage, if both states are replicated. The call records are then merged too.
    */
-  mergeState(name: string, state: Uint8Array, timeoutMs: number): Promise<void>;
-  /**
-   * Like `mergeState`, but passes the losing activation's state fields as an object. If the class has
-   * `@OnHandoff('begin')`, the `conflict` hook is skipped, because that hook then expects the state returned
-   * by `begin`.
-   */
-  mergeFields(name: string, fields: Uint8Array, timeoutMs: number): Promise<void>;
+  mergeState(name: string, state: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void>;
   /**
    * Stops a starting or running worker: closes its mailbox, aborts its `signal`, and runs `die`. Pending
    * `pause`, `packState`, and `mergeState` calls settle immediately. A second call returns the first call's

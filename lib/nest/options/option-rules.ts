@@ -35,6 +35,7 @@ export const durationOrNone = wholeNumber(0, MAX_TIMER_MS, ' of milliseconds');
 export const bytes = wholeNumber(1, MAX_BYTES, ' of bytes');
 export const limit = wholeNumber(1, Number.MAX_SAFE_INTEGER, '');
 export const count = wholeNumber(0, Number.MAX_SAFE_INTEGER, '');
+export const nodeCount = wholeNumber(1, Number.MAX_SAFE_INTEGER, '');
 export const port = wholeNumber(0, 65_535, '');
 export const fixedPort = wholeNumber(1, 65_535, '');
 

@@ -133,6 +133,7 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
       // On another address, `localMachine()` finds nobody, and peers may be about to dial this node.
       isDiscoveryExact:
         options.aloneAfterMs === undefined && isLoopback(host) && discovery.every(isLocalMachine),
+      minNodes: options.minNodes ?? 1,
       joinTimeoutMs: options.joinTimeoutMs ?? 5000,
       acks: options.acks ?? 1,
       callTimeoutMs: options.callTimeoutMs ?? 5000,

@@ -258,6 +258,14 @@ export interface SwarmModuleOptions {
    */
   readonly aloneAfterMs?: number | undefined;
   /**
+   * The number of nodes, including this one, that a new process must see before it starts workers and reports ready.
+   * Set it to 2 in production, so that a node whose discovery is late doesn't serve empty workers on its own. It
+   * applies only at startup, so an outage doesn't make running nodes unready.
+   *
+   * @default 1
+   */
+  readonly minNodes?: number | undefined;
+  /**
    * How long bootstrap waits for the node to join the cluster, in milliseconds. After that, the application
    * starts anyway, and the node keeps trying in the background.
    *

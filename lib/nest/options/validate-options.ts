@@ -57,6 +57,7 @@ const RULES: Readonly<Record<Exclude<keyof SwarmModuleOptions, Group>, rules.Rul
   leaseMs: rules.duration,
   coalesceMs: rules.durationOrNone,
   aloneAfterMs: rules.durationOrNone,
+  minNodes: rules.nodeCount,
   joinTimeoutMs: rules.duration,
   acks: rules.count,
   callTimeoutMs: rules.duration,

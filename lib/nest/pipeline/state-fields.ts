@@ -3,12 +3,12 @@
 import type { Type } from '@nestjs/common';
 import { isForbiddenKey } from '../../common/payload/payload-tag.js';
 import type { StateField } from '../../kernel/workers/state-field.js';
-import { RECORDS, REMINDERS } from '../../stores/index.js';
+import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
 
 const OPTION_NAMES: readonly string[] = ['name', 'pack', 'unpack'];
 /** The keys that the swarm itself uses in a saved state. A field with such a name is saved with a prefix. */
-const RESERVED_NAMES: ReadonlySet<string> = new Set([REMINDERS, RECORDS]);
+const RESERVED_NAMES: ReadonlySet<string> = new Set([REMINDERS, RECORDS, LINEAGE]);
 
 /**
  * Returns a class's state fields, including inherited ones, and an error message for each invalid use of

@@ -14,10 +14,12 @@ import { PROTOCOL } from '../versions.js';
 import {
   readFoundStates,
   readPrepareMove,
+  readSavedStates,
   readSaveStates,
   readStateOffer,
   writeFoundStates,
   writePrepareMove,
+  writeSavedStates,
   writeSaveStates,
   writeStateOffer,
 } from './state-frame-codec.js';
@@ -130,6 +132,8 @@ export class FrameEncoder {
         return writePrepareMove(out, frame);
       case FrameKind.StateOffer:
         return writeStateOffer(out, frame);
+      case FrameKind.ReplicaOffer:
+        return writeSavedStates(out, frame.states);
       case FrameKind.SaveStates:
         return writeSaveStates(out, frame);
       case FrameKind.FoundStates:
@@ -243,6 +247,8 @@ export class FrameDecoder {
         return readPrepareMove(reader);
       case FrameKind.StateOffer:
         return readStateOffer(reader);
+      case FrameKind.ReplicaOffer:
+        return { kind, states: readSavedStates(reader) };
       case FrameKind.SaveStates:
         return readSaveStates(reader);
       case FrameKind.FoundStates:

@@ -30,7 +30,7 @@ export type HandWrittenKind =
   'Ping' | 'Pong' | 'LogAck' | 'Call' | 'Cast' | 'Answer' | 'Publish' | 'MultiCall' | 'Relay';
 
 /** Frames that carry potentially large worker states. Their codecs are in `state-frame-codec.ts`. */
-export type StateFrameKind = 'PrepareMove' | 'StateOffer' | 'SaveStates' | 'FoundStates';
+export type StateFrameKind = 'PrepareMove' | 'StateOffer' | 'ReplicaOffer' | 'SaveStates' | 'FoundStates';
 
 type LaidOutFrame = Exclude<Frame, { readonly kind: (typeof FrameKind)[HandWrittenKind | StateFrameKind] }>;
 

@@ -1,6 +1,7 @@
 import { type StateBytes, MAX_STRING_BYTES } from '../../common/payload/state-bytes.js';
 import {
   FrameKind,
+  type FailedNode,
   type FoundStatesFrame,
   type PrepareMoveFrame,
   type SavedState,
@@ -11,7 +12,7 @@ import type { RowContent } from '../row-content.js';
 import { protocolHas } from '../versions.js';
 import type { FrameReader } from './frame-reader.js';
 import type { FrameWriter } from './frame-writer.js';
-import { list, text, texts, durationMs, tuple, uint } from './field-codec.js';
+import { list, text, texts, durationMs, tuple, uint, versioned } from './field-codec.js';
 import { row } from './row-codec.js';
 
 // Encodes and decodes the frames that carry worker states, which can be large. The states are concatenated at
@@ -22,6 +23,7 @@ import { row } from './row-codec.js';
 const movedWorkers = list(tuple<[RowContent, number]>(row, uint));
 /** Tuples of worker name, winner's fencing token, loser's fencing token, and state length. */
 const offers = list(tuple<[string, number, number, number]>(text, uint, uint, uint));
+const failedNodes = versioned('FoundStates.failedNodes', list(tuple<FailedNode>(text, uint)), []);
 
 /**
  * Writes a `PrepareMove` frame except for its last worker state. Returns that state, which the caller must
@@ -103,6 +105,7 @@ export function writeFoundStates(out: FrameWriter, frame: FoundStatesFrame): Uin
     };
     texts.write(out, registrations);
     texts.write(out, silentNodes);
+    failedNodes.write(out, frame.doubts?.failedNodes ?? []);
   }
   return writeSavedStates(out, frame.states);
 }
@@ -113,11 +116,12 @@ export function readFoundStates(reader: FrameReader): FoundStatesFrame {
   if (!protocolHas(reader.protocol, 'FoundStates.doubts')) return { kind, states: readSavedStates(reader) };
   const registrations = texts.read(reader, 'registrations');
   const silentNodes = texts.read(reader, 'silentNodes');
-  return { kind, states: readSavedStates(reader), doubts: { registrations, silentNodes } };
+  const doubts = { registrations, silentNodes, failedNodes: failedNodes.read(reader, 'failedNodes') };
+  return { kind, states: readSavedStates(reader), doubts };
 }
 
 /** Writes a list of state replicas. It's handwritten for speed, because every state change sends one. */
-function writeSavedStates(out: FrameWriter, states: readonly SavedState[]): Uint8Array | undefined {
+export function writeSavedStates(out: FrameWriter, states: readonly SavedState[]): Uint8Array | undefined {
   out.uint(states.length);
   for (const [name, registration, fence, revision, state] of states) {
     out.string(name);
@@ -132,7 +136,8 @@ function writeSavedStates(out: FrameWriter, states: readonly SavedState[]): Uint
   );
 }
 
-function readSavedStates(reader: FrameReader): SavedState[] {
+/** @throws MalformedFrameError */
+export function readSavedStates(reader: FrameReader): SavedState[] {
   const count = reader.count('states');
   const heads: Array<readonly [string, string, number, number, number]> = [];
   for (let index = 0; index < count; index++)

@@ -161,7 +161,6 @@ export class QuorumLedgers {
   private watch({ kernel }: SimulatedNode): void {
     kernel.onEvent((event) => {
       if (event.type !== 'state-lost') return;
-      this.swarm.log(`state-lost: "${event.name}"`);
       this.reportedLost.push(event.name);
       if (this.isCovered) this.violate(`"${event.name}" was reported as lost after a minority had failed`);
     });

@@ -30,6 +30,7 @@ export interface Change {
   readonly name: string;
   readonly pattern: (typeof WRITES)[number];
   readonly key: string | undefined;
+  readonly calledAt: number;
   /** The positions that callers were told. */
   readonly positions: Set<number>;
   /** The number of calls that may have been handled. */
@@ -37,13 +38,17 @@ export interface Change {
 }
 
 export class RetriedLedgers {
-  /** False once acknowledged changes may be lost. A change must still never be applied twice. */
-  keepsState = true;
+  /** True while every read must include the changes that were acknowledged before it was sent. */
+  hasFreshReads = false;
+  /** False if a `conflict` hook merges ledgers, which moves their entries. */
+  keepsPositions = true;
   /** True while the disruptions are of the kind that retries must hide from callers. */
   hidesFailures = false;
   readonly changes: Change[] = [];
   readonly operations: Operations;
   private readonly found: string[] = [];
+  /** The highest position that was acknowledged for each name. */
+  private readonly longest = new Map<string, number>();
 
   constructor(
     private readonly swarm: SimulatedSwarm,
@@ -53,7 +58,7 @@ export class RetriedLedgers {
   }
 
   get violations(): readonly string[] {
-    return [...this.found, ...this.operations.violations];
+    return [...this.found, ...this.swarm.losses.violations, ...this.operations.violations];
   }
 
   /** Returns a node's ledger types, with `options` added to each. */
@@ -76,7 +81,17 @@ export class RetriedLedgers {
   newChange(caller: SimulatedNode, name: string, pattern: Change['pattern'], hasKey: boolean): Change {
     const entry = this.changes.length;
     const key = hasKey ? `key-${entry}` : undefined;
-    const change = { entry, caller, name, pattern, key, positions: new Set<number>(), mayBeHandled: 0 };
+    const calledAt = this.swarm.now;
+    const change = {
+      entry,
+      caller,
+      name,
+      pattern,
+      key,
+      calledAt,
+      positions: new Set<number>(),
+      mayBeHandled: 0,
+    };
     this.changes.push(change);
     return change;
   }
@@ -92,7 +107,7 @@ export class RetriedLedgers {
     this.call(caller, name, call, (error, reply) => {
       const thrown = error instanceof RemoteError ? /threw at (\d+)/.exec(error.message) : undefined;
       if (thrown && !isRetried) return undefined;
-      if (!error || thrown) return void change.positions.add(Number(thrown ? thrown[1] : reply));
+      if (!error || thrown) return this.acknowledged(change, Number(thrown ? thrown[1] : reply));
       if (error instanceof IdempotencyError) this.violate(`the repeat of change ${entry} was rejected`);
       // A 0.2.0 node's errors don't say whether the message was handled.
       if (wasNotHandled(error) && caller.build.release !== '0.2.0') change.mayBeHandled--;
@@ -101,24 +116,42 @@ export class RetriedLedgers {
     });
   }
 
+  private acknowledged({ name, positions }: Change, position: number): void {
+    positions.add(position);
+    this.longest.set(name, Math.max(position, this.longest.get(name) ?? 0));
+  }
+
   /** Sends a call that leaves the ledger unchanged. `corrupt` makes a change that can't be serialized. */
   send(caller: SimulatedNode, name: string, pattern: 'read' | 'peek' | 'corrupt', timeoutMs: number): void {
     const call = { pattern, data: undefined, timeoutMs };
-    this.call(caller, name, call, (error) => {
+    const least = this.hasFreshReads ? (this.longest.get(name) ?? 0) : 0;
+    this.call(caller, name, call, (error, length) => {
       if (error && pattern === 'read') this.retriedCallFailed(caller, call, error);
+      if (typeof length === 'number' && length < least)
+        this.found.push(
+          `P10: at ${this.swarm.now.toFixed(0)} "${name}" read ${length} entries after ${least} were acknowledged`,
+        );
     });
   }
 
   /** Compares a worker's final ledger with what its callers were told. */
   check(name: string, entries: readonly unknown[]): void {
-    for (const { entry, positions, mayBeHandled } of this.changes.filter((one) => one.name === name)) {
+    for (const { entry, positions, mayBeHandled, calledAt } of this.changes.filter(
+      (one) => one.name === name,
+    )) {
       const position = entries.indexOf(entry) + 1;
       const what = `change ${entry} of "${name}"`;
       if (position > 0 && mayBeHandled === 0)
         this.violate(`${what} was applied, although its callers were told that it wasn't handled`);
-      if (!this.keepsState || [...positions].every((told) => told === position)) continue;
+      if ([...positions].every((told) => told === position) || (position > 0 && !this.keepsPositions))
+        continue;
       const actual = position === 0 ? 'is missing' : `is at ${position}`;
-      this.violate(`${what} was acknowledged at position ${[...positions].join(' and ')}, but ${actual}`);
+      const told = [...positions].join(' and ');
+      this.swarm.losses.missing(
+        name,
+        calledAt,
+        `${what} was acknowledged at position ${told}, but ${actual}`,
+      );
     }
     if (this.hidesFailures) this.checkOrder(name, entries);
   }

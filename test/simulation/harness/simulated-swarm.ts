@@ -24,6 +24,7 @@ import { Activations, simulatedWorkers, type OwnRow } from './simulated-worker.j
 import { registryOf } from './node-registry.js';
 import { SimulatedDatabase } from './simulated-database.js';
 import { StateHistories } from './state-histories.js';
+import { StateLosses } from './state-losses.js';
 
 /** Many runs use the same node IDs, so each ring is computed only once. */
 const STRATEGY = remembered(ring());
@@ -110,6 +111,10 @@ export class SimulatedSwarm {
   readonly fences: FenceLog;
   /** Records the durable state that callers have seen. */
   readonly states: StateHistories;
+  /** Records the `state-lost` events of all nodes. */
+  readonly losses = new StateLosses(() => this.now);
+  /** The keys of the nodes whose discovery is late. They find nobody, and nobody finds them. */
+  readonly undiscovered = new Set<string>();
   readonly database: SimulatedDatabase;
   readonly story: string[] = [];
   /** True while the network applies the `loses` option. */
@@ -203,7 +208,8 @@ export class SimulatedSwarm {
       name: 'simulated',
       candidates: async () =>
         this.nodes
-          .slice(0, this.options.seeds)
+          .slice(0, this.undiscovered.has(key) ? 0 : this.options.seeds)
+          .filter((node) => !this.undiscovered.has(node.key))
           .map((node) => ({ host: HOST, port: Number(node.key.split(':')[1]) })),
     };
     const kernel = new build.KernelNode(
@@ -251,6 +257,11 @@ export class SimulatedSwarm {
       pausedMs: 0,
     };
     this.nodes.push(node);
+    kernel.onEvent((event) => {
+      if (event.type !== 'state-lost') return;
+      this.log(`state-lost on ${key}: "${event.name}"`);
+      this.losses.reported(event.name, key);
+    });
     this.log(`boot ${key}${build.release ? `, release ${build.release}` : ''}`);
     return { node, started: node.kernel.start() };
   }

@@ -20,6 +20,7 @@ import {
   upgrading,
 } from './models.js';
 import { reportIfViolated, type Model, type Outcome } from './promises.js';
+import { RIVAL_SCHEDULES, rivals } from '../mutations/rivals.history.js';
 
 export interface RunKind {
   readonly name: string;
@@ -80,6 +81,10 @@ const lostMajority = unplanned('replicas, lost majority', (seed) =>
   quorumStates(seed, [...MINORITY_FAILURES, ...MAJORITY_FAILURES, ...MAJORITY_FAILURES]),
 );
 
+const rivalRuns = unplanned('rivals', (seed) =>
+  rivals(seed, RIVAL_SCHEDULES[Math.floor(seededRandom(seed)() * RIVAL_SCHEDULES.length)]!, seed % 11 < 3),
+);
+
 const RETRIES = [
   unplanned('retries, replicas', (seed) => retriedCalls(seed, {})),
   unplanned('retries, store', (seed) => retriedCalls(seed, { hasStore: true })),
@@ -106,6 +111,7 @@ const EVEN = RETRIES.flatMap((retries) => [
   planned('rough, upgrading', roughUpgrading),
   planned('rough', rough),
   retries,
+  rivalRuns,
 ]);
 
 /** The kinds of run for odd seeds. */
@@ -124,6 +130,7 @@ const ODD = [
   ...times(3, peerRows),
   ...times(3, quorumReplicas),
   ...times(2, lostMajority),
+  ...times(5, rivalRuns),
 ];
 
 export function runKindOf(seed: number): RunKind {

@@ -7,6 +7,7 @@ import { quorumMutations } from './quorum.mutations.js';
 import { quorumStateMutations } from './quorum-state.mutations.js';
 import { registryMutations } from './registry.mutations.js';
 import { retryMutations } from './retry.mutations.js';
+import { rivalMutations } from './rival.mutations.js';
 import { startMutations } from './starts.mutations.js';
 import { stateMutations } from './state.mutations.js';
 import { storedMutations } from './stored.mutations.js';
@@ -21,6 +22,7 @@ export const mutations: readonly Mutation[] = [
   ...quorumMutations,
   ...poisonMutations,
   ...stateMutations,
+  ...rivalMutations,
   ...quorumStateMutations,
   ...handlerMutations,
   ...storedMutations,

@@ -92,7 +92,8 @@ class RetriedCalls {
     ledgers.hidesFailures =
       setup.release !== '0.2.0' && failures.every((failure) => hidden.includes(failure));
     // A quorum with a 0.2.0 node has no replicas.
-    ledgers.keepsState = !(setup.release === '0.2.0' && setup.hasQuorum && !setup.hasStore);
+    if (setup.release === '0.2.0' && setup.hasQuorum && !setup.hasStore)
+      swarm.losses.tolerate('silentLosses');
   }
 
   get violations(): readonly string[] {
@@ -181,7 +182,7 @@ class RetriedCalls {
 
   async pause(): Promise<void> {
     const node = this.anyOf(this.swarm.alive);
-    if (node.hosting) this.mayRunTwice();
+    if (node.hosting && this.setup.release) this.mayRunTwice();
     this.swarm.pause(node);
     await this.outage();
     this.swarm.resume(node);
@@ -230,9 +231,13 @@ class RetriedCalls {
     swarm.database.isAway = false;
   }
 
-  /** Without a quorum or a store, a worker that runs on both sides of a partition keeps only one side's changes. */
+  /**
+   * Without a quorum or a store, a worker that runs on both sides of a partition keeps only one side's changes. An
+   * earlier release doesn't report that.
+   */
   private mayRunTwice(): void {
-    this.ledgers.keepsState &&= this.setup.hasQuorum === true || this.setup.hasStore === true;
+    const { hasQuorum, hasStore, release } = this.setup;
+    if (!hasQuorum && !hasStore) this.swarm.losses.tolerate(release ? 'silentLosses' : 'reportedLosses');
   }
 
   private async isolate({ key }: SimulatedNode): Promise<void> {

@@ -67,7 +67,7 @@ describe('a node without peers', () => {
     const { dialer, scheduler, outcomes } = make([provider(candidates)]);
     outcomes.set('h:1', REFUSED);
     const barrier = new JoinBarrier({
-      ...{ dialer, isDiscoveryExact, aloneAfterMs: 1_000, listeningSince: scheduler.now },
+      ...{ dialer, isDiscoveryExact, minNodes: 1, aloneAfterMs: 1_000, listeningSince: scheduler.now },
       members: { peerCount: 0, pendingAcceptances: 0 } as Members,
       expected: { isAnyAwaited: false, awaited: () => [].values() },
       unlinkable: { isAny: false, ids: () => [] },

@@ -17,7 +17,9 @@ function recoveryWith(peer: Member) {
     runtime: new VirtualRuntime(new VirtualScheduler(() => 0.5)),
     clock: { observe: () => undefined },
     transport: { protocolOf: () => 5 },
-    members: { peers: () => [peer], get: () => peer },
+    acks: 1,
+    recentFailures: { list: () => [] },
+    members: { self: { info: { id: 'a' } }, peers: () => [peer], get: () => peer },
     rows: { get: () => SPEC },
     host: { start: started },
     sender: { send: () => undefined },
@@ -29,7 +31,7 @@ function recoveryWith(peer: Member) {
 
 it("delays a worker's restart for a node that isn't linked yet and may have a replica", async () => {
   const { recovery, started, events } = recoveryWith(member(4, false));
-  const start = recovery.start(SPEC, { registration: 'r' }, true);
+  const start = recovery.start(SPEC, { registration: 'r' }, { fence: 3, replicaNodes: ['b'] });
   await Promise.resolve();
   expect(started).not.toHaveBeenCalled();
   recovery.nodeLinked(member(5, true));
@@ -41,7 +43,7 @@ it("delays a worker's restart for a node that isn't linked yet and may have a re
 
 it("stops waiting for a replica from a node whose protocol version doesn't support replicas", async () => {
   const { recovery, started, events } = recoveryWith(member(4, false));
-  const start = recovery.start(SPEC, { registration: 'r' }, true);
+  const start = recovery.start(SPEC, { registration: 'r' }, { fence: 3, replicaNodes: ['b'] });
   recovery.nodeLinked(member(4, true));
   await start;
   expect(started).toHaveBeenCalledOnce();

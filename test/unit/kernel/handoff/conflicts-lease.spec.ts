@@ -17,6 +17,7 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
   let hasLease = false;
   const outrankReplicas = vi.fn();
   const states = new DurabilityRouter({
+    host: { stateOf: ignore },
     saver: { outrankReplicas },
     quorumReplicas: { maySend: () => hasLease },
     hasQuorumReplicas: () => true,

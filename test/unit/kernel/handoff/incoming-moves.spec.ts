@@ -53,6 +53,7 @@ class Target {
       clock: { observe: ignore, next: () => 100 },
       membership: {
         members: { self: { status: 'up' }, get: () => (this.isSourceMember ? source : undefined) },
+        stall: { isStalled: false },
         leases: { isHeld: () => true },
         fencing: { isConfirmedStopped: () => this.isConfirmedStopped },
       },
@@ -67,7 +68,11 @@ class Target {
         stop: ignore,
         resume: ignore,
       },
-      states: { workerRuns: ignore, replicaFieldsAfter: () => ({ replicaNodes: [], lacksReplicas: false }) },
+      states: {
+        workerRuns: ignore,
+        newestRowOf: ignore,
+        replicaFieldsAfter: () => ({ replicaNodes: [], lacksReplicas: false }),
+      },
       sender: { send: ignore },
       history: { note: ignore },
       idleWaiters: { recheck: ignore },

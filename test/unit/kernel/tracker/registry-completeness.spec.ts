@@ -13,6 +13,7 @@ function scene(status: Member['status'] = 'up', peer: Partial<NodeInfo> = {}) {
   const membership = {
     isSyncing: (except?: string) => syncing.some((id) => id !== except),
     isExpectingMembers: false,
+    stall: { isCatchingUp: false },
   };
   const orphans = { isSettled: true };
   const quorums = new Map([['Lock', 2]]);

@@ -80,6 +80,7 @@ describe('the dispatch channel', () => {
       workerIdle: () => undefined,
       isDurable: () => false,
       isStored: () => false,
+      isContested: () => false,
       stateChanged: () => undefined,
       stateEnded: () => undefined,
       verifySaved: async () => undefined,

@@ -96,7 +96,7 @@ describe("a worker's outgoing messages and registry changes", () => {
     const { host, start, said, encode, scheduler, begin, finish } = await worker(true);
     await begin();
     await finish();
-    await host.mergeState('lamp', encode(1), 1_000);
+    await host.mergeState('lamp', { state: encode(1) }, 1_000);
     await host.pause('lamp', 1_000);
     await expect(host.packState('lamp', 1_000)).rejects.toThrow('resume(state)');
     const ended = host.stop('lamp', 'stopped');

@@ -182,7 +182,7 @@ describe('mergeFields', () => {
   it("passes the losing activation's unpacked fields to the conflict hook", async () => {
     const { start, host, made, encode } = lamps({ conflict });
     await start();
-    await host.mergeFields('lamp', encode({ total: 7, since: 9, colour: 'red' }), 1_000);
+    await host.mergeState('lamp', { fields: encode({ total: 7, since: 9, colour: 'red' }) }, 1_000);
     expect(made[0]!.total).toEqual({ total: 7, at: new Date(9) });
   });
 
@@ -191,7 +191,7 @@ describe('mergeFields', () => {
     async (begin) => {
       const { start, host, made, encode } = lamps({ conflict, begin });
       await start();
-      await host.mergeFields('lamp', encode({ total: 7 }), 1_000);
+      await host.mergeState('lamp', { fields: encode({ total: 7 }) }, 1_000);
       expect(made[0]!.total).toBe(1);
     },
   );

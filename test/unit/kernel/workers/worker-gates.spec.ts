@@ -97,7 +97,7 @@ describe('a closed dispatch gate', () => {
     const parts = hostOf({ conflict: (_, state) => void states.push(state) });
     await parts.start();
     parts.host.allowMessagesUntil('Device', -Infinity, false);
-    const merged = parts.host.mergeState('lamp', parts.encode(1), 1_000);
+    const merged = parts.host.mergeState('lamp', { state: parts.encode(1) }, 1_000);
     expect([await parts.stateOf(merged), states]).toEqual(['pending', []]);
     parts.host.allowMessagesUntil('Device', Infinity, false);
     expect([await parts.stateOf(merged), states]).toEqual(['ok', [1]]);

@@ -269,7 +269,7 @@ describe('packState()', () => {
       pinned: { definition, instance: {} },
     });
     expect(await host.packState('pin', 1_000)).toEqual({ kind: 'ignore' });
-    await host.mergeState('pin', new Uint8Array(0), 1_000);
+    await host.mergeState('pin', { state: new Uint8Array(0) }, 1_000);
   });
 
   it("rejects with the hook's error and leaves the worker usable", async () => {
@@ -390,7 +390,7 @@ describe('packState()', () => {
     await host.pause('lamp', 1_000);
     await host.packState('lamp', 1_000);
     host.resume('lamp');
-    await host.mergeState('lamp', encode(1), 1_000);
+    await host.mergeState('lamp', { state: encode(1) }, 1_000);
     await host.stop('lamp', 'stopped').completion;
     expect(timers.size).toBe(0);
   });
@@ -499,7 +499,7 @@ describe('mergeState()', () => {
       },
     });
     const merge = (state: unknown, timeoutMs = 1_000): Promise<void> =>
-      parts.host.mergeState('lamp', parts.encode(state), timeoutMs);
+      parts.host.mergeState('lamp', { state: parts.encode(state) }, timeoutMs);
     return { ...parts, merge, states };
   };
 
@@ -642,7 +642,7 @@ describe('mergeState()', () => {
 
   it('rejects undecodable state without blocking messages', async () => {
     const { host, states, push, handled, scheduler, stateOf } = await winner();
-    expect(await stateOf(host.mergeState('lamp', Uint8Array.of(255, 255), 1_000))).toBe(
+    expect(await stateOf(host.mergeState('lamp', { state: Uint8Array.of(255, 255) }, 1_000))).toBe(
       'ERR_SWARM_UNSERIALIZABLE',
     );
     push('quick', 1);
@@ -676,6 +676,6 @@ describe('mergeState()', () => {
   it('resolves immediately if the class has no conflict hook', async () => {
     const { host, encode, stateOf } = await busy();
     await host.pause('lamp', 1_000);
-    expect(await stateOf(host.mergeState('lamp', encode(1), 1_000))).toBe('ok');
+    expect(await stateOf(host.mergeState('lamp', { state: encode(1) }, 1_000))).toBe('ok');
   });
 });

@@ -210,6 +210,7 @@ describe('a lease', () => {
       workerIdle: () => undefined,
       isDurable: () => false,
       isStored: () => false,
+      isContested: () => false,
       stateChanged: () => undefined,
       stateEnded: () => undefined,
       verifySaved: async () => undefined,
@@ -230,13 +231,13 @@ describe('a lease', () => {
       conflict: (_, state) => void states.push(state),
     });
     await scheduler.advance(LEASE_MS + 1);
-    const refused = host.mergeState('lamp', encode(0), 1_000);
+    const refused = host.mergeState('lamp', { state: encode(0) }, 1_000);
     expect(await stateOf(refused)).toBe('pending');
     expect(await host.pause('lamp', 1_000)).toBe(true);
     await expect(refused).rejects.toThrow(WorkerBusyError);
     expect(await host.packState('lamp', 1_000)).toEqual({ kind: 'restart' });
     host.resume('lamp');
-    const merged = host.mergeState('lamp', encode(1), 1_000);
+    const merged = host.mergeState('lamp', { state: encode(1) }, 1_000);
     expect([await stateOf(merged), states]).toEqual(['pending', []]);
     extend();
     expect([await stateOf(merged), states]).toEqual(['ok', [1]]);

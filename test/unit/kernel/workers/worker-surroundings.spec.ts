@@ -25,7 +25,7 @@ it('runs worker code outside the async context of the request that triggered it'
   await request.run('of the first', () => start('lamp', undefined, { state: encode(1) }));
   request.run('of another', () => send('ask'));
   await scheduler.advance(0);
-  await request.run('of a merge', () => host.mergeState('lamp', encode(1), 1_000));
+  await request.run('of a merge', () => host.mergeState('lamp', { state: encode(1) }, 1_000));
   await request.run('of a move', async () => {
     await host.pause('lamp', 1_000);
     await expect(host.packState('lamp', 1_000)).rejects.toThrow('resume(state)');

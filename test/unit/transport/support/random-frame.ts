@@ -248,6 +248,7 @@ export function frames(random: Random): Frame[] {
       seq: whole(),
       states: random.list(3, savedState),
     },
+    { kind: FrameKind.ReplicaOffer, states: random.list(3, savedState) },
     { kind: FrameKind.StatesSaved, id: whole(), refused: names() },
     {
       kind: FrameKind.FindStates,
@@ -259,6 +260,7 @@ export function frames(random: Random): Frame[] {
       doubts: {
         registrations: random.list(2, () => random.name()),
         silentNodes: random.list(2, () => random.name()),
+        failedNodes: random.list(2, () => [random.name(), whole()] as const),
       },
     },
     { kind: FrameKind.Query, id: whole(), topic: random.name(), body: random.bytes(7) },

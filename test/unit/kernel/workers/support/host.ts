@@ -89,6 +89,7 @@ export function hostOf(
     workerIdle: () => undefined,
     isDurable: () => false,
     isStored: () => false,
+    isContested: () => false,
     stateChanged: () => undefined,
     stateEnded: () => undefined,
     verifySaved: async () => undefined,

@@ -1,0 +1,49 @@
+// The oracle for lost state (guarantees P9 and P10). It goes by name, so that an empty second registration can't hide
+// a loss: an acknowledged change may be missing only if `state-lost` was emitted, and a scenario must allow either.
+
+/**
+ * What a scenario's failures may cause, from the least to the most:
+ *
+ * - `nothing`: neither a loss nor `state-lost`. This is the default, and applies to any single pause or crash.
+ * - `alarms`: `state-lost`, but no loss.
+ * - `reportedLosses`: losses that `state-lost` reports.
+ * - `silentLosses`: any loss. Only nodes of earlier releases excuse this.
+ */
+const TOLERANCES = ['nothing', 'alarms', 'reportedLosses', 'silentLosses'] as const;
+export type Tolerance = (typeof TOLERANCES)[number];
+
+export class StateLosses {
+  readonly violations: string[] = [];
+  tolerance: Tolerance = 'nothing';
+  /** The time of each name's last `state-lost` event. */
+  private readonly reportedAt = new Map<string, number>();
+
+  constructor(private readonly now: () => number) {}
+
+  /** Tolerates at least this much for the rest of the run. */
+  tolerate(tolerance: Tolerance): void {
+    if (TOLERANCES.indexOf(tolerance) > TOLERANCES.indexOf(this.tolerance)) this.tolerance = tolerance;
+  }
+
+  /** Records a `state-lost` event. */
+  reported(name: string, node: string): void {
+    this.reportedAt.set(name, this.now());
+    if (this.tolerance === 'nothing')
+      this.violate(`${node} emitted state-lost for "${name}" without a cause`);
+  }
+
+  /**
+   * Records that a worker lacks an acknowledged change.
+   *
+   * @param calledAt when the change was requested. An earlier event can't be about it.
+   */
+  missing(name: string, calledAt: number, what: string): void {
+    const isReported = (this.reportedAt.get(name) ?? -Infinity) >= calledAt;
+    if (this.tolerance === 'silentLosses' || (this.tolerance === 'reportedLosses' && isReported)) return;
+    this.violate(isReported ? what : `${what}, and no state-lost event said so`);
+  }
+
+  private violate(what: string): void {
+    this.violations.push(`P9: at ${this.now().toFixed(0)} ${what}`);
+  }
+}

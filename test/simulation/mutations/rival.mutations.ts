@@ -1,0 +1,163 @@
+// Mutations in the rules that keep an outdated activation or replica from replacing a newer state, and that report
+// the losses that remain (guarantees P9 and P10).
+import type { Member } from '../../../lib/kernel/cluster/member.js';
+import { Membership } from '../../../lib/kernel/cluster/membership.js';
+import { Stall } from '../../../lib/kernel/cluster/stall.js';
+import { FoundReplicas } from '../../../lib/kernel/durability/found-replicas.js';
+import { ReplicaSaver } from '../../../lib/kernel/durability/replica-saver.js';
+import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
+import { ReplicaOffers } from '../../../lib/kernel/handoff/replica-offers.js';
+import { RivalStates } from '../../../lib/kernel/handoff/rival-states.js';
+import { Rivals } from '../../../lib/kernel/handoff/rivals.js';
+import { Router } from '../../../lib/kernel/messaging/router.js';
+import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import { OwnLineage } from '../../../lib/kernel/workers/lineage.js';
+import type { SimulatedHistory } from './histories.js';
+import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+import { rivals, type RivalSchedule } from './rivals.history.js';
+
+const SILENT_LOSS = /^P9: .* no state-lost event said so/;
+const LOSS = /^P9: .* was acknowledged at/;
+const FALSE_ALARM = /^P9: .* without a cause/;
+
+function under(schedule: RivalSchedule, hasHook = false): SimulatedHistory {
+  return {
+    name: `${schedule}${hasHook ? ' with a hook' : ''}`,
+    run: (seed) => rivals(seed, schedule, hasHook),
+  };
+}
+
+export const rivalMutations: readonly Mutation[] = [
+  {
+    name: 'counts a read as a change',
+    promise: FALSE_ALARM,
+    history: under('loneReader'),
+    withinSeeds: 100,
+    plant: () =>
+      replaceMethod<OwnLineage, [number, boolean], void>(OwnLineage, 'revisionAdded', (_, add, revision) =>
+        add(revision, true),
+      ),
+  },
+  {
+    name: 'defends changes that it never acknowledged',
+    promise: LOSS,
+    history: under('pause'),
+    withinSeeds: 100,
+    plant: () => replaceGetter<OwnLineage, unknown>(OwnLineage, 'acknowledged', ({ current }) => current),
+  },
+  {
+    name: 'resumes after a stall as soon as its peers have responded to a ping',
+    promise: /^P(9|10): at/,
+    history: under('pauseDuringDeploy'),
+    firstSeed: 18,
+    withinSeeds: 100,
+    plant: () =>
+      replaceMethod<Stall, [{ awaited: Set<string> }], boolean>(
+        Stall,
+        'hasCaughtUp',
+        (_, hasCaughtUp, resync) => hasCaughtUp(resync) || resync.awaited.size === 0,
+      ),
+  },
+  {
+    name: 'acknowledges changes during a stall or a conflict',
+    promise: /^P9: at/,
+    history: under('pause'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(ReplicaSaver, 'isHeld', () => false),
+  },
+  {
+    name: 'says nothing if no peer outlived its stall',
+    promise: SILENT_LOSS,
+    history: under('crashDuringPause'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(Rivals, 'reportUnwitnessed', () => undefined),
+  },
+  {
+    name: 'handles messages while its worker has a rival',
+    promise: /^P10: at/,
+    history: under('pauseOneOfTwo'),
+    firstSeed: 41,
+    withinSeeds: 100,
+    plant: () => replaceGetter(ActivationFields, 'blocksMessages', () => false),
+  },
+  {
+    name: "sends messages to a conflict's winner before the conflict is resolved",
+    promise: LOSS,
+    history: under('oneSideWrites'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(Router, 'isContested', () => false),
+  },
+  {
+    name: 'lets an outdated activation win a conflict',
+    promise: SILENT_LOSS,
+    history: under('pause'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(OwnLineage, 'compare', () => ({ keeps: 'own', isLoss: false })),
+  },
+  {
+    name: "doesn't report that two states have diverged",
+    promise: SILENT_LOSS,
+    history: under('bothSidesWrite'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(RivalStates, 'reportLoss', () => undefined),
+  },
+  {
+    name: 'drops the keys of a state that its hook has merged',
+    promise: /^P12: .* applied twice/,
+    history: under('pause', true),
+    withinSeeds: 100,
+    plant: () => replaceMethod(ActivationFields, 'mergeRecords', () => undefined),
+  },
+  {
+    name: "supersedes a crashed rival's replicas without comparing them",
+    promise: LOSS,
+    history: under('crashAtResume'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(RivalStates, 'compareReplicas', () => Promise.resolve(true)),
+  },
+  {
+    name: "releases a dead node's replica that the new host has never seen",
+    promise: LOSS,
+    history: under('crashAtHeal'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(ReplicaOffers, 'offer', () => false),
+  },
+  {
+    name: 'says nothing if a worker restarts without its newest replica',
+    promise: SILENT_LOSS,
+    history: under('twoCrashes'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(FoundReplicas, 'mayLackChangesOf', () => false),
+  },
+  {
+    name: 'trusts the replicas that it had before a stall',
+    promise: SILENT_LOSS,
+    history: under('crashDuringPause'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(Stall, 'hasMissed', () => false),
+  },
+  {
+    name: "grants names if a peer's rows are late",
+    promise: /^P4: .* registered a second time/,
+    history: under('slowPeerAtMerge'),
+    withinSeeds: 100,
+    plant: () =>
+      replaceMethod<Membership, [Member, unknown], void>(
+        Membership,
+        'awaitRows',
+        (_, awaitRows, member, hello) => awaitRows({ ...member, wasSynced: true }, hello),
+      ),
+  },
+  {
+    name: "drops a prepared row if the move's state may be outdated",
+    promise: /never became true that each worker runs once/,
+    history: under('cutAtCommit'),
+    withinSeeds: 100,
+    plant: () =>
+      replaceMethod<{ abort(move: unknown): void }, [unknown], void>(
+        IncomingMoves,
+        'restart',
+        (moves, _, move) => moves.abort(move),
+      ),
+  },
+];
