@@ -228,7 +228,7 @@ const RULES: { readonly [T in SwarmEventContent['type']]: EventRules<EventOf<T>>
     kind: 'worker',
     subject: ({ workerType }) => workerType,
     level: 'note',
-    text: (happening) => [workersOf(happening), ' lost state and restarted'],
+    text: (happening) => [workersOf(happening), ' may have lost state'],
   },
   'worker-stopped': {
     kind: 'worker',

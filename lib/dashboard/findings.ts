@@ -380,9 +380,9 @@ function lostStates({ feed, picture }: FindingsSource): Finding[] {
     counts.set(event.workerType, (counts.get(event.workerType) ?? 0) + count);
   return Array.from(counts, ([type, count]) => ({
     level: 'note',
-    title: `${counted(count, `${type} worker`)} lost state and restarted`,
+    title: `${counted(count, `${type} worker`)} may have lost state`,
     text: [
-      'No node had a replica that was known to be current. Either too many nodes crashed at once, or the worker had never sent a reply.',
+      'Either too many nodes failed at once to leave a replica that is known to be current, or both sides of a network partition changed the state.',
     ],
     remedy: [...remedyFor(REMEDIES['state-lost']), '.'],
   }));

@@ -285,7 +285,7 @@ describe('idempotencyKey', () => {
     expect([await call(), await wallet.ref.call('peek')]).toEqual([3, 3]);
   });
 
-  it.each(['@reminders', '@swarm.calls', '@answers'])(
+  it.each(['@reminders', '@swarm.calls', '@swarm.lineage', '@answers'])(
     'keeps a state field named %s beside the keys',
     async (name) => {
       @SwarmWorker()

@@ -170,11 +170,8 @@ export type SwarmEventContent =
     }
   | {
       /**
-       * A worker restarted with its initial state, because its node crashed and no other node had a replica.
-       * If the worker had never sent a reply, no acknowledged change was lost.
-       *
-       * Under a quorum, the worker restarted from the newest replica that was found, if any, and that replica
-       * may lack acknowledged changes.
+       * A worker may lack acknowledged changes. Either it restarted without a replica that's known to be current,
+       * or it ran on both sides of a network partition, and only one side's changes survived.
        */
       readonly type: 'state-lost';
       readonly name: string;
@@ -200,7 +197,7 @@ export type SwarmEventContent =
       readonly sleeping?: true;
     }
   | {
-      /** A worker was running on two nodes, and the newer activation, on this node, was stopped. */
+      /** A worker was running on two nodes, and the activation on this node was stopped. */
       readonly type: 'conflict-resolved';
       readonly name: string;
       readonly winner: string;

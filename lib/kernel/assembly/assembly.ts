@@ -271,7 +271,7 @@ export function assemble(
   };
   const view = new CoalescedChanges(runtime, options.coalesceMs, viewChanged);
   function membershipChanged(): void {
-    stall.check();
+    stall.membershipChanged();
     waiters.wakeAll();
     viewWaiters.wakeAll();
     router.parked.retryAll();

@@ -10,7 +10,7 @@ import type { Members } from './members.js';
 const MAX_UNHEARD = 1_024;
 
 export interface StallParts {
-  readonly runtime: Pick<Runtime, 'now'>;
+  readonly runtime: Pick<Runtime, 'now' | 'defer'>;
   readonly members: Members;
   readonly dialer: Pick<Dialer, 'startRoundNow' | 'isIdle' | 'lastRoundStartedAt'>;
   /** Returns true if the rows of every member and dead node that the peers know have arrived. */
@@ -79,7 +79,12 @@ export class Stall {
     if (this.resync && pingSentAt >= this.resync.since && this.resync.awaited.delete(from)) this.check();
   }
 
-  /** Ends the stall if this node has caught up. Called after anything that it may be waiting for. */
+  /** Defers the check, because a dead node is removed from the members before its rows become orphans. */
+  membershipChanged(): void {
+    if (this.resync) this.parts.runtime.defer(() => this.check());
+  }
+
+  /** Ends the stall if this node has caught up. */
   check(): void {
     const { resync, parts } = this;
     if (!resync || !this.hasCaughtUp(resync)) return;

@@ -20,16 +20,16 @@ interface HandoffMethod {
  * messages can't invoke them. `sleep` and `die` hooks time out after 5 seconds, and the others after the
  * module's `handoff.timeoutMs`. Hooks aren't called on objects registered with `registerLocal`.
  *
- * - `'begin'` runs on the old node before a move, and on the losing activation of a conflict. No handler is
- *   running, and new messages are queued. Return `resume(state)` to pass extra state, `restart()` to pass
- *   none (the default without a hook), or `ignore()` to stay. State fields are serialized after the hook
- *   returns.
+ * - `'begin'` runs on the old node before a move, and on the losing activation of a conflict, unless that has
+ *   replicated state fields and no `conflict` hook. No handler is running, and new messages are queued.
+ *   Return `resume(state)` to pass extra state, `restart()` to pass none (the default without a hook), or
+ *   `ignore()` to stay. State fields are serialized after the hook returns.
  * - `'end'` runs on the new node, after `onWorkerStart` and before the first message. It receives the state
  *   passed to `resume`. If `begin` passed state and this hook is missing, the move fails.
  * - `'stay'` runs on the old node if `begin` returned `resume(state)` but the move failed, or was postponed
  *   because the state is large. It receives that state before the next message. Use it to reacquire whatever
  *   `begin` released, such as a timer.
- * - `'conflict'` runs between two messages on the winning (older) activation, after a network partition let a
+ * - `'conflict'` runs between two messages on the winning (older) activation, after a pause or a partition let a
  *   worker run on two nodes. It receives the state from the loser's `begin` hook, or the loser's state fields
  *   if the class has no such hook. Merge that state into your own. The loser stops regardless of the outcome.
  * - `'sleep'` runs when a worker with `idleMs` is about to sleep, before its final save and `die('stopped')`.

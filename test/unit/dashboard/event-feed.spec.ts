@@ -38,7 +38,7 @@ describe('EventFeed', () => {
         id,
         kind: 'worker',
         level: 'note',
-        text: ['1,200 Lamp workers', ' lost state and restarted'],
+        text: ['1,200 Lamp workers', ' may have lost state'],
       },
     ]);
   });

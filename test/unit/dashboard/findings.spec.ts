@@ -109,7 +109,7 @@ it('sorts findings by severity', () => {
   expect(findings.map(({ level, title }) => [level, title])).toEqual([
     ['act', '2 nodes are unreachable: x, y'],
     ['watch', 'Workers may be running on both sides of a partition'],
-    ['note', '1 Lamp worker lost state and restarted'],
+    ['note', '1 Lamp worker may have lost state'],
   ]);
 });
 

@@ -189,7 +189,7 @@ const SCENES: Readonly<Record<Scene, () => Sample>> = {
       ),
       finding(
         'note',
-        '16 Tariff workers lost state and restarted',
+        '16 Tariff workers may have lost state',
         ['Tariff transfers its state only during moves.'],
         'Nothing.',
       ),

@@ -4,6 +4,7 @@ import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec
 import { bytesOf } from '../../../../lib/common/payload/state-bytes.js';
 import type { Timer } from '../../../../lib/common/runtime/runtime.interface.js';
 import { fingerprintOf } from '../../../../lib/kernel/workers/call-fingerprint.js';
+import { CallerRecords } from '../../../../lib/kernel/workers/caller-records.js';
 import { KeyRecords } from '../../../../lib/kernel/workers/key-records.js';
 import { RecordReader, splitRecords, withRecords } from '../../../../lib/kernel/workers/record-format.js';
 import { RECORDS } from '../../../../lib/stores/index.js';
@@ -193,6 +194,13 @@ describe('the message ID of a reminder', () => {
     await account.advance(100);
     expect(saved).toEqual([1]);
   });
+});
+
+it('keeps saving a restored caller that has no records, so that its old attempts stay rejected', () => {
+  const caller = new CallerRecords('a', 1);
+  caller.acknowledge(5);
+  const restored = CallerRecords.read(new RecordReader(caller.text));
+  expect([restored.isSaved, restored.hasSettled(4)]).toEqual([true, true]);
 });
 
 describe('KeyRecords', () => {

@@ -1,0 +1,166 @@
+import { describe, expect, it } from 'vitest';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import {
+  namesWhere,
+  SimulatedSwarm,
+  type SimulatedNode,
+  type SimulationOptions,
+} from '../harness/simulated-swarm.js';
+
+const [NAME] = namesWhere(1, (home) => home(7000, 7001) === 7000) as [string];
+const FAILOVER_MS = 5_000;
+
+interface Counter {
+  total: number;
+}
+
+const COUNTER: Partial<WorkerDefinition> = {
+  fields: [{ key: 'total', name: 'total' }],
+  isBackedUp: true,
+  create: () => ({ total: 0 }),
+  handler: (pattern) => ({
+    accepts: 'message',
+    invoke(counter, data, { worker }) {
+      if (pattern === 'remind') return worker.remind('add', { inMs: 60_000, key: String(data) }, 1_000);
+      if (pattern === 'cancel') return worker.cancelReminder('add', String(data));
+      if (pattern === 'reminders') return worker.reminders().map(({ key }) => key);
+      return ((counter as Counter).total += Number(data));
+    },
+  }),
+};
+
+/** Starts a counter at 1 on the first of two nodes. */
+async function twoNodes(worker: Partial<WorkerDefinition> = {}, options: Partial<SimulationOptions> = {}) {
+  const type = workerType('Counter', { ...COUNTER, ...worker });
+  const swarm = new SimulatedSwarm({ seed: 1, definitions: () => new Map([['Counter', type]]), ...options });
+  await swarm.form(2);
+  const [host, other] = swarm.nodes as [SimulatedNode, SimulatedNode];
+  const reported: string[] = [];
+  for (const { kernel, key } of swarm.nodes)
+    kernel.onEvent(({ type: event }) => event === 'state-lost' && reported.push(key));
+  const call = ({ kernel }: SimulatedNode, pattern: string, data?: unknown, idempotencyKey?: string) =>
+    swarm.settle(
+      kernel.call(NAME, {
+        pattern,
+        data,
+        timeoutMs: undefined,
+        chain: [],
+        ...(idempotencyKey && { idempotencyKey }),
+      }),
+    );
+  await swarm.settle(host.kernel.register(NAME, 'Counter', undefined, {}));
+  await call(host, 'add', 1);
+  /** Pauses the host, and runs `work` once the other node has taken over. */
+  const whilePaused = async (work: () => Promise<unknown>): Promise<void> => {
+    swarm.pause(host);
+    await swarm.advance(FAILOVER_MS);
+    await work();
+    swarm.resume(host);
+    await swarm.advance(FAILOVER_MS);
+  };
+  return { swarm, host, other, reported, call, whilePaused };
+}
+
+const KEEPS_MAXIMUM: Partial<WorkerDefinition> = {
+  conflict: (counter, other) =>
+    void ((counter as Counter).total = Math.max((counter as Counter).total, (other as Counter).total)),
+};
+
+describe.each([
+  ['without a hook', {}],
+  ['with a hook', KEEPS_MAXIMUM],
+])('after a pause, a class %s', (_, worker) => {
+  it("keeps the successor's changes and keys", async () => {
+    const { host, other, reported, call, whilePaused } = await twoNodes(worker);
+    await whilePaused(() => call(other, 'add', 100, 'payment'));
+    expect(await call(host, 'add', 100, 'payment')).toBe(101);
+    expect(await call(host, 'add', 0)).toBe(101);
+    expect(reported).toEqual([]);
+  });
+
+  it("keeps only the successor's reminders", async () => {
+    const { host, other, call, whilePaused } = await twoNodes(worker);
+    await call(host, 'remind', 'canceled');
+    await whilePaused(async () => {
+      await call(other, 'cancel', 'canceled');
+      await call(other, 'remind', 'added');
+    });
+    expect(await call(host, 'reminders')).toEqual(['added']);
+  });
+
+  it("doesn't bring back a reminder that only the idle side of a partition still has", async () => {
+    const { swarm, host, other, call } = await twoNodes(worker);
+    await call(host, 'remind', 'canceled');
+    swarm.network.cut(host.key, other.key);
+    await swarm.advance(FAILOVER_MS);
+    await call(host, 'cancel', 'canceled');
+    swarm.network.heal();
+    await swarm.advance(2 * FAILOVER_MS);
+    expect(await call(other, 'reminders')).toEqual([]);
+  });
+});
+
+it('passes only the state fields to a conflict hook, and shows only them', async () => {
+  const offered: unknown[] = [];
+  const { host, other, call, whilePaused } = await twoNodes({
+    conflict: (_, state) => void offered.push(state),
+  });
+  await whilePaused(() => call(other, 'add', 100, 'payment'));
+  expect(offered).toEqual([{ total: 101 }]);
+  expect(JSON.stringify(host.kernel.workerState(NAME))).toMatch(/^(?!.*@swarm).*total/);
+});
+
+it('reports the crash of a host that had no replica node', async () => {
+  const { swarm, host, other } = await twoNodes({}, { nodesAt: (port) => ({ hosting: port !== 7001 }) });
+  await swarm.advance(100);
+  swarm.crash(host);
+  await swarm.settle(swarm.boot().started);
+  await swarm.advance(FAILOVER_MS);
+  expect(swarm.visibleRow(other, NAME)?.isRunning).toBe(true);
+  expect(swarm.losses.violations).toEqual([expect.stringContaining(`state-lost for "${NAME}"`)]);
+});
+
+describe('beside release 0.3.0', () => {
+  it('steps down for a successor on the older node', async () => {
+    const { host, other, reported, call, whilePaused } = await twoNodes(
+      {},
+      { isReleased: (index) => index === 1 },
+    );
+    await whilePaused(() => call(other, 'add', 100));
+    expect(await call(host, 'add', 0)).toBe(101);
+    expect(reported).toEqual([]);
+  });
+
+  it('reports the changes that an outdated winner on the older node discards', async () => {
+    const { other, reported, call, whilePaused } = await twoNodes({}, { isReleased: (index) => index === 0 });
+    await whilePaused(() => call(other, 'add', 100));
+    expect(await call(other, 'add', 0)).toBe(1);
+    expect(reported).toEqual([other.key]);
+  });
+});
+
+describe('minNodes', () => {
+  const statusOf = ({ kernel }: SimulatedNode): string => kernel.self.status;
+
+  it('keeps a node whose discovery is late from coming up alone', async () => {
+    const { swarm, call } = await twoNodes({}, { kernel: { minNodes: 2 } });
+    const { node: late } = swarm.boot();
+    swarm.undiscovered.add(late.key);
+    await swarm.advance(20_000);
+    expect(statusOf(late)).toBe('joining');
+    expect(swarm.story.join('\n')).toContain('Waiting for: 1 more node (minNodes is 2)');
+    swarm.undiscovered.clear();
+    await swarm.advance(FAILOVER_MS);
+    expect(statusOf(late)).toBe('up');
+    expect(await call(late, 'add', 0)).toBe(1);
+  });
+
+  it('keeps the last node up', async () => {
+    const { swarm, host, other, call } = await twoNodes({}, { kernel: { minNodes: 2 } });
+    swarm.crash(host);
+    await swarm.advance(FAILOVER_MS);
+    expect(statusOf(other)).toBe('up');
+    expect(await call(other, 'add', 1)).toBe(2);
+  });
+});
