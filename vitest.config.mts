@@ -16,7 +16,10 @@ export default defineConfig({
         plugins: [pageFilesPlugin()],
         test: {
           name: 'unit',
-          include: ['test/{unit,simulation,behavior,released,fuzz}/**/*.spec.ts'],
+          include: [
+            'test/{unit,simulation,behavior,released,fuzz}/**/*.spec.ts',
+            'test/history/checker.spec.ts',
+          ],
           setupFiles: ['reflect-metadata', 'test/support/patient-test-kit.ts'],
           expect,
           // Isolation would reload and recompile the library for each file, which takes a third of the run time.
@@ -72,6 +75,26 @@ export default defineConfig({
           expect,
           maxConcurrency: 6,
           testTimeout: 120_000,
+        },
+      },
+      {
+        oxc,
+        test: {
+          name: 'history',
+          include: ['test/history/history.spec.ts'],
+          maxConcurrency: 3,
+          testTimeout: 240_000,
+          hookTimeout: 120_000,
+        },
+      },
+      {
+        oxc,
+        test: {
+          name: 'long-history',
+          include: ['test/soak/history.spec.ts'],
+          maxConcurrency: 2,
+          testTimeout: 900_000,
+          hookTimeout: 120_000,
         },
       },
     ],

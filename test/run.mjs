@@ -11,6 +11,7 @@ const SLOW = [
   'test/e2e/',
   'test/package/',
   'test/network/',
+  'test/history/history.spec.ts',
   'test/fuzz/',
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
@@ -131,8 +132,10 @@ if ((await build()) && (await check('test prerequisites', 'node', ['test/prepare
     if (!isFull) await checkBuffered('typecheck', 'npm', ['run', '--silent', 'typecheck'], true);
   })();
   await tests('processes');
-  if (isFull) await tests('network');
-  else await checkBuffered('lint', 'npm', ['run', '--silent', 'lint']);
+  if (isFull) {
+    await tests('network');
+    await tests('history');
+  } else await checkBuffered('lint', 'npm', ['run', '--silent', 'lint']);
   await background;
 }
 rmSync(results, { recursive: true, force: true });

@@ -1,0 +1,216 @@
+// Runs the processes of a history test, and plays the part of their orchestrator: it publishes addresses for
+// discovery, probes readiness, and takes a node out of the load before stopping it.
+import type { SwarmModuleOptions, SwarmWorkerOptions } from '../../../lib/index.js';
+import type { Address, NodeStatus } from '../../e2e/apps/history.app.js';
+import { DatabaseServer } from '../../e2e/stores/support/database-server.js';
+import { AppProcess } from '../../e2e/support/app-process.js';
+import { Laboratory } from '../../network/support/laboratory.js';
+import { PATIENCE_MS } from '../../network/support/network-swarm.js';
+import { waitUntil } from '../../support/wait-until.js';
+import type { Loss } from './history.js';
+
+const FIRST_PORT = 7000;
+
+export interface ClusterOptions {
+  /** The number of nodes. Defaults to 3. */
+  readonly nodes?: number;
+  /** The size for `staticQuorumRing()`. Without it, the strategy is `ring()`. */
+  readonly quorum?: number;
+  /** True to persist the state in PostgreSQL. */
+  readonly hasStore?: boolean;
+  readonly worker: SwarmWorkerOptions;
+  /** Module options that can be serialized as JSON. */
+  readonly module?: SwarmModuleOptions;
+}
+
+/** One process. A restart creates another. */
+export class ClusterNode {
+  /** True while the load is sent to this node. */
+  isServing = false;
+  /** True if this node's clients don't write. */
+  isReadOnly = false;
+  /** True if discovery doesn't list this node yet, and doesn't work on it. */
+  isUndiscovered = false;
+  /** True once the test has begun to stop the process. */
+  isEnded = false;
+  /** The number of calls that this node's clients are waiting for. */
+  pendingCalls = 0;
+
+  /** @param machine the node's index in the network */
+  constructor(
+    readonly app: AppProcess,
+    readonly machine: number,
+    readonly address: Address,
+  ) {}
+
+  get label(): string {
+    return `${this.address.host}:${this.address.port} (process ${this.app.pid})`;
+  }
+
+  status(): Promise<NodeStatus> {
+    return this.app.ask('status');
+  }
+}
+
+export class Cluster {
+  /** The nodes that were started and haven't been stopped, oldest first. */
+  nodes: ClusterNode[] = [];
+  database: DatabaseServer | undefined;
+  /** The database's index in the network. */
+  readonly databaseMachine: number;
+  private readonly processes: ClusterNode[] = [];
+  private lastPort = FIRST_PORT;
+
+  private constructor(
+    readonly network: Laboratory,
+    readonly options: ClusterOptions,
+  ) {
+    this.databaseMachine = network.size - 1;
+  }
+
+  /** Builds a network with a machine for each node, one for a deploy's extra node, and one for the database. */
+  static async open(options: ClusterOptions): Promise<Cluster> {
+    return new Cluster(await Laboratory.open((options.nodes ?? 3) + 2), options);
+  }
+
+  /** The machines that can run a node. */
+  get machines(): number[] {
+    return Array.from({ length: this.databaseMachine }, (_, machine) => machine);
+  }
+
+  /** Starts the database and the nodes. */
+  async boot(): Promise<void> {
+    const { network, databaseMachine: machine } = this;
+    if (this.options.hasStore)
+      this.database = await DatabaseServer.postgres({
+        host: network.address(machine),
+        launcher: network.launcher(machine),
+      });
+    const nodes = await Promise.all(this.machines.slice(0, -1).map((one) => this.load(one)));
+    await Promise.all(nodes.map((node) => this.start(node)));
+  }
+
+  /**
+   * Starts a process without starting its node.
+   *
+   * @param machine defaults to the machine that has no node
+   * @param port determines the node's ID. Defaults to a new one.
+   */
+  async load(
+    machine = this.machines.find((one) => this.nodes.every((node) => node.machine !== one))!,
+    port = ++this.lastPort,
+  ): Promise<ClusterNode> {
+    const { network, database, options } = this;
+    const env = {
+      CLUSTER: 'history',
+      WORKER: JSON.stringify(options.worker),
+      OPTIONS: JSON.stringify(options.module ?? {}),
+      QUORUM: String(options.quorum ?? ''),
+      DATABASE: database ? `postgres:${database.host}:${database.port}` : '',
+    };
+    const app = await AppProcess.start('history.app', env, [], network.launcher(machine));
+    const node = new ClusterNode(app, machine, { host: network.address(machine), port });
+    this.processes.push(node);
+    return node;
+  }
+
+  /** Starts a node. Resolves when it passes its readiness check and gets calls, or when it's killed. */
+  async start(node: ClusterNode): Promise<void> {
+    this.nodes.push(node);
+    await this.publish();
+    await unlessEnded(node, async () => {
+      await node.app.ask('start', node.address);
+      await waitUntil(async () => (await node.status()).isReady, `${node.label} is ready`, PATIENCE_MS);
+      node.isServing = !node.isEnded;
+    });
+  }
+
+  /** Tells each node's discovery provider about the other nodes. */
+  async publish(): Promise<void> {
+    const listed = this.nodes.filter(({ isUndiscovered }) => !isUndiscovered);
+    const tell = (node: ClusterNode): Promise<void> => {
+      const addresses = listed.filter((other) => other !== node).map(({ address }) => address);
+      return unlessEnded(node, () => node.app.ask('discover', addresses));
+    };
+    await Promise.all(listed.map(tell));
+  }
+
+  kill(node: ClusterNode): Promise<void> {
+    this.remove(node);
+    return node.app.end('SIGKILL');
+  }
+
+  /** Takes a node out of the load, and waits for its calls to end. */
+  async withdraw(node: ClusterNode): Promise<void> {
+    node.isServing = false;
+    await waitUntil(() => node.pendingCalls === 0, `the calls through ${node.label} have ended`, PATIENCE_MS);
+  }
+
+  /** Shuts a node down gracefully. */
+  async stop(node: ClusterNode): Promise<void> {
+    await this.withdraw(node);
+    this.remove(node);
+    await node.app.terminate();
+  }
+
+  /** Waits until the other nodes have declared these nodes down. */
+  async untilDown(victims: readonly ClusterNode[]): Promise<void> {
+    const others = this.nodes.filter((node) => !victims.includes(node));
+    const areAlone = async (): Promise<boolean> =>
+      (await Promise.all(others.map((node) => node.status()))).every(
+        ({ members }) => members.length <= others.length,
+      );
+    await waitUntil(areAlone, 'the other nodes notice the failure', PATIENCE_MS);
+  }
+
+  /** Waits until the nodes see exactly each other, no worker is moving, and every running worker has its replicas. */
+  async untilWhole(): Promise<void> {
+    let statuses: NodeStatus[] = [];
+    const isWhole = async (): Promise<boolean> => {
+      statuses = await Promise.all(this.nodes.map((node) => node.status()));
+      const all = statuses
+        .map(({ self }) => self)
+        .sort()
+        .join();
+      return statuses.every((one) => one.isReady && one.isWhole && one.members.toSorted().join() === all);
+    };
+    const wait = (): Promise<void> =>
+      waitUntil(isWhole, 'the cluster has recovered', PATIENCE_MS).catch((cause: Error) => {
+        throw new Error(`${cause.message}\n${JSON.stringify(statuses, undefined, 2)}`, { cause });
+      });
+    await wait();
+    await Promise.all(this.nodes.map(({ app }) => app.ask('settled', PATIENCE_MS)));
+    await wait();
+  }
+
+  /** Returns the `state-lost` events of the nodes that are still running. */
+  async losses(): Promise<Loss[]> {
+    return (await Promise.all(this.nodes.map(({ app }) => app.ask<Loss[]>('losses')))).flat();
+  }
+
+  /** Returns the log of every process. */
+  output(): string {
+    return this.processes.map(({ label, app }) => `--- ${label}\n${app.output}`).join('\n');
+  }
+
+  async end(): Promise<void> {
+    await Promise.all(this.processes.map((node) => this.kill(node)));
+    await this.database?.end();
+    await this.network.close();
+  }
+
+  private remove(node: ClusterNode): void {
+    node.isEnded = true;
+    node.isServing = false;
+    this.nodes = this.nodes.filter((other) => other !== node);
+  }
+}
+
+/** Runs commands that are expected to fail if the test kills the node in the meantime. */
+async function unlessEnded(node: ClusterNode, commands: () => Promise<void>): Promise<void> {
+  try {
+    await commands();
+  } catch (error) {
+    if (!node.isEnded) throw error;
+  }
+}

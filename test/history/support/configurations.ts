@@ -1,0 +1,101 @@
+// The clusters that the history tests run, each with the faults that it must survive and with what it promises.
+import type { Guarantee } from './checker.js';
+import type { ClusterOptions } from './cluster.js';
+import type { Fault } from './faults.js';
+
+export interface Configuration extends ClusterOptions {
+  /** Each of these happens once, in the order that the seed picks. */
+  readonly faults: readonly Fault[];
+  readonly guarantee: Guarantee;
+  /** True if every call must succeed. */
+  readonly failsNoCall?: boolean;
+}
+
+const CRASHES: readonly Fault[] = [
+  'kill',
+  'crash loop',
+  'power loss',
+  'short pause',
+  'broken link',
+  'restart',
+  'deploy',
+];
+const PAUSES: readonly Fault[] = ['pause', 'borderline pause'];
+const PARTITIONS: readonly Fault[] = [
+  'partition',
+  'borderline partition',
+  'partition during a join',
+  'partition during a drain',
+];
+const QUORUM_FAULTS: readonly Fault[] = [...CRASHES, ...PAUSES, ...PARTITIONS];
+const STORE_FAULTS: readonly Fault[] = [
+  ...QUORUM_FAULTS,
+  'kill all',
+  'restart during a partition',
+  'database crash',
+  'database partition',
+  'database crash during a partition',
+];
+
+const worker = { retryCalls: true };
+const guarantee = 'linearizable';
+
+function times(count: number, ...faults: readonly Fault[]): Fault[] {
+  return Array.from({ length: count }, () => faults).flat();
+}
+
+export const CONFIGURATIONS = {
+  'ring, crashes': { worker, guarantee, faults: CRASHES },
+  'ring, pauses': { worker, guarantee, faults: times(3, ...PAUSES) },
+  'ring, partitions with one writing side': {
+    worker,
+    guarantee: 'durable',
+    faults: times(3, 'partition with one writing side'),
+  },
+  'ring, partitions': {
+    worker,
+    guarantee: 'losses are reported',
+    faults: times(2, 'partition', 'borderline partition'),
+  },
+  // The lone node serves empty workers.
+  'ring, late discovery': { worker, guarantee: 'durable', faults: times(3, 'late discovery') },
+  'ring, late discovery with minNodes': {
+    worker,
+    module: { minNodes: 2 },
+    guarantee,
+    faults: times(3, 'late discovery'),
+  },
+  'ring, deploys without retries': {
+    worker: {},
+    guarantee,
+    failsNoCall: true,
+    faults: times(2, 'deploy', 'restart'),
+  },
+  // A partitioned node replies to reads until it learns that it has lost its claim.
+  'ring, store': { worker, hasStore: true, guarantee: 'durable', faults: STORE_FAULTS },
+  'quorum of 3 nodes': { worker, quorum: 2, guarantee, faults: QUORUM_FAULTS },
+  'quorum of 5 nodes': { worker, quorum: 3, nodes: 5, guarantee, faults: QUORUM_FAULTS },
+  'quorum, restarts during partitions': {
+    worker,
+    quorum: 2,
+    guarantee,
+    faults: times(4, 'restart during a partition'),
+  },
+  'quorum, deploys without retries': {
+    worker: {},
+    quorum: 2,
+    // The deploy's steps are less than `leaseMs` apart, and calls wait until the new nodes have seats.
+    module: { leaseMs: 5_000 },
+    guarantee,
+    failsNoCall: true,
+    faults: times(2, 'deploy'),
+  },
+  'quorum, store': { worker, quorum: 2, hasStore: true, guarantee, faults: STORE_FAULTS },
+} satisfies Record<string, Configuration>;
+
+/** Saves state only when a worker moves, so a crash must fail the check. */
+export const CONTROL: Configuration = {
+  worker: { durability: 'moves' },
+  guarantee: 'durable',
+  faults: ['kill'],
+};

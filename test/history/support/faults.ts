@@ -1,0 +1,289 @@
+// Each fault breaks something and repairs it. If a fault is meant to cause a failover, it lasts until the failover
+// has happened and the new hosts have acknowledged writes, however slow the machine is.
+import { setTimeout as lasts } from 'node:timers/promises';
+import type { Choices } from './choices.js';
+import type { Clients } from './clients.js';
+import type { Cluster, ClusterNode } from './cluster.js';
+
+export interface Stage {
+  readonly cluster: Cluster;
+  readonly clients: Clients;
+  readonly choices: Choices;
+}
+
+/** The default of `suspectAfterMs`. */
+const SUSPECT_AFTER_MS = 3_000;
+/** Well above `aloneAfterMs`, after which a node that has found no peers starts alone. */
+const DISCOVERY_DELAY_MS = 2_500;
+
+export const FAULTS = {
+  /** A minority crashes, and restarts immediately or a little later. */
+  async kill(stage) {
+    const { cluster, choices } = stage;
+    const victims = minority(stage);
+    const successors = await successorsOf(stage, victims);
+    await Promise.all(victims.map((node) => cluster.kill(node)));
+    await lasts(choices.anyOf([0, 0, 100, 500, 2_000]));
+    await Promise.all(successors.map((node) => cluster.start(node)));
+  },
+
+  /** A node crashes four times, while it's joining or taking its workers back. */
+  async 'crash loop'(stage) {
+    const { cluster, choices } = stage;
+    let node = choices.anyOf(cluster.nodes);
+    const starts: Array<Promise<void>> = [];
+    for (const successor of await successorsOf(stage, [node, node, node, node])) {
+      await cluster.kill(node);
+      await lasts(choices.anyOf([0, 0, 30, 200]));
+      node = successor;
+      starts.push(cluster.start(node));
+      await Promise.race([starts.at(-1), lasts(choices.anyOf([100, 300, 5_000]))]);
+      await lasts(choices.between(0, 300));
+    }
+    await Promise.all(starts);
+  },
+
+  /** Machines lose power, so their sockets aren't closed, and their addresses stay silent. */
+  async 'power loss'(stage) {
+    const { cluster } = stage;
+    const victims = minority(stage);
+    const successors = await successorsOf(stage, victims);
+    await isolate(stage, victims);
+    await Promise.all(victims.map((node) => cluster.kill(node)));
+    await failover(stage, victims);
+    await cluster.network.heal();
+    await Promise.all(successors.map((node) => cluster.start(node)));
+  },
+
+  /** All nodes crash at once. */
+  async 'kill all'(stage) {
+    const { cluster } = stage;
+    const successors = await successorsOf(stage, cluster.nodes);
+    await Promise.all(cluster.nodes.map((node) => cluster.kill(node)));
+    await Promise.all(successors.map((node) => cluster.start(node)));
+  },
+
+  'short pause': (stage) => pause(stage, () => lasts(stage.choices.between(500, 1_800))),
+
+  /** The pause ends at about the moment of the failover. */
+  'borderline pause': (stage) => pause(stage, () => untilAboutFailover(stage)),
+
+  pause: (stage) => pause(stage, (victims) => failover(stage, victims)),
+
+  /** The partition heals at about the moment of the failover. */
+  async 'borderline partition'(stage) {
+    await split(stage, minority(stage));
+    await untilAboutFailover(stage);
+    await stage.cluster.network.heal();
+  },
+
+  /** Clients keep reading and writing on both sides. */
+  async partition(stage) {
+    const victims = minority(stage);
+    await split(stage, victims);
+    await failover(stage, victims);
+    await stage.cluster.network.heal();
+  },
+
+  /** Only the clients on the larger side write. */
+  async 'partition with one writing side'(stage) {
+    const { cluster, clients } = stage;
+    const victims = minority(stage);
+    for (const node of victims) node.isReadOnly = true;
+    // A write in flight could still change a worker on the smaller side.
+    await clients.betweenWrites(() => split(stage, victims));
+    await failover(stage, victims);
+    // So could a write that arrives before the sides have merged.
+    await clients.betweenWrites(async () => {
+      await cluster.network.heal();
+      await cluster.untilWhole();
+    });
+    for (const node of victims) node.isReadOnly = false;
+  },
+
+  /** Two nodes can't reach each other, in one or both directions, but the others reach both. */
+  async 'broken link'({ cluster: { network, nodes }, choices }) {
+    const [one, other] = choices.shuffled(nodes).map(({ machine }) => machine) as [number, number];
+    await (choices.anyOf([true, false]) ? network.separate(one, other) : network.block(one, other));
+    await lasts(choices.between(6_000, 8_000));
+    await network.heal();
+  },
+
+  /** A node shuts down gracefully, and then its successor starts. */
+  async restart(stage) {
+    const { cluster, choices } = stage;
+    const node = choices.anyOf(cluster.nodes);
+    const [successor] = await successorsOf(stage, [node]);
+    await cluster.stop(node);
+    await cluster.start(successor!);
+  },
+
+  /** A rolling deploy replaces every node. Each step follows the previous one without waiting for the cluster to settle. */
+  async deploy({ cluster, choices }) {
+    for (const old of [...cluster.nodes]) {
+      await cluster.start(await cluster.load());
+      await lasts(choices.anyOf([0, 100, 1_500]));
+      await cluster.stop(old);
+    }
+  },
+
+  /**
+   * A deploy's new node finds its peers late, and gets reads if it claims to be ready. In the meantime, an old node
+   * stops, so the real workers are younger than any that the lone node has created.
+   */
+  async 'late discovery'({ cluster, clients }) {
+    const [oldest] = cluster.nodes;
+    const late = await cluster.load();
+    late.isUndiscovered = true;
+    // Without `minNodes`, a write on the lone node could cause a loss.
+    late.isReadOnly = cluster.options.module?.minNodes === undefined;
+    const discover = async (): Promise<void> => {
+      await lasts(DISCOVERY_DELAY_MS);
+      if (late.isServing) await clients.reachAll('read', [late]);
+      await cluster.stop(oldest!);
+      late.isUndiscovered = false;
+      await cluster.publish();
+    };
+    await Promise.all([cluster.start(late), discover()]);
+    await cluster.untilWhole();
+    late.isReadOnly = false;
+  },
+
+  /** A new node is partitioned from one or all of the others while workers move to it. */
+  async 'partition during a join'(stage) {
+    const { cluster, choices } = stage;
+    const source = choices.anyOf(cluster.nodes);
+    const added = await cluster.load();
+    await cluster.start(added);
+    await lasts(choices.between(0, 150));
+    await (choices.anyOf([true, false])
+      ? cluster.network.separate(added.machine, source.machine)
+      : split(stage, [added]));
+    await lasts(choices.between(3_000, 5_500));
+    await cluster.network.heal();
+    await recovery(stage);
+    await cluster.stop(added);
+  },
+
+  /** A node is partitioned while it's handing off its workers. */
+  async 'partition during a drain'(stage) {
+    const { cluster, choices } = stage;
+    const node = choices.anyOf(cluster.nodes);
+    const [successor] = await successorsOf(stage, [node]);
+    await cluster.withdraw(node);
+    const interrupt = async (): Promise<void> => {
+      await lasts(choices.between(0, 100));
+      await split(stage, [node]);
+      await lasts(choices.between(3_000, 6_000));
+      await cluster.network.heal();
+    };
+    await Promise.all([cluster.stop(node), interrupt()]);
+    await cluster.start(successor!);
+  },
+
+  /** A node crashes while its network is down, and its supervisor restarts it immediately. */
+  async 'restart during a partition'(stage) {
+    const { cluster, choices } = stage;
+    const node = choices.anyOf(cluster.nodes);
+    const [successor] = await successorsOf(stage, [node]);
+    await split(stage, [node]);
+    await cluster.kill(node);
+    const healed = lasts(choices.between(6_000, 7_000)).then(() => cluster.network.heal());
+    await Promise.all([cluster.start(successor!), healed]);
+  },
+
+  async 'database crash'({ cluster: { database }, choices }) {
+    await database!.kill();
+    await lasts(choices.between(0, 1_500));
+    await database!.start();
+  },
+
+  /** One node reaches its peers, but not the database. */
+  async 'database partition'({ cluster, choices }) {
+    await cluster.network.separate(choices.anyOf(cluster.nodes).machine, cluster.databaseMachine);
+    await lasts(choices.between(9_000, 11_000));
+    await cluster.network.heal();
+  },
+
+  /** The database crashes during a partition, just as the larger side claims the other side's workers. */
+  async 'database crash during a partition'(stage) {
+    const { cluster, choices } = stage;
+    const victims = minority(stage);
+    await split(stage, victims);
+    await cluster.untilDown(victims);
+    await lasts(choices.between(0, 300));
+    await cluster.database!.kill();
+    await cluster.database!.start();
+    await failover(stage, victims);
+    await cluster.network.heal();
+  },
+} satisfies Record<string, (stage: Stage) => Promise<void>>;
+
+export type Fault = keyof typeof FAULTS;
+
+/** Waits until every worker is running and has its replicas, which the guarantees require before the next failure. */
+export async function recovery({ cluster, clients }: Stage): Promise<void> {
+  await cluster.untilWhole();
+  await clients.reachAll('append', cluster.nodes);
+  await cluster.untilWhole();
+}
+
+/** Picks as many nodes as a majority can do without. */
+function minority({ cluster: { nodes }, choices }: Stage): ClusterNode[] {
+  return choices.shuffled(nodes).slice(0, Math.floor((nodes.length - 1) / 2));
+}
+
+/** Loads a process to replace each node. It either keeps the node's ID, as in a `StatefulSet`, or gets a new one. */
+function successorsOf({ cluster, choices }: Stage, nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
+  // A quorum can't recover from the loss of its majority unless the IDs are stable.
+  const mustKeepIds = cluster.options.quorum !== undefined && new Set(nodes).size > cluster.nodes.length / 2;
+  const keepsIds = choices.anyOf([true, mustKeepIds]);
+  return Promise.all(
+    nodes.map(({ machine, address }) => cluster.load(machine, keepsIds ? address.port : undefined)),
+  );
+}
+
+async function pause(
+  stage: Stage,
+  during: (victims: readonly ClusterNode[]) => Promise<void>,
+): Promise<void> {
+  const victims = minority(stage);
+  for (const { app } of victims) app.signal('SIGSTOP');
+  await during(victims);
+  for (const { app } of victims) app.signal('SIGCONT');
+}
+
+/** Partitions the victims from everything else, including the database. */
+function isolate({ cluster }: Stage, victims: readonly ClusterNode[]): Promise<void> {
+  const inside = victims.map(({ machine }) => machine);
+  const outside = cluster.machines.filter((machine) => !inside.includes(machine));
+  return cluster.network.partition([...outside, cluster.databaseMachine], inside);
+}
+
+/** Partitions the victims from the other nodes. If there's a database, they may or may not still reach it. */
+async function split(stage: Stage, victims: readonly ClusterNode[]): Promise<void> {
+  const { cluster, choices } = stage;
+  if (!cluster.database || choices.anyOf([true, false])) return isolate(stage, victims);
+  const outside = cluster.machines.filter((machine) => victims.every((node) => node.machine !== machine));
+  await Promise.all(
+    victims.flatMap(({ machine }) => outside.map((other) => cluster.network.separate(machine, other))),
+  );
+}
+
+/** Waits until the other nodes have taken over the victims' workers, and each worker has acknowledged a write. */
+async function failover(
+  { cluster, clients, choices }: Stage,
+  victims: readonly ClusterNode[],
+): Promise<void> {
+  await cluster.untilDown(victims);
+  await clients.reachAll(
+    'append',
+    cluster.nodes.filter((node) => !victims.includes(node)),
+  );
+  await lasts(choices.between(0, 4_000));
+}
+
+function untilAboutFailover({ cluster, choices }: Stage): Promise<void> {
+  const { suspectAfterMs = SUSPECT_AFTER_MS } = cluster.options.module ?? {};
+  return lasts(suspectAfterMs + choices.between(-200, 1_500));
+}
