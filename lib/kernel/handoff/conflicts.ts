@@ -315,6 +315,7 @@ export class Conflicts {
   private discardState(row: Row, winner: Row, wasOffered: boolean): void {
     const { host, states, membership, emit } = this.parts;
     const { name, type } = row;
+    if (!row.isRunning || !states.mayDiverge(row)) return;
     const state = host.stateOf(name);
     const isDiscarded = states.pausesSaving(row);
     if (isDiscarded && !state?.isSaved) state?.reject();

@@ -84,10 +84,10 @@ interface Move {
   /** The new activation's fencing token, or `undefined` until the target is asked to prepare. */
   fence: number | undefined;
   /**
-   * The worker's token if the move is aborted. It's issued in advance, so that a source that stalls doesn't come back
-   * with a higher token than the activation that has replaced it.
+   * A replicated worker's token if the move is aborted. It's issued in advance, so that a source that stalls
+   * doesn't come back with a higher token than its successor, which it would then overlook as a rival.
    */
-  fenceAfterAbort: number;
+  fenceAfterAbort: number | undefined;
   /** True once the target has reported ready. Its row may not have arrived yet. */
   isPrepared: boolean;
   /** The worker's groups, as last sent to the target. */
@@ -199,7 +199,7 @@ export class OutgoingMoves {
       to,
       rules,
       fence: undefined,
-      fenceAfterAbort: 0,
+      fenceAfterAbort: undefined,
       isPrepared: false,
       groups: row.groups,
       isSendingGroups: false,
@@ -389,7 +389,7 @@ export class OutgoingMoves {
       return this.abort(move, { kind: 'refused', reason: `there is no link to ${to}` });
     }
     move.fence = clock.next();
-    move.fenceAfterAbort = clock.next();
+    if (states.mayDiverge(row)) move.fenceAfterAbort = clock.next();
     move.groups = row.groups;
     const replicaNodes = states.ignoresReplicas(row.type) ? [] : row.replicaNodes;
     const arriving = { ...rowContentOf(row), replicaNodes, fence: move.fence, status: RowStatus.prepared };
@@ -483,7 +483,7 @@ export class OutgoingMoves {
    * fencing token, so that nodes that saw the target's activation accept this one as newer.
    */
   private abort(move: Move, outcome: MoveOutcome): void {
-    const { rows, host } = this.parts;
+    const { rows, host, clock } = this.parts;
     const { row, to, fence } = move;
     if (!this.isOpen(move)) return;
     this.remove(move);
@@ -493,7 +493,7 @@ export class OutgoingMoves {
         this.sendDecision(to, [row.name, fence, 0, []]);
         // A suspended worker gets its new fencing token when it restarts.
         if (row.status !== RowStatus.suspended)
-          current = rows.replace(row, { ...rowContentOf(row), fence: move.fenceAfterAbort });
+          current = rows.replace(row, { ...rowContentOf(row), fence: move.fenceAfterAbort ?? clock.next() });
       }
       const staysPaused = outcome.kind === 'busy' && move.rules.isNodeLeaving;
       if (current.status === RowStatus.running && !staysPaused) host.resume(current.name, current.fence);

@@ -39,9 +39,7 @@ export class Rivals {
   isContested(name: string): boolean {
     if (this.contests.size > 0 && this.contests.has(name)) return true;
     // Read the index, because the scheduled review of a new rival may not have run yet.
-    if (!this.parts.index.hasSeveralRows(name) || !this.noteRivals(name)) return false;
-    this.check(name);
-    return true;
+    return this.parts.index.hasSeveralRows(name) && this.noteRivals(name) !== undefined;
   }
 
   /** Records that a rival's state has been compared with the local worker's. */
@@ -106,10 +104,16 @@ export class Rivals {
     const own = this.guardedRow(name);
     let contest = this.contests.get(name);
     for (const rival of own ? this.rivalsOf(own) : []) {
-      contest ??= { uncompared: new Map(), compared: new Set(), isComparing: false };
-      this.contests.set(name, contest);
+      contest ??= this.startContest(name);
       if (!contest.compared.has(keyOf(rival))) contest.uncompared.set(keyOf(rival), rival);
     }
+    return contest;
+  }
+
+  private startContest(name: string): Contest {
+    const contest: Contest = { uncompared: new Map(), compared: new Set(), isComparing: false };
+    this.contests.set(name, contest);
+    this.check(name);
     return contest;
   }
 

@@ -363,6 +363,8 @@ class Rivals {
 
   private async pauseFor(node: SimulatedNode): Promise<void> {
     const { swarm } = this;
+    // The pause can then also end while the successor is starting.
+    if (swarm.random() < 0.3) this.startMs = 1_000 * swarm.random();
     swarm.pause(node);
     await swarm.advance(this.pauseMs());
     await this.burst();

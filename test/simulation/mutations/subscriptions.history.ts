@@ -23,6 +23,7 @@ const REST_MS = 10_000;
 
 const DISRUPTIONS = {
   'replicas under ring()': ['join', 'drain', 'crash', 'breakLinks'],
+  'pauses under ring()': ['pause', 'pause', 'drain'],
   'partitions under ring()': ['partition', 'partition', 'drain'],
   'a store under a quorum': ['join', 'drain', 'crash', 'breakLinks', 'crashWithoutDatabase', 'partition'],
 } as const;
@@ -137,6 +138,14 @@ class SubscriptionHistory {
     swarm.network.heal();
   }
 
+  async pause(): Promise<void> {
+    const { swarm } = this;
+    const node = this.anyHost();
+    swarm.pause(node);
+    await swarm.advance(PARTITION_MS * swarm.random());
+    swarm.resume(node);
+  }
+
   private async replace({ key }: SimulatedNode): Promise<void> {
     await this.swarm.settle(this.swarm.boot(Number(key.split(':')[1])).started);
   }
@@ -152,7 +161,7 @@ class SubscriptionHistory {
     swarm.scheduler.schedule(swarm.now + 2 * everyMs * swarm.random(), () =>
       this.keepCalling(everyMs, continues),
     );
-    const node = this.anyOf(swarm.alive.filter(({ kernel }) => isUp(kernel)));
+    const node = this.anyOf(swarm.awake.filter(({ kernel }) => isUp(kernel)));
     const name = this.anyOf(NAMES);
     this.call(node, name, swarm.random() < 0.2 ? 'slow-append' : 'append').catch((error: unknown) => {
       if (!(error instanceof SwarmError)) this.violations.push(`a call has failed: ${String(error)}`);
