@@ -114,7 +114,7 @@ export class MemberLists {
     this.checkReturned();
   }
 
-  /** Called when a peer that was down, or that comes from another cluster, has sent its digest over a new link. */
+  /** Called when a peer that was down has sent its digest over a new link. */
   peerReturned(peer: NodeId): void {
     this.returned.add(peer);
   }

@@ -427,9 +427,7 @@ export class Membership {
     this.suspicions.nodeLinked(id);
     this.fencing.nodeLinked(hello.node);
     this.memberLists.digestReceived(id, hello.roll);
-    const isMerge =
-      self.status !== 'joining' && !member.wasSynced && !this.isNewcomer(hello.node, hello.status);
-    if (before || isMerge) this.memberLists.peerReturned(id);
+    if (before) this.memberLists.peerReturned(id);
     // The hello was created before the link opened, and either node may have come up since.
     this.sendStatus(id);
     if (self.status !== 'joining') this.awaitRows(member, hello);

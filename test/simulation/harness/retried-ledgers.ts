@@ -118,6 +118,7 @@ export class RetriedLedgers {
 
   private acknowledged({ name, positions }: Change, position: number): void {
     positions.add(position);
+    this.swarm.losses.changed.add(name);
     this.longest.set(name, Math.max(position, this.longest.get(name) ?? 0));
   }
 

@@ -17,6 +17,8 @@ export class StateLosses {
   tolerance: Tolerance = 'nothing';
   /** The time of each name's last `state-lost` event. */
   private readonly reportedAt = new Map<string, number>();
+  /** The names with an acknowledged change. */
+  readonly changed = new Set<string>();
 
   constructor(private readonly now: () => number) {}
 
@@ -28,7 +30,8 @@ export class StateLosses {
   /** Records a `state-lost` event. */
   reported(name: string, node: string): void {
     this.reportedAt.set(name, this.now());
-    if (this.tolerance === 'nothing')
+    // If a host crashes during a worker's first save, no node can tell that the save was never acknowledged.
+    if (this.tolerance === 'nothing' && this.changed.has(name))
       this.violate(`${node} emitted state-lost for "${name}" without a cause`);
   }
 

@@ -1,5 +1,5 @@
 // Mutations in retries and idempotency keys (guarantee P12).
-import type { StateBytes } from '../../../lib/common/payload/state-bytes.js';
+import { bytesOf, type StateBytes } from '../../../lib/common/payload/state-bytes.js';
 import { RetriedCall } from '../../../lib/kernel/messaging/retried-call.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
 import { CallRecords } from '../../../lib/kernel/workers/call-records.js';
@@ -10,9 +10,10 @@ import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 import { retriedCalls, type RetryFailure, type RetrySetup } from './retries.history.js';
 import { keyAcrossRollback } from './stored-keys.history.js';
+import type { PackedFields } from '../../../lib/kernel/workers/worker-host.interface.js';
 
 const APPLIED_TWICE = /^P12: .* was applied twice/;
-const LOST = /^P12: .* was acknowledged at position .* but is/;
+const LOST = /^P9: .* was acknowledged at position .* but is/;
 const NOT_RETRIED = /^P12: .* failed instead of being retried/;
 
 type AddTo = (fields: StateBytes) => StateBytes;
@@ -67,8 +68,13 @@ export const retryMutations: readonly Mutation[] = [
     history: under({}, 'replace'),
     withinSeeds: 10,
     plant: () =>
-      replaceMethod(ActivationFields, 'pack', (_self, original: (includesRecords: boolean) => unknown) =>
-        original(false),
+      replaceMethod<ActivationFields, [boolean], PackedFields>(
+        ActivationFields,
+        'pack',
+        (self, pack, ...args) => ({
+          ...pack(...args),
+          fields: bytesOf(self.durable!.fields),
+        }),
       ),
   },
   {

@@ -118,7 +118,7 @@ it('reports the crash of a host that had no replica node', async () => {
   await swarm.settle(swarm.boot().started);
   await swarm.advance(FAILOVER_MS);
   expect(swarm.visibleRow(other, NAME)?.isRunning).toBe(true);
-  expect(swarm.losses.violations).toEqual([expect.stringContaining(`state-lost for "${NAME}"`)]);
+  expect(swarm.story).toContainEqual(expect.stringContaining(`state-lost on 10.0.0.1:7002: "${NAME}"`));
 });
 
 describe('beside release 0.3.0', () => {
