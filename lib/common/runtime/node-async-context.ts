@@ -22,3 +22,25 @@ const LOAD_CONTEXT = new NodeAsyncContext();
 export function emptyAsyncContext(): NodeAsyncContext {
   return LOAD_CONTEXT.runInAsyncScope(() => new NodeAsyncContext());
 }
+
+/**
+ * Gives each piece of application code an async context of its own. If two of them shared one, a value that the first
+ * sets with `AsyncLocalStorage.enterWith`, such as the current user, would still be there for the second.
+ */
+export class IsolatedContexts {
+  /** @param origin has the values that each new context starts with. No other code may run in it. */
+  constructor(private readonly origin: NodeAsyncContext) {}
+
+  create(): AsyncResource {
+    return this.origin.runInAsyncScope(childOfCurrentContext);
+  }
+
+  /** Runs `work` in a new context. */
+  runInAsyncScope<This, T>(work: (this: This) => T, thisArg?: This): T {
+    return this.create().runInAsyncScope(work, thisArg);
+  }
+}
+
+function childOfCurrentContext(): AsyncResource {
+  return new AsyncResource('SwarmWorker');
+}

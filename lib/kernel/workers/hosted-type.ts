@@ -1,5 +1,5 @@
 import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
-import type { NodeAsyncContext } from '../../common/runtime/node-async-context.js';
+import type { IsolatedContexts } from '../../common/runtime/node-async-context.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import type { Gate } from './gate.js';
@@ -19,10 +19,10 @@ export interface ActivationParts {
   readonly services: WorkerServices;
   readonly mailboxScheduler: MailboxScheduler;
   /**
-   * The async context in which all worker code runs. Without it, a worker would inherit the async context of
-   * its first message's sender.
+   * Creates the async contexts in which worker code runs. Without them, a worker would inherit the context of its
+   * message's sender, or of the handler before it.
    */
-  readonly context: NodeAsyncContext;
+  readonly context: IsolatedContexts;
   readonly mailboxMemory: MailboxMemory;
   /** Yields to the event loop between workers' `join()` and `leave()` calls. */
   readonly eventLoopYielder: EventLoopYielder;

@@ -5,7 +5,11 @@ import { inspectableError } from '../../common/errors/thrown.js';
 import { topOf } from '../../common/collections/top-of.js';
 import { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
 import type { SavedReminder } from '../../stores/index.js';
-import { emptyAsyncContext, NodeAsyncContext } from '../../common/runtime/node-async-context.js';
+import {
+  emptyAsyncContext,
+  IsolatedContexts,
+  NodeAsyncContext,
+} from '../../common/runtime/node-async-context.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
@@ -85,16 +89,16 @@ export class LocalWorkerHost implements WorkerHost {
     const failures = new FailureLog(runtime, logger);
     const handlerFailed: ActivationParts['handlerFailed'] = (type, name, pattern, error) =>
       failures.log(`${type} "${name}" threw in "${pattern}"`, error);
-    const context = wrapper ? emptyAsyncContext() : new NodeAsyncContext();
+    const newContext = (): NodeAsyncContext => (wrapper ? emptyAsyncContext() : new NodeAsyncContext());
     let lastNumber = 0;
     const parts: ActivationParts = {
       ...{ runtime, codec, logger, services, observer, handlerFailed },
       ...{ mailboxLimit, maxPayloadBytes, saveTimeoutMs, debug },
       checksState: this.parts.checksState ?? debug,
       mayStream: () => this.mayStream,
-      context,
+      context: new IsolatedContexts(newContext()),
       wrapper,
-      mailboxScheduler: new MailboxScheduler(runtime, context),
+      mailboxScheduler: new MailboxScheduler(runtime, newContext()),
       mailboxMemory: new MailboxMemory(),
       evictionWarnings: new WarningThrottle(),
       nextNumber: () => ++lastNumber,

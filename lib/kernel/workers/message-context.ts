@@ -1,7 +1,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CallTimeoutError, type RemoteError } from '../../common/errors/index.js';
 import { errorNameOf } from '../../common/errors/thrown.js';
-import { emptyAsyncContext } from '../../common/runtime/node-async-context.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
 import { handlerFailure } from './handler-failure.js';
@@ -47,8 +46,8 @@ export class MessageContext extends SwarmContext {
   declare private id: string | undefined;
   declare private controller: AbortController | undefined;
   declare private stopWatching: Array<() => void> | undefined;
-  /** The async context that the `HandlerWrapper` has set up. */
-  declare private asyncContext: AsyncResource | undefined;
+  /** The handler's async context, including what the `HandlerWrapper` has set up. */
+  private asyncContext: AsyncResource | undefined;
   private isFinished = false;
 
   constructor(
@@ -86,7 +85,7 @@ export class MessageContext extends SwarmContext {
   get signal(): AbortSignal {
     if (this.controller) return this.controller.signal;
     const controller = (this.controller = new AbortController());
-    // Abort in the node's async context, because the signal's listeners are worker code.
+    // Abort in a new async context, because the signal's listeners are worker code.
     const abort = (): void => this.owner.hosted.parts.context.runInAsyncScope(() => controller.abort());
     if (!this.isFinished) this.stopWatching = [this.onCallerGone(abort), onAbort(this.worker.signal, abort)];
     return controller.signal;
@@ -128,12 +127,22 @@ export class MessageContext extends SwarmContext {
     };
   }
 
-  /** Runs the message's handler in its scope. */
+  /** Runs the message's handler in its scope, and in an async context of its own. */
   run(scope: CallScope, invoke: HandlerEntry['invoke'], instance: object, payload: unknown): unknown {
-    const { wrapper } = this.owner.hosted.parts;
+    const { wrapper, context } = this.owner.hosted.parts;
+    const own = (this.asyncContext = context.create());
     return wrapper
-      ? this.runWrapped(wrapper, scope, invoke, instance, payload)
-      : scopeStorage.run(scope, invoke, instance, payload, this);
+      ? own.runInAsyncScope(this.runWrapped, this, wrapper, scope, invoke, instance, payload)
+      : own.runInAsyncScope(this.runInScope, this, scope, invoke, instance, payload);
+  }
+
+  private runInScope(
+    scope: CallScope,
+    invoke: HandlerEntry['invoke'],
+    instance: object,
+    payload: unknown,
+  ): unknown {
+    return scopeStorage.run(scope, invoke, instance, payload, this);
   }
 
   /** Separate from `run`, which would otherwise allocate a closure context for every message. */
@@ -146,12 +155,11 @@ export class MessageContext extends SwarmContext {
   ): unknown {
     const handler = (): unknown => {
       this.asyncContext = new AsyncResource('SwarmHandler');
-      const result = scopeStorage.run(scope, invoke, instance, payload, this);
+      const result = this.runInScope(scope, invoke, instance, payload);
       // A lazy thenable, such as a query builder, must start in the handler's context.
       return isThenable(result) ? Promise.resolve(result) : result;
     };
-    // The current context may be another handler's, for example if its `save()` reevaluates a live query.
-    return emptyAsyncContext().runInAsyncScope(() => wrapper.runHandler(this.message, this.owner, handler));
+    return wrapper.runHandler(this.message, this.owner, handler);
   }
 
   /** Keeps the worker's turn until `work` settles, even if the reply is sent earlier. */
