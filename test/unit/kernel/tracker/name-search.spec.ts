@@ -51,8 +51,46 @@ describe('NameSearch', () => {
     }
     expect(read).toEqual(sorted);
     expect(runtime.longestTaskMs).toBeLessThan(SLICE_MS + 1);
-    // One scan serves many pages.
-    expect(seen.rows).toBeLessThanOrEqual(6 * names.length);
+    expect(seen.rows).toBe(names.length);
+  });
+
+  it('scans once for a whole listing, however long it takes', async () => {
+    const { find, runtime, seen } = searchAmong(names);
+    const read: string[] = [];
+    for (let hasMore = true; hasMore; runtime.pass(4_000)) {
+      const page = await find({ after: read.at(-1), limit: 700, listing: 'one' });
+      read.push(...page.names);
+      hasMore = page.hasMore;
+    }
+    expect([read, seen.rows]).toEqual([sorted, names.length]);
+  });
+
+  it("doesn't serve a listing from another listing's scan", async () => {
+    const { find, index } = searchAmong(['a1']);
+    await find({ listing: 'one' });
+    index.add(new Row(content('a2'), 'a'));
+    expect((await find({ listing: 'two' })).names).toEqual(['a1', 'a2']);
+  });
+
+  it('fills a page from one scan, although the first names are unregistered during it', async () => {
+    const { find, index, seen } = searchAmong(sorted);
+    const page = find({ limit: 1_000 });
+    while (seen.rows < 2_000) await Promise.resolve();
+    for (const name of sorted.slice(0, 1_500)) index.remove(index.get(name)!);
+    expect(await page).toEqual({ names: sorted.slice(1_500, 2_500), hasMore: true });
+    expect(seen.rows).toBe(names.length);
+  });
+
+  it('returns a name once if it is registered again during the scan', async () => {
+    const { find, index, seen } = searchAmong(names);
+    const page = find({ limit: names.length });
+    while (seen.rows < 2_000) await Promise.resolve();
+    for (const name of names.slice(0, 1_500)) {
+      index.remove(index.get(name)!);
+      index.add(new Row(content(name), 'a'));
+    }
+    expect(await page).toEqual({ names: sorted, hasMore: false });
+    expect(seen.rows).toBe(names.length + 1_500);
   });
 
   it('serves longer prefixes from the cached scan of a shorter one', async () => {
