@@ -395,6 +395,8 @@ export interface OrphansFrame {
 export interface TombstonesFrame {
   readonly kind: typeof FrameKind.Tombstones;
   readonly registrations: ReadonlyArray<readonly [name: string, registration: string]>;
+  /** True if the workers expired in their sleep. Such tombstones don't evict any others. */
+  readonly areExpired?: boolean;
 }
 
 // Registration: requests about a single name. The reply is always a `RegistrationResponse`.

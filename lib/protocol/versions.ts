@@ -90,6 +90,7 @@ export const SINCE = {
   'FoundStates.doubts': 6,
 
   // Unreleased: every new frame, field, and value belongs here.
+  'Tombstones.areExpired': 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -9,8 +9,10 @@ import {
   SwarmWorker,
   WorkerNotFoundError,
 } from '../../lib/index.js';
+import { Tombstones } from '../../lib/kernel/tracker/tombstones.js';
 import type { StoreBackend } from '../../lib/stores/index.js';
 import { createTestWorker, memoryStore, SwarmTestCluster } from '../../lib/testing/index.js';
+import { eventually } from '../support/eventually.js';
 
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
@@ -77,6 +79,17 @@ describe('expireAfterMs', () => {
     expect([await names(), await names('Order'), deaths]).toEqual([[], ['order'], 0]);
     await expect(swarm.existing('cart', Cart).call('show')).rejects.toThrow(WorkerNotFoundError);
     expect(await cart.call('add')).toBe(1);
+  });
+
+  it("keeps expired workers out of every node's queue of ordinary tombstones", async () => {
+    const { cluster, cart } = await boot();
+    const add = vi.spyOn(Tombstones.prototype, 'add');
+    const addExpired = vi.spyOn(Tombstones.prototype, 'addExpired');
+    onTestFinished(() => void vi.restoreAllMocks());
+    await cart.call('add');
+    await cluster.advance(DAY + MINUTE);
+    await eventually(() => expect(new Set(addExpired.mock.contexts).size).toBe(2));
+    expect(add).not.toHaveBeenCalled();
   });
 
   it('restarts the count after a read, and keeps idempotency keys while it counts', async () => {

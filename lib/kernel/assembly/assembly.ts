@@ -491,7 +491,7 @@ export function assemble(
       ...shared,
       members,
       store: storedWorkers,
-      expired: (worker) => endings.endEverywhere(worker),
+      expired: (worker) => endings.endEverywhere(worker, true),
     });
   const crashes = new ProcessCrashes(shared);
   const supervisor = new Supervisor(shared, starts, endings);

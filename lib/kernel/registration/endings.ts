@@ -213,13 +213,14 @@ export class Endings {
     this.reportStopped(row, 'conflict');
   }
 
-  onTombstones({ registrations }: TombstonesFrame): void {
-    for (const [name, registration] of registrations) this.addTombstone(name, registration);
+  onTombstones({ registrations, areExpired }: TombstonesFrame): void {
+    for (const [name, registration] of registrations) this.addTombstone(name, registration, areExpired);
   }
 
   /** Records that a registration has ended, and stops its worker if it's running here. */
-  addTombstone(name: string, registration: string): void {
-    this.parts.tombstones.add(name, registration);
+  addTombstone(name: string, registration: string, isExpired = false): void {
+    if (isExpired) this.parts.tombstones.addExpired(name, registration);
+    else this.parts.tombstones.add(name, registration);
     this.parts.peerRows.reportEnded(name, registration);
     this.parts.waiters.wake(name);
     this.parts.copies.rowChanged(name);
@@ -244,9 +245,13 @@ export class Endings {
   }
 
   /** Ends a registration whose worker isn't running anywhere, and broadcasts the tombstone. */
-  endEverywhere({ name, registration }: Pick<Row, 'name' | 'registration'>): void {
+  endEverywhere({ name, registration }: Pick<Row, 'name' | 'registration'>, isExpired = false): void {
     const { transport, membership } = this.parts;
-    const frame: TombstonesFrame = { kind: FrameKind.Tombstones, registrations: [[name, registration]] };
+    const frame: TombstonesFrame = {
+      kind: FrameKind.Tombstones,
+      registrations: [[name, registration]],
+      areExpired: isExpired,
+    };
     this.onTombstones(frame);
     transport.broadcast([...membership.members.linkedIds()], frame);
   }

@@ -77,7 +77,10 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
     last: bool,
     rows,
   },
-  [FrameKind.Tombstones]: { registrations: list(tuple(text, text)) },
+  [FrameKind.Tombstones]: {
+    registrations: list(tuple(text, text)),
+    areExpired: versioned('Tombstones.areExpired', bool, false),
+  },
   [FrameKind.Register]: {
     id: uint,
     timeoutMs: durationMs,

@@ -20,6 +20,16 @@ describe('tombstones', () => {
     expect(tombstones.has('r0')).toBe(true);
   });
 
+  it('of expired workers evict only each other, here and on a joining node', () => {
+    const tombstones = new Tombstones();
+    tombstones.add('room', 'unregistered');
+    for (let i = 0; i <= PROMISED; i++) tombstones.addExpired('cart', `r${i}`);
+    expect(['unregistered', 'r0', 'r1'].map((ended) => tombstones.has(ended))).toEqual([true, false, true]);
+    const frames = [...tombstones.frames()];
+    expect(frames.pop()).toMatchObject({ registrations: [['room', 'unregistered']], areExpired: false });
+    expect(frames.flatMap((frame) => (frame.areExpired ? frame.registrations : []))).toHaveLength(PROMISED);
+  });
+
   it.each([3, PROMISED, PROMISED + 10])(
     'are all sent, oldest first, after %i registrations have ended',
     (ends) => {

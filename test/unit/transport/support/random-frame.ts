@@ -142,6 +142,7 @@ export function frames(random: Random): Frame[] {
     {
       kind: FrameKind.Tombstones,
       registrations: random.list(3, () => [random.name(), random.name()] as const),
+      areExpired: random.bool(),
     },
     {
       kind: FrameKind.Register,
