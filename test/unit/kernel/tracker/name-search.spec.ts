@@ -12,12 +12,12 @@ function searchAmong(names: readonly string[], type: (name: string) => string = 
   const index = new RegistryIndex({ rowChanged: () => undefined, rowContested: () => undefined });
   const rows = names.map((name) => new Row(content(name, { type: type(name) }), 'a'));
   for (const row of rows) index.add(row);
-  const seen = { rows: 0 };
+  const seen = { rows: 0, midScan: (): void => undefined };
   const search = new NameSearch(runtime, {
     get: (name) => index.get(name),
     *visibleRows() {
       for (const row of index.visibleRows()) {
-        seen.rows++;
+        if (++seen.rows === 2_000) seen.midScan();
         runtime.spend(0.01);
         yield row;
       }
@@ -74,22 +74,22 @@ describe('NameSearch', () => {
 
   it('fills a page from one scan, although the first names are unregistered during it', async () => {
     const { find, index, seen } = searchAmong(sorted);
-    const page = find({ limit: 1_000 });
-    while (seen.rows < 2_000) await Promise.resolve();
-    for (const name of sorted.slice(0, 1_500)) index.remove(index.get(name)!);
-    expect(await page).toEqual({ names: sorted.slice(1_500, 2_500), hasMore: true });
+    seen.midScan = () => {
+      for (const name of sorted.slice(0, 1_500)) index.remove(index.get(name)!);
+    };
+    expect(await find({ limit: 1_000 })).toEqual({ names: sorted.slice(1_500, 2_500), hasMore: true });
     expect(seen.rows).toBe(names.length);
   });
 
   it('returns a name once if it is registered again during the scan', async () => {
     const { find, index, seen } = searchAmong(names);
-    const page = find({ limit: names.length });
-    while (seen.rows < 2_000) await Promise.resolve();
-    for (const name of names.slice(0, 1_500)) {
-      index.remove(index.get(name)!);
-      index.add(new Row(content(name), 'a'));
-    }
-    expect(await page).toEqual({ names: sorted, hasMore: false });
+    seen.midScan = () => {
+      for (const name of names.slice(0, 1_500)) {
+        index.remove(index.get(name)!);
+        index.add(new Row(content(name), 'a'));
+      }
+    };
+    expect(await find({ limit: names.length })).toEqual({ names: sorted, hasMore: false });
     expect(seen.rows).toBe(names.length + 1_500);
   });
 
