@@ -133,9 +133,11 @@ export class WrongWorker {
   @OnHandoff('start')
   open(): void {}
 
-  // @ts-expect-error `begin` must return a decision
+  // @ts-expect-error `begin` must return a decision or nothing
   @OnHandoff('begin')
-  pack(): void {}
+  pack(): number {
+    return 1;
+  }
 
   // @ts-expect-error state must be wrapped in `resume()`
   @OnHandoff('begin')

@@ -19,7 +19,7 @@ import { type ActingWorker, scopeStorage, CallScope } from './call-scope.js';
 import type { GateWaiter } from './gate.js';
 import type { DurableState } from './durable-state.js';
 import { handlerFailure } from './handler-failure.js';
-import { readDecision } from './handoff-decision.js';
+import { readDecision, restart } from './handoff-decision.js';
 import { Pause, type PauseOwner } from './pause.js';
 import type { HostedType } from './hosted-type.js';
 import { isThenable } from './is-thenable.js';
@@ -522,7 +522,7 @@ export class Activation
 
   private encodeDecision(result: unknown): PackedDecision {
     const { definition, parts } = this.hosted;
-    const decision = readDecision(result);
+    const decision = readDecision(result === undefined ? restart() : result);
     if (!decision) throw new TypeError(noDecisionText(definition.type, result));
     if (decision.kind !== 'resume') return { kind: decision.kind };
     // Record the state first, so that the `stay` hook receives it even if serialization fails.
@@ -668,13 +668,14 @@ export class Activation
 
   private async runDie(timeoutMs: number): Promise<void> {
     const { instance, endReason: reason } = this;
+    const sleeping = this.sleep?.isAsleep === true;
     const { definition, isPinned } = this.hosted;
     if (this.isHandling || this.currentPause?.isBusy) await this.ensurePause().whenIdle(timeoutMs);
     if (this.readers && this.endsRegistration) await this.readers.finish();
     try {
       if (!instance || !reason || isPinned || !definition.die) return;
       await this.ensurePause().runMethod('die', timeoutMs, () =>
-        this.runMethod(() => definition.die?.(instance, reason), true),
+        this.runMethod(() => definition.die?.(instance, reason, { sleeping }), true),
       );
     } catch (error) {
       this.lateFailure('die', error);
@@ -842,6 +843,5 @@ export class Activation
 }
 
 function noDecisionText(type: string, result: unknown): string {
-  const what = result === undefined ? 'nothing' : `"${messageOf(result)}"`;
-  return `${type}: @OnHandoff('begin') returned ${what}; return resume(state), restart(), or ignore()`;
+  return `${type}: @OnHandoff('begin') returned "${messageOf(result)}"; return resume(state), restart(), or ignore()`;
 }

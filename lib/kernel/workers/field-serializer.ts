@@ -39,8 +39,9 @@ export class FieldSerializer {
   /** Sets the fields, and returns the reminders that were serialized with them. */
   setFields(bytes: Uint8Array): readonly SavedReminder[] | undefined {
     const { definition, parts } = this.owner.hosted;
-    const { type, fields = [] } = definition;
+    const { type, fields = [], removedFields = [] } = definition;
     const { [REMINDERS]: reminders, ...values } = asStateObject(parts.codec.decode(bytes));
+    for (const name of removedFields) Reflect.deleteProperty(values, name);
     this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, fields, values));
     return reminders as readonly SavedReminder[] | undefined;
   }

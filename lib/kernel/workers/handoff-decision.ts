@@ -38,7 +38,7 @@ export function resume<S>(state: S): HandoffDecision<S> {
 
 /**
  * Moves the worker with only its `@SwarmState()` fields, reminders, start arguments, and groups. Return this
- * from `@OnHandoff('begin')`. It's also the default for classes without that hook.
+ * from `@OnHandoff('begin')`. It's also the default if the hook returns nothing, or if the class has none.
  */
 export function restart(): HandoffDecision<never> {
   return new Decision<never>('restart', undefined as never);

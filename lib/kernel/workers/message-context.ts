@@ -2,6 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { CallTimeoutError, type RemoteError } from '../../common/errors/index.js';
 import { errorNameOf } from '../../common/errors/thrown.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
+import { streamRequestOf } from '../../protocol/stream-request.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
 import { handlerFailure } from './handler-failure.js';
 import type { HandlerWrapper, WrappedActivation } from './hosted-type.js';
@@ -59,6 +60,14 @@ export class MessageContext extends SwarmContext {
 
   get worker(): WorkerContext {
     return this.owner.context;
+  }
+
+  get kind(): SwarmContext['kind'] {
+    const { kind, stream, envelope, isEvaluation } = this.message;
+    if (this.reminder) return 'reminder';
+    if (stream) return 'stream';
+    if (isEvaluation || streamRequestOf(envelope)) return 'subscription';
+    return kind === 'call' ? 'call' : 'cast';
   }
 
   get pattern(): string {

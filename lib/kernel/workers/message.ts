@@ -157,6 +157,8 @@ export class Message implements MessageContent, Deadline {
   declare cancellation: Cancellation | undefined;
   /** The stream that receives the handler's items. Only set on the message that a streaming handler runs with. */
   declare stream: OutgoingStream | undefined;
+  /** True if the worker has created the message to reevaluate a live query. */
+  declare isEvaluation: boolean | undefined;
 
   private constructor(
     readonly kind: 'call' | 'cast' | 'marker',

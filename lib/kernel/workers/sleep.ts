@@ -31,6 +31,8 @@ export class Sleep {
    * next activation.
    */
   isFallingAsleep = false;
+  /** True if the activation has stopped because the worker went to sleep. */
+  isAsleep = false;
   private activeAt = 0;
   private timer: Timer | undefined;
 
@@ -78,8 +80,12 @@ export class Sleep {
     if (durable?.isSaved === false) await new Promise<void>((resolve) => durable.whenSaved(resolve));
     if (owner.isEnded) return;
     // If background work has called `save()` in the meantime, the worker isn't idle after all.
-    if (durable?.isSaved !== false && owner.mayWork())
+    if (durable?.isSaved !== false && owner.mayWork()) {
+      // The node stops the activation synchronously, unless it has other plans for the worker.
+      this.isAsleep = true;
       hosted.parts.services.workerIdle(owner.name, owner.fence);
+      this.isAsleep = owner.isEnded;
+    }
     this.isFallingAsleep = false;
     if (!owner.isEnded) owner.wake();
   }

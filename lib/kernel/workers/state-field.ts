@@ -14,7 +14,7 @@ export interface StateField {
   readonly name: string;
   /** Converts the value to plain data. Not called for `undefined` or `null`. */
   readonly pack?: ((value: unknown) => unknown) | undefined;
-  /** Reverses `pack`. */
+  /** Converts saved data to the value. Not called for `undefined` or `null`. */
   readonly unpack?: ((saved: unknown) => unknown) | undefined;
 }
 

@@ -1,6 +1,6 @@
 import type { WorkerContext } from './worker-context.js';
 
-declare const kind: unique symbol;
+declare const brand: unique symbol;
 
 /**
  * The context of the message being handled. Inject it into a handler with `@Ctx()`.
@@ -9,9 +9,14 @@ declare const kind: unique symbol;
  * methods.
  */
 export abstract class SwarmContext {
-  declare private readonly [kind]: 'swarm';
+  declare private readonly [brand]: 'swarm';
   /** The context of the worker that is handling the message. */
   abstract readonly worker: WorkerContext;
+  /**
+   * How the message was sent, so that a guard can tell the worker's own reminders from callers. A publish is a
+   * `'cast'`. The handler of a live query, or of a feed's snapshot, runs as a `'subscription'`.
+   */
+  abstract readonly kind: 'call' | 'cast' | 'stream' | 'subscription' | 'reminder';
   /** The pattern that the sender used. */
   abstract readonly pattern: string;
   /** The ID of the node that sent the message. */

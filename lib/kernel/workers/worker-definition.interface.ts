@@ -113,6 +113,8 @@ export interface WorkerDefinition {
   readonly patterns?: readonly string[] | undefined;
   /** The class's state fields, if any. */
   readonly fields?: readonly StateField[] | undefined;
+  /** The saved names of former state fields, whose values are deleted. */
+  readonly removedFields?: readonly string[] | undefined;
   /** The class's feeds by property name, if it has any. */
   readonly feeds?: ReadonlyMap<string, FeedDefinition> | undefined;
   /** True to replicate the state to other nodes. */
@@ -134,7 +136,7 @@ export interface WorkerDefinition {
   /** Calls `onWorkerStart`. Absent if the class doesn't implement it. */
   start?(instance: object, context: WorkerContext, args: unknown): unknown;
   /** Calls the `@OnHandoff('begin')` hook before a move, while the worker is paused. */
-  begin?(instance: object): HandoffDecision<unknown> | Promise<HandoffDecision<unknown>>;
+  begin?(instance: object): HandoffDecision<unknown> | void | Promise<HandoffDecision<unknown> | void>;
   /**
    * Calls the `@OnHandoff('end')` hook with the state from `begin`, after `start` and before the first
    * message.
@@ -147,7 +149,7 @@ export interface WorkerDefinition {
   /** Calls the `@OnHandoff('sleep')` hook before an idle worker's final save. */
   sleep?(instance: object): unknown;
   /** Calls the `@OnHandoff('die')` hook when the activation stops. */
-  die?(instance: object, reason: DieReason): unknown;
+  die?(instance: object, reason: DieReason, details?: { readonly sleeping: boolean }): unknown;
   /** Finds a handler by its pattern or its method name. */
   handler(pattern: string): HandlerEntry | undefined;
 }

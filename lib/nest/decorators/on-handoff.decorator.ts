@@ -4,12 +4,12 @@ import { HANDOFF_METADATA } from './worker-metadata.js';
 
 /** The signature of the hook for each phase. A `never` parameter lets the hook declare any state type. */
 interface HandoffMethod {
-  begin: () => HandoffDecision<unknown> | Promise<HandoffDecision<unknown>>;
+  begin: () => HandoffDecision<unknown> | void | Promise<HandoffDecision<unknown> | void>;
   end: (state: never) => unknown;
   stay: (state: never) => unknown;
   conflict: (state: never) => unknown;
   sleep: () => unknown;
-  die: (reason: DieReason) => unknown;
+  die: (reason: DieReason, details: { readonly sleeping: boolean }) => unknown;
 }
 
 /**
@@ -22,8 +22,8 @@ interface HandoffMethod {
  *
  * - `'begin'` runs on the old node before a move, and on the losing activation of a conflict. No handler is
  *   running, and new messages are queued. Return `resume(state)` to pass extra state, `restart()` to pass
- *   none (the default without a hook), or `ignore()` to stay. State fields are serialized after the hook
- *   returns.
+ *   none, or `ignore()` to stay. Returning nothing means `restart()`. State fields are serialized after the
+ *   hook returns.
  * - `'end'` runs on the new node, after `onWorkerStart` and before the first message. It receives the state
  *   passed to `resume`. If `begin` passed state and this hook is missing, the move fails.
  * - `'stay'` runs on the old node if `begin` returned `resume(state)` but the move failed, or was postponed
@@ -34,7 +34,8 @@ interface HandoffMethod {
  *   if the class has no such hook. Merge that state into your own. The loser stops regardless of the outcome.
  * - `'sleep'` runs when a worker with `idleMs` is about to sleep, before its final save and `die('stopped')`.
  *   No handler is running, and new messages are queued. State changes and reminders made here are saved.
- * - `'die'` runs when the activation stops, after the current handler returns. It receives the reason.
+ * - `'die'` runs when the activation stops, after the current handler returns. It receives the reason, and
+ *   `{ sleeping }`, which is true if the reason is `'stopped'` because the worker went to sleep.
  *
  * A move fails if `begin` or `end` throws or times out, or if the state can't be serialized. The worker then
  * keeps running on its old node, and the new instance, if there is one, gets `die('moved')`. The swarm emits

@@ -37,6 +37,8 @@ type FieldDecorator = (target: object, field: string | symbol, none?: undefined)
  * sees only initial values, so compute derived values in `onWorkerStart`.
  *
  * State fields support the same types as message payloads. For a class instance, provide `pack` and `unpack`.
+ * To migrate plain data, `unpack` alone is enough. It must accept the current format too.
+ *
  * If a handler assigns a value that can't be serialized, the call fails with `UnserializableError` and the
  * state is rolled back. With `durability: 'moves'`, the error may not surface until the next move, which then
  * fails.
@@ -52,6 +54,7 @@ type FieldDecorator = (target: object, field: string | symbol, none?: undefined)
  */
 export function SwarmState(options?: SwarmStateOptions): FieldDecorator;
 export function SwarmState<T, K>(options: SwarmStateConversion<T, K>): FieldDecorator;
+export function SwarmState<T, K>(options: Omit<SwarmStateConversion<T, K>, 'pack'>): FieldDecorator;
 export function SwarmState(options: DecoratedField['options'] = {}): FieldDecorator {
   return (target: object | undefined, key: unknown, parameter?: unknown) => {
     // Standard ECMAScript field decorators are called with `undefined` and a context object.

@@ -90,6 +90,13 @@ export interface SwarmWorkerOptions {
    */
   readonly durability?: 'store' | 'backup' | 'moves' | undefined;
   /**
+   * The saved names of former state fields to delete. Each worker deletes them when it next starts. Other fields that
+   * the class doesn't declare are preserved. Naming a declared field is an error at bootstrap.
+   *
+   * @default none
+   */
+  readonly removedFields?: readonly string[] | undefined;
+  /**
    * Puts a worker to sleep after this many milliseconds without activity. Its state is saved, and its
    * activation stops with `die('stopped')`. It keeps its name, and the next message or reminder wakes it.
    * Requires `durability: 'store'`.

@@ -62,7 +62,26 @@ function decoratedOn(target: object): readonly DecoratedField[] {
 
 function stateField(key: string | symbol, { options }: DecoratedField): StateField {
   const { name = String(key), pack, unpack } = options as Partial<StateField>;
-  return { key, name: RESERVED_NAMES.has(name) ? `@${name}` : name, pack, unpack };
+  return { key, name: savedNameOf(name), pack, unpack };
+}
+
+/** Returns the key that a field with this name has in a saved state. */
+export function savedNameOf(name: string): string {
+  return RESERVED_NAMES.has(name) ? `@${name}` : name;
+}
+
+/** Returns an error message for each state field that is also listed in `removedFields`. */
+export function removedFieldProblems(
+  cls: Type<object>,
+  fields: readonly StateField[],
+  removedFields: readonly string[],
+): string[] {
+  return fields
+    .filter(({ name }) => removedFields.includes(name))
+    .map(
+      ({ key, name }) =>
+        `${placeOf(cls, key)} is saved as "${name}", which is listed in removedFields; remove it from the list, or delete the field`,
+    );
 }
 
 /**
@@ -89,9 +108,9 @@ function optionProblem({ key, options }: DecoratedField): string | undefined {
     return "is keyed by a symbol, so it needs a name, such as @SwarmState({ name: 'total' })";
   if (name !== undefined && (typeof name !== 'string' || name === '' || isForbiddenKey(name)))
     return `has an invalid @SwarmState name ${JSON.stringify(name)}; choose a different one`;
-  const given = [pack, unpack].filter((conversion) => conversion !== undefined);
-  if (given.length === 1 || given.some((conversion) => typeof conversion !== 'function'))
-    return 'has invalid @SwarmState options; pass both pack and unpack as functions, or neither';
+  if ([pack, unpack].some((conversion) => conversion !== undefined && typeof conversion !== 'function'))
+    return 'has invalid @SwarmState options; pack and unpack must be functions';
+  if (pack && !unpack) return 'has pack without unpack; add an unpack function that reverses it';
   return undefined;
 }
 

@@ -11,7 +11,7 @@ import {
   type HandlerEntry,
   type WorkerDefinition,
 } from '../../kernel/workers/worker-definition.interface.js';
-import { stateFieldsOf } from './state-fields.js';
+import { removedFieldProblems, savedNameOf, stateFieldsOf } from './state-fields.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { workerFactory } from './worker-factory.js';
 import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
@@ -64,6 +64,9 @@ export class WorkerCompiler {
     const moduleRef = moduleRefOf(provider);
     if (!moduleRef) return { problems: [...problems, `${cls.name}: Nest has no ModuleRef for its module`] };
     if (problems.length > 0) return { problems };
+    const removedFields = workerOptionsOf(declared)!.removedFields?.map(savedNameOf) ?? [];
+    problems.push(...removedFieldProblems(cls, state.fields, removedFields));
+    if (problems.length > 0) return { problems };
     try {
       const create = await workerFactory(cls, provider, moduleRef);
       const definition = this.createDefinition(cls, declared, methods, create, provider);
@@ -75,6 +78,7 @@ export class WorkerCompiler {
         definition: {
           ...definition,
           fields: state.fields,
+          removedFields,
           feeds,
           isBackedUp,
           isStored,
@@ -190,10 +194,10 @@ export class WorkerCompiler {
 
 /** Returns a function for each of a class's `@OnHandoff` hooks. The caller must validate their results. */
 function handoffMethodsOf({ phases }: WorkerMethods): Pick<WorkerDefinition, HandoffPhase> {
-  const called: Partial<Record<HandoffPhase, (instance: object, argument?: unknown) => unknown>> = {};
+  const called: Partial<Record<HandoffPhase, (instance: object, ...args: unknown[]) => unknown>> = {};
   for (const [phase, name] of Object.entries(phases)) {
     if (name === undefined) continue;
-    called[phase as HandoffPhase] = (instance, argument) => (instance as Methods)[name]!(argument);
+    called[phase as HandoffPhase] = (instance, ...args) => (instance as Methods)[name]!(...args);
   }
   return called as Pick<WorkerDefinition, HandoffPhase>;
 }

@@ -39,6 +39,10 @@ const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
     ['store', 'backup', 'moves'].includes(value as string)
       ? undefined
       : "must be 'store', 'backup', or 'moves'",
+  removedFields: (value) =>
+    Array.isArray(value) && value.every((name) => typeof name === 'string')
+      ? undefined
+      : "must be an array of saved field names, such as ['total']",
   idleMs: count(1, ' of milliseconds'),
   expireAfterMs: count(1, ' of milliseconds'),
   retryCalls: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),

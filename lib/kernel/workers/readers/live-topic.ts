@@ -78,6 +78,7 @@ export class LiveTopic extends Topic {
       { name, pattern, body: { bytes: data }, envelope: undefined, from: services.node },
       { hops: 0, deadline: now + timeoutMs, timeoutMs, replyTo: undefined },
     );
+    message.isEvaluation = true;
     const running = new ReadOnlyRun(this.parts, message).run(handler, now, (error, value) =>
       error ? this.fail(error) : this.evaluated(position, value, mustSend),
     );

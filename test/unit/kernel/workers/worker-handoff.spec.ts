@@ -290,8 +290,15 @@ describe('packState()', () => {
     }
   });
 
+  it.each([() => undefined, async () => undefined])(
+    'restarts the worker if the hook returns nothing (%#)',
+    async (begin) => {
+      const { ask } = await asking(begin);
+      expect(await ask()).toEqual({ kind: 'restart' });
+    },
+  );
+
   it.each([
-    [undefined, 'nothing'],
     [{ state: 1 }, '"{"state":1}"'],
     [null, '"null"'],
   ])('rejects with a helpful error if the hook returns %j', async (given, shown) => {

@@ -180,8 +180,8 @@ describe('@SwarmState validation', () => {
     [{ name: '' }, /invalid @SwarmState name ""; choose a different one/],
     [{ name: 1 }, /invalid @SwarmState name 1; choose a different one/],
     [{ name: '__proto__' }, /invalid @SwarmState name "__proto__"; choose a different one/],
-    [{ pack: String }, /both pack and unpack as functions, or neither/],
-    [{ pack: String, unpack: 'x' }, /both pack and unpack as functions, or neither/],
+    [{ pack: String }, /has pack without unpack/],
+    [{ pack: String, unpack: 'x' }, /pack and unpack must be functions/],
     ['total', /pass an object, such as \{ name: 'total' \}/],
   ])('rejects the options %o', (options, problem) => {
     class Wrong {
