@@ -1,6 +1,7 @@
-// Turns a swarm error that wraps a worker's `HttpException` into an `HttpException` itself, so that Nest and
-// exception filters treat it as if a controller had thrown it. `instanceof` still works for the error's
+// Turns a swarm error into an `HttpException` if it wraps a worker's `HttpException` or has a status below 500. Nest
+// and exception filters then treat it as if a controller had thrown it. `instanceof` still works for the error's
 // original class.
+import { STATUS_CODES } from 'node:http';
 
 /** The HTTP response that Nest sends for an `HttpException`. */
 export interface HttpErrorResponse {
@@ -20,6 +21,7 @@ export interface HttpErrorResponse {
  */
 const HTTP_PROTOTYPES = new WeakMap<object, object>();
 const ORIGINAL_PROTOTYPES = new WeakMap<object, object>();
+const CLIENT_ERRORS = new WeakSet<object>();
 const isOrdinaryInstance = Function.prototype[Symbol.hasInstance];
 
 /**
@@ -36,9 +38,12 @@ export function setHttpExceptionClass(cls: { readonly prototype: object }): void
 /**
  * Returns the HTTP response for an `HttpException`, or `undefined` for any other value. Uses duck typing,
  * because the handler may have loaded a different copy of Nest. May throw.
+ *
+ * The result of `becomeClientError` doesn't count. Its status describes the message that failed, so it would be wrong for
+ * the caller of a worker that lets the error escape.
  */
 export function httpResponseOf(thrown: unknown): HttpErrorResponse | undefined {
-  if (typeof thrown !== 'object' || thrown === null) return undefined;
+  if (typeof thrown !== 'object' || thrown === null || CLIENT_ERRORS.has(thrown)) return undefined;
   const { getStatus, getResponse, errorCode } = thrown as Readonly<Record<string, unknown>>;
   if (typeof getStatus !== 'function' || typeof getResponse !== 'function') return undefined;
   const status: unknown = getStatus.call(thrown);
@@ -53,6 +58,19 @@ export function becomeHttpException(error: Error, { response, errorCode }: HttpE
   // These properties are non-enumerable so that they aren't serialized or logged.
   Object.defineProperty(error, 'response', { value: response, configurable: true, writable: true });
   if (errorCode !== undefined) Object.defineProperty(error, 'errorCode', { value: errorCode });
+  if (CLIENT_ERRORS.delete(error)) return;
+  Object.setPrototypeOf(error, httpPrototypeOf(Object.getPrototypeOf(error) as object, httpException));
+}
+
+/** Turns one of the swarm's own errors into an `HttpException`, with its message or, if that isn't exposed, its status text. */
+export function becomeClientError(
+  error: Error & { readonly status: number; readonly expose: boolean },
+): void {
+  if (!httpException) return;
+  CLIENT_ERRORS.add(error);
+  // Subclasses set `expose` later, and an error from another node gets its message later.
+  const get = (): string | undefined => (error.expose ? error.message : STATUS_CODES[error.status]);
+  Object.defineProperty(error, 'response', { get, configurable: true });
   Object.setPrototypeOf(error, httpPrototypeOf(Object.getPrototypeOf(error) as object, httpException));
 }
 

@@ -1,4 +1,4 @@
-import { isInstanceOf } from './http-exception.js';
+import { becomeClientError, isInstanceOf } from './http-exception.js';
 
 /**
  * The base class of all errors thrown by nestjs-swarm. Check `code` in your programs: it's stable, whereas
@@ -6,6 +6,8 @@ import { isInstanceOf } from './http-exception.js';
  *
  * If the error isn't caught, Nest responds with the HTTP status in `status`, and includes `message` only if
  * `expose` is true. `expose` is false for messages that could reveal a node ID or an internal error.
+ *
+ * An error with a status below 500 is also an `HttpException`, so Nest doesn't log it.
  */
 export abstract class SwarmError extends Error {
   abstract readonly code: string;
@@ -28,6 +30,7 @@ export abstract class SwarmError extends Error {
     this.status = status;
     this.statusCode = status;
     this.expose = isExposed(status);
+    if (status < 500) becomeClientError(this);
   }
 }
 

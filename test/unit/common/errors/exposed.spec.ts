@@ -11,11 +11,11 @@ import { releasedModule } from '../../../released/released-build.js';
 const NODE = 'api-1@10.0.3.4:7946';
 
 /** Returns the response body that Nest sends for an uncaught error. */
-function answerTo(error: Error): { readonly statusCode: number; readonly message: string } {
+function answerTo(thrown: Error): { readonly statusCode: number; readonly message: string } {
   let answer: unknown;
   const server = { isHeadersSent: () => false, reply: (_: unknown, body: unknown) => (answer = body) };
   const host = { getArgByIndex: () => ({}) } as unknown as ArgumentsHost;
-  new BaseExceptionFilter().handleUnknownError(error, host, server as unknown as HttpServer);
+  new BaseExceptionFilter(server as unknown as HttpServer).catch(thrown, host);
   return answer as ReturnType<typeof answerTo>;
 }
 
@@ -53,16 +53,18 @@ describe('the HTTP response to an uncaught swarm error', () => {
   });
 
   it.each([
-    ['this version', async () => toRemoteFailure],
+    ['this version', async () => ({ ...errors, toRemoteFailure })],
     [
       '0.2.0',
-      async () => (await releasedModule<typeof failures>('0.2.0', 'workers/remote-failure')).toRemoteFailure,
+      async () => ({
+        ...(await releasedModule<typeof errors>('0.2.0', 'errors/index')),
+        ...(await releasedModule<typeof failures>('0.2.0', 'workers/remote-failure')),
+      }),
     ],
   ])('preserves only statuses 503 and 504 when a worker on %s rethrows the error', async (_, load) => {
-    const describeThrown = await load();
-    const classes = Object.values(errors).filter(
-      (cls) =>
-        typeof cls === 'function' && cls.prototype instanceof errors.SwarmError && cls !== errors.RemoteError,
+    const { toRemoteFailure: describeThrown, SwarmError, RemoteError: _remote, ...others } = await load();
+    const classes = Object.values(others).filter(
+      (cls) => typeof cls === 'function' && cls.prototype instanceof SwarmError,
     ) as unknown as Array<new (...args: unknown[]) => errors.SwarmError>;
     const thrown = classes.map((cls) => new cls([NODE], 1, 1));
     const expected = thrown.map(({ status }) => (status === 503 || status === 504 ? status : 500));

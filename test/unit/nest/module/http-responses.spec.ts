@@ -22,6 +22,7 @@ import { APP_FILTER, BaseExceptionFilter, NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import {
+  MailboxFullError,
   NodeUnavailableError,
   RemoteError,
   SwarmError,
@@ -90,6 +91,11 @@ class Lamp {
   async askNext(@Payload() how: string): Promise<unknown> {
     return (await this.registry.registerOrGet('next', Lamp)).call('fail', how);
   }
+
+  @MessagePattern('askNobody')
+  askNobody(): Promise<unknown> {
+    return this.registry.call('nobody', 'fail');
+  }
 }
 
 function swarmModule(options: SwarmModuleOptions): Type<unknown> {
@@ -149,6 +155,11 @@ class LampsController {
   @Get('next/:how')
   async next(@Param('how') how: string): Promise<unknown> {
     return registry.call(lamps.elsewhere, 'askNext', how);
+  }
+
+  @Get('call/:name/:pattern')
+  call(@Param('name') name: string, @Param('pattern') pattern: string): Promise<unknown> {
+    return registry.call(name, pattern);
   }
 
   @Get('start/:name/:how')
@@ -282,6 +293,42 @@ describe('any other error thrown by a worker', () => {
       expect(body).not.toContain('secret');
       expect(errors).toEqual([expect.any(RemoteError)]);
     }
+  });
+});
+
+describe('a swarm error with a status below 500', () => {
+  it("gets its status and message to the client, and isn't logged", async () => {
+    await serve();
+    const responses = [
+      ['call/nobody/fail', 404, 'no worker is registered as "nobody"'],
+      ['call/%01/fail', 400, expect.stringContaining('the name')],
+      [`call/${lamps.here}/dim`, 404, new UnknownPatternError('Lamp', 'dim').message],
+      [`call/${lamps.elsewhere}/dim`, 404, new UnknownPatternError('Lamp', 'dim').message],
+      [`start/${lamps.elsewhere}/text`, 409, `"${lamps.elsewhere}" is already registered`],
+    ] as const;
+    for (const [path, statusCode, message] of responses) {
+      const { status, body } = await get(path);
+      expect([status, JSON.parse(body)], path).toEqual([statusCode, { statusCode, message }]);
+    }
+    expect(errors).toEqual([]);
+  });
+
+  it.each([SwarmErrorFilter, HttpExceptionFilter])('is caught by %o', async (Filter) => {
+    await serve([], [new Filter()]);
+    expect((await get('call/nobody/fail')).status).toBe(299);
+  });
+
+  it('responds with the message that another node sent', () => {
+    const wire = { code: 'ERR_SWARM_MAILBOX_FULL', message: 'too many streams', details: { limit: 1 } };
+    const error = fromWireError(wire, { describe: () => undefined, make: () => ({}) });
+    expect((error as unknown as HttpException).getResponse()).toBe('too many streams');
+    expect(error).toBeInstanceOf(MailboxFullError);
+  });
+
+  it('becomes a logged 500 if a worker lets it escape', async () => {
+    await serve();
+    expect((await get(`call/${lamps.elsewhere}/askNobody`)).status).toBe(500);
+    expect(errors).toEqual([expect.any(RemoteError)]);
   });
 });
 
