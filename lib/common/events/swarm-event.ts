@@ -13,6 +13,11 @@ export interface RegistryEvent {
   readonly node: string;
   readonly fence: number;
   readonly groups: readonly string[];
+  /**
+   * Set in `unregistered` events. True if the worker is still registered in the store, so that its next message wakes it.
+   * No event follows if it expires or is unregistered in its sleep.
+   */
+  readonly sleeping?: boolean;
 }
 
 /**

@@ -114,8 +114,9 @@ export function assemble(
 
   const waiters = new NameWaiters(runtime);
   const viewWaiters = new NameWaiters(runtime);
-  const watch = new RegistryWatch((error) =>
-    logger.error(`A registry listener threw an error: ${messageOf(error)}`),
+  const watch = new RegistryWatch(
+    (error) => logger.error(`A registry listener threw an error: ${messageOf(error)}`),
+    (row) => endings.continuesInStore(row),
   );
   const idleWaiters = new IdleWaiters(runtime);
   const history = new PlacementHistory(() => runtime.wallClock());

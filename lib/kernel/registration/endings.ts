@@ -6,7 +6,7 @@ import { type SwarmError, WorkerNotFoundError } from '../../common/errors/index.
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
-import type { DieReason } from '../workers/worker-definition.interface.js';
+import { alwaysHasState, type DieReason } from '../workers/worker-definition.interface.js';
 import type { Message } from '../workers/message.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/not-handled.error.js';
@@ -140,6 +140,15 @@ export class Endings {
   private isInStore({ type, isPinned }: Row): boolean {
     const { stored, host, isStored } = this.parts;
     return stored !== undefined && !isPinned && (isStored(type) || !host.definition(type));
+  }
+
+  /** Returns true if a worker whose row has been removed, on any node, is only asleep. */
+  continuesInStore({ type, node, isPinned, registration }: Row): boolean {
+    const { tombstones, host, isStored, membership } = this.parts;
+    if (isPinned || tombstones.has(registration)) return false;
+    const definition = host.definition(type);
+    if (definition) return isStored(type) && alwaysHasState(definition);
+    return membership.members.get(node)?.info.store?.types.includes(type) === true;
   }
 
   /**

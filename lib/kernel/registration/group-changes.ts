@@ -9,6 +9,7 @@ import {
 import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
+import type { Row } from '../tracker/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
@@ -33,10 +34,16 @@ type GroupChangesParts = RequestParts &
     | 'completeness'
     | 'waiters'
     | 'states'
+    | 'host'
+    | 'logger'
+    | 'isStored'
     | 'registerTimeoutMs'
   >;
 
 export class GroupChanges {
+  /** The types that `warnIfSleepy` has warned about. */
+  private readonly warned = new Set<string>();
+
   constructor(
     private readonly parts: GroupChangesParts,
     /**
@@ -97,7 +104,18 @@ export class GroupChanges {
     const row = rows.get(name);
     if (!row?.occupiesName) return this.changeIncoming(name, group, joins, asker);
     rows.changeGroup(row, group, joins);
+    if (joins) this.warnIfSleepy(row, group);
     return true;
+  }
+
+  private warnIfSleepy({ name, type, isPinned }: Row, group: string): void {
+    const { host, isStored, logger } = this.parts;
+    if (isPinned || !isStored(type) || host.definition(type)?.idleMs === undefined || this.warned.has(type))
+      return;
+    this.warned.add(type);
+    logger.warn(
+      `${type} "${name}" joined the group "${group}", but publish() and multiCall() skip it while it's asleep. If it must get every message, remove idleMs from ${type}, or send to it by name`,
+    );
   }
 
   /**

@@ -9,9 +9,13 @@ export class RegistryWatch {
    * The state last reported to listeners for each name whose row is changing or is hidden from lookups. For
    * all other names, listeners have seen the current row.
    */
-  private readonly lastShown = new Map<string, RegistryEvent>();
+  private readonly lastShown = new Map<string, { readonly event: RegistryEvent; readonly row: Row }>();
 
-  constructor(private readonly report: (error: unknown) => void) {}
+  /** @param isAsleep returns true if the registration of a row that has just been removed continues in the store */
+  constructor(
+    private readonly report: (error: unknown) => void,
+    private readonly isAsleep: (row: Row) => boolean,
+  ) {}
 
   listen(listener: (event: RegistryEvent) => void): () => void {
     this.listeners.add(listener);
@@ -23,22 +27,23 @@ export class RegistryWatch {
 
   /** Remembers a row's content just before it changes or is hidden from lookups. */
   rowHiding(row: Row): void {
-    if (this.listeners.size > 0) this.lastShown.set(row.name, eventOf('registered', row));
+    if (this.listeners.size > 0) this.lastShown.set(row.name, { event: eventOf('registered', row), row });
   }
 
   /** Emits an event if the name's highest-ranking row (`row`) differs from what listeners last saw. */
   rowChanged(name: string, row: Row | undefined): void {
     if (this.listeners.size === 0) return;
-    const before = this.lastShown.get(name);
+    const shown = this.lastShown.get(name);
+    const before = shown?.event;
     if (row?.isListed) {
       this.lastShown.delete(name);
       const event = eventOf(before ? 'updated' : 'registered', row);
       if (before?.node === event.node && before.fence === event.fence && before.groups === event.groups)
         return;
       this.emit(event);
-    } else if (before && !row) {
+    } else if (shown && !row) {
       this.lastShown.delete(name);
-      this.emit({ ...before, type: 'unregistered' });
+      this.emit({ ...shown.event, type: 'unregistered', sleeping: this.isAsleep(shown.row) });
     }
   }
 

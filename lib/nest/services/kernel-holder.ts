@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Injectable, Logger } from '@nestjs/common';
 import { NotStartedError, ShuttingDownError } from '../../common/errors/index.js';
 import type { ContextPropagator } from '../context/context-propagator.js';
 import type { NodeMonitor } from '../monitoring/index.js';
@@ -6,6 +6,8 @@ import type { Kernel, RegistryRow, RowFilter } from '../../kernel/assembly/kerne
 import type { SwarmEvent } from '../../common/events/index.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import { GuardedLogger } from '../../common/runtime/guarded-logger.js';
+import { OptionWarnings } from './option-warnings.js';
 import { yieldIfDue } from './yield-if-due.js';
 import { RegistryChanges } from './registry-changes.js';
 import { SharedStream } from './shared-stream.js';
@@ -29,6 +31,7 @@ export class KernelHolder {
   readonly registryChanges = this.registryChangeStream.values;
   /** Set along with the node, if the application has the `propagate` or `telemetry` option. */
   propagator: ContextPropagator | undefined;
+  readonly optionWarnings = new OptionWarnings(new GuardedLogger(new Logger('Swarm')));
   private built:
     | { readonly kernel: Kernel; readonly definitionFor: DefinitionFor; readonly monitor: NodeMonitor }
     | undefined;

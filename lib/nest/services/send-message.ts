@@ -12,7 +12,8 @@ import type { CallOptions, MessageOptions } from './message-types.js';
 const NO_WORKER_WAITS: readonly string[] = [];
 
 /** The parts of a node that send messages. */
-export type Sender = Pick<KernelHolder, 'kernel'> & Partial<Pick<KernelHolder, 'propagator'>>;
+export type Sender = Pick<KernelHolder, 'kernel' | 'optionWarnings'> &
+  Partial<Pick<KernelHolder, 'propagator'>>;
 
 /**
  * Calls a worker, passing along the chain of waiting callers so that call cycles can be detected. Never
@@ -31,6 +32,7 @@ export function sendCall(
     const { kernel, propagator } = holder;
     const name = nameOfTarget(target);
     const call = outgoingCall(pattern, data, options, starter, typeOfTarget(target));
+    holder.optionWarnings.check('call', pattern, data, options);
     return yieldIfDue(propagator ? callWithContext(kernel, propagator, name, call) : kernel.call(name, call));
   } catch (error) {
     return yieldIfDue(Promise.reject(error as Error));

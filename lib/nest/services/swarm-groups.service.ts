@@ -126,6 +126,7 @@ export class SwarmGroups {
       assertName('the group', group);
       const { propagator } = this.holder;
       const call = outgoingCall(pattern, data, options);
+      this.holder.optionWarnings.check('multiCall', pattern, data, options);
       if (call.idempotencyKey !== undefined)
         throw new TypeError(
           `a call to the group "${group}" can't have an idempotencyKey; call each member instead`,

@@ -38,7 +38,8 @@ function eventForFilter(
   if (is) inside.add(event.name);
   else inside.delete(event.name);
   if (!was && !is) return undefined;
-  return { ...event, type: is ? (was ? 'updated' : 'registered') : 'unregistered' };
+  if (is) return { ...event, type: was ? 'updated' : 'registered' };
+  return { sleeping: false, ...event, type: 'unregistered' };
 }
 
 function matches(event: RegistryEvent, { prefix, type, node, group }: RowFilter): boolean {

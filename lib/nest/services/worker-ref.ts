@@ -62,14 +62,17 @@ class SwarmWorkerRef {
   }
 
   stream(pattern: string, data?: unknown, options?: StreamOptions): SwarmStream<unknown> {
+    this.#holder.optionWarnings.check('stream', pattern, data, options);
     return openStream(this.#target(), pattern, data, options);
   }
 
   live(pattern: string, data?: unknown, options?: SubscribeOptions): SwarmStream<unknown> {
+    this.#holder.optionWarnings.check('live', pattern, data, options);
     return openLiveQuery(this.#target(), pattern, data, options);
   }
 
   feed(property: string, options?: FeedOptions): SwarmStream<unknown> {
+    this.#holder.optionWarnings.check('feed', property, undefined, options);
     return openFeed(this.#target(), property, options);
   }
 

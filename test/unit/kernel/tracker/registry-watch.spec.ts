@@ -7,9 +7,12 @@ import { content } from './support/tracker-node.js';
 import type { RowContent } from '../../../../lib/protocol/row-content.js';
 
 function make(): { index: RegistryIndex; listen: () => string[]; watch: RegistryWatch } {
-  const watch = new RegistryWatch((error) => {
-    throw error;
-  });
+  const watch = new RegistryWatch(
+    (error) => {
+      throw error;
+    },
+    () => false,
+  );
   const index = new RegistryIndex({
     rowChanged: (name, visible, isVisibleChange) => isVisibleChange && watch.rowChanged(name, visible),
     rowHiding: (hidden) => watch.rowHiding(hidden),
