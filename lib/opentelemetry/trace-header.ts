@@ -1,7 +1,7 @@
 // The envelope header that continues a trace. It's a JSON object of the fields that the application's propagator
 // would put in HTTP headers, such as `traceparent` and `baggage`.
 import { Buffer } from 'node:buffer';
-import { type Context, diag, propagation, ROOT_CONTEXT } from '@opentelemetry/api';
+import { type Context, context as contexts, diag, propagation, ROOT_CONTEXT } from '@opentelemetry/api';
 import { MAX_TRACE_BYTES } from '../nest/context/message-tracer.js';
 
 /** Returns `undefined` if the propagator has nothing to send, for example because tracing is suppressed. */
@@ -21,6 +21,10 @@ export function decodeTraceHeader(header: Uint8Array): Context {
 
 function injected(context: Context): Uint8Array | undefined {
   const fields = {};
-  propagation.inject(context, fields);
+  // Sentry's propagator only injects the active context. Without a context manager, `with` doesn't activate it.
+  contexts.with(context, () => {
+    const active = contexts.active();
+    propagation.inject(active === ROOT_CONTEXT ? context : active, fields);
+  });
   return Object.keys(fields).length > 0 ? Buffer.from(JSON.stringify(fields)) : undefined;
 }

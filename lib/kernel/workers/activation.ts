@@ -16,6 +16,7 @@ import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.j
 import { ActivationFields, type FieldsOwner } from './activation-fields.js';
 import { ACTIVATION_TRANSITIONS, type ActivationEvent, type ActivationPhase } from './activation-phase.js';
 import { type ActingWorker, scopeStorage, CallScope } from './call-scope.js';
+import { watchFailure } from './error-listener.js';
 import type { GateWaiter } from './gate.js';
 import type { DurableState } from './durable-state.js';
 import { handlerFailure } from './handler-failure.js';
@@ -194,7 +195,7 @@ export class Activation
     this.transition(spec.isMove ? 'arrive' : 'start');
     if (spec.pinned) return this.instanceStarted(spec.pinned.instance, spec);
     this.isRestored = spec.state !== undefined || (spec.fields !== undefined && !spec.isFresh);
-    const made = this.runMethod(() => this.hosted.definition.create());
+    const made = this.runHook('constructor', () => this.hosted.definition.create());
     if (!isThenable(made)) return this.startInstance(made, spec);
     return Promise.resolve(made as PromiseLike<object>).then((instance) =>
       this.startInstance(instance, spec),
@@ -507,7 +508,7 @@ export class Activation
     if (definition.stay) this.stateReturn ??= new StateReturn(this, timeoutMs);
     let isLate = false;
     const result: unknown = this.ensurePause().runMethod('begin', timeoutMs, () => {
-      const decision: unknown = this.runMethod(() => definition.begin?.(instance));
+      const decision: unknown = this.runHook('begin', () => definition.begin?.(instance));
       return this.stateReturn ? this.stateReturn.watch(decision, () => isLate) : decision;
     });
     if (!(result instanceof Promise)) return this.encodeDecision(result);
@@ -546,7 +547,7 @@ export class Activation
     } catch {
       // The state never leaves this worker, so the original will do.
     }
-    return this.runMethod(() => definition.stay?.(instance, copy));
+    return this.runHook('stay', () => definition.stay?.(instance, copy));
   }
 
   /**
@@ -600,7 +601,7 @@ export class Activation
     if (isPinned || !definition.conflict) return;
     const state = stateOf();
     const merge = async (): Promise<void> => {
-      await this.runMethod(() => definition.conflict?.(instance, state));
+      await this.runHook('conflict', () => definition.conflict?.(instance, state));
     };
     await this.ensurePause().runExclusively(timeoutMs, async (leftMs) =>
       this.ensurePause().runMethod('conflict', leftMs, merge),
@@ -675,7 +676,7 @@ export class Activation
     try {
       if (!instance || !reason || isPinned || !definition.die) return;
       await this.ensurePause().runMethod('die', timeoutMs, () =>
-        this.runMethod(() => definition.die?.(instance, reason, { sleeping }), true),
+        this.runHook('die', () => definition.die?.(instance, reason, { sleeping })),
       );
     } catch (error) {
       this.lateFailure('die', error);
@@ -714,7 +715,9 @@ export class Activation
     }
     if (!definition.start) return this.instanceStarted(instance, spec);
     const args: unknown = spec.args === null ? undefined : parts.codec.decode(spec.args);
-    const starting: unknown = this.runMethod(() => definition.start?.(instance, this.context, args));
+    const starting: unknown = this.runHook('onWorkerStart', () =>
+      definition.start?.(instance, this.context, args),
+    );
     if (!isThenable(starting)) return this.instanceStarted(instance, spec);
     return Promise.resolve(starting).then(() => this.instanceStarted(instance, spec));
   }
@@ -752,14 +755,22 @@ export class Activation
       throw new WorkerStartError(this.name, reason);
     }
     // The bytes belong to this move alone, so the decoded values can share their memory.
-    return this.runMethod(() => definition.end?.(instance, parts.codec.decode(state, true)));
+    return this.runHook('end', () => definition.end?.(instance, parts.codec.decode(state, true)));
   }
 
   private assertNotEnded(): void {
     if (this.isEnded) throw new WorkerStartError(this.name, 'it was stopped while starting');
   }
 
-  /** Runs a lifecycle method in a scope with an empty call chain. */
+  /** Like `runMethod`, but also passes the hook's error to `onError`. */
+  runHook<T>(pattern: string, hook: () => T): T {
+    const { definition, parts } = this.hosted;
+    const report = (error: unknown): void =>
+      parts.onError?.(error, { name: this.name, type: definition.type, kind: 'hook', pattern });
+    return this.runMethod(parts.onError ? () => watchFailure(hook, report) : hook, pattern === 'die');
+  }
+
+  /** Runs worker code in an async context of its own, and in a scope with an empty call chain. */
   runMethod<T>(method: () => T, isDying = false): T {
     const scope = new CallScope(NO_CALLERS, this, isDying);
     const ended = (): void => scope.end();

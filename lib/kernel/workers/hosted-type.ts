@@ -2,6 +2,7 @@ import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.j
 import type { IsolatedContexts } from '../../common/runtime/node-async-context.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
+import type { ErrorListener } from './error-listener.js';
 import type { Gate } from './gate.js';
 import type { DelayedReplies } from './delayed-replies.js';
 import type { MailboxMemory } from './mailbox-memory.js';
@@ -36,6 +37,7 @@ export interface ActivationParts {
   readonly checksState: boolean;
   readonly observer: DispatchObserver | undefined;
   readonly wrapper: HandlerWrapper | undefined;
+  readonly onError: ErrorListener | undefined;
   /** Limits the warnings about evicted idempotency keys, by worker type. */
   readonly evictionWarnings: WarningThrottle;
   /** Returns a number that it hasn't returned before. */

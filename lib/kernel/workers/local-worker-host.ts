@@ -14,6 +14,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { runSliced } from '../../common/runtime/slices.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import { Activation } from './activation.js';
+import type { ErrorListener } from './error-listener.js';
 import { FailureLog } from './failure-log.js';
 import { Gate } from './gate.js';
 import { DelayedReplies } from './delayed-replies.js';
@@ -57,6 +58,7 @@ export interface LocalWorkerHostParts {
   readonly logger: KernelLogger;
   readonly observer?: DispatchObserver;
   readonly wrapper?: HandlerWrapper | undefined;
+  readonly onError?: ErrorListener | undefined;
 }
 
 export class LocalWorkerHost implements WorkerHost {
@@ -85,7 +87,7 @@ export class LocalWorkerHost implements WorkerHost {
   attach(services: WorkerServices): void {
     const { runtime, codec, logger, mailboxLimit, maxPayloadBytes, debug, definitions, observer } =
       this.parts;
-    const { saveTimeoutMs = SAVE_TIMEOUT_MS, wrapper } = this.parts;
+    const { saveTimeoutMs = SAVE_TIMEOUT_MS, wrapper, onError } = this.parts;
     const failures = new FailureLog(runtime, logger);
     const handlerFailed: ActivationParts['handlerFailed'] = (type, name, pattern, error) =>
       failures.log(`${type} "${name}" threw in "${pattern}"`, error);
@@ -98,6 +100,7 @@ export class LocalWorkerHost implements WorkerHost {
       mayStream: () => this.mayStream,
       context: new IsolatedContexts(newContext()),
       wrapper,
+      onError,
       mailboxScheduler: new MailboxScheduler(runtime, newContext()),
       mailboxMemory: new MailboxMemory(),
       evictionWarnings: new WarningThrottle(),

@@ -1,14 +1,15 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CallTimeoutError, type RemoteError } from '../../common/errors/index.js';
-import { errorNameOf } from '../../common/errors/thrown.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
+import { watchFailure } from './error-listener.js';
 import { handlerFailure } from './handler-failure.js';
 import type { HandlerWrapper, WrappedActivation } from './hosted-type.js';
 import { isThenable } from './is-thenable.js';
 import type { Message } from './message.js';
 import type { ItemSink } from './readers/outgoing-stream.js';
+import { toRemoteFailure } from './remote-failure.js';
 import { SwarmContext } from './swarm-context.js';
 import type { WorkerContext } from './worker-context.js';
 import type { HandlerEntry } from './worker-definition.interface.js';
@@ -138,9 +139,9 @@ export class MessageContext extends SwarmContext {
 
   /** Runs the message's handler in its scope, and in an async context of its own. */
   run(scope: CallScope, invoke: HandlerEntry['invoke'], instance: object, payload: unknown): unknown {
-    const { wrapper, context } = this.owner.hosted.parts;
+    const { wrapper, onError, context } = this.owner.hosted.parts;
     const own = (this.asyncContext = context.create());
-    return wrapper
+    return wrapper || onError
       ? own.runInAsyncScope(this.runWrapped, this, wrapper, scope, invoke, instance, payload)
       : own.runInAsyncScope(this.runInScope, this, scope, invoke, instance, payload);
   }
@@ -156,19 +157,22 @@ export class MessageContext extends SwarmContext {
 
   /** Separate from `run`, which would otherwise allocate a closure context for every message. */
   private runWrapped(
-    wrapper: HandlerWrapper,
+    wrapper: HandlerWrapper | undefined,
     scope: CallScope,
     invoke: HandlerEntry['invoke'],
     instance: object,
     payload: unknown,
   ): unknown {
-    const handler = (): unknown => {
-      this.asyncContext = new AsyncResource('SwarmHandler');
+    const start = (): unknown => {
       const result = this.runInScope(scope, invoke, instance, payload);
       // A lazy thenable, such as a query builder, must start in the handler's context.
       return isThenable(result) ? Promise.resolve(result) : result;
     };
-    return wrapper.runHandler(this.message, this.owner, handler);
+    const handler = (): unknown => {
+      if (wrapper) this.asyncContext = new AsyncResource('SwarmHandler');
+      return this.owner.hosted.parts.onError ? watchFailure(start, (thrown) => this.report(thrown)) : start();
+    };
+    return wrapper ? wrapper.runHandler(this.message, this.owner, handler) : handler();
   }
 
   /** Keeps the worker's turn until `work` settles, even if the reply is sent earlier. */
@@ -189,21 +193,43 @@ export class MessageContext extends SwarmContext {
   /** Converts what the handler threw into the caller's error, and logs it unless it's expected. */
   failure(thrown: unknown): RemoteError {
     const { isDeliberate, error } = handlerFailure(thrown, this.owner.hosted.parts);
-    if (!isDeliberate || !this.hasCaller) this.log(thrown);
+    if (!isDeliberate || !this.hasCaller) this.inContext(() => this.write(thrown));
     return error;
   }
 
-  /** Logs an error from the handler, unless it only reports that `signal` was aborted. */
+  /** Logs and reports an error that the handler's result doesn't carry, for example because its stream has ended. */
   log(thrown: unknown): void {
+    this.inContext(() => {
+      this.report(thrown);
+      this.write(thrown);
+    });
+  }
+
+  private report(thrown: unknown): void {
     const { name, hosted } = this.owner;
-    if (this.controller?.signal.aborted && isAbortError(thrown)) return;
-    const log = (): void => hosted.parts.handlerFailed(hosted.definition.type, name, this.pattern, thrown);
-    // The application's logger may add the request ID or trace ID to the line.
-    if (this.asyncContext) this.asyncContext.runInAsyncScope(log);
-    else log();
+    const { kind, pattern } = this;
+    if (!this.isOwnAbort(thrown))
+      hosted.parts.onError?.(thrown, { name, type: hosted.definition.type, kind, pattern });
+  }
+
+  private write(thrown: unknown): void {
+    const { name, hosted } = this.owner;
+    if (!this.isOwnAbort(thrown))
+      hosted.parts.handlerFailed(hosted.definition.type, name, this.pattern, thrown);
+  }
+
+  /** True if the error only reports that `signal` was aborted. */
+  private isOwnAbort(thrown: unknown): boolean {
+    return this.controller?.signal.aborted === true && isAbortError(thrown);
+  }
+
+  /** The application's logger and error tracker may read the request ID or trace ID from the handler's context. */
+  private inContext(work: () => void): void {
+    if (this.asyncContext) this.asyncContext.runInAsyncScope(work);
+    else work();
   }
 }
 
 function isAbortError(thrown: unknown): boolean {
-  return typeof thrown === 'object' && thrown !== null && errorNameOf(thrown) === 'AbortError';
+  return toRemoteFailure(thrown, false).name === 'AbortError';
 }

@@ -20,7 +20,7 @@ export interface SleepOwner {
   readonly durable: DurableState | undefined;
   mayWork(): boolean;
   ensurePause(): Pause;
-  runMethod<T>(method: () => T): T;
+  runHook<T>(pattern: string, hook: () => T): T;
   lateFailure(phase: string, error: unknown): void;
   wake(): void;
 }
@@ -94,7 +94,7 @@ export class Sleep {
     const { owner } = this;
     const instance = owner.liveInstance;
     const hook = async (): Promise<void> => {
-      if (instance) await owner.runMethod(() => owner.hosted.definition.sleep?.(instance));
+      if (instance) await owner.runHook('sleep', () => owner.hosted.definition.sleep?.(instance));
     };
     const pause = owner.ensurePause();
     try {

@@ -53,8 +53,15 @@ export class NestEnhancers {
   private readonly container: NestContainer;
   private readonly pipes: PipesContextCreator;
 
-  /** @param inheritAppConfig true to also apply the application's global enhancers */
-  constructor(moduleRef: ModuleRef, inheritAppConfig: boolean) {
+  /**
+   * @param inheritAppConfig true to also apply the application's global enhancers
+   * @param contextType what `ExecutionContext.getType()` returns
+   */
+  constructor(
+    moduleRef: ModuleRef,
+    inheritAppConfig: boolean,
+    readonly contextType = 'swarm',
+  ) {
     const container = (moduleRef as unknown as { readonly container: NestContainer }).container;
     this.config = (inheritAppConfig && container.applicationConfig) || new ApplicationConfig();
     this.container = Object.create(container, { applicationConfig: { value: this.config } }) as NestContainer;
@@ -155,7 +162,7 @@ export class NestEnhancers {
       undefined,
       undefined,
       options,
-      'swarm',
+      this.contextType,
     );
   }
 

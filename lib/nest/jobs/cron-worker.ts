@@ -257,7 +257,7 @@ export class CronWorker {
     signal.addEventListener('abort', aborted, { once: true });
     const timer = job.timeoutMs === undefined ? undefined : node.deadline(job.timeoutMs, timedOut);
     try {
-      await node.callFor(job.type, () => job.run(new Tick(new Date(current.record.due), signal)));
+      await node.callFor(job, signal, () => job.run(new Tick(new Date(current.record.due), signal)));
       return undefined;
     } catch (error) {
       node.methodThrew(job, 'threw', error, signal);

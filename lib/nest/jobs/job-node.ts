@@ -1,5 +1,6 @@
 // The node as seen by its jobs: whether they may run, the signals that abort them, clocks, and error
 // reporting.
+import { AsyncResource } from 'node:async_hooks';
 import { isErrorLike, messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
@@ -7,6 +8,7 @@ import { timeOfStamp } from '../../common/runtime/hybrid-logical-clock.js';
 import type { Clock, KernelLogger, Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import { CallScope, scopeStorage } from '../../kernel/workers/call-scope.js';
+import { type ErrorListener, watchFailure } from '../../kernel/workers/error-listener.js';
 import { FailureLog } from '../../kernel/workers/failure-log.js';
 import type { WorkerContext } from '../../kernel/workers/worker-context.js';
 import type { CronRun } from './cron-run.js';
@@ -29,6 +31,7 @@ export interface Tenure {
 export interface JobNodeParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
+  readonly onError?: ErrorListener | undefined;
   /** The module's `handoff.timeoutMs`, which limits how long a move waits for a job's method. */
   readonly handoffMs: number;
 }
@@ -148,17 +151,23 @@ export class JobNode {
 
   /**
    * Calls a job's method in its worker's scope, so that uncaught errors are attributed to that worker.
-   * Messages that the method sends don't wait for the worker's state to be saved.
+   * Messages that the method sends don't wait for the worker's state to be saved. Each call has an async context
+   * of its own.
    */
-  async callFor(worker: string, method: () => unknown): Promise<void> {
+  async callFor({ name, type }: NamedJob, signal: AbortSignal, method: () => unknown): Promise<void> {
     const scope = new CallScope([], {
-      name: worker,
+      name: type,
       assertMayAct: () => undefined,
       sendWhenSaved: (send) => send(),
     });
     // No caller is waiting for a reply from this worker.
     scope.end();
-    await scopeStorage.run(scope, method);
+    const report = (error: unknown): void => {
+      if (!isAbortBy(signal, error)) this.parts.onError?.(error, { name, type, kind: 'job' });
+    };
+    await new AsyncResource('SwarmJob').runInAsyncScope(() =>
+      scopeStorage.run(scope, watchFailure, method, report),
+    );
   }
 
   /**
@@ -166,9 +175,7 @@ export class JobNode {
    * event is emitted, and abort errors aren't logged.
    */
   methodThrew({ name, type }: NamedJob, what: string, error: unknown, signal: AbortSignal): void {
-    const isAbort =
-      error === signal.reason || (isErrorLike(error) && 'name' in error && error.name === 'AbortError');
-    if (!signal.aborted || !isAbort) this.failures.log(`${type} ${what}`, error);
+    if (!isAbortBy(signal, error)) this.failures.log(`${type} ${what}`, error);
     const reason = truncate(messageOf(error), MAX_ERROR_LENGTH);
     if (!signal.aborted) this.kernel?.emit({ type: 'run-failed', job: name, reason });
   }
@@ -195,6 +202,12 @@ export class JobNode {
   private abort(isMeant: (type: string) => boolean): void {
     for (const [controller, { type }] of [...this.running]) if (isMeant(type)) controller.abort();
   }
+}
+
+/** True if the error only reports that the signal was aborted. */
+function isAbortBy(signal: AbortSignal, error: unknown): boolean {
+  if (!signal.aborted) return false;
+  return error === signal.reason || (isErrorLike(error) && 'name' in error && error.name === 'AbortError');
 }
 
 function delay(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {

@@ -91,7 +91,7 @@ export class SingletonWorker implements SingletonStatus {
     tenure.addEventListener('abort', abort, { once: true });
     this.isRunning = true;
     try {
-      await node.callFor(job.type, () => job.run(attempt.signal));
+      await node.callFor(job, attempt.signal, () => job.run(attempt.signal));
       this.lastCall = { at, error: undefined };
       await aborted(tenure);
     } catch (error) {

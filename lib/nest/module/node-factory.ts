@@ -8,8 +8,8 @@ import type { TestParts } from './test-parts.js';
 import { acceptedSecrets } from '../options/accepted-secrets.js';
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import { TcpTransport } from '../../transport/tcp/tcp-transport.js';
-import { LocalWorkerHost } from '../../kernel/workers/local-worker-host.js';
-import type { DispatchObserver, HandlerWrapper } from '../../kernel/workers/hosted-type.js';
+import { LocalWorkerHost, type LocalWorkerHostParts } from '../../kernel/workers/local-worker-host.js';
+import type { DispatchObserver } from '../../kernel/workers/hosted-type.js';
 import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
 
 /** Builds a node without starting it. Tests can replace its components through `parts`. */
@@ -20,7 +20,7 @@ export function createNode(
   logger: KernelLogger,
   parts: TestParts & { readonly runtime: Runtime },
   observer: DispatchObserver & KernelParts['observer'],
-  wrapper?: HandlerWrapper,
+  { wrapper, onError }: Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> = {},
 ): Kernel {
   const { kernel: kernelOptions, discovery, listen, port, listenPort, tls, mailboxLimit } = options;
   const secrets = acceptedSecrets(options.secrets);
@@ -47,6 +47,7 @@ export function createNode(
     logger,
     observer,
     wrapper,
+    onError,
   });
   const { store } = options;
   const kernelParts = {

@@ -21,6 +21,7 @@ import { SWARM_MODULE_OPTIONS } from './module-definition.js';
 import type { SwarmModuleOptions } from '../options/swarm-options.js';
 import { NestEnhancers } from '../internals/nest-enhancers.js';
 import { type JobClient, JobExplorer, Jobs } from '../jobs/index.js';
+import { errorListenerOf } from '../../kernel/workers/error-listener.js';
 import { onUncaughtError } from '../../kernel/workers/uncaught-errors.js';
 import { WorkerExplorer } from '../pipeline/index.js';
 
@@ -69,7 +70,7 @@ export class SwarmNodeLifecycle {
     const { resolved, inheritAppConfig, problems } = resolveOptions(this.options);
     const explorer = new WorkerExplorer(
       this.discovery,
-      new NestEnhancers(this.moduleRef, inheritAppConfig),
+      new NestEnhancers(this.moduleRef, inheritAppConfig, resolved?.contextType),
       this.options.store !== undefined,
     );
     const workers = await explorer.explore();
@@ -80,9 +81,11 @@ export class SwarmNodeLifecycle {
     );
     const all = [...moduleProblems, ...problems, ...workers.problems, ...found.problems];
     if (all.length > 0 || !resolved) throw new SwarmConfigurationError(all);
+    const onError = this.options.onError && errorListenerOf(this.options.onError, this.logger);
     const jobs = new Jobs(found.crons, found.singletons, {
       runtime: parts.runtime,
       logger: this.logger,
+      onError,
       handoffMs: resolved.kernel.handoff.timeoutMs,
       hasStore: resolved.store !== undefined,
     });
@@ -95,15 +98,10 @@ export class SwarmNodeLifecycle {
       jobs: () => jobs.load(),
     });
     const propagator = ContextPropagator.create(this.options, this.refs);
-    const kernel = createNode(
-      resolved,
-      definitions,
-      this.refs,
-      this.logger,
-      parts,
-      monitor.meters,
-      propagator,
-    );
+    const kernel = createNode(resolved, definitions, this.refs, this.logger, parts, monitor.meters, {
+      wrapper: propagator,
+      onError,
+    });
     monitor.observe(kernel);
     const jobClient = jobs.attach(kernel);
     const warnings = [

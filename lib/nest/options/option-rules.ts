@@ -41,6 +41,12 @@ export const fixedPort = wholeNumber(1, 65_535, '');
 export const flag: Rule = (value) =>
   typeof value === 'boolean' ? undefined : `must be true or false, not ${describeValue(value)}`;
 
+export const callback: Rule = (value) =>
+  typeof value === 'function' ? undefined : `must be a function, not ${describeValue(value)}`;
+
+export const contextType: Rule = (value) =>
+  value === 'swarm' || value === 'rpc' ? undefined : `must be 'swarm' or 'rpc', not ${describeValue(value)}`;
+
 export const weight: Rule = (value) =>
   typeof value === 'number' && value > 0 && value <= MAX_WEIGHT
     ? undefined

@@ -39,6 +39,7 @@ export interface ResolvedSwarmOptions {
   readonly tls: SwarmTlsOptions | undefined;
   readonly mailboxLimit: number;
   readonly inheritAppConfig: boolean;
+  readonly contextType: NonNullable<SwarmModuleOptions['contextType']>;
   /** The application's version, from its package.json. */
   readonly version: string | undefined;
 }
@@ -161,6 +162,7 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
     store: options.store,
     mailboxLimit: options.mailboxLimit ?? 10_000,
     inheritAppConfig,
+    contextType: options.contextType ?? 'swarm',
     version: application?.version,
   };
   return { resolved, problems, inheritAppConfig };

@@ -366,12 +366,32 @@ export interface SwarmModuleOptions {
    */
   readonly telemetry?: SwarmTelemetry | undefined;
   /**
+   * For error trackers. Called on the worker's node with the original error of a handler, reminder, hook, or job, in
+   * its async context. It isn't called for an `HttpException` below 500, or for an error that an exception filter has
+   * handled. If it throws, that's logged, and nothing else changes.
+   *
+   * In `source`, `name` and `type` identify the worker or job. `kind` is a `SwarmContext.kind`, `'hook'`, or `'job'`.
+   * `pattern` is the message's pattern or the hook's name, such as `'onWorkerStart'` or `'die'`.
+   *
+   * @default none
+   */
+  readonly onError?:
+    | ((error: unknown, source: { name: string; type: string; kind: string; pattern?: string }) => void)
+    | undefined;
+  /**
    * If true, the application's global guards, pipes, interceptors, and filters also apply to worker messages.
    * As in Nest's hybrid applications, this is off by default, because most global enhancers assume HTTP.
    *
    * @default false
    */
   readonly inheritAppConfig?: boolean | undefined;
+  /**
+   * What `ExecutionContext.getType()` returns for a worker's message. With `'rpc'`, guards, interceptors, and filters
+   * that were written for microservices work unchanged. `isSwarmContext()` works with either value.
+   *
+   * @default 'swarm'
+   */
+  readonly contextType?: 'swarm' | 'rpc' | undefined;
   /**
    * If true, handler errors include their stack trace, and the reason for each placement decision is logged
    * at the `debug` level. Don't enable this in production: stack traces expose your code, and the logs are

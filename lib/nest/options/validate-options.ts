@@ -71,7 +71,9 @@ const RULES: Readonly<Record<Exclude<keyof SwarmModuleOptions, Group>, rules.Rul
   jobs: rules.jobs,
   propagate: rules.propagate,
   telemetry: rules.telemetry,
+  onError: rules.callback,
   inheritAppConfig: rules.flag,
+  contextType: rules.contextType,
   debug: rules.flag,
 };
 

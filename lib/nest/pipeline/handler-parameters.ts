@@ -23,6 +23,8 @@ interface Parameter {
 /** Extracts one handler argument from a message. */
 export type ParameterReader = (payload: unknown, context: SwarmContext) => unknown;
 
+type HostFactory = (payload: unknown, context: SwarmContext) => MessageExecutionContext;
+
 /**
  * Converts a message into handler arguments, either with one synchronous reader per argument or, if pipes or
  * custom decorators are involved, asynchronously.
@@ -40,6 +42,7 @@ export function compileParameters(
   cls: Type<object>,
   method: string,
   pipes: ParameterPipes,
+  contextType: string,
 ): CompiledParameters {
   const types = parameterTypes(cls, method);
   let decorated = decoratedParameters(cls, method);
@@ -50,8 +53,10 @@ export function compileParameters(
       { index: 1, kind: 'context' },
     ];
   }
+  const hostOf: HostFactory = (payload, context) =>
+    new MessageExecutionContext(contextType, cls, method, payload, context);
   const parameters = decorated.map((parameter) =>
-    compileParameter(parameter, types[parameter.index], pipes, cls, method),
+    compileParameter(parameter, types[parameter.index], pipes, hostOf),
   );
   const length = Math.max(...parameters.map(({ index }) => index)) + 1;
   if (parameters.every(({ isSynchronous }) => isSynchronous)) return synchronousArguments(parameters, length);
@@ -83,8 +88,7 @@ function compileParameter(
   { index, kind, data, pipes: given = [], schema, factory }: DecoratedParameter,
   metatype: Type<unknown> | undefined,
   pipes: ParameterPipes,
-  cls: Type<object>,
-  method: string,
+  hostOf: HostFactory,
 ): Parameter {
   const own = pipes.resolve(given);
   const all = kind === 'context' ? own : pipes.shared.concat(own);
@@ -92,7 +96,7 @@ function compileParameter(
   const type = kind === 'payload' ? 'body' : 'custom';
   return {
     index,
-    read: kind === 'custom' ? customReader(factory, data, cls, method) : builtInReader(kind, data),
+    read: kind === 'custom' ? customReader(factory, data, hostOf) : builtInReader(kind, data),
     pipes: all,
     isSynchronous: all.length === 0 && kind !== 'custom',
     argument: { metatype, type, data: data as string, schema: schema as never },
@@ -114,8 +118,7 @@ function builtInReader(kind: DecoratedParameter['kind'], data: unknown): Paramet
 function customReader(
   factory: DecoratedParameter['factory'],
   data: unknown,
-  cls: Type<object>,
-  method: string,
+  hostOf: HostFactory,
 ): ParameterReader {
-  return (payload, context) => factory?.(data, new MessageExecutionContext(cls, method, payload, context));
+  return (payload, context) => factory?.(data, hostOf(payload, context));
 }

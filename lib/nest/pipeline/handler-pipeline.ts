@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import type { Type } from '@nestjs/common';
 import { isObservable } from 'rxjs';
 import type { Provider } from '../internals/dependencies.js';
-import type { NestEnhancers, ParameterPipes } from '../internals/nest-enhancers.js';
+import type { NestEnhancers } from '../internals/nest-enhancers.js';
 import { compileParameters, type ParameterReader } from './handler-parameters.js';
 import { isThenable } from '../../kernel/workers/is-thenable.js';
 import { MessageExecutionContext } from './message-execution-context.js';
@@ -31,12 +31,7 @@ export function compileHandler(
   source: EnhancerSource,
   isReadOnly = false,
 ): Invoke {
-  const handle = handlerCall(
-    cls,
-    method,
-    source.enhancers.pipesFor(source.provider, cls, method),
-    isReadOnly,
-  );
+  const handle = handlerCall(cls, method, source, isReadOnly);
   const invoke = withFilters(cls, method, source, withGuards(cls, method, source, handle));
   return isAsyncGenerator((cls.prototype as Record<string, Method>)[method]!)
     ? withCaller(cls, method, invoke)
@@ -52,10 +47,9 @@ export function compileConditionalHandler(
   method: string,
   source: EnhancerSource,
 ): HandlerEntry['invokeIf'] {
-  const { enhancers, provider } = source;
-  if (!enhancers.hasGuards(cls, method)) return undefined;
+  if (!source.enhancers.hasGuards(cls, method)) return undefined;
   const conditions = new WeakMap<SwarmContext, () => boolean>();
-  const handle = handlerCall(cls, method, enhancers.pipesFor(provider, cls, method), false);
+  const handle = handlerCall(cls, method, source, false);
   const intercepted = withGuards(cls, method, source, handle, 'interceptors');
   const conditional: Invoke = (instance, payload, context) =>
     conditions.get(context)!() ? intercepted(instance, payload, context) : undefined;
@@ -68,8 +62,14 @@ export function compileConditionalHandler(
 
 type Method = (...args: unknown[]) => unknown;
 
-function handlerCall(cls: Type<object>, method: string, pipes: ParameterPipes, isReadOnly: boolean): Invoke {
-  const parameters = compileParameters(cls, method, pipes);
+function handlerCall(
+  cls: Type<object>,
+  method: string,
+  { enhancers, provider }: EnhancerSource,
+  isReadOnly: boolean,
+): Invoke {
+  const pipes = enhancers.pipesFor(provider, cls, method);
+  const parameters = compileParameters(cls, method, pipes, enhancers.contextType);
   if ('readers' in parameters) {
     const call = synchronousCall(method, parameters.readers);
     return isReadOnly
@@ -167,7 +167,8 @@ function withFilters(
     try {
       return await next(instance, payload, context);
     } catch (error) {
-      const reply = handleError(error, new MessageExecutionContext(cls, method, payload, context));
+      const host = new MessageExecutionContext(enhancers.contextType, cls, method, payload, context);
+      const reply = handleError(error, host);
       // As in Nest, a filter that returns nothing has not handled the error.
       if (reply === undefined) throw error;
       return resolveReply(reply, context);

@@ -1,12 +1,14 @@
 import type { ArgumentsHost } from '@nestjs/common';
+import { SwarmContext } from '../../kernel/workers/swarm-context.js';
 
 /**
  * Returns true if a guard, interceptor, or filter is running for a worker message, as opposed to an HTTP
- * request, for example.
+ * request or a microservice's message. It works with either `contextType`.
  *
  * For a worker message, `host.switchToRpc().getData()` returns the payload, and
  * `host.switchToRpc().getContext()` returns the `SwarmContext`.
  */
 export function isSwarmContext(host: ArgumentsHost): boolean {
-  return host.getType<string>() === 'swarm';
+  const type = host.getType<string>();
+  return type === 'swarm' || (type === 'rpc' && host.getArgByIndex(1) instanceof SwarmContext);
 }

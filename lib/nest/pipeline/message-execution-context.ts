@@ -9,6 +9,7 @@ export class MessageExecutionContext implements ExecutionContext {
   private readonly args: readonly unknown[];
 
   constructor(
+    private readonly type: string,
     private readonly cls: Type<object>,
     private readonly method: string,
     payload: unknown,
@@ -18,7 +19,7 @@ export class MessageExecutionContext implements ExecutionContext {
   }
 
   getType<T extends string>(): T {
-    return 'swarm' as T;
+    return this.type as T;
   }
 
   getClass<T>(): Type<T> {

@@ -156,7 +156,7 @@ describe('Nest internals', () => {
     });
     const enhancers = new NestEnhancers(app.get(ModuleRef), true);
     const caught = enhancers.exceptionHandlerFor(provider, Filtered, 'on')!;
-    const host = new MessageExecutionContext(Filtered, 'on', undefined, undefined as never);
+    const host = new MessageExecutionContext('swarm', Filtered, 'on', undefined, undefined as never);
     const replies = [new Known('it'), new Forgiven(), new Error('other')].map((error) => caught(error, host));
     expect(replies).toEqual(['caught it', null, undefined]);
   });
