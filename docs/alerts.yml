@@ -2,6 +2,31 @@
 groups:
   - name: swarm
     rules:
+      - alert: SwarmDown
+        expr: |
+          count by (job) (last_over_time(nestjs_swarm_up[1d])) unless count by (job) (nestjs_swarm_up == 1)
+          or on () absent(nestjs_swarm_up)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No node is up
+
+      - alert: SwarmSplit
+        expr: |
+          min by (job) (nestjs_swarm_nodes{status="up"} and on (job, instance) nestjs_swarm_up == 1)
+            < count by (job) (nestjs_swarm_up == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The nodes don't form one cluster. One of them sees only {{ $value }}
+
+      - alert: SwarmNodeNotUp
+        expr: nestjs_swarm_up == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is still joining or leaving the cluster'
+
       - alert: SwarmStoreUnavailable
         expr: min by (job) (nestjs_swarm_store_up) == 0
         for: 30s
@@ -39,6 +64,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The state of {{ $value }} workers has too few replicas or can't be saved
+
+      - alert: SwarmWorkerStuck
+        expr: nestjs_swarm_mailbox_age_seconds > 3 # below callTimeoutMs, because a call that times out leaves the mailbox
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A message to {{ $labels.type }} on {{ $labels.instance }} has waited {{ $value | humanizeDuration }}
 
       - alert: SwarmMailboxesSlow
         expr: histogram_quantile(0.99, sum by (job, type, le) (rate(nestjs_swarm_mailbox_wait_seconds_bucket[5m]))) > 1

@@ -375,6 +375,10 @@ export class KernelNode implements Kernel {
     return this.parts.host.longestMailboxes(limit);
   }
 
+  mailboxAges(): ReadonlyMap<string, number> {
+    return this.parts.host.mailboxAges();
+  }
+
   pendingReminders(): PendingReminders {
     return this.listeningNode().pendingReminders;
   }

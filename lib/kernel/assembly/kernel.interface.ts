@@ -171,6 +171,8 @@ export interface Kernel {
   stateSizes(): ReadonlyMap<string, number>;
   /** Returns up to `limit` local workers with the most messages in their mailboxes, longest first. */
   longestMailboxes(limit: number): MailboxLength[];
+  /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
+  mailboxAges(): ReadonlyMap<string, number>;
   /** Returns an object that lists upcoming reminders. */
   pendingReminders(): PendingReminders;
   /** Returns an object that reads the store without waking workers, or `undefined` without a store. */

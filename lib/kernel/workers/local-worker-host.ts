@@ -276,6 +276,17 @@ export class LocalWorkerHost implements WorkerHost {
     );
   }
 
+  mailboxAges(): ReadonlyMap<string, number> {
+    const ages = new Map<string, number>();
+    if (!this.shared?.mailboxMemory.size) return ages;
+    const now = this.parts.runtime.now();
+    for (const { hosted, mailbox, readers } of this.activations.values()) {
+      const age = now - Math.min(mailbox.oldestSince, readers?.reads.mailbox.oldestSince ?? Infinity);
+      if (age > 0 && age > (ages.get(hosted.definition.type) ?? 0)) ages.set(hosted.definition.type, age);
+    }
+    return ages;
+  }
+
   inspect(): { readonly workers: number; readonly waiting: number } {
     return { workers: this.activations.size, waiting: this.shared?.mailboxMemory.size ?? 0 };
   }

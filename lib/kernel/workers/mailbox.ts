@@ -61,6 +61,15 @@ export class Mailbox {
     return this.waiting ? this.waiting.length - this.head : 0;
   }
 
+  /** When the oldest queued message arrived, or `Infinity`. The placeholder for reminders has no such time. */
+  get oldestSince(): number {
+    for (let at = this.head; this.waiting && at < this.waiting.length; at++) {
+      const { since } = this.waiting[at]!;
+      if (since > 0) return since;
+    }
+    return Infinity;
+  }
+
   get isFull(): boolean {
     return this.size >= this.owner.limit;
   }

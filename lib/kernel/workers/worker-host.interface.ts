@@ -259,6 +259,8 @@ export interface WorkerHost {
   waitingFor(name: string): number;
   /** Returns up to `limit` workers with the most messages in their mailboxes, longest first. */
   longestMailboxes(limit: number): MailboxLength[];
+  /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
+  mailboxAges(): ReadonlyMap<string, number>;
   /** Returns the number of workers on this node and the total number of messages in their mailboxes. */
   inspect(): { readonly workers: number; readonly waiting: number };
 }

@@ -2,6 +2,7 @@
 import { EVENT_TYPES } from '../../common/events/index.js';
 import type { SwarmVitals } from '../../kernel/assembly/vitals.interface.js';
 import { STORE_OPERATIONS } from '../../kernel/durability/store-connection.js';
+import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { Latency } from './activity-report.js';
 import type { FailureCounts } from './failure-counts.js';
 import { BUCKET_BOUNDS_MS } from './histogram.js';
@@ -21,6 +22,8 @@ export interface MetricsSource {
   readonly meters: Meters;
   /** The longest event loop delay in the last minute. */
   readonly loopDelayMs: number;
+  /** See `Kernel.mailboxAges`. */
+  readonly mailboxAges: ReadonlyMap<string, number>;
   readonly jobs: readonly JobLoad[];
   readonly failures: FailureCounts;
   /** The application's version. */
@@ -155,6 +158,16 @@ export const METRICS: readonly Metric[] = [
     labels: ['type'],
     help: 'Time that messages waited in a mailbox on this node before their handler started',
     values: ({ meters }) => Array.from(meters.handlers.mailboxWaits(), ([type, waits]) => [waits, type]),
+  },
+  {
+    name: 'nestjs_swarm_mailbox_age_seconds',
+    type: 'gauge',
+    labels: ['type'],
+    help: 'Time that the oldest message in a mailbox on this node has waited so far, or 0',
+    values: ({ vitals, mailboxAges }) =>
+      [...new Set([...vitals.self.types, ...mailboxAges.keys()])]
+        .filter((type) => !isHiddenType(type))
+        .map((type) => [Math.round(mailboxAges.get(type) ?? 0) / 1_000, type]),
   },
   {
     name: 'nestjs_swarm_store_up',

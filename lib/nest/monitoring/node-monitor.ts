@@ -78,6 +78,7 @@ export class NodeMonitor {
       vitals,
       meters: this.meters,
       loopDelayMs: this.loopDelayMs(vitals.eventLoopDelayMs),
+      mailboxAges: this.observed.mailboxAges(),
       jobs: this.parts.jobs?.() ?? [],
       failures: this.failureCounts,
       version: this.parts.version,

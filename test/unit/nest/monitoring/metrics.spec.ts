@@ -1,5 +1,4 @@
 import { spawnSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { FailureCounts } from '../../../../lib/nest/monitoring/failure-counts.js';
 import { Meters } from '../../../../lib/nest/monitoring/meters.js';
@@ -8,9 +7,8 @@ import { LIBRARY_VERSION } from '../../../../lib/nest/monitoring/index.js';
 import { RemoteError, SwarmCluster } from '../../../../lib/index.js';
 import { KernelHolder } from '../../../../lib/nest/services/kernel-holder.js';
 import { Application, Worker } from '../../../behavior/support/application.js';
+import { whyNoPromtool } from '../../../support/promtool.js';
 import manifest from '../../../../package.json' with { type: 'json' };
-
-const ALERTS = fileURLToPath(new URL('../../../../docs/alerts.yml', import.meta.url));
 
 let application: Application;
 
@@ -27,10 +25,7 @@ function valuesIn(text: string): Record<string, number> {
   );
 }
 
-/** Without promtool, its checks are skipped, except in CI. */
-const isMissing = spawnSync('promtool', ['--version'], { stdio: 'ignore' }).error !== undefined;
-const skipReason =
-  isMissing && process.env['CI'] !== 'true' ? 'promtool is not installed (Debian: prometheus)' : undefined;
+const skipReason = whyNoPromtool();
 
 describe('SwarmCluster.metrics()', () => {
   it('counts workers, messages, events, and nodes', async () => {
@@ -80,6 +75,7 @@ describe('SwarmCluster.metrics()', () => {
       vitals,
       meters,
       loopDelayMs: 0.5,
+      mailboxAges: new Map([['Connection', 1_500]]),
       jobs: [{ name: hostile, runningMs: 1 }],
       failures,
       version: undefined,
@@ -95,15 +91,11 @@ describe('SwarmCluster.metrics()', () => {
         error: undefined,
       });
     }
-    expect(METRICS.filter(({ name }) => !text.includes(`# TYPE ${name} `))).toEqual([]);
-  });
-
-  it.skipIf(skipReason)('has valid alerting rules in docs/alerts.yml', () => {
-    const { status, stdout, stderr } = spawnSync('promtool', ['check', 'rules', ALERTS], {
-      encoding: 'utf8',
+    expect(valuesIn(text)).toMatchObject({
+      'nestjs_swarm_mailbox_age_seconds{type="Connection"}': 1.5,
+      'nestjs_swarm_mailbox_age_seconds{type="Worker"}': 0,
     });
-    expect(status, `${stdout}${stderr}`).toBe(0);
-    expect(stdout).toMatch(/SUCCESS: [1-9]/);
+    expect(METRICS.filter(({ name }) => !text.includes(`# TYPE ${name} `))).toEqual([]);
   });
 
   it('reports the library version from package.json', () => {
