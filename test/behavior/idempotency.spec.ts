@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import {
   BadRequestException,
   type CanActivate,
@@ -11,7 +12,7 @@ import {
   UseInterceptors,
 } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
-import { map, of, race } from 'rxjs';
+import { from, map, of, race } from 'rxjs';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { promiseWithResolvers } from '../../lib/common/runtime/promise-with-resolvers.js';
 import {
@@ -98,13 +99,18 @@ class Wallet {
   async slow(@Ctx() ctx: SwarmContext) {
     runs.push(ctx);
     await gate.promise;
-    return ctx.signal.aborted ? 'aborted' : ++this.paid;
+    return ++this.paid;
   }
 
   @UseInterceptors(replyEarly)
   @MessagePattern('hurried')
   hurried(@Ctx() ctx: SwarmContext) {
     return this.slow(ctx);
+  }
+
+  @MessagePattern('deferred')
+  deferred(@Ctx() ctx: SwarmContext) {
+    return from(this.slow(ctx));
   }
 
   @MessagePattern('installments')
@@ -247,23 +253,42 @@ describe('idempotencyKey', () => {
     expect(replies).toEqual(['sorry', 1, 'sorry', 1]);
   });
 
-  it.each(['is aborted', 'times out'])("doesn't cancel a running handler whose call %s", async (how) => {
+  it.each([
+    ['finishes', false, 1],
+    ['rolls back', true, 2],
+  ])('%s a canceled handler (reads its signal: %s)', async (_, readsSignal, runCount) => {
     const { ref } = await startWallet();
     const controller = new AbortController();
-    const options = how === 'times out' ? { timeoutMs: 20 } : { signal: controller.signal };
-    const { reply } = await withTimeStopped(async () => {
-      const sent = { reply: ref.call('slow', undefined, { ...key('a'), ...options }) };
-      await eventually(() => expect(runs).toHaveLength(1));
-      return sent;
-    });
-    const { signal } = runs[0]!;
+    const reply = ref.call('slow', undefined, { ...key('a'), signal: controller.signal });
+    await eventually(() => expect(runs).toHaveLength(1));
+    const signal = readsSignal ? runs[0]!.signal : undefined;
     controller.abort();
     await expect(reply).rejects.toThrow();
-    const repeat = ref.call('slow', undefined, key('a'));
-    // A handler learns of a timeout a little later than its caller.
-    await expect(ref.call('peek', undefined, { timeoutMs: 300 })).rejects.toThrow();
     gate.resolve();
-    expect([await repeat, runs.length, signal.aborted]).toEqual([1, 1, false]);
+    expect([await ref.call('slow', undefined, key('a')), runs.length]).toEqual([1, runCount]);
+    expect(signal?.aborted ?? false).toBe(readsSignal);
+  });
+
+  it('rolls back a method that is aborted after an interceptor has replied', async () => {
+    const wallet = await startWallet();
+    const call = (timeoutMs: number) => wallet.ref.call('hurried', undefined, { ...key('a'), timeoutMs });
+    expect(await withTimeStopped(() => call(20))).toBe('early');
+    await once(runs[0]!.signal, 'abort');
+    gate.resolve();
+    await wallet.ref.call('peek');
+    await call(5_000);
+    expect([await wallet.ref.call('peek'), runs.length]).toEqual([1, 2]);
+  });
+
+  it("doesn't cut off the Observable of a canceled call", async () => {
+    const { ref } = await startWallet();
+    const controller = new AbortController();
+    const reply = ref.call('deferred', undefined, { ...key('a'), signal: controller.signal });
+    await eventually(() => expect(runs).toHaveLength(1));
+    controller.abort();
+    await expect(reply).rejects.toThrow();
+    gate.resolve();
+    expect([await ref.call('deferred', undefined, key('a')), runs.length]).toEqual([1, 1]);
   });
 
   it("records an interceptor's early reply together with the method's changes", async () => {

@@ -197,7 +197,7 @@ export function assemble(
         if (announcedMembers.delete(id)) events.emit({ type: 'node-down', node: id, reason });
         const table = peerRows.takeTable(id);
         orphans.nodeDied(id, incarnation, table);
-        if (table && !isReincarnated) repeatedDeaths.nodeDown(table);
+        if (table && !isReincarnated && cause !== 'left') repeatedDeaths.nodeDown(table);
         if (!isReincarnated) incomingMoves.nodeDown(id, incarnation);
         recovery.nodeDown(id);
         viewLog.nodeDown(id, reason);

@@ -45,7 +45,7 @@ const APPLICATION_STARTS_MS = 60_000;
 const CLOSE_PART = 1 / 10;
 const CLOSE_MS = 1_000;
 
-/** The share of the drain's time that streams get to finish. The rest is for saving and moving their workers. */
+/** The share of the drain's time that streams and reminders get. The rest is for saving and moving their workers. */
 const STREAM_PART = 1 / 2;
 
 /** A pending service operation, which is rejected if the node stops first. */
@@ -491,6 +491,7 @@ export class KernelNode implements Kernel {
     if (assembly) {
       const { membership, starts, drain, router, groups, pendingRequests, waiters, viewWaiters } = assembly;
       this.runtime.after(timeoutMs * STREAM_PART, () => this.parts.host.interruptStreams());
+      this.runtime.after(timeoutMs * STREAM_PART, () => this.parts.host.interruptReminders());
       report = await drain.run(Math.max(deadline - closeMs - this.runtime.now(), 0), this.callers, {
         leaving() {
           membership.announce('leaving');

@@ -97,6 +97,7 @@ export class Drain {
     }
     const left = [...this.remaining()].map((row) => this.explain(row));
     const fates = [...this.remaining()].map((row) => remainingWorkers.fateOf(row));
+    const cutOff = left.filter(({ name }) => this.parts.host.runsHandler(name));
     await this.stopRemaining(end);
     remainingWorkers.isFinishing = false;
     for (const { name, type } of left)
@@ -109,6 +110,7 @@ export class Drain {
     const tookMs = Math.round(runtime.now() - began - stayedMs - servedMs);
     const report = { moved: rebalancer.movedCount, left, tookMs };
     this.log(report, fates);
+    this.logCutOff(cutOff);
     return report;
   }
 
@@ -259,6 +261,20 @@ export class Drain {
       logger.warn(
         `These workers weren't handed off, so they will restart elsewhere from their replicas: ${namesOf(replicated)}`,
       );
+    // It's routine for the last host of a class to stop its workers.
+    const stranded = withFate('safe').filter(({ type }) => this.parts.remainingWorkers.hasOtherHost(type));
+    if (stranded.length > 0)
+      logger.warn(`These workers weren't handed off, so they will restart elsewhere: ${namesOf(stranded)}`);
+  }
+
+  /** Names every worker whose handler was still running, because each of them may need its owner's attention. */
+  private logCutOff(workers: DrainReport['left']): void {
+    for (let first = 0; first < workers.length; first += MAX_NAMES) {
+      const names = workers.slice(first, first + MAX_NAMES).map(({ name }) => `"${name}"`);
+      this.parts.logger.warn(
+        `The drain ran out of time and cut off the running handlers of these workers, whose unsaved changes are discarded: ${names.join(', ')}. Shorten the handlers, or raise drain.timeoutMs`,
+      );
+    }
   }
 }
 

@@ -10,9 +10,9 @@ import type { CallCycles } from './call-cycles.js';
 import { timeoutError } from './call-timeout.js';
 
 /**
- * How long before the deadline a remote caller is told about a call cycle or store failure. Capped at 5% of
- * the call's timeout. An error sent at the deadline would arrive too late. The margin is small, because the
- * worker could still reply.
+ * How long before the deadline a remote caller is told about a call cycle, a store failure, or a handler
+ * that the call is still waiting for. Capped at 5% of the call's timeout. An error sent at the deadline would
+ * arrive too late. The margin is small, because the worker could still reply.
  */
 const EARLY_REPORT_MS = 25;
 
@@ -72,8 +72,9 @@ export class LocalMessages implements MessageKeeper {
     const { name, at, deadline } = message;
     const cycle = this.cycles.describe(name);
     const storeFailure = this.storeFailureOf?.(name);
-    const reason = [message.delayReason, storeFailure].filter(Boolean).join(': ');
-    if (at < deadline && cycle === '' && storeFailure === undefined)
+    const blocker = message.queuedIn?.delayReason;
+    const reason = [blocker ?? message.delayReason, storeFailure].filter(Boolean).join(': ');
+    if (at < deadline && cycle === '' && storeFailure === undefined && blocker === undefined)
       this.deadlines.set(message, deadline, at);
     else message.reply(timeoutError(message, cycle || reason));
   }

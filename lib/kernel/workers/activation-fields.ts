@@ -3,18 +3,21 @@
 import type { SwarmError } from '../../common/errors/index.js';
 import { bytesOf, type StateBytes, toStateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
-import type { ActingWorker } from './call-scope.js';
+import { type ActingWorker, type CallScope, scopeStorage } from './call-scope.js';
+import { Checkpoint, logRollback } from './checkpoint.js';
 import { DurableState, type DurableStateOwner } from './durable-state.js';
 import { copyOfReply, EndedMessage, unsavedOutcome } from './ended-message.js';
-import { FieldSerializer, type SerializerOwner } from './field-serializer.js';
+import { FieldSerializer, type SerializerOwner, type Snapshot } from './field-serializer.js';
+import type { Mailbox } from './mailbox.js';
 import type { Body, Message } from './message.js';
 import { ReminderAttempt } from './reminder-attempt.js';
+import { withoutMarker } from './reminder-retry.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder-time.js';
 import { ReminderTurn } from './reminder-turn.js';
 import { Reminders, type RemindersOwner } from './reminders.js';
 import type { WorkerContext } from './worker-context.js';
 import type { ActivationReaders } from './readers/activation-readers.js';
-import type { DieReason } from './worker-definition.interface.js';
+import type { DieReason, HandlerEntry } from './worker-definition.interface.js';
 import type { ActivationSpec, PackedFields } from './worker-host.interface.js';
 import { CallRecords } from './call-records.js';
 import { splitRecords } from './record-format.js';
@@ -29,6 +32,7 @@ const FAIL_WITHIN_MS = 1_000;
 export interface FieldsOwner extends RemindersOwner, SerializerOwner, ActingWorker {
   readonly liveInstance: object | undefined;
   readonly context: WorkerContext;
+  readonly mailbox: Pick<Mailbox, 'reminderStarts'>;
   mayDispatch(now: number): boolean;
   readonly fence: number;
   readonly endReason: DieReason | undefined;
@@ -52,8 +56,10 @@ export class ActivationFields implements DurableStateOwner {
   private awaitsRecords = false;
   /** The worker's reminders. Created when the first reminder is set. */
   private ownReminders: Reminders | undefined;
-  /** The reminder attempt in progress. Only set for workers with `concurrency: 1`. */
-  private exclusiveAttempt: ReminderAttempt | undefined;
+  /** Set while a handler that can be rolled back is running. That requires `concurrency: 1`. */
+  checkpoint: Checkpoint | undefined;
+  /** The patterns of the unsaved reminders that other code has set or canceled during a handler. */
+  private outsideReminders: Set<string> | undefined;
   /** Stops the worker as failed. Set once a reminder's handler has called `fail()`. */
   private failWorker: (() => void) | undefined;
 
@@ -97,7 +103,9 @@ export class ActivationFields implements DurableStateOwner {
 
   /** True if a `save()` from the calling code must wait, so that no revision holds half of a call that is retried. */
   get defersSave(): boolean {
-    return this.records?.isOutsideHandler === true && !ReminderAttempt.current(this.owner);
+    const { records, checkpoint } = this;
+    if (!records) return false;
+    return checkpoint ? !checkpoint.isInHandler : records.isOutsideHandler;
   }
 
   keepRecords(): void {
@@ -121,7 +129,10 @@ export class ActivationFields implements DurableStateOwner {
   }
 
   get reminders(): Reminders {
-    this.ownReminders ??= new Reminders(this.owner);
+    if (!this.ownReminders) {
+      this.ownReminders = new Reminders(this.owner);
+      if (this.checkpoint) this.ownReminders.checkpoint();
+    }
     return this.ownReminders;
   }
 
@@ -141,12 +152,16 @@ export class ActivationFields implements DurableStateOwner {
     this.records?.rollBack();
     const reminders = this.serializer.setFields(bytes);
     if (reminders || this.ownReminders) this.reminders.restore(reminders ?? []);
-    this.setCheckpoint();
+    if (this.outsideReminders)
+      logRollback(this.owner, "its state couldn't be serialized", [], [...this.outsideReminders], false);
+    this.outsideReminders = undefined;
+    this.setCheckpoint(this.checkpoint?.hasSaved);
     this.owner.readers?.stateReplaced();
   }
 
   stateChanged(): void {
     const { durable, owner } = this;
+    this.outsideReminders = undefined;
     if (durable) owner.hosted.parts.services.stateChanged(owner.name, durable);
   }
 
@@ -172,6 +187,32 @@ export class ActivationFields implements DurableStateOwner {
       revision: durable.revision,
       recordBytes: bytes.length - durable.fields.length,
     };
+  }
+
+  /** Called before a handler runs with `concurrency: 1`. Returns the function to run, if it's not the handler's. */
+  handlerStarts(
+    message: Message,
+    handler: HandlerEntry,
+    scope: CallScope,
+  ): HandlerEntry['invoke'] | undefined {
+    const invoke = this.records?.handlerStarts(message, handler, scope);
+    // The records have captured all earlier changes.
+    if (message.attempt?.key !== undefined) this.openCheckpoint(scope, this.durable?.fields);
+    return invoke;
+  }
+
+  /**
+   * Called when a handler's method has finished, which can be after an interceptor has replied. Rolls back a call with
+   * an idempotency key if it was cut off, because its result must not become the reply to its repeats.
+   */
+  methodEnded(message: Message, isCutOff: boolean): void {
+    const checkpoint = this.closeCheckpoint();
+    if (!checkpoint) return;
+    if (isCutOff && !this.owner.isEnded) {
+      checkpoint.rollBack(`the call "${message.pattern}" was aborted`, true);
+      this.records?.handlerAborted(message, checkpoint.hasSaved);
+    }
+    this.ownReminders?.commit();
   }
 
   /** Saves a finished handler's state changes, and replies to the caller once they're saved. */
@@ -213,6 +254,12 @@ export class ActivationFields implements DurableStateOwner {
   private reminderChanged(pattern: string, key: string): void {
     ReminderAttempt.current(this.owner)?.reminderChanged(pattern, key);
     if (!this.runsHandler) this.saveSoon();
+    else if (!this.isInHandler) (this.outsideReminders ??= new Set()).add(pattern);
+  }
+
+  /** True if the calling code is part of the running handler, and not, for example, a timer. */
+  private get isInHandler(): boolean {
+    return this.checkpoint?.isInHandler ?? scopeStorage.getStore()?.isRunning === true;
   }
 
   pendingReminders(): readonly PendingReminder[] {
@@ -235,17 +282,48 @@ export class ActivationFields implements DurableStateOwner {
   }
 
   async attempt(attempt: ReminderAttempt, now: number): Promise<void> {
-    if (this.isMidHandler) this.exclusiveAttempt = attempt;
+    const { attempts } = this.reminders;
+    this.owner.mailbox.reminderStarts(attempt.reminder);
+    attempts.add(attempt);
     await attempt.run(now);
-    this.exclusiveAttempt = undefined;
+    attempts.delete(attempt);
   }
 
-  /**
-   * Sets the point to which the running reminder is rolled back if it fails. Call it right after
-   * `DurableState.capture()`.
-   */
-  setCheckpoint(): void {
-    this.exclusiveAttempt?.setCheckpoint();
+  /** See `WorkerHost.interruptReminders`. */
+  interruptReminders(): void {
+    const { durable, ownReminders } = this;
+    if (!ownReminders) return;
+    // A handler may ignore its signal, so the markers can't wait for the next capture.
+    if (ownReminders.removeMarkers())
+      durable?.revise(this.serializer.mapReminders(durable.fields, withoutMarker));
+    for (const attempt of ownReminders.attempts) attempt.interrupt();
+  }
+
+  /** Makes it possible to roll back the handler that runs in `scope`, until `closeCheckpoint()`. */
+  openCheckpoint(scope: CallScope, fields: Snapshot | StateBytes | undefined, hasSaved = false): void {
+    this.checkpoint = new Checkpoint(this.owner, this, scope, fields, hasSaved);
+    this.ownReminders?.checkpoint();
+    this.outsideReminders = undefined;
+  }
+
+  /** Moves the running handler's checkpoint to the latest revision. Call it right after `DurableState.capture()`. */
+  setCheckpoint(hasSaved = true): void {
+    if (this.checkpoint) this.openCheckpoint(this.checkpoint.scope, this.durable?.fields, hasSaved);
+  }
+
+  /** Returns the finished handler's checkpoint. The handler's timers inherit its scope, but are never rolled back. */
+  closeCheckpoint(): Checkpoint | undefined {
+    const { checkpoint } = this;
+    this.checkpoint = undefined;
+    return checkpoint;
+  }
+
+  /** Rolls the reminders back to the checkpoint. Returns the patterns of those that weren't the handler's changes. */
+  rollBackReminders(): string[] {
+    const patterns = [...(this.outsideReminders ?? [])];
+    this.outsideReminders = undefined;
+    this.ownReminders?.rollBack();
+    return patterns;
   }
 
   /**

@@ -298,7 +298,7 @@ export class Activation
         this.durable?.captureIfDue();
         this.readers?.beforeAsyncHandler();
       }
-      invoke = this.fields?.records?.handlerStarts(message, handler, scope) ?? invoke;
+      invoke = this.fields?.handlerStarts(message, handler, scope) ?? invoke;
       this.isMidHandler = true;
     }
     let result: unknown;
@@ -337,7 +337,7 @@ export class Activation
     context.finish();
     this.hosted.parts.observer?.handlerEnded?.(this.hosted.definition.type, message, startedAt, failure);
     const isFinished = !context.unsettledCalls;
-    if (isFinished) this.isMidHandler = false;
+    if (isFinished) this.methodEnded(message, context);
     // A cast's error has been logged. Replying with it would report the cast as dropped.
     const error = message.kind === 'call' ? failure : undefined;
     const answer = failure || value === END_OF_ITEMS ? undefined : { value };
@@ -348,10 +348,15 @@ export class Activation
       return context.running;
     }
     return context.running?.then(() => {
-      this.isMidHandler = false;
+      this.methodEnded(message, context);
       this.fields?.saveSoon();
       this.readers?.stateSettled();
     });
+  }
+
+  private methodEnded(message: Message, context: MessageContext): void {
+    this.isMidHandler = false;
+    this.fields?.methodEnded(message, context.isCutOff === true);
   }
 
   stateSaved(): void {
@@ -396,9 +401,9 @@ export class Activation
         settle();
       };
       const [send, fail] = [ended(resolve), ended(failed('the worker has stopped'))];
-      if (isDeferred)
-        durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });
-      else durable.whenSaved(send, fail);
+      if (!isDeferred) return durable.whenSaved(send, fail);
+      this.fields?.checkpoint?.addWaitingSave(reject);
+      return durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });
     });
   }
 
@@ -440,15 +445,14 @@ export class Activation
 
   sendWhenSaved(send: () => void): void {
     const { durable } = this;
-    if (durable && !this.isEnded) durable.sendWhenSaved(send);
+    if (durable && !this.isEnded) durable.sendWhenSaved(this.fields?.checkpoint?.revocable(send) ?? send);
     else if (!durable?.isRejected) send();
   }
 
   expired(message: Message): void {
-    message.reply(
-      new CallTimeoutError(`the call "${message.pattern}" to "${this.name}"`, 0, 'it expired in the mailbox'),
-      undefined,
-    );
+    const reason = message.queuedIn?.delayReason ?? 'it expired in the mailbox';
+    const call = `the call "${message.pattern}" to "${this.name}"`;
+    message.reply(new CallTimeoutError(call, message.timeoutMs, reason), undefined);
   }
 
   becameIdle(): void {

@@ -12,6 +12,7 @@ import {
   IdempotencyError,
   NodeUnavailableError,
   PayloadTooLargeError,
+  RemoteError,
   type SwarmError,
 } from '../../common/errors/index.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
@@ -134,6 +135,21 @@ export class CallRecords implements RevisionRecords {
     const at = Math.floor(runtime.calendar.wallClock());
     this.newKey = { key: attempt.key, at, fingerprint, outcome: this.fitted(outcome, 0) };
     this.mustSave = true;
+  }
+
+  /**
+   * Called after a call with a key was aborted and rolled back. Its key stays unused, unless the handler has saved
+   * changes that a repeat would apply again.
+   */
+  handlerAborted(message: Message, hasSaved: boolean): void {
+    // An interceptor may have replied for the handler.
+    this.rollBack();
+    if (hasSaved) {
+      const reason = `the call "${message.pattern}" to "${this.owner.name}" was aborted after it had saved part of its changes, so its idempotency key can't be used again`;
+      this.fieldsAtStart = undefined;
+      this.handlerEnded(message, new RemoteError({ name: 'AbortError', message: reason }));
+    }
+    this.caller = undefined;
   }
 
   addTo(fields: StateBytes): StateBytes {

@@ -263,10 +263,15 @@ export class DurableState implements SavedStateSource {
     this.addRevision();
   }
 
-  rowClaimed(stored: Uint8Array | null): void {
-    if (!this.owner.adoptRecords?.(stored)) return;
-    this.bytes = this.owner.records?.addTo(this.fields) ?? this.fields;
+  /** Adds a revision that is derived from the latest one, so it has none of a running handler's changes. */
+  revise(fields: StateBytes): void {
+    this.fields = fields;
+    this.bytes = this.owner.records?.addTo(fields) ?? fields;
     this.addRevision();
+  }
+
+  rowClaimed(stored: Uint8Array | null): void {
+    if (this.owner.adoptRecords?.(stored)) this.revise(this.fields);
   }
 
   reject(): void {

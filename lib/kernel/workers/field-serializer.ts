@@ -1,5 +1,5 @@
 // Serializes the state fields of one instance and restores them: all together for a revision, or one by one to
-// roll back a failed reminder.
+// roll back a handler.
 import { areSameBytes, bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS, type SavedReminder } from '../../stores/index.js';
 import type { HostedType } from './hosted-type.js';
@@ -12,6 +12,9 @@ import {
   unpackedFields,
 } from './state-field.js';
 import { fieldsSharingObject } from './shared-objects.js';
+
+/** The rules for values that come from a revision, and have therefore passed the checks. */
+const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
 
 /** The serialized value of each state field. */
 export type Snapshot = ReadonlyMap<StateField, StateBytes>;
@@ -75,19 +78,43 @@ export class FieldSerializer {
   }
 
   /**
-   * Rolls the state fields back to a snapshot. Unchanged fields are left alone, because restoring a field
-   * replaces its value with a copy, which would break references to the original.
+   * Rolls the state fields back to a snapshot or a revision, and returns those that had changed. Unchanged fields are
+   * left alone, because restoring a field replaces its value with a copy, which would break references to the original.
    *
    * @throws any error from a field's `unpack` function
    */
-  restoreSnapshot(snapshot: Snapshot): void {
+  restoreSnapshot(earlier: Snapshot | StateBytes): StateField[] {
     const { definition, parts } = this.owner.hosted;
-    for (const [field, bytes] of snapshot) {
-      if (this.hasValue(field, bytes)) continue;
+    const snapshot =
+      typeof earlier === 'string' || earlier instanceof Uint8Array ? this.split(earlier) : earlier;
+    const changed = [...snapshot].filter(([field, bytes]) => !this.hasValue(field, bytes));
+    for (const [field, bytes] of changed) {
       const values = parts.codec.decode(bytesOf(bytes)) as StateValues;
       const restored = this.owner.runMethod(() => unpackedFields(definition.type, [field], values));
       Object.assign(this.instance, Object.fromEntries(restored));
     }
+    return changed.map(([field]) => field);
+  }
+
+  /** Returns a revision in which each reminder is replaced by the result of `change`. */
+  mapReminders(revision: StateBytes, change: (reminder: SavedReminder) => SavedReminder): StateBytes {
+    const { codec } = this.owner.hosted.parts;
+    const values = asStateObject(codec.decode(bytesOf(revision)));
+    const reminders = values[REMINDERS] as readonly SavedReminder[] | undefined;
+    return reminders
+      ? codec.encodeState({ ...values, [REMINDERS]: reminders.map(change) }, DECODED)
+      : revision;
+  }
+
+  private split(revision: StateBytes): Snapshot {
+    const { codec } = this.owner.hosted.parts;
+    const values = asStateObject(codec.decode(bytesOf(revision)));
+    return new Map(
+      this.stateFields.map((field) => [
+        field,
+        codec.encodeState({ [field.name]: values[field.name] }, DECODED),
+      ]),
+    );
   }
 
   private hasValue(field: StateField, bytes: StateBytes): boolean {

@@ -40,10 +40,14 @@ export interface ActivationParts {
   readonly onError: ErrorListener | undefined;
   /** Limits the warnings about evicted idempotency keys, by worker type. */
   readonly evictionWarnings: WarningThrottle;
+  /** Limits the warnings about what rollbacks have undone. */
+  readonly rollbackWarnings: WarningThrottle;
   /** Returns a number that it hasn't returned before. */
   nextNumber(): number;
   /** False once a draining node has interrupted its streams. */
   mayStream(): boolean;
+  /** True once a draining node has interrupted its reminders. */
+  isStopping(): boolean;
   /** Logs a worker error that has no caller to receive it. */
   handlerFailed(type: string, name: string, pattern: string, error: unknown): void;
 }

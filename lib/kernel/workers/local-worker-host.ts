@@ -74,6 +74,7 @@ export class LocalWorkerHost implements WorkerHost {
   private readonly alwaysOpen = new Gate();
   private readonly hostedTypes = new Map<string, HostedType>();
   private readonly pinnedTypes = new WeakMap<WorkerDefinition, HostedType>();
+  private isStopping = false;
   private shared: ActivationParts | undefined;
   private mayStream = true;
 
@@ -104,6 +105,8 @@ export class LocalWorkerHost implements WorkerHost {
       mailboxScheduler: new MailboxScheduler(runtime, newContext()),
       mailboxMemory: new MailboxMemory(),
       evictionWarnings: new WarningThrottle(),
+      rollbackWarnings: new WarningThrottle(),
+      isStopping: () => this.isStopping,
       nextNumber: () => ++lastNumber,
       eventLoopYielder: new EventLoopYielder(runtime),
     };
@@ -249,6 +252,16 @@ export class LocalWorkerHost implements WorkerHost {
   interruptStreams(): void {
     this.mayStream = false;
     for (const { readers } of this.activations.values()) readers?.interruptStreams();
+  }
+
+  interruptReminders(): void {
+    this.isStopping = true;
+    for (const { fields, isEnded } of this.activations.values()) if (!isEnded) fields?.interruptReminders();
+  }
+
+  runsHandler(name: string): boolean {
+    const activation = this.activations.get(name);
+    return activation?.isEnded === false && activation.mailbox.isBusy;
   }
 
   instanceOf(name: string): object | undefined {

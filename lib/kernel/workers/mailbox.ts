@@ -44,6 +44,8 @@ export class Mailbox {
   /** Index of the next message in `waiting`. */
   private head = 0;
   private runningHandlers = 0;
+  /** The pattern of the handler that started last, or its reminder. Only set while a handler is running. */
+  private latest: string | { readonly pattern: string } | undefined;
   private isScheduled = false;
   private isClosed = false;
   /** Periodically removes expired messages while the mailbox is blocked. */
@@ -83,6 +85,20 @@ export class Mailbox {
     return this.runningHandlers >= this.owner.concurrency;
   }
 
+  /** Names the handler that the queued messages are waiting for, if they are. */
+  get delayReason(): string | undefined {
+    const { latest } = this;
+    // The reminders' placeholder has no pattern.
+    if (!this.isOccupied || !latest) return undefined;
+    const handler = typeof latest === 'string' ? `handler "${latest}"` : `reminder "${latest.pattern}"`;
+    return `it was waiting in the mailbox for the ${handler} to finish`;
+  }
+
+  /** Called when the dispatched placeholder runs one of its reminders. */
+  reminderStarts(reminder: { readonly pattern: string }): void {
+    this.latest = reminder;
+  }
+
   /**
    * Queues a message. Returns false if the mailbox is full or closed, or if the node's mailbox memory is
    * full.
@@ -91,6 +107,7 @@ export class Mailbox {
     if (this.isClosed || (this.isFull && !ignoresLimit) || !this.memory.reserve(message)) return false;
     this.waiting ??= [];
     this.waiting.push(message);
+    message.queuedIn = this;
     if (this.canHandleNext) this.schedule();
     else this.expireLater();
     return true;
@@ -187,6 +204,8 @@ export class Mailbox {
     this.memory.release(message);
     if (now > message.deadline) return this.owner.expired(message);
     this.runningHandlers++;
+    this.latest = message.pattern;
+    message.queuedIn = undefined;
     const work = this.owner.handle(message, now);
     if (!(work instanceof Promise)) return this.handlerEnded();
     const handleNext = (): void => {
@@ -199,7 +218,9 @@ export class Mailbox {
 
   private handlerEnded(): void {
     this.runningHandlers--;
-    if (this.runningHandlers === 0) this.owner.becameIdle();
+    if (this.runningHandlers > 0) return;
+    this.latest = undefined;
+    this.owner.becameIdle();
   }
 
   /**

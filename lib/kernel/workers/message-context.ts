@@ -45,6 +45,8 @@ export class MessageContext extends SwarmContext {
   declare onMethodReturned: ((value: unknown, isDeferred: boolean) => void) | undefined;
   /** Set if the message is an occurrence of this reminder. */
   declare reminder: SavedReminder | undefined;
+  /** True if the handler was told to stop before it had finished, so its result may be partial. */
+  declare isCutOff: boolean | undefined;
   declare private id: string | undefined;
   declare private controller: AbortController | undefined;
   declare private stopWatching: Array<() => void> | undefined;
@@ -97,7 +99,7 @@ export class MessageContext extends SwarmContext {
     const controller = (this.controller = new AbortController());
     // Abort in a new async context, because the signal's listeners are worker code.
     const abort = (): void => this.owner.hosted.parts.context.runInAsyncScope(() => controller.abort());
-    if (!this.isFinished) this.stopWatching = [this.onCallerGone(abort), onAbort(this.worker.signal, abort)];
+    if (!this.isFinished) this.stopWatching = [this.watchCaller(abort), onAbort(this.worker.signal, abort)];
     return controller.signal;
   }
 
@@ -113,12 +115,20 @@ export class MessageContext extends SwarmContext {
 
   /**
    * Calls `stop` when the caller cancels, or shortly after the message's deadline. A cast has neither, and a call
-   * with an idempotency key always runs to its end, so `stop` is never called for those. Returns a function that removes the listener.
+   * with an idempotency key only stops if its handler reads `signal`, so `stop` is never called for those. Returns a
+   * function that removes the listener.
    */
   onCallerGone(stop: () => void): () => void {
-    const { deadline, cancellation, attempt } = this.message;
-    if (attempt?.key !== undefined) return () => undefined;
+    return this.message.attempt?.key === undefined ? this.watchCaller(stop) : () => undefined;
+  }
+
+  private watchCaller(listener: () => void): () => void {
+    const { deadline, cancellation } = this.message;
     const { runtime } = this.owner.hosted.parts;
+    const stop = (): void => {
+      this.isCutOff = true;
+      listener();
+    };
     const stopListening = cancellation?.listen(stop);
     const expire = (): void => {
       // A caller whose event loop was blocked is still waiting, and must not get the handler's partial result.

@@ -131,6 +131,8 @@ export class Message implements MessageContent, Deadline {
   since = 0;
   /** Why the message is waiting, if known. */
   delayReason: string | undefined;
+  /** The mailbox in which the message is waiting for its turn. */
+  queuedIn: { readonly delayReason: string | undefined } | undefined;
   /**
    * True if one save may cover the state changes of this message and others, in which case their replies are
    * sent together.
@@ -232,6 +234,7 @@ export class Message implements MessageContent, Deadline {
   /** Prepares a queued message for rerouting after its worker has stopped running on this node. */
   leaveMailbox(deadline: number): void {
     this.release();
+    this.queuedIn = undefined;
     this.deadline = deadline;
     this.hops = 0;
     this.hasBackedOff = false;

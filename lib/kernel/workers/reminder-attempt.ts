@@ -1,34 +1,30 @@
 // One attempt to run a reminder's handler. If the handler throws, the reminder is retried. With `concurrency:
 // 1`, the failed attempt's state changes, reminders, and unsent casts are first rolled back to the start of
-// the attempt, or to its last `save()`.
+// the attempt, or to its last `save()`. So is an attempt that a drain interrupts.
 import { UnknownPatternError } from '../../common/errors/index.js';
 import type { SavedReminder } from '../../stores/index.js';
 import type { ActivationFields, FieldsOwner } from './activation-fields.js';
 import { type ActingWorker, CallScope, scopeStorage } from './call-scope.js';
+import { Cancellation } from './cancellation.js';
 import type { Snapshot } from './field-serializer.js';
 import { handlerFailure } from './handler-failure.js';
+import { isThenable } from './is-thenable.js';
 import type { Message } from './message.js';
 import { MessageContext } from './message-context.js';
 import { nextOccurrence } from './reminder-time.js';
 import type { Effect } from './stale-activation.js';
 import type { WorkerContext } from './worker-context.js';
 
-/** The point to which a failed attempt is rolled back. */
-interface Checkpoint {
-  /**
-   * A snapshot of the state fields, or `undefined` if they couldn't be serialized even before the attempt.
-   */
-  readonly fields: Snapshot | undefined;
-  isRolledBack: boolean;
-}
-
 /**
- * One attempt to run a reminder. It replaces the activation in the handler's scope, so that it can intercept
- * the handler's casts.
+ * One attempt to run a reminder. It replaces the activation in the handler's scope, so that the handler's
+ * calls to `remind()` and `fail()` can find it.
  */
 export class ReminderAttempt implements ActingWorker {
   readonly name: string;
-  private checkpoint: Checkpoint | undefined;
+  private readonly message: Message;
+  private readonly messageContext: MessageContext;
+  private readonly cancellation: Cancellation;
+  private hasAwaited = false;
   private failure: { readonly error: unknown } | undefined;
   /**
    * The reminder after any changes by its own handler, which may have replaced it. `undefined` if the handler
@@ -44,6 +40,15 @@ export class ReminderAttempt implements ActingWorker {
   ) {
     this.name = owner.name;
     this.successor = reminder;
+    this.message = state.reminders.messageFor(reminder.pattern);
+    this.cancellation = new Cancellation(this.message);
+    this.messageContext = new MessageContext(this.message, owner);
+    this.messageContext.reminder = reminder;
+  }
+
+  /** True if `interrupt()` has cut the handler off. That's neither a success nor a failure, even if it returned. */
+  get isInterrupted(): boolean {
+    return this.messageContext.isCutOff === true && !this.failure;
   }
 
   /** Returns the worker's current reminder attempt if the calling code is part of that attempt. */
@@ -61,22 +66,12 @@ export class ReminderAttempt implements ActingWorker {
   }
 
   sendWhenSaved(send: () => void): void {
-    const { checkpoint } = this;
-    this.owner.sendWhenSaved(() => {
-      if (!checkpoint?.isRolledBack) send();
-    });
+    this.owner.sendWhenSaved(send);
   }
 
-  /** Commits all changes so far, so that a later failure doesn't roll them back. */
-  setCheckpoint(): void {
-    this.state.reminders.checkpoint();
-    let fields: Snapshot | undefined;
-    try {
-      fields = this.state.serializer.snapshot();
-    } catch {
-      // Not this handler's fault. The next capture or move reports the error.
-    }
-    this.checkpoint = { fields, isRolledBack: false };
+  /** Aborts the handler's signal, because the node is shutting down. */
+  interrupt(): void {
+    this.owner.hosted.parts.context.runInAsyncScope(() => this.cancellation.cancel());
   }
 
   /** Called when the handler has set or canceled a reminder. */
@@ -97,41 +92,53 @@ export class ReminderAttempt implements ActingWorker {
    * @param now the monotonic time at which the lease was checked
    */
   async run(now: number): Promise<void> {
-    const { owner, state, reminder } = this;
+    const { owner, state, reminder, message, messageContext } = this;
     const { definition, parts } = owner.hosted;
-    if (definition.concurrency === 1) this.setCheckpoint();
-    const message = state.reminders.messageFor(reminder.pattern);
+    const scope = new CallScope([], this);
+    if (definition.concurrency === 1) state.openCheckpoint(scope, this.snapshot());
     let next: SavedReminder | undefined;
     try {
-      await this.invoke(message, now);
+      await this.invoke(scope, now);
       // Serialize now, so that an unserializable value fails only this reminder, not the others in the same
       // `ReminderTurn`.
-      if (state.durable && this.checkpoint?.fields !== undefined) state.serializer.snapshot();
+      if (state.durable && state.checkpoint?.fields !== undefined) state.serializer.snapshot();
       next = nextOccurrence(reminder, parts.runtime.calendar.wallClock());
     } catch (thrown) {
-      this.fail(thrown);
+      if (messageContext.isCutOff) messageContext.log(thrown);
+      else this.fail(thrown);
     }
     this.isRunning = false;
-    const { failure, checkpoint } = this;
+    const { failure } = this;
     const { reminders } = state;
+    const checkpoint = state.closeCheckpoint();
     const error = failure && handlerFailure(failure.error, parts).error;
     parts.observer?.handlerEnded?.(definition.type, message, now, error);
-    // The handler's timers inherit its scope, but their casts are never rolled back.
-    this.checkpoint = undefined;
     if (owner.isEnded) {
       if (failure) parts.handlerFailed(definition.type, owner.name, reminder.pattern, failure.error);
-    } else if (failure) {
-      if (checkpoint) this.rollBack(checkpoint);
+    } else if (failure || this.isInterrupted) {
+      const cause = `the reminder "${reminder.pattern}" ${failure ? 'failed' : 'was interrupted'}`;
+      checkpoint?.rollBack(cause, this.hasAwaited);
       const current = reminders.get(reminder);
-      reminders.failed(reminder, failure.error, current === reminder || current === this.successor);
+      const isRetried = current === reminder || current === this.successor;
+      if (failure) reminders.failed(reminder, failure.error, isRetried);
+      else reminders.interrupted(reminder, isRetried);
     } else {
       reminders.commit();
       reminders.succeeded(reminder, next);
     }
   }
 
-  private async invoke(message: Message, now: number): Promise<void> {
-    const { owner, reminder } = this;
+  private snapshot(): Snapshot | undefined {
+    try {
+      return this.state.serializer.snapshot();
+    } catch {
+      // Not this handler's fault. The next capture or move reports the error.
+      return undefined;
+    }
+  }
+
+  private async invoke(scope: CallScope, now: number): Promise<void> {
+    const { owner, reminder, messageContext: context } = this;
     const { definition, parts } = owner.hosted;
     const handler = definition.handler(reminder.pattern);
     const instance = owner.liveInstance;
@@ -139,29 +146,14 @@ export class ReminderAttempt implements ActingWorker {
     parts.observer?.dispatching(owner.name, definition.type, owner.fence, now);
     const rules = { root: 'data', instances: 'flatten', maxBytes: parts.maxPayloadBytes } as const;
     const payload = parts.codec.copy(reminder.data, rules);
-    const context = new MessageContext(message, owner);
-    context.reminder = reminder;
-    const scope = new CallScope([], this);
     try {
-      await context.run(scope, handler.invoke, instance, payload);
+      const result = context.run(scope, handler.invoke, instance, payload);
+      this.hasAwaited = isThenable(result);
+      await result;
     } finally {
       scope.end();
       await context.running;
       context.finish();
-    }
-  }
-
-  private rollBack(checkpoint: Checkpoint): void {
-    const { state } = this;
-    const { fields } = checkpoint;
-    checkpoint.isRolledBack = true;
-    state.reminders.rollBack();
-    this.owner.readers?.stateReplaced();
-    try {
-      if (fields) state.serializer.restoreSnapshot(fields);
-    } catch (error) {
-      // `unpack` threw, so only a restart can discard the attempt's changes.
-      this.owner.context.fail(error as Error);
     }
   }
 }

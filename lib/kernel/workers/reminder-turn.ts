@@ -46,6 +46,7 @@ export class ReminderTurn implements Outgoing {
     const { owner, state, reminders } = this;
     const { durable } = state;
     owner.isMidHandler = owner.hosted.definition.concurrency === 1;
+    reminders.hasExclusiveTurn = owner.isMidHandler;
     this.takeSuspects();
     if (durable && this.marked.length > 0) await this.saveMarkers(durable);
     // The call that set a reminder is retried if its revision is lost, and then sets one with another message ID.
@@ -59,15 +60,16 @@ export class ReminderTurn implements Outgoing {
       this.attempted.push(reminder);
       // With `concurrency` above 1, the next turn starts while this one is still running.
       reminders.requestTurn();
-      await state.attempt(new ReminderAttempt(owner, state, reminder), now);
-      reminders.release(reminder);
+      const attempt = new ReminderAttempt(owner, state, reminder);
+      await state.attempt(attempt, now);
+      if (!attempt.isInterrupted) reminders.release(reminder);
     }
     for (const reminder of this.marked) reminders.release(reminder);
-    reminders.requestTurn();
     // The mailbox counts a turn as one message, so it would run many turns before yielding to the event loop.
     if (this.attempted.length > 1)
       await new Promise<void>((resolve) => owner.hosted.parts.runtime.defer(resolve));
-    owner.isMidHandler = false;
+    owner.isMidHandler = reminders.hasExclusiveTurn = false;
+    reminders.requestTurn();
     if (!owner.isEnded) durable?.handlerEnded(this, owner.hosted.hasUnserializableFields);
     owner.readers?.stateSettled();
   }

@@ -54,6 +54,10 @@ type ReminderName = Pick<SavedReminder, 'pattern' | 'key'>;
 export class Reminders {
   /** The message that holds the due reminders' place in the mailbox. Set only while it's queued. */
   placeholder: Message | undefined;
+  /** True while a `ReminderTurn` runs with `concurrency: 1`. The next one lines up behind the messages that arrive. */
+  hasExclusiveTurn = false;
+  /** The attempts in progress. */
+  readonly attempts = new Set<{ interrupt(): void }>();
   private readonly byId = new Map<string, SavedReminder>();
   /** Due reminders, latest first. Some may have been canceled or replaced since. */
   private due: SavedReminder[] = [];
@@ -220,7 +224,15 @@ export class Reminders {
    */
   needsMarker(reminder: SavedReminder): boolean {
     const isSuspect = reminder.crashes !== undefined || this.overdueAtStart?.has(reminder) === true;
-    return isSuspect && this.owner.hosted.isDurable;
+    const { isDurable, parts } = this.owner.hosted;
+    return isSuspect && isDurable && !parts.isStopping();
+  }
+
+  /** Removes all `isRunning` markers, because a graceful shutdown isn't a crash. Returns false if there were none. */
+  removeMarkers(): boolean {
+    const marked = [...this.taken].filter(([, isMarked]) => isMarked);
+    for (const [reminder] of marked) this.taken.set(reminder, false);
+    return marked.length > 0;
   }
 
   /**
@@ -257,10 +269,24 @@ export class Reminders {
     this.report(retry, truncate(messageOf(error), MAX_REASON_CHARS));
   }
 
+  /**
+   * Reports an attempt that a drain has cut off. The reminder stays reserved, so that only the next activation runs it.
+   *
+   * @param isRetried see `failed`
+   */
+  interrupted(reminder: SavedReminder, isRetried: boolean): void {
+    const { name, hosted } = this.owner;
+    if (isRetried) this.put(reminder);
+    if (hosted.parts.rollbackWarnings.allows(name, hosted.parts.runtime.now()))
+      hosted.parts.logger.warn(
+        `The shutdown interrupted the reminder "${reminder.pattern}" of "${name}". It runs again when the worker next starts`,
+      );
+  }
+
   /** Adds the placeholder message to the mailbox if reminders are due. */
   requestTurn(): void {
     const { owner } = this;
-    if (this.placeholder || owner.isEnded || !this.peek()) return;
+    if (this.placeholder || this.hasExclusiveTurn || owner.isEnded || !this.peek()) return;
     this.placeholder = this.messageFor('');
     owner.queueTurn(this.placeholder);
   }

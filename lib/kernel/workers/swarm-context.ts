@@ -27,9 +27,11 @@ export abstract class SwarmContext {
    */
   abstract readonly deadline: number | undefined;
   /**
-   * Aborted when the caller cancels or times out, or when this activation stops. In a stream, it's also aborted if
-   * the node needs the handler to return so that it can shut down. It's never aborted after the handler has
-   * finished.
+   * Aborted when the caller cancels or times out, or when this activation stops. In a stream or a reminder, it's
+   * also aborted if the node needs the handler to return so that it can shut down. It's never aborted after the
+   * handler has finished.
+   *
+   * If a reminder or a call with an `idempotencyKey` has read the signal and is aborted, its changes are rolled back.
    */
   abstract readonly signal: AbortSignal;
   /**

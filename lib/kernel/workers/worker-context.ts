@@ -50,8 +50,8 @@ export abstract class WorkerContext {
    * Resolves immediately with `durability: 'moves'`, or with `'backup'` if there is no other node. Counts as
    * activity for `idleMs`.
    *
-   * @throws NodeUnavailableError if this activation has stopped, another activation may be running, or the
-   * save isn't confirmed within the module's `callTimeoutMs`
+   * @throws NodeUnavailableError if this activation has stopped, another activation may be running, the save
+   * isn't confirmed within the module's `callTimeoutMs`, or it was waiting for a handler that was then rolled back
    */
   abstract save(): Promise<void>;
   /**

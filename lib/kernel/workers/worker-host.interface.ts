@@ -180,7 +180,7 @@ export interface WorkerHost {
    *
    * Rejects with any error from the hook, or with:
    *
-   * - `TypeError` if the hook didn't return a decision.
+   * - `TypeError` if the hook returned a value that isn't a decision.
    * - `UnserializableError` or `PayloadTooLargeError` if the state can't be serialized or is too large.
    * - `OperationTimeoutError` after `timeoutMs`.
    * - `WorkerNotFoundError` or `NodeUnavailableError` if the worker stops.
@@ -249,6 +249,13 @@ export interface WorkerHost {
   allowMessagesUntil(type: string, until: number, underLease: boolean): void;
   /** Asks all streaming handlers to return, fails their streams, and rejects new ones. Used late in a drain. */
   interruptStreams(): void;
+  /**
+   * Aborts the signals of running reminders, which then wait for their worker's next activation. From now on, a
+   * reminder that is cut off doesn't count as a crash. Used late in a drain.
+   */
+  interruptReminders(): void;
+  /** True if the worker is in the middle of a message or a reminder. */
+  runsHandler(name: string): boolean;
   /** Returns the instance of a running worker. */
   instanceOf(name: string): object | undefined;
   /** Returns the name of any worker that is running a handler, waiting for a save, or stopping. */

@@ -58,6 +58,20 @@ describe('a due reminder that is waiting to run', () => {
     expect([runs, worker.saved().log]).toEqual([[1_100], ['new']]);
   });
 
+  it('lets a message that arrived during the previous attempt go first', async () => {
+    let handledAt: number | undefined;
+    await start(() => worker.wait(1_000), {
+      note: (_, __, ctx) => (handledAt = ctx.worker.now() - startedAt),
+    });
+    worker.context().remind('ring', { inMs: 0, key: 'a' });
+    worker.context().remind('ring', { inMs: 0, key: 'b' });
+    worker.context().remind('ring', { inMs: 200, key: 'c' });
+    await worker.advance(500);
+    worker.send('note');
+    await worker.advance(MINUTE);
+    expect([handledAt, runs]).toEqual([1_000, [0, 1_000, 2_000]]);
+  });
+
   it('is not rejected by a full mailbox', async () => {
     await start();
     worker.context().remind('ring', { inMs: 50 });

@@ -98,7 +98,7 @@ describe("a worker's outgoing messages and registry changes", () => {
     await finish();
     await host.mergeState('lamp', encode(1), 1_000);
     await host.pause('lamp', 1_000);
-    await expect(host.packState('lamp', 1_000)).rejects.toThrow('resume(state)');
+    await host.packState('lamp', 1_000);
     const ended = host.stop('lamp', 'stopped');
     await ended.completion;
     await start('lamp', undefined, { state: encode(1) });
@@ -114,7 +114,7 @@ describe("a worker's outgoing messages and registry changes", () => {
     await scheduler.advance(LEASE_MS + 0.001);
     await finish();
     await host.pause('lamp', 1_000);
-    await expect(host.packState('lamp', 1_000)).rejects.toThrow('resume(state)');
+    await host.packState('lamp', 1_000);
     extend();
     host.resume('lamp');
     await scheduler.advance(0);

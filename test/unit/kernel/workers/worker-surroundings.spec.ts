@@ -28,7 +28,7 @@ it('runs worker code outside the async context of the request that triggered it'
   await request.run('of a merge', () => host.mergeState('lamp', encode(1), 1_000));
   await request.run('of a move', async () => {
     await host.pause('lamp', 1_000);
-    await expect(host.packState('lamp', 1_000)).rejects.toThrow('resume(state)');
+    await host.packState('lamp', 1_000);
   });
   await request.run('of the last', () => host.stop('lamp', 'stopped').completion);
   const phases = ['create', 'start', 'start, later', 'end', 'handler', 'conflict', 'begin', 'abort', 'die'];
