@@ -2,9 +2,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { compilePage } from '../../package/support/compiled-page.js';
 import { ServerProcess } from '../../package/support/server-process.js';
+import { eventually } from '../../support/eventually.js';
+import { SENTRY_FILES } from './sentry-probe.js';
 
 /** Adds a controller and a worker to the example that EXAMPLE names. */
 const MAIN = `
@@ -72,7 +74,7 @@ let discoveryFolder: string;
 let servers: ServerProcess[] = [];
 
 beforeAll(async () => {
-  folder = await compilePage('docs/context.md', { 'src/main.ts': MAIN });
+  folder = await compilePage('docs/context.md', { 'src/main.ts': MAIN, ...SENTRY_FILES });
 });
 afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => server.end()));
@@ -80,10 +82,10 @@ afterEach(async () => {
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-async function start(EXAMPLE: string) {
+async function start(EXAMPLE: string, script = 'src/main.js') {
   discoveryFolder = await mkdtemp(join(tmpdir(), 'swarm-context-'));
   const settings = { EXAMPLE, TMPDIR: discoveryFolder, NODE_ENV: 'e2e' };
-  servers = await Promise.all([1, 2].map(() => ServerProcess.start('src/main.js', folder, settings)));
+  servers = await Promise.all([1, 2].map(() => ServerProcess.start(script, folder, settings)));
   await Promise.all(servers.map((server) => server.printed(/^listening on port \d+$/m)));
   const [web, other] = servers as [ServerProcess, ServerProcess];
   const get = async <T>(path: string, headers: Record<string, string> = {}) => {
@@ -122,4 +124,35 @@ it('handles calls with openTelemetry() before an SDK is registered', async () =>
   const { get, names } = await start('traced');
   const { local, remote } = await names('relay-');
   expect(await get(`relay/${remote},${local}`)).toHaveLength(3);
+});
+
+describe('Sentry', () => {
+  interface Scope {
+    readonly trace: string;
+    readonly user?: string;
+  }
+
+  it.each(['recipe', 'spans'])('gets traces, users, and errors right: %s', async (example) => {
+    const { web, other, get } = await start(example, 'src/sentry-main.js');
+    const seenBy = async (server: ServerProcess): Promise<unknown> =>
+      (await server.request('GET', 'seen')).json();
+
+    const place = () => get<{ caller: Scope; handler: Scope }>('call/place');
+    const replies = [await place(), await place()];
+    for (const { caller, handler } of replies)
+      expect([caller, handler]).toEqual([{ trace: expect.stringMatching(/^\w{32}$/) }, caller]);
+    expect(replies[0]!.caller.trace).not.toBe(replies[1]!.caller.trace);
+    expect(await get('call/find')).toBe(404);
+    // The handler's user hasn't leaked, and the 404 wasn't captured.
+    for (const server of [web, other]) expect(await seenBy(server)).toEqual({ events: [], warnings: [] });
+
+    const { trace } = await get<Scope>('cast/fail');
+    const event = {
+      exception: { values: [{ type: 'RangeError', value: 'out of stock' }] },
+      user: { id: 'grace' },
+      // With inheritAppConfig, Sentry's filter captures the error before onError does.
+      contexts: { trace: { trace_id: trace }, ...(example === 'recipe' && { worker: { kind: 'cast' } }) },
+    };
+    await eventually(async () => expect(await seenBy(other)).toMatchObject({ events: [event] }));
+  });
 });
