@@ -7,11 +7,13 @@ declare const brand: unique symbol;
  *
  * Only the library creates instances. This is a class so that it can appear in the signatures of decorated
  * methods.
+ *
+ * @typeParam W the worker's class. With it, the patterns and data of reminders are type-checked.
  */
-export abstract class SwarmContext {
+export abstract class SwarmContext<W = unknown> {
   declare private readonly [brand]: 'swarm';
   /** The context of the worker that is handling the message. */
-  abstract readonly worker: WorkerContext;
+  abstract readonly worker: WorkerContext<W>;
   /**
    * How the message was sent, so that a guard can tell the worker's own reminders from callers. A publish is a
    * `'cast'`. The handler of a live query, or of a feed's snapshot, runs as a `'subscription'`.

@@ -1,3 +1,4 @@
+import type { HandlerOf, MessageArgs } from './handler-types.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder-time.js';
 
 /**
@@ -6,8 +7,10 @@ import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder
  *
  * Only the library creates instances. This is a class so that it can appear in the signatures of decorated
  * methods.
+ *
+ * @typeParam W the worker's class. With it, the patterns and data of reminders are type-checked.
  */
-export abstract class WorkerContext {
+export abstract class WorkerContext<W = unknown> {
   /** The name under which the worker is registered. */
   abstract readonly name: string;
   /** The ID of the node that is running the worker. */
@@ -81,12 +84,16 @@ export abstract class WorkerContext {
    * @throws UnserializableError or PayloadTooLargeError if `data` can't be serialized or is too large
    * @throws RangeError if `when` is invalid
    */
-  abstract remind(pattern: string, when: ReminderTime | ReminderSchedule, data?: unknown): void;
+  abstract remind<K extends HandlerOf<W>>(
+    pattern: K,
+    when: ReminderTime | ReminderSchedule,
+    ...data: MessageArgs<W, K>
+  ): void;
   /**
    * Cancels the reminder with the given pattern and key. A reminder that is already due can be canceled until
    * its handler starts. Does nothing if there's no such reminder.
    */
-  abstract cancelReminder(pattern: string, key?: string): void;
+  abstract cancelReminder(pattern: HandlerOf<W>, key?: string): void;
   /**
    * Returns this worker's pending reminders, earliest first. Inside a reminder's handler, that reminder is
    * listed only if it repeats, with the time of its next occurrence.
