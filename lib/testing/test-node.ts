@@ -13,6 +13,7 @@ import { TEST_PARTS, type TestParts } from '../nest/module/test-parts.js';
 import { KernelNode } from '../kernel/assembly/kernel-node.js';
 import type { SwarmModuleOptions } from '../nest/options/swarm-options.js';
 import { type Address, addressKey } from '../protocol/node-info.js';
+import type { PayloadCodec } from '../common/payload/payload.interface.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
 import { type StateStore, WorkerStore } from '../stores/index.js';
 import type { WorkerHost } from '../kernel/workers/worker-host.interface.js';
@@ -52,6 +53,7 @@ export interface TestNodeSettings extends Pick<TestParts, 'adaptWorker'> {
 interface NodeParts {
   readonly kernel: KernelNode;
   readonly host: WorkerHost;
+  readonly codec: PayloadCodec;
   readonly store: WorkerStore | undefined;
 }
 
@@ -81,10 +83,10 @@ export class TestNode {
       ...(adaptWorker && { adaptWorker }),
       nodeBuilt: (stop) => (stopNode = stop),
       createKernel: (options, given) => {
-        const { host, store } = given;
+        const { host, codec, store } = given;
         if (store) world.useStore(store);
         const kernel = new KernelNode(options, { ...given, store: store && untilCrash(store, runtime) });
-        built = { kernel, host, store: store && new WorkerStore(store, options.cluster, runtime) };
+        built = { kernel, host, codec, store: store && new WorkerStore(store, options.cluster, runtime) };
         return kernel;
       },
     };
@@ -110,6 +112,22 @@ export class TestNode {
   /** True if the node or the network has tasks queued for the next tick. */
   get hasDeferredTasks(): boolean {
     return this.runtime.hasDeferredTasks || this.settings.world.runtime.hasDeferredTasks;
+  }
+
+  /**
+   * Makes a worker's next activation restore these fields. They bypass the store, which not every class uses.
+   *
+   * @throws UnserializableError
+   */
+  restoreAtNextStart(name: string, state: Record<string, unknown>): void {
+    const { host, codec } = this.parts;
+    const fields = codec.encode(state, { root: 'state', instances: 'refuse', maxBytes: Infinity });
+    const start = host.start.bind(host);
+    host.start = (spec) => {
+      if (spec.name !== name) return start(spec);
+      host.start = start;
+      return start({ ...spec, fields, revision: 1 });
+    };
   }
 
   /**

@@ -3,7 +3,6 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { LoggerService, LogLevel, ModuleMetadata, Type } from '@nestjs/common';
 import { AlreadyRegisteredError, ShuttingDownError } from '../common/errors/index.js';
-import type { Kernel } from '../kernel/assembly/kernel.interface.js';
 import { listOf } from '../kernel/assembly/pending-reminders.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import type { StartArgs } from '../nest/services/message-types.js';
@@ -16,6 +15,7 @@ import { SwarmModule } from '../swarm.module.js';
 import type { PendingReminder } from '../kernel/workers/reminder-time.js';
 import type { WorkerDefinition } from '../kernel/workers/worker-definition.interface.js';
 import { isProvidedBy } from './is-provided-by.js';
+import { LastingHolder } from './lasting-holder.js';
 import { pendingWorkIn } from './pending-work.js';
 import { TestNode, type TestNodeSettings } from './test-node.js';
 import { TestWorld } from './test-world.js';
@@ -23,8 +23,10 @@ import { type AdvanceOptions, TimeTravel } from './time-travel.js';
 
 /** A worker under test, as returned by `createTestWorker`. */
 export interface TestWorker<W> {
-  /** A ref for sending messages to the worker. It stays valid across `restart()`. */
+  /** A ref for sending messages to the worker. It stays valid across `restart()`, and its subscriptions continue. */
   readonly ref: WorkerRef<W>;
+  /** For reaching the other workers in `providers`. Like `ref`, it and its refs stay valid across `restart()`. */
+  readonly registry: SwarmRegistry;
   /** The current instance of the worker class, or `undefined` if the worker is asleep or has stopped. */
   readonly instance: W | undefined;
   /** Returns the worker's pending reminders, earliest first, without waking it. */
@@ -48,6 +50,12 @@ export interface TestWorkerOptions extends Pick<ModuleMetadata, 'imports' | 'pro
    * @default 'test-worker'
    */
   readonly name?: string | undefined;
+  /**
+   * Saved fields to start from, by saved name and in packed form, as if an earlier version had stored them.
+   *
+   * @default none, so the worker starts for the first time
+   */
+  readonly state?: Record<string, unknown> | undefined;
   /**
    * The logger for Nest and the swarm. Nest's logger is global, so this setting affects the whole process.
    *
@@ -77,7 +85,14 @@ export async function createTestWorker<W>(
     ? [options?: TestWorkerOptions & { readonly args?: StartArgs<W> }]
     : [options: TestWorkerOptions & { readonly args: StartArgs<W> }]
 ): Promise<TestWorker<W>> {
-  const { name = 'test-worker', args, imports = [], providers = [], logger = ['error'] } = options ?? {};
+  const {
+    name = 'test-worker',
+    args,
+    state,
+    imports = [],
+    providers = [],
+    logger = ['error'],
+  } = options ?? {};
   const type = typeNameOf(worker);
   const store = memoryStore();
   const isImported = await isProvidedBy(imports, worker);
@@ -94,6 +109,7 @@ export async function createTestWorker<W>(
   };
   const node = await TestNode.boot(settings);
   try {
+    if (state) node.restoreAtNextStart(name, state);
     await node.app.get(SwarmRegistry).register(name, type, args);
   } catch (error) {
     await node.app.close();
@@ -111,25 +127,10 @@ function forOneNode(definition: WorkerDefinition): WorkerDefinition {
   return { ...definition, labels: undefined, strategy: undefined, isStored, isBackedUp: false };
 }
 
-/**
- * A `KernelHolder` that always returns the current application's kernel, so that a ref survives `restart()`.
- */
-class CurrentKernel extends KernelHolder {
-  constructor(private readonly current: () => Kernel) {
-    super();
-  }
-
-  override get kernel(): Kernel {
-    return this.current();
-  }
-
-  override kernelIfBuilt(): Kernel {
-    return this.current();
-  }
-}
-
 class RunningTestWorker<W> implements TestWorker<W> {
   readonly ref: WorkerRef<W>;
+  readonly registry: SwarmRegistry;
+  private readonly holder: LastingHolder;
   private readonly time: TimeTravel;
   private restarting: Promise<unknown> = Promise.resolve();
   private closing: Promise<void> | undefined;
@@ -141,7 +142,10 @@ class RunningTestWorker<W> implements TestWorker<W> {
     private node: TestNode,
     private readonly settings: TestNodeSettings,
   ) {
-    this.ref = new WorkerRefs(new CurrentKernel(() => this.node.parts.kernel)).of({ name, type });
+    this.holder = new LastingHolder(node.app.get(KernelHolder));
+    const refs = new WorkerRefs(this.holder);
+    this.ref = refs.of({ name, type });
+    this.registry = new SwarmRegistry(this.holder, refs);
     this.time = new TimeTravel({
       calendar: settings.world.calendar,
       nodes: () => (this.closing ? [] : [this.node]),
@@ -183,12 +187,23 @@ class RunningTestWorker<W> implements TestWorker<W> {
 
   private async crashAndBoot(): Promise<void> {
     if (this.closing) throw new ShuttingDownError();
+    const { subscriptions } = this.holder;
+    subscriptions.suspend();
+    try {
+      await this.replaceNode();
+    } finally {
+      subscriptions.resume(this.node.parts.kernel);
+    }
+  }
+
+  private async replaceNode(): Promise<void> {
     const { name, type, args } = this;
     const { host } = this.node.parts;
     // A stateless worker isn't in the store, so register it again, as failover would in a real cluster.
     const wasRunning = host.has(name) && host.definition(type)?.supervision?.restart !== 'temporary';
     await this.node.crash();
     this.node = await TestNode.boot(this.settings);
+    this.holder.replace(this.node.app.get(KernelHolder));
     const { kernel } = this.node.parts;
     if (!wasRunning && !(await kernel.locate(name, {}))) return;
     // If the name is in the store, this starts the stored registration instead of a new one.

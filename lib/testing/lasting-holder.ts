@@ -1,0 +1,47 @@
+import { defer } from 'rxjs';
+import type { Kernel, RegistryRow, RowFilter } from '../kernel/assembly/kernel.interface.js';
+import type { WorkerDefinition } from '../kernel/workers/worker-definition.interface.js';
+import { KernelHolder } from '../nest/services/kernel-holder.js';
+import { LastingSubscriptions } from './lasting-subscriptions.js';
+
+/** A `KernelHolder` that delegates to the current application, so that refs and services survive `restart()`. */
+export class LastingHolder extends KernelHolder {
+  override readonly registryChanges: KernelHolder['registryChanges'] = defer(
+    () => this.current.registryChanges,
+  );
+  readonly subscriptions: LastingSubscriptions;
+  private readonly lasting: Kernel;
+
+  constructor(private current: KernelHolder) {
+    super();
+    const subscriptions = (this.subscriptions = new LastingSubscriptions(current.kernel));
+    this.lasting = new Proxy(current.kernel, {
+      get: (_, key) => {
+        const target = key === 'subscribe' ? subscriptions : this.current.kernel;
+        const member: unknown = Reflect.get(target, key);
+        return typeof member === 'function' ? (member.bind(target) as unknown) : member;
+      },
+    });
+  }
+
+  /** Call this once a new application has started. */
+  replace(holder: KernelHolder): void {
+    this.current = holder;
+  }
+
+  override get kernel(): Kernel {
+    return this.lasting;
+  }
+
+  override kernelIfBuilt(): Kernel {
+    return this.lasting;
+  }
+
+  override rowsIfStarted(filter: RowFilter): RegistryRow[] {
+    return this.current.rowsIfStarted(filter);
+  }
+
+  override definitionFor(instance: object): WorkerDefinition {
+    return this.current.definitionFor(instance);
+  }
+}
