@@ -177,7 +177,8 @@ describe.each([
     const seen = watch(ref.stream('untilAborted', undefined, { signal: controller.signal }));
     await eventually(() => expect(seen.items).toEqual(['deadline undefined']));
     controller.abort('enough');
-    expect([seen.end, await ref.call('getDrafts'), errors]).toEqual(['enough', 1, []]);
+    await eventually(() => expect(seen.end).toBe('enough'));
+    expect([await ref.call('getDrafts'), errors]).toEqual([1, []]);
   });
 });
 
@@ -287,7 +288,7 @@ describe('a stream', () => {
       return after.call(this, ms === timeoutMs / 2 ? 100 : ms, task);
     };
     expect(await swarm(1).drain({ timeoutMs })).toMatchObject({ moved: 1, left: [] });
-    expect(seen.end).toBeInstanceOf(NodeUnavailableError);
+    await eventually(() => expect(seen.end).toBeInstanceOf(NodeUnavailableError));
     expect(await ref.call('getDrafts')).toBe(1);
   });
 
@@ -296,10 +297,8 @@ describe('a stream', () => {
     const seen = watch(ref.stream('peek'));
     await eventually(() => expect(seen.items).toHaveLength(1));
     await swarm(1).drain({ timeoutMs: 600_000 });
-    expect(seen.end).toMatchObject({
-      code: 'ERR_SWARM_NODE_UNAVAILABLE',
-      message: expect.stringContaining('drained'),
-    });
+    const failure = { code: 'ERR_SWARM_NODE_UNAVAILABLE', message: expect.stringContaining('drained') };
+    await eventually(() => expect(seen.end).toMatchObject(failure));
   });
 
   it('can be relayed by another worker, and is canceled through it', async () => {

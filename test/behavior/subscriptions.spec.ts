@@ -260,7 +260,7 @@ describe('a subscription', () => {
     await ref.call('follow', nameOn(2));
     await eventually(() => expect(story).toEqual(['size 0']));
     await registry(0).unregister(ref.name);
-    expect(story).toEqual(['size 0', 'completed']);
+    await eventually(() => expect(story).toEqual(['size 0', 'completed']));
     await allClosed(1, 2);
   });
 

@@ -1,6 +1,7 @@
 // The sending ends of this node's channels. A channel queues its items, sends them in batches as far as the
 // reader's window allows, and outlives its activation until the queue is empty.
 import { MailboxFullError, type SwarmError } from '../../common/errors/index.js';
+import { runSliced } from '../../common/runtime/slices.js';
 import {
   FrameKind,
   type StreamCreditFrame,
@@ -34,7 +35,8 @@ export class ChannelWriters {
   private count = 0;
   private readonly byReader = new Map<NodeId, Map<number, ChannelWriter>>();
   /** The channels to flush at the end of the tick. */
-  private due = new Set<ChannelWriter>();
+  private readonly due = new Set<ChannelWriter>();
+  private isFlushDue = false;
 
   constructor(readonly parts: StreamParts) {}
 
@@ -79,8 +81,10 @@ export class ChannelWriters {
   }
 
   flushSoon(channel: ChannelWriter): void {
-    if (this.due.size === 0) this.parts.runtime.deferLast(this.flushDue);
     this.due.add(channel);
+    if (this.isFlushDue) return;
+    this.isFlushDue = true;
+    this.parts.runtime.deferLast(this.flushDue);
   }
 
   remove({ reader, id }: ChannelWriter): void {
@@ -91,9 +95,11 @@ export class ChannelWriters {
   }
 
   private readonly flushDue = (): void => {
-    const { due } = this;
-    this.due = new Set();
-    for (const channel of due) channel.flush();
+    const flush = (channel: ChannelWriter): void => {
+      this.due.delete(channel);
+      channel.flush();
+    };
+    runSliced(this.parts.runtime, this.due, flush, () => (this.isFlushDue = false));
   };
 }
 

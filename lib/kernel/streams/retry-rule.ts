@@ -31,12 +31,12 @@ const UNAVAILABLE = [
  * @param row the name's row in the local registry
  */
 export function afterFailedRequest(
-  { hasStarted, registration }: Pick<Subscriber, 'hasStarted' | 'registration'>,
+  { isAccepted, registration }: Pick<Subscriber, 'isAccepted' | 'registration'>,
   error: Error,
   row: Row | undefined,
 ): 'retry' | 'end' | 'fail' {
   // The first request fails like a call, except that a lost connection is no reason to give up.
-  if (!hasStarted) return error instanceof NodeUnavailableError ? 'retry' : 'fail';
+  if (!isAccepted) return error instanceof NodeUnavailableError ? 'retry' : 'fail';
   if (error instanceof WorkerNotFoundError) return 'end';
   const isUnavailable = UNAVAILABLE.some((type) => error instanceof type);
   if (isUnavailable && !row?.isBlocked && !(error instanceof OutdatedHostError)) return 'retry';

@@ -3,17 +3,11 @@ import { type SwarmError, WorkerNotFoundError } from '../../common/errors/index.
 import { areSameBytes } from '../../common/payload/state-bytes.js';
 import { weightOf, WINDOW_WEIGHT } from '../../protocol/stream-window.js';
 import type { WorkerStarter } from '../messaging/outgoing-call.js';
+import type { SharedItem } from './shared-item.js';
 import type { StreamHandle, StreamObserver } from './stream-observer.interface.js';
 
 /** The weight of unread items at which a subscriber stops receiving events: 4 MiB, or 1,024 small items. */
 const MAX_UNREAD_WEIGHT = 4 * WINDOW_WEIGHT;
-
-/** An item that all subscribers on a node share. */
-export interface SharedItem {
-  readonly position: number;
-  readonly body: Uint8Array;
-  readonly value: unknown;
-}
 
 /** The handler that produces a subscriber's snapshots. */
 export interface SnapshotSource {
@@ -38,6 +32,8 @@ export class Subscriber implements StreamHandle {
   position = Infinity;
   /** The registration that the subscriber follows. Set by the first snapshot. */
   registration: string | undefined;
+  /** True once the worker has accepted a request. From then on, the subscriber waits for it without a deadline. */
+  isAccepted = false;
   /** True once the first snapshot has been delivered. */
   hasStarted = false;
   /** True if events were dropped because the observer was too slow. It gets a snapshot once it has caught up. */
@@ -52,7 +48,7 @@ export class Subscriber implements StreamHandle {
   private last: Uint8Array | undefined;
 
   /**
-   * @param starter creates the worker if necessary. Cleared by the first snapshot.
+   * @param starter creates the worker if necessary. Cleared once a request is accepted.
    * @param report called for the first snapshot, or for an error before it
    */
   constructor(
@@ -72,7 +68,7 @@ export class Subscriber implements StreamHandle {
     if (!this.hasStarted && !this.isOver) this.report(undefined);
     this.hasStarted = true;
     this.hasGap = false;
-    this.starter = this.workerFailure = undefined;
+    this.workerFailure = undefined;
     return this.deliver('snapshot', item);
   }
 
@@ -109,13 +105,15 @@ export class Subscriber implements StreamHandle {
     else this.observer.complete();
   }
 
-  private deliver(type: 'snapshot' | 'event', { body, value }: SharedItem): void {
+  private deliver(type: 'snapshot' | 'event', item: SharedItem): void {
     if (this.isOver) return;
+    const { body } = item;
     if (this.isLive) {
       if (this.last && areSameBytes(this.last, body)) return;
       this.last = body;
     }
     const weight = weightOf(body);
+    const value = item.take();
     if (!this.observer.next(this.isLive ? value : { type, data: value }, weight)) this.unreadWeight += weight;
   }
 }

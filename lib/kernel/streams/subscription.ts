@@ -16,15 +16,10 @@ import type { WorkerStarter } from '../messaging/outgoing-call.js';
 import { MAX_BUFFER_BYTES } from '../workers/readers/channel.interface.js';
 import type { ChannelReader, ChannelReaders } from './channel-readers.js';
 import { afterFailedRequest } from './retry-rule.js';
+import { SharedItem } from './shared-item.js';
 import type { StreamObserver } from './stream-observer.interface.js';
 import type { ReaderKind, StreamParts } from './stream-parts.js';
-import {
-  type ReportOutcome,
-  type SharedItem,
-  type SnapshotSource,
-  Subscriber,
-  type SubscriberOwner,
-} from './subscriber.js';
+import { type ReportOutcome, type SnapshotSource, Subscriber, type SubscriberOwner } from './subscriber.js';
 
 /** The first and the longest backoff between failed requests. */
 const RETRY_MS = 10;
@@ -32,6 +27,8 @@ const MAX_RETRY_MS = 1_000;
 
 /** The number of subscribers that get an event between two `yield`s, which cost more than a typical callback. */
 const SUBSCRIBERS_PER_STEP = 16;
+/** The size from which decoding an event costs more than a `yield`. */
+const LARGE_EVENT_BYTES = 256;
 
 /** The maximum number of snapshot requests in flight. A subscription lowers its limit if they overflow a buffer. */
 const MAX_REQUESTS = 256;
@@ -63,7 +60,8 @@ export class Subscription implements SubscriberOwner {
   private maxRequests = MAX_REQUESTS;
   private reader: ChannelReader | undefined;
   private isRequestScheduled = false;
-  /** The number of requests in a row that have failed, and the last error. */
+  private isSuspended = false;
+  /** The number of requests in a row that have found the worker unavailable, and the last error. */
   private failures = 0;
   private lastError: Error | undefined;
   /** The work in progress, followed by the work that waits for it. */
@@ -117,7 +115,7 @@ export class Subscription implements SubscriberOwner {
     this.isRequestScheduled = true;
     const { runtime } = this.parts;
     const request = (): void => this.enqueue(this.requestSnapshots());
-    if (this.failures === 0) runtime.defer(request);
+    if (this.failures === 0) runtime.deferSlice(request);
     else
       runtime.after(backoffMs(RETRY_MS, this.failures - 1, MAX_RETRY_MS) * (0.5 + runtime.random()), request);
   }
@@ -130,6 +128,12 @@ export class Subscription implements SubscriberOwner {
     if (this.subscribers.size > 0) return;
     this.closeChannel();
     this.closed();
+  }
+
+  /** Stops reading for good, without telling the subscribers. */
+  suspend(): void {
+    this.isSuspended = true;
+    this.closeChannel();
   }
 
   /** Fails all subscribers now, even if items are waiting to be delivered. */
@@ -173,6 +177,7 @@ export class Subscription implements SubscriberOwner {
   }
 
   private requestSnapshot(subscribers: readonly Subscriber[]): void {
+    if (this.isSuspended) return;
     const { runtime, codec, callTimeoutMs } = this.parts;
     const { feed = '', mode } = this;
     const { source, starter } = subscribers[0]!;
@@ -186,9 +191,11 @@ export class Subscription implements SubscriberOwner {
     const call = { pattern, data: codec.decode(source.data), timeoutMs: undefined, chain: [], starter };
     reader.request({ mode, snapshot, feed, hasHandler: source.pattern !== undefined }, call).then(
       () => {
+        if (!this.requests.has(snapshot)) return;
         // The snapshot is missing if a link broke, or if the request reached another host than the channel's.
-        if (this.requests.has(snapshot))
-          request.timer = runtime.after(callTimeoutMs, () => reader.end('interrupted', undefined));
+        request.timer = runtime.after(callTimeoutMs, () => reader.end('interrupted', undefined));
+        // A live query's first result waits for the worker's running handler, however long that takes.
+        if (mode === 'live') for (const subscriber of subscribers) this.accept(subscriber);
       },
       (error: Error) => reader.isOpen && this.enqueue(this.requestFailed(snapshot, error)),
     );
@@ -211,7 +218,7 @@ export class Subscription implements SubscriberOwner {
     for (const [snapshot, position, body] of items) {
       let item: SharedItem;
       try {
-        item = { position, body, value: this.parts.codec.decode(body) };
+        item = new SharedItem(this.parts.codec, position, body);
       } catch (error) {
         return this.fail(error as Error);
       }
@@ -227,10 +234,11 @@ export class Subscription implements SubscriberOwner {
       if (request.eventBytes <= 4 * MAX_BUFFER_BYTES) continue;
       for (const subscriber of this.takeRequest(snapshot)?.subscribers ?? []) this.needsSnapshot(subscriber);
     }
+    const perStep = item.body.length < LARGE_EVENT_BYTES ? SUBSCRIBERS_PER_STEP : 1;
     let count = 0;
     for (const subscriber of this.subscribers) {
       subscriber.event(item);
-      if (++count % SUBSCRIBERS_PER_STEP === 0) yield;
+      if (++count % perStep === 0) yield;
     }
     yield;
   }
@@ -241,19 +249,25 @@ export class Subscription implements SubscriberOwner {
     this.failures = 0;
     this.lastError = undefined;
     for (const subscriber of request.subscribers) {
-      this.clearDeadline(subscriber);
+      this.accept(subscriber);
       yield subscriber.snapshot(item, reader.registration);
       for (const event of request.events) yield subscriber.event(event);
     }
   }
 
   private *requestFailed(snapshot: number, error: Error): Iterable<void> {
-    if (!this.requests.has(snapshot)) return;
+    const { subscribers } = this.requests.get(snapshot) ?? {};
+    if (!subscribers) return;
     const row = this.parts.rowOf(this.name);
-    this.lastError = error;
-    this.failures++;
-    for (const subscriber of this.takeRequest(snapshot)?.subscribers ?? []) {
-      const step = afterFailedRequest(subscriber, error, row);
+    const steps = subscribers.map((subscriber) => afterFailedRequest(subscriber, error, row));
+    // A rejected subscriber says nothing about the worker's availability, so it must not delay the others.
+    if (steps.includes('retry')) {
+      this.lastError = error;
+      this.failures++;
+    }
+    this.takeRequest(snapshot);
+    for (const [index, subscriber] of subscribers.entries()) {
+      const step = steps[index];
       if (step === 'retry') this.needsSnapshot(subscriber);
       else if (step === 'end') subscriber.registrationEnded();
       else subscriber.finish(error);
@@ -295,6 +309,12 @@ export class Subscription implements SubscriberOwner {
     request?.timer?.cancel();
     this.scheduleRequests();
     return request;
+  }
+
+  private accept(subscriber: Subscriber): void {
+    this.clearDeadline(subscriber);
+    subscriber.isAccepted = true;
+    subscriber.starter = undefined;
   }
 
   private clearDeadline(subscriber: Subscriber): void {

@@ -233,8 +233,9 @@ export class Activation
     this.mailbox.push(placeholder, true);
   }
 
-  mayDispatch(now: number): boolean {
-    return !this.currentPause?.blocksMessages && this.mayHandle(now);
+  mayDispatch(now: number, next?: Message): boolean {
+    if (this.currentPause?.blocksMessages || !this.mayHandle(now)) return false;
+    return !next || !this.readers || this.readers.admitsHandler(now, next);
   }
 
   mayRead(now: number): boolean {
@@ -258,10 +259,7 @@ export class Activation
   }
 
   handle(message: Message, now: number): Promise<void> | void {
-    if (this.fields?.isPlaceholder(message)) {
-      this.readers?.beforeAsyncHandler();
-      return this.fields.runReminders();
-    }
+    if (this.fields?.isPlaceholder(message)) return this.fields.runReminders();
     const { definition } = this.hosted;
     const handler = definition.handler(message.pattern);
     if (!this.instance || !handler || (message.kind === 'call' && handler.accepts === 'event')) {
@@ -291,13 +289,10 @@ export class Activation
     const scope = new CallScope(chain, this);
     const context = new MessageContext(message, this);
     const wasSynchronous = isSynchronous.get(message.pattern);
-    if (stream) stream.scope = scope;
+    stream?.handlerStarts(scope);
     let { invoke } = handler;
     if (definition.concurrency === 1) {
-      if (!wasSynchronous || stream) {
-        this.durable?.captureIfDue();
-        this.readers?.beforeAsyncHandler();
-      }
+      if (!wasSynchronous || stream) this.durable?.captureIfDue();
       invoke = this.fields?.handlerStarts(message, handler, scope) ?? invoke;
       this.isMidHandler = true;
     }
@@ -375,14 +370,14 @@ export class Activation
     if (this.isEnded)
       throw new NodeUnavailableError(services.node, `"${name}" has stopped on this node (${this.endReason})`);
     // During a move, the source node retains the state until this activation has saved it.
-    if (!durable || this.phase === 'arriving') return this.readers?.stateSettled();
+    if (!durable || this.phase === 'arriving') return this.readers?.saved();
     this.sleep?.noteActivity();
     const isDeferred = this.fields?.defersSave === true;
     if (!isDeferred) {
       durable.capture(true);
       this.fields?.setCheckpoint();
-      this.readers?.stateSettled();
     }
+    const queriesUpdated = isDeferred ? undefined : this.readers?.saved();
     const { runtime, saveTimeoutMs } = hosted.parts;
     return new Promise((resolve, reject) => {
       const failed = (why: string) => (): void =>
@@ -400,7 +395,7 @@ export class Activation
         timer.cancel();
         settle();
       };
-      const [send, fail] = [ended(resolve), ended(failed('the worker has stopped'))];
+      const [send, fail] = [ended(() => resolve(queriesUpdated)), ended(failed('the worker has stopped'))];
       if (!isDeferred) return durable.whenSaved(send, fail);
       this.fields?.checkpoint?.addWaitingSave(reject);
       return durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });

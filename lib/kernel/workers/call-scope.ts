@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { messageOf } from '../../common/errors/thrown.js';
+import type { OutgoingStream } from './readers/outgoing-stream.js';
 import type { Effect } from './stale-activation.js';
 import type { WorkerContext } from './worker-context.js';
 
@@ -29,6 +30,8 @@ export interface ActingWorker {
 export class CallScope {
   /** True once the method has returned. No caller is waiting on code that runs later, such as a timer. */
   private hasEnded = false;
+  /** Set if the method is a handler that was called with `ref.stream()`. */
+  declare stream: OutgoingStream | undefined;
 
   constructor(
     private readonly callers: readonly string[],

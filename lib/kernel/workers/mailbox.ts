@@ -26,7 +26,7 @@ export interface MailboxOwner {
    * Returns true if the next message may be handled. Otherwise, the owner must call `schedule` or `handleNow`
    * once messages are allowed again.
    */
-  mayDispatch(now: number): boolean;
+  mayDispatch(now: number, next: Message): boolean;
   /**
    * Runs the message's handler. If this method returns a promise, the promise resolves when the handler no
    * longer counts toward `concurrency`, and never rejects.
@@ -131,7 +131,7 @@ export class Mailbox {
   handleWaiting(): void {
     for (let run = 0; this.canHandleNext; run++) {
       const now = this.runtime.now();
-      if (!this.owner.mayDispatch(now)) break;
+      if (!this.owner.mayDispatch(now, this.waiting![this.head]!)) break;
       if (run === MAX_MESSAGES_PER_RUN || this.scheduler.mustYield(now)) {
         this.compact();
         // Go to the back of the line, so that a mailbox that is never empty can't starve the others.

@@ -228,9 +228,10 @@ export class MessageContext extends SwarmContext {
       hosted.parts.handlerFailed(hosted.definition.type, name, this.pattern, thrown);
   }
 
-  /** True if the error only reports that `signal` was aborted. */
+  /** True if the error only reports that `signal` was aborted, or that the handler's stream has ended. */
   private isOwnAbort(thrown: unknown): boolean {
-    return this.controller?.signal.aborted === true && isAbortError(thrown);
+    const isAborted = this.controller?.signal.aborted || this.message.stream?.hasEndedSource;
+    return isAborted === true && isAbortError(thrown);
   }
 
   /** The application's logger and error tracker may read the request ID or trace ID from the handler's context. */

@@ -76,8 +76,11 @@ export interface HandlerEntry {
 export interface FeedDefinition {
   /** True if events don't wait for the state to be saved. */
   readonly isImmediate: boolean;
-  /** Calls `emit` for each new event of the instance. Returns a function that stops listening. */
-  listen(instance: object, emit: (event: unknown) => void): () => void;
+  /**
+   * Calls `emit` for each new event of the instance, and `failed` for each error of a source that feeds it. Returns a
+   * function that stops listening.
+   */
+  listen(instance: object, emit: (event: unknown) => void, failed: (error: unknown) => void): () => void;
 }
 
 /** Controls whether and how often a worker restarts after a failure. */

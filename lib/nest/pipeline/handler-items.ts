@@ -77,7 +77,10 @@ function fromIterable(
     });
     const stop = async (): Promise<unknown> => iterator.return?.();
     return () => {
-      if (!isDone) context.track(stop().catch((error: unknown) => context.log(error)));
+      if (isDone) return;
+      context.track(stop().catch((error: unknown) => context.log(error)));
+      // A generator can't return while it's waiting for an item of its own.
+      sink.endSources();
     };
   });
 }

@@ -7,6 +7,7 @@ import type { StateField } from '../../kernel/workers/state-field.js';
 import type { FeedDefinition } from '../../kernel/workers/worker-definition.interface.js';
 import type { SwarmFeedOptions } from '../decorators/swarm-feed.decorator.js';
 import { type DecoratedField, FEED_METADATA } from '../decorators/worker-metadata.js';
+import { keepOpen } from './open-subject.js';
 import { placeOf, prototypesOf } from './state-fields.js';
 
 /** Returns a class's feeds, including inherited ones, and an error message for each invalid use of `@SwarmFeed`. */
@@ -56,22 +57,22 @@ function feedProblem(
 function feedOf(place: string, key: string, { immediate = false }: SwarmFeedOptions): FeedDefinition {
   return {
     isImmediate: immediate,
-    listen(instance, emit) {
+    listen(instance, emit, failed) {
       const subject = (instance as Readonly<Record<string, unknown>>)[key];
       if (!isObservable(subject))
         throw new SwarmConfigurationError(
           [`${place} has @SwarmFeed(), but isn't a Subject; initialize it with new Subject()`],
           "the worker can't start",
         );
+      const release = keepOpen(subject, failed);
       // A BehaviorSubject or ReplaySubject emits its earlier values while it's being subscribed to.
       let isReplaying = true;
-      const subscription = subject.subscribe({
-        next: (value) => isReplaying || emit(value),
-        // Only the end of the worker ends a feed. Without a listener, RxJS would throw the error globally.
-        error: () => undefined,
-      });
+      const subscription = subject.subscribe({ next: (value) => isReplaying || emit(value), error: failed });
       isReplaying = false;
-      return () => subscription.unsubscribe();
+      return () => {
+        subscription.unsubscribe();
+        release();
+      };
     },
   };
 }

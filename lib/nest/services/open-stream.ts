@@ -1,7 +1,8 @@
 // Implements `ref.stream()`, `ref.live()`, and `ref.feed()`: validates their arguments, and ties each request to
-// its `signal` and to the worker that made it.
+// its `signal`, and to the worker or streaming handler that made it.
 import { becomeHttpException, httpResponseOf } from '../../common/errors/http-exception.js';
 import { NodeUnavailableError, ShuttingDownError } from '../../common/errors/index.js';
+import { NodeRuntime } from '../../common/runtime/node-runtime.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import type { WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
@@ -89,52 +90,80 @@ export function openFeed(
 const NO_HANDLE: StreamHandle = { taken() {}, cancel() {} };
 
 /**
- * @param withActivation what happens if a worker made the request and its activation stops. A stream fails, so that
+ * The delay before a request that ends as soon as it's made reports that. The cause is usually permanent, such as a
+ * node that has shut down, so a caller that keeps subscribing again would otherwise use a whole core.
+ */
+const REFUSAL_DELAY_MS = 10;
+
+/** Delivers the ends. It isn't the node's runtime, which runs nothing before the node starts or after it stops. */
+const runtime = new NodeRuntime();
+
+/**
+ * Returns a function that opens a request. Its end always arrives in a later tick, so that `retry()`, `repeat()`, or
+ * a loop can neither overflow the stack nor starve the event loop.
+ *
+ * @param withReader what happens if the activation or the stream that made the request ends. A stream fails, so that
  * half of it never looks complete.
  */
 function opener(
   { holder }: StreamTarget,
   options: SubscribeOptions | undefined,
-  withActivation: 'fail' | 'complete',
+  withReader: 'fail' | 'complete',
   send: (kernel: Kernel, observer: StreamObserver) => StreamHandle,
 ): OpenStream {
-  return (observer, aborted) => {
+  return (observer, iterator) => {
     let handle = NO_HANDLE;
+    let phase: 'opening' | 'open' | 'ending' | 'canceled' = 'opening';
     const listeners: Array<() => void> = [];
-    const cancel = (): void => {
+    const close = (next: typeof phase): void => {
+      phase = next;
       handle.cancel();
-      for (const remove of listeners) remove();
+      for (const remove of listeners.splice(0)) remove();
+    };
+    const end = (report: () => void): void => {
+      const unlessCanceled = (): void => (phase === 'canceled' ? undefined : report());
+      if (phase === 'opening') runtime.after(REFUSAL_DELAY_MS, unlessCanceled);
+      else if (phase === 'open') runtime.defer(unlessCanceled);
+      else return;
+      close('ending');
     };
     const error = (reason: unknown): void => {
-      cancel();
       if (reason instanceof ShuttingDownError) keepOutOfLogs(reason);
-      observer.error(reason as Error);
+      end(() => observer.error(reason as Error));
     };
-    const complete = (): void => {
-      cancel();
-      observer.complete();
-    };
+    const complete = (): void => end(() => observer.complete());
+    const readerEnded = (reason: () => Error): void => (withReader === 'fail' ? error(reason()) : complete());
     try {
       const signal = validatedSignal(options?.signal);
       signal?.throwIfAborted();
-      const worker = scopeStorage.getStore()?.actor.context;
-      handle = send(holder.kernel, { next: observer.next, error, complete });
-      if (signal)
-        listeners.push(
-          onAbort(signal, () => {
-            aborted?.();
-            error(signal.reason);
-          }),
-        );
+      const scope = scopeStorage.getStore();
+      const worker = scope?.actor.context;
+      const stream = iterator && scope?.isRunning ? scope.stream : undefined;
+      // Throwing ends a generator that would otherwise open one iterator after another.
+      if (stream?.isCanceled) stream.addSource(() => error(streamEnded()));
       // The `die` hook may read a stream, although its activation has already stopped.
-      if (worker && withActivation === 'complete') listeners.push(onAbort(worker.signal, complete));
-      else if (worker?.signal.aborted === false)
-        listeners.push(onAbort(worker.signal, () => error(readerStopped(worker))));
+      if (worker?.signal.aborted && withReader === 'complete') complete();
+      if (phase === 'opening') {
+        handle = send(holder.kernel, { next: observer.next, error, complete });
+        phase = 'open';
+        const aborted = (): void => {
+          iterator?.aborted();
+          error(signal?.reason);
+        };
+        if (signal) listeners.push(onAbort(signal, aborted));
+        if (stream) listeners.push(stream.addSource(() => readerEnded(streamEnded)));
+        if (worker?.signal.aborted === false)
+          listeners.push(onAbort(worker.signal, () => readerEnded(() => readerStopped(worker))));
+      }
     } catch (failure) {
       error(failure);
     }
-    return { taken: (weight) => handle.taken(weight), cancel };
+    return { taken: (weight) => handle.taken(weight), cancel: () => close('canceled') };
   };
+}
+
+function streamEnded(): Error {
+  return new DOMException('the stream whose handler opened this iterator has ended', 'AbortError');
 }
 
 /** Turns the error into an `HttpException`, because Nest would otherwise log it once for every SSE client. */

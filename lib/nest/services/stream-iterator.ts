@@ -20,7 +20,7 @@ export class StreamIterator<T> implements AsyncIterableIterator<T> {
 
   /** @param keepsLatest true if a new item replaces a queued one */
   constructor(
-    private readonly open: (observer: StreamObserver, onAbort: () => void) => StreamHandle,
+    private readonly open: (observer: StreamObserver, iterator: { aborted(): void }) => StreamHandle,
     private readonly keepsLatest: boolean,
   ) {}
 
@@ -30,7 +30,8 @@ export class StreamIterator<T> implements AsyncIterableIterator<T> {
 
   /** The first call sends the request. */
   next(): Promise<IteratorResult<T, undefined>> {
-    if (!this.handle && !this.isOver) this.handle = this.open(this.observer(), () => this.dropQueue());
+    if (!this.handle && !this.isOver)
+      this.handle = this.open(this.observer(), { aborted: () => this.dropQueue() });
     const queued = this.queue.shift();
     if (queued) {
       this.handle?.taken(queued[1]);

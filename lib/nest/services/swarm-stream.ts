@@ -8,9 +8,9 @@ import type { SwarmStream } from './stream-types.js';
 /**
  * Sends a request, and passes its items to the observer. Reports every failure to the observer.
  *
- * @param aborted called if the caller aborts its signal, just before the observer gets the error
+ * @param iterator set if the reader is a `for await` loop. `aborted` is called when the caller aborts its signal.
  */
-export type OpenStream = (observer: StreamObserver, aborted?: () => void) => StreamHandle;
+export type OpenStream = (observer: StreamObserver, iterator?: { aborted(): void }) => StreamHandle;
 
 /** @param keepsLatest true if a slow `for await` loop skips to the latest item */
 export function swarmStream<T>(open: OpenStream, keepsLatest = false): SwarmStream<T> {

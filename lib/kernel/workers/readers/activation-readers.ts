@@ -27,10 +27,10 @@ export class ActivationReaders implements ReadMailboxParts {
     this.reads = new ReadMailbox(this);
   }
 
-  /** True if a subscription or a read-only message keeps the worker awake. */
+  /** True if a subscription, a stream, or a read-only message keeps the worker awake. */
   get isActive(): boolean {
     const { mailbox } = this.reads;
-    return this.topics.size > 0 || mailbox.isBusy || mailbox.size > 0;
+    return this.topics.size > 0 || this.streams.size > 0 || mailbox.isBusy || mailbox.size > 0;
   }
 
   openStream(request: Message, channelId: number): Message | undefined {
@@ -49,9 +49,15 @@ export class ActivationReaders implements ReadMailboxParts {
     }
   }
 
-  /** Called before a handler that may `await`, so that live queries don't see half of its changes. */
-  beforeAsyncHandler(): void {
-    this.topics.refresh();
+  /** Returns true if the handler of the mailbox's next message may start, or false if live queries go first. */
+  admitsHandler(now: number, { pattern }: Message): boolean {
+    return this.topics.queries.admitsHandler(now, !this.owner.hosted.isSynchronous.get(pattern));
+  }
+
+  /** Called for each `save()` that takes effect immediately. If it returns a promise, the `save()` must wait for it. */
+  saved(): Promise<void> | undefined {
+    this.stateSettled();
+    return this.topics.saved();
   }
 
   /** Called when a handler has finished or has called `save()`. */

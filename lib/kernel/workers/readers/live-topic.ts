@@ -2,8 +2,10 @@
 // A result gets its position when its evaluation starts.
 import { CallTimeoutError, type SwarmError } from '../../../common/errors/index.js';
 import { areSameBytes } from '../../../common/payload/state-bytes.js';
+import type { Outgoing } from '../durable-state.js';
 import { Message } from '../message.js';
 import type { HandlerEntry } from '../worker-definition.interface.js';
+import type { Channel } from './channel.interface.js';
 import { encodeItem } from './item-codec.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import { type SnapshotEncoder, Topic } from './topic.js';
@@ -14,30 +16,44 @@ export interface LiveQuery {
   readonly data: Uint8Array;
 }
 
+/** What a `LiveTopic` needs from `LiveQueries`. */
+export interface LiveTopicOwner {
+  readonly results: { add(result: Outgoing): void };
+  /** Asks for a call to `evaluate`. */
+  becameStale(topic: LiveTopic): void;
+  /**
+   * Returns `undefined` if a handler is in the middle of its changes. Otherwise, returns a function that tells
+   * whether everything that has been read since then comes from the same state.
+   */
+  beginRead(): (() => boolean) | undefined;
+}
+
 export class LiveTopic extends Topic {
+  /** True if the last attempt to read was discarded, because it overlapped a handler. */
+  wasOverlapped = false;
   /** True if the state may have changed since the last evaluation started. */
   private isStale = false;
   /** The last result that was sent. */
   private last: Uint8Array | undefined;
   /** True if a subscriber has started from a snapshot of its own, which may differ from `last`. */
   private hasNewSubscriber = false;
-  /** The evaluation in progress, if the handler is asynchronous. */
-  private running: Promise<void> | undefined;
+  /** The snapshot requests that the next result will answer. */
+  private postponed: Array<readonly [channel: Channel, snapshot: number]> = [];
+  private isRunning = false;
   private hasFailed = false;
 
-  /** @param becameStale asks the owner to call `refresh` soon */
   constructor(
     parts: ReadParts,
     closed: () => void,
     private readonly query: LiveQuery,
-    private readonly becameStale: () => void,
+    private readonly queries: LiveTopicOwner,
   ) {
     super(parts, closed);
   }
 
   stateSettled(): void {
     this.isStale = true;
-    this.becameStale();
+    if (!this.isRunning && !this.isClosed && !this.hasFailed) this.queries.becameStale(this);
   }
 
   beginSnapshot(): SnapshotEncoder {
@@ -50,39 +66,45 @@ export class LiveTopic extends Topic {
     };
   }
 
-  /** Evaluates the query if the state may have changed. */
-  refresh(now: number): void {
-    if (!this.isStale || this.running || this.isClosed || this.hasFailed) return;
-    this.isStale = false;
-    this.running = this.evaluate(now)?.then(() => {
-      this.running = undefined;
-      if (this.isStale) this.becameStale();
-    });
+  /** Uses the next result as the snapshot for a request that couldn't read between two handlers. */
+  postponeSnapshot(channel: Channel, snapshot: number): void {
+    this.postponed.push([channel, snapshot]);
+    this.wasOverlapped = true;
+    this.stateSettled();
   }
 
-  override async flush(): Promise<void> {
-    await this.running;
-    this.refresh(this.parts.owner.hosted.parts.runtime.now());
-    await this.running;
+  override channelClosed(channel: Channel): void {
+    this.postponed = this.postponed.filter(([waiting]) => waiting !== channel);
+    super.channelClosed(channel);
   }
 
-  private evaluate(now: number): Promise<void> | undefined {
+  override release(outgoing: Outgoing): void {
+    this.queries.results.add(outgoing);
+  }
+
+  /** Call it only between handlers. Returns a promise, which never rejects, if the handler is asynchronous. */
+  evaluate(now: number): Promise<void> | undefined {
     const { name, hosted } = this.parts.owner;
     const { runtime, services } = hosted.parts;
     const { handler, pattern, data } = this.query;
     const { callTimeoutMs: timeoutMs } = services;
     const position = ++this.position;
     const mustSend = this.hasNewSubscriber;
-    this.hasNewSubscriber = false;
+    this.isStale = this.hasNewSubscriber = false;
     const message = Message.call(
       { name, pattern, body: { bytes: data }, envelope: undefined, from: services.node },
       { hops: 0, deadline: now + timeoutMs, timeoutMs, replyTo: undefined },
     );
     message.isEvaluation = true;
-    const running = new ReadOnlyRun(this.parts, message).run(handler, now, (error, value) =>
-      error ? this.fail(error) : this.evaluated(position, value, mustSend),
-    );
+    const isConsistent = this.queries.beginRead();
+    const running = new ReadOnlyRun(this.parts, message).run(handler, now, (error, value) => {
+      this.wasOverlapped = !isConsistent?.();
+      if (!this.wasOverlapped) return error ? this.fail(error) : this.evaluated(position, value, mustSend);
+      this.hasNewSubscriber ||= mustSend;
+      return this.stateSettled();
+    });
     if (!running) return undefined;
+    this.isRunning = true;
     return new Promise((resolve) => {
       const timer = runtime.after(timeoutMs, () => {
         this.fail(new CallTimeoutError(`the live query "${pattern}" of "${name}"`, timeoutMs));
@@ -90,6 +112,8 @@ export class LiveTopic extends Topic {
       });
       void running.then(() => {
         timer.cancel();
+        this.isRunning = false;
+        if (this.isStale) this.stateSettled();
         resolve();
       });
     });
@@ -103,6 +127,8 @@ export class LiveTopic extends Topic {
     } catch (error) {
       return this.fail(error as SwarmError);
     }
+    for (const [channel, snapshot] of this.postponed.splice(0))
+      this.release({ send: () => channel.send([snapshot, position, body]), fail: () => this.dropped() });
     if (!mustSend && this.last && areSameBytes(this.last, body)) return;
     this.last = body;
     this.held.dropCommitted();

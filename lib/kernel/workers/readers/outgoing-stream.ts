@@ -27,6 +27,8 @@ export interface ItemSink {
   whenReady(): Promise<void> | undefined;
   /** Calls `stop` if the handler must stop producing items. Returns a function that removes the listener. */
   onCancel(stop: () => void): () => void;
+  /** Ends the iterators that the handler has open, because nothing will use their items. */
+  endSources(): void;
 }
 
 /** The maximum number of items that a generator produces while earlier ones wait for a save or a lease. */
@@ -42,6 +44,10 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
   /** Why the stream was cut short. It takes precedence over the handler's outcome. */
   private failure: SwarmError | undefined;
   private resume: (() => void) | undefined;
+  /** The functions that end the streams and subscriptions that the handler is iterating over. */
+  private readonly sources = new Set<() => void>();
+  /** True once a source has been ended early, which the handler may see as an `AbortError`. */
+  hasEndedSource = false;
 
   /** @param ended called when the handler's reply has ended the stream */
   constructor(
@@ -56,6 +62,28 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
     this.message.since = request.since;
     this.cancellation = new Cancellation(this.message);
     channel.listener = this;
+  }
+
+  handlerStarts(scope: CallScope): void {
+    this.scope = scope;
+    scope.stream = this;
+  }
+
+  get isCanceled(): boolean {
+    return this.cancellation.isCanceled;
+  }
+
+  /** Calls `end` when this stream ends, or immediately if it has been canceled. Returns a function that removes it. */
+  addSource(end: () => void): () => void {
+    this.sources.add(end);
+    if (this.isCanceled) this.endSources();
+    return () => void this.sources.delete(end);
+  }
+
+  endSources(): void {
+    this.hasEndedSource ||= this.sources.size > 0;
+    for (const end of this.sources) end();
+    this.sources.clear();
   }
 
   push(value: unknown): void {
@@ -83,6 +111,7 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
   }
 
   replied(_message: Message, error: SwarmError | undefined, answer: Body | undefined): void {
+    this.endSources();
     if (answer && !this.cancellation.isCanceled) this.hold(answer);
     this.held.whenEmpty(() => {
       const failure = this.failure ?? error;
@@ -93,6 +122,7 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
 
   channelClosed(): void {
     this.owner.hosted.parts.context.runInAsyncScope(() => this.cancellation.cancel());
+    this.endSources();
     this.channelDrained();
   }
 

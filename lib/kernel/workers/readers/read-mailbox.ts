@@ -6,6 +6,7 @@ import { copyOfReply } from '../ended-message.js';
 import { Mailbox, type MailboxOwner } from '../mailbox.js';
 import type { Body, Message } from '../message.js';
 import type { Channel } from './channel.interface.js';
+import { LiveTopic } from './live-topic.js';
 import { END_OF_ITEMS } from './outgoing-stream.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import { resolveSubscription } from './subscription-request.js';
@@ -62,7 +63,7 @@ export class ReadMailbox implements MailboxOwner {
     if (!message) return undefined;
     const { definition, parts } = owner.hosted;
     const reply = this.replier(message);
-    return new ReadOnlyRun(this.parts, message).run(
+    const running = new ReadOnlyRun(this.parts, message).run(
       definition.handler(message.pattern)!,
       now,
       (error, value) => {
@@ -76,6 +77,8 @@ export class ReadMailbox implements MailboxOwner {
         }
       },
     );
+    // A stream can stay open for hours, so it doesn't take a slot. The node's limit on channels bounds their number.
+    return request ? undefined : running;
   }
 
   /**
@@ -102,16 +105,27 @@ export class ReadMailbox implements MailboxOwner {
     }
     const topic = subscription.topicIn(topics);
     topic.add(channel);
+    const accepted = { value: services.node };
+    const live = topic instanceof LiveTopic ? topic : undefined;
+    const isConsistent = live ? topics.queries.beginRead() : () => true;
+    if (!isConsistent) {
+      live?.postponeSnapshot(channel, request.snapshot);
+      return message.reply(undefined, accepted);
+    }
     const reply = this.replier(message);
     const run = new ReadOnlyRun(this.parts, message);
     const encode = topic.beginSnapshot(run.messageContext);
     return run.run(subscription.handler, now, (error, value) => {
+      if (!isConsistent()) {
+        live?.postponeSnapshot(channel, request.snapshot);
+        return reply(undefined, () => accepted);
+      }
       try {
         if (error) return reply(error);
         const [position, body] = encode(value);
         return reply(undefined, () => {
           channel.send([request.snapshot, position, body]);
-          return { value: services.node };
+          return accepted;
         });
       } catch (failure) {
         return reply(failure as SwarmError);

@@ -37,7 +37,7 @@ export class ReadOnlyRun implements ActingWorker {
     this.name = parts.owner.name;
     this.messageContext = new MessageContext(message, parts.owner);
     this.scope = new CallScope(message.chain, this);
-    if (message.stream) message.stream.scope = this.scope;
+    message.stream?.handlerStarts(this.scope);
   }
 
   /** @throws TypeError if the running code is one of this activation's read-only handlers */

@@ -3,6 +3,7 @@ import type { ActingWorker } from '../call-scope.js';
 import type { DurableState } from '../durable-state.js';
 import type { GateWaiter } from '../gate.js';
 import type { HostedType } from '../hosted-type.js';
+import type { Mailbox } from '../mailbox.js';
 import type { Body, Message } from '../message.js';
 import type { ActivationStatus } from '../stale-activation.js';
 import type { ActivationFields } from '../activation-fields.js';
@@ -18,6 +19,8 @@ export interface ReadersOwner extends ActingWorker, ActivationStatus, GateWaiter
   readonly instance: object | undefined;
   readonly fields: ActivationFields | undefined;
   readonly durable: DurableState | undefined;
+  readonly mailbox: Pick<Mailbox, 'size' | 'isBusy' | 'schedule'>;
+  readonly concurrency: number;
   readonly runsHandler: boolean;
   readonly isMidHandler: boolean;
   /** True while the worker is paused for a move. */

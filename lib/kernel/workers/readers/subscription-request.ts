@@ -40,5 +40,5 @@ export function resolveSubscription(
   if (mode === 'feed' && feed) return { handler, topicIn: (topics) => topics.feed(property, feed) };
   // A copy, because the topic outlives the receive buffer.
   const data = 'bytes' in body ? new Uint8Array(body.bytes) : encodeItem(parts, body.value, 'data');
-  return { handler, topicIn: (topics) => topics.query({ handler, pattern, data }) };
+  return { handler, topicIn: (topics) => topics.queries.topicOf({ handler, pattern, data }) };
 }

@@ -38,11 +38,6 @@ export abstract class Topic implements ChannelListener, HeldItemsOwner {
   /** Called when a handler has finished or has called `save()`. */
   abstract stateSettled(): void;
 
-  /** Sends the last items, after the registration has ended and its last handler has finished. */
-  async flush(): Promise<void> {
-    this.held.commit();
-  }
-
   add(channel: Channel): void {
     channel.listener = this;
     this.channels.add(channel);

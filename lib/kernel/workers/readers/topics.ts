@@ -1,31 +1,29 @@
-// An activation's feeds and live queries. Decides when held events are committed, and when live queries are
-// evaluated again.
-import { Buffer } from 'node:buffer';
+// An activation's feeds and live queries. Decides when held events are committed.
 import type { SwarmError } from '../../../common/errors/index.js';
 import type { StreamEnd } from '../../../protocol/frame.js';
 import { scopeStorage } from '../call-scope.js';
 import type { FeedDefinition } from '../worker-definition.interface.js';
 import { FeedTopic } from './feed-topic.js';
-import { type LiveQuery, LiveTopic } from './live-topic.js';
+import { LiveQueries } from './live-queries.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import type { Topic } from './topic.js';
 
 export class Topics {
+  readonly queries: LiveQueries;
   /** The feeds that have subscribers, by property name. */
   private readonly feeds = new Map<string, FeedTopic>();
-  /** The live queries that have subscribers, by pattern and payload. */
-  private readonly queries = new Map<string, LiveTopic>();
   private stopListening: Array<() => void> = [];
   /** True if an event is waiting for a handler to finish or for a move to be abandoned. */
   private hasWaitingEvents = false;
   private isCommitScheduled = false;
-  private hasStaleQueries = false;
 
   /** @param stateSettled reports that events emitted outside a handler are about to be saved */
   constructor(
     private readonly parts: ReadParts,
     private readonly stateSettled: () => void,
-  ) {}
+  ) {
+    this.queries = new LiveQueries(parts);
+  }
 
   get size(): number {
     return this.feeds.size + this.queries.size;
@@ -33,8 +31,13 @@ export class Topics {
 
   /** Starts listening to the instance's feeds. */
   listen(instance: object): void {
-    for (const [property, feed] of this.parts.owner.hosted.definition.feeds ?? [])
-      this.stopListening.push(feed.listen(instance, (value) => this.emit(property, feed, value)));
+    const { name, hosted } = this.parts.owner;
+    for (const [property, feed] of hosted.definition.feeds ?? []) {
+      const emit = (value: unknown): void => this.emit(property, feed, value);
+      const failed = (error: unknown): void =>
+        hosted.parts.handlerFailed(hosted.definition.type, name, `${property}.error()`, error);
+      this.stopListening.push(feed.listen(instance, emit, failed));
+    }
   }
 
   feed(property: string, { isImmediate }: FeedDefinition): Topic {
@@ -44,33 +47,21 @@ export class Topics {
     return topic;
   }
 
-  query(query: LiveQuery): Topic {
-    const key = `${query.pattern.length}:${query.pattern}${Buffer.from(query.data).toString('latin1')}`;
-    const closed = (): void => void this.queries.delete(key);
-    const topic = this.queries.get(key) ?? new LiveTopic(this.parts, closed, query, this.scheduleRefresh);
-    this.queries.set(key, topic);
-    return topic;
-  }
-
   /** Called when a handler has finished or has called `save()`. */
   commit(): void {
     this.hasWaitingEvents = false;
-    if (this.size > 0) for (const topic of this.all()) topic.stateSettled();
+    for (const topic of this.feeds.values()) topic.stateSettled();
+    this.queries.stateSettled();
   }
 
-  /** Evaluates the live queries whose results may have changed. */
-  refresh(): void {
-    const { owner } = this.parts;
-    if (!this.hasStaleQueries) return;
-    const now = owner.hosted.parts.runtime.now();
-    if (!owner.mayRead(now)) return;
-    this.hasStaleQueries = false;
-    for (const topic of [...this.queries.values()]) topic.refresh(now);
+  /** Called after `commit` for a `save()`. If it returns a promise, the `save()` must wait for it. */
+  saved(): Promise<void> | undefined {
+    return this.isInHandler() ? this.queries.handlerSaved() : undefined;
   }
 
   /** Called when the worker may be able to continue after a pause or the loss of its lease. */
   wake(): void {
-    if (this.hasStaleQueries) this.deferRefresh();
+    this.queries.wake();
     if (this.hasWaitingEvents) this.saveEvents();
   }
 
@@ -80,8 +71,9 @@ export class Topics {
   }
 
   /** Sends the last events and results, after the registration has ended. Never rejects. */
-  async flush(): Promise<void> {
-    await Promise.all(this.all().map((topic) => topic.flush()));
+  flush(): Promise<void> {
+    for (const topic of this.feeds.values()) topic.stateSettled();
+    return this.queries.flush();
   }
 
   close(): void {
@@ -90,7 +82,7 @@ export class Topics {
   }
 
   private all(): Topic[] {
-    return [...this.feeds.values(), ...this.queries.values()];
+    return [...this.feeds.values(), ...this.queries.all()];
   }
 
   private emit(property: string, { isImmediate }: FeedDefinition, value: unknown): void {
@@ -122,17 +114,6 @@ export class Topics {
     const scope = scopeStorage.getStore();
     const isOwn = scope?.isRunning === true && scope.worker === owner.name;
     return isOwn && owner.runsHandler && !(scope.actor instanceof ReadOnlyRun);
-  }
-
-  /** Handlers that finish in the same tick share one evaluation. */
-  private readonly scheduleRefresh = (): void => {
-    if (this.hasStaleQueries) return;
-    this.hasStaleQueries = true;
-    this.deferRefresh();
-  };
-
-  private deferRefresh(): void {
-    this.deferLast(() => this.refresh());
   }
 
   private deferLast(task: () => void): void {

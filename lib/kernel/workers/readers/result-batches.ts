@@ -1,0 +1,34 @@
+// Passes the results of an activation's live queries through the `ReleaseBarrier`. Results of the same state wait
+// there together, because each entry in the outbox counts toward the mailbox limit.
+import { runSliced } from '../../../common/runtime/slices.js';
+import type { Outgoing } from '../durable-state.js';
+import type { ReadParts } from './read-only-run.js';
+
+export class ResultBatches {
+  /** The number of batches that haven't been sent or dropped completely. */
+  size = 0;
+  /** The latest batch, while it's waiting at the barrier. */
+  private open: { readonly changes: number; readonly results: Outgoing[] } | undefined;
+
+  /** @param finished called when a batch has been sent or dropped */
+  constructor(
+    private readonly parts: ReadParts,
+    private readonly finished: () => void,
+  ) {}
+
+  add(result: Outgoing): void {
+    const { changes, barrier, owner } = this.parts;
+    if (this.open?.changes === changes) return void this.open.results.push(result);
+    const batch = (this.open = { changes, results: [result] });
+    const finish = (outcome: 'send' | 'fail') => (): void => {
+      if (this.open === batch) this.open = undefined;
+      const done = (): void => {
+        this.size--;
+        this.finished();
+      };
+      runSliced(owner.hosted.parts.runtime, batch.results, (outgoing) => outgoing[outcome](), done);
+    };
+    this.size++;
+    return barrier.afterSave({ send: finish('send'), fail: finish('fail') });
+  }
+}
