@@ -136,7 +136,7 @@ export class KernelNode implements Kernel {
 
   stop(): Promise<void> {
     this.callers.stopWaiting();
-    this.stopped ??= this.leaveSwarm(this.options.drain.timeoutMs).then(() => undefined);
+    this.stopped ??= this.leaveSwarm(this.options.drain.timeoutMs).then(() => this.endSubscriptions());
     return this.stopped;
   }
 
@@ -233,10 +233,6 @@ export class KernelNode implements Kernel {
 
   subscribe(name: string, request: SubscribeRequest, observer: StreamObserver): StreamHandle {
     return this.runningNode().streams.subscribe(name, request, observer);
-  }
-
-  get readerCount(): number {
-    return this.assembly?.streams.readerCount ?? 0;
   }
 
   endSubscriptions(): void {
@@ -505,6 +501,8 @@ export class KernelNode implements Kernel {
       membership.announce('left');
       for (const operation of this.operations.items()) operation.interrupt(assembly.self.id);
       assembly.streams.close();
+      // If the drain has timed out, the application still ends its subscriptions when its servers close.
+      if (!this.callers.areAwaited) this.endSubscriptions();
       router.close();
       groups.close();
       pendingRequests.close(() => new ShuttingDownError());
@@ -536,14 +534,16 @@ export class KernelNode implements Kernel {
   }
 
   /**
-   * Returns true if a new message must be rejected. While the remaining workers finish their mailboxes, a
-   * message is accepted only if it comes from a worker or is addressed to a worker on another node.
+   * Returns true if a new message must be rejected. Once the remaining workers are finishing their mailboxes, a
+   * message is accepted only if it comes from a worker or can be handled on another node.
    */
   private refusesMessages(name?: string): boolean {
-    if (this.closed || this.assembly?.remainingWorkers.isFinishing !== true) return this.closed;
-    const { index, self } = this.assembly;
-    const host = name === undefined ? undefined : index.get(name)?.node;
-    return !scopeStorage.getStore() && (host ?? self.id) === self.id;
+    if (this.closed || !this.assembly) return this.closed;
+    const { index, self, remainingWorkers } = this.assembly;
+    if (!(remainingWorkers.isFinishing || remainingWorkers.haveStopped) || scopeStorage.getStore())
+      return false;
+    const host = name === undefined ? self.id : index.get(name)?.node;
+    return host === undefined ? remainingWorkers.isLastHost : host === self.id;
   }
 
   private sendRefusal(name?: string): string | undefined {

@@ -99,8 +99,6 @@ export interface Kernel {
   subscribe(name: string, request: SubscribeRequest, observer: StreamObserver): StreamHandle;
   /** Fails this node's subscribers with `ShuttingDownError`, and rejects new ones. Works at any time. */
   endSubscriptions(): void;
-  /** The number of streams and subscribers that are reading on this node. Works at any time. */
-  readonly readerCount: number;
   /**
    * Sends a one-way message. Throws only if `data` is invalid or the node hasn't started (`NotStartedError`).
    * All other failures are reported as `message-dropped` events.

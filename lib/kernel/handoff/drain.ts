@@ -98,13 +98,14 @@ export class Drain {
     const left = [...this.remaining()].map((row) => this.explain(row));
     const fates = [...this.remaining()].map((row) => remainingWorkers.fateOf(row));
     const cutOff = left.filter(({ name }) => this.parts.host.runsHandler(name));
+    remainingWorkers.haveStopped = left.length > 0;
     await this.stopRemaining(end);
     remainingWorkers.isFinishing = false;
     for (const { name, type } of left)
       emit({ type: 'worker-stopped', name, workerType: type, reason: 'stopped' });
     listener.workersGone();
     await this.stayUntil(deadline, () => !this.areReplicasNeeded());
-    const servedMs = left.length > 0 ? 0 : await this.serveLastCallers(callers, deadline);
+    const servedMs = await this.serveLastCallers(callers, deadline);
     listener.closing();
     await this.leaveGracefully(Math.min(end, runtime.now() + this.parts.handoff.forwardMs));
     const tookMs = Math.round(runtime.now() - began - stayedMs - servedMs);
@@ -132,10 +133,7 @@ export class Drain {
     if (this.unacknowledged.delete(from)) this.parts.idleWaiters.recheck();
   }
 
-  /**
-   * Keeps the node running as a client until in-flight requests have their replies. This is skipped if
-   * workers were left behind, because they can't restart elsewhere until this node is gone.
-   */
+  /** Keeps the node running as a client until in-flight requests have their replies. */
   private serveLastCallers(callers: LastCallers, deadline: number): Promise<number> {
     const { rows } = this.parts;
     // Release the names of pinned objects, so that clients can reconnect to another node under the same name.

@@ -34,6 +34,8 @@ export interface RemainingWorkersParts extends Pick<
 export class RemainingWorkers {
   /** True while only workers may send messages, so that the node becomes idle even under load. */
   isFinishing = false;
+  /** True once workers have been stopped here. They can't restart elsewhere until this node is gone. */
+  haveStopped = false;
 
   constructor(private readonly parts: RemainingWorkersParts) {}
 

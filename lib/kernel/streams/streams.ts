@@ -30,6 +30,8 @@ export class Streams {
   private readonly parts: SubscriptionParts;
   /** The subscriptions by worker name and topic. */
   private readonly subscriptions = new Map<string, Subscription>();
+  /** The frames that this node has sent to itself and hasn't received yet. */
+  private readonly localFrames: Array<StreamItemsFrame | StreamCreditFrame> = [];
   private acceptsSubscribers = true;
 
   constructor({ transport, ...given }: StreamsParts) {
@@ -41,7 +43,7 @@ export class Streams {
       send: (to, frame) => {
         if (to !== self) return parts.isLinked(to) ? transport.send(to, frame) : 'unlinked';
         // Deferring lets the event loop run between windows, even if the reader is on this node.
-        runtime.defer(() => this.onFrame(self, frame));
+        if (this.localFrames.push(frame) === 1) runtime.defer(() => this.deliverLocalFrames());
         return 'queued';
       },
     };
@@ -111,10 +113,19 @@ export class Streams {
     for (const subscription of [...this.subscriptions.values()]) subscription.fail(error);
   }
 
-  /** Fails everything that this node is still reading, because it's shutting down. */
+  /**
+   * Fails the streams that this node is still reading, because it's shutting down. Its subscribers get nothing more
+   * until `endSubscriptions`.
+   */
   close(): void {
-    this.endSubscriptions();
+    this.deliverLocalFrames();
+    this.acceptsSubscribers = false;
+    for (const subscription of this.subscriptions.values()) subscription.suspend();
     this.parts.readers.close(() => interruptedCallError(this.parts.self));
+  }
+
+  private deliverLocalFrames(): void {
+    for (const frame of this.localFrames.splice(0)) this.onFrame(this.parts.self, frame);
   }
 
   /** Returns a function that reports a request's outcome to the node's observer. */

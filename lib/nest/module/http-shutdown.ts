@@ -1,37 +1,84 @@
-// Lets the HTTP server close while it's streaming responses, such as server-sent events. The server waits for
-// every open response and then for its keep-alive connection, so both have to be ended.
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { Server, ServerResponse } from 'node:http';
+// Lets the HTTP server close promptly. `server.close()` closes only the connections that are between two requests at
+// that moment, and then waits for the others without a limit. Those include server-sent events, and any keep-alive
+// connection that a browser keeps using.
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { Server as TlsServer } from 'node:tls';
+import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 
-const RESPONSE_FINISHED = 'http.server.response.finish';
+/** How often to look for streamed responses after the deadline, because a slow route can still start one. */
+const RECHECK_MS = 250;
 
-/**
- * Calls `listener` just before the server's next `close()`.
- *
- * No lifecycle hook runs at that moment. Apollo closes the server before `beforeApplicationShutdown`, whereas
- * Socket.IO disconnects its clients after that hook, and would log the error of each client's subscription.
- */
-export function beforeServerCloses(server: Server, listener: () => void): void {
-  const { close } = server;
-  server.close = (callback) => {
-    server.close = close;
-    listener();
-    return server.close(callback);
-  };
+export class HttpShutdown {
+  /** The open connections, each with its latest response. */
+  private readonly connections = new Map<Socket, ServerResponse | undefined>();
+  private isClosing = false;
+  private timer: Timer | undefined;
+
+  /** Starts tracking the server's connections, so call it before the server listens. */
+  constructor(
+    private readonly server: Server,
+    private readonly runtime: Runtime,
+  ) {
+    const connected = server instanceof TlsServer ? 'secureConnection' : 'connection';
+    server.on(connected, (socket: Socket) => this.track(socket, undefined));
+    server.prependListener('request', ({ socket }: IncomingMessage, response: ServerResponse) => {
+      this.track(socket, response);
+      if (this.isClosing) closeAfter(response, socket);
+    });
+  }
+
+  /**
+   * Takes part in the server's next `close()`. Returns false if the server isn't listening.
+   *
+   * No lifecycle hook runs at that moment. Apollo closes the server before `beforeApplicationShutdown`, whereas
+   * Socket.IO disconnects its clients after that hook, and would log the error of each client's subscription.
+   *
+   * @param deadline the monotonic time at which to destroy the connections of streamed responses
+   * @param closing called just before the server closes
+   */
+  expectClose(deadline: number, closing: () => void): boolean {
+    const { server } = this;
+    if (!server.listening) return false;
+    const { close } = server;
+    server.close = (callback) => {
+      server.close = close;
+      this.closeConnections(deadline);
+      closing();
+      return server.close(callback);
+    };
+    return true;
+  }
+
+  private track(socket: Socket, response: ServerResponse | undefined): void {
+    if (!this.connections.has(socket)) socket.once('close', () => this.connections.delete(socket));
+    this.connections.set(socket, response);
+  }
+
+  private closeConnections(deadline: number): void {
+    this.isClosing = true;
+    for (const [socket, response] of this.connections) {
+      if (response) closeAfter(response, socket);
+      // Browsers open spare connections, and Node.js doesn't count one as idle until it has had a request.
+      else if (socket.bytesRead === 0) socket.destroy();
+    }
+    this.destroyStreamsIn(Math.max(deadline - this.runtime.now(), RECHECK_MS));
+    this.server.once('close', () => this.timer?.cancel());
+  }
+
+  private destroyStreamsIn(ms: number): void {
+    this.timer = this.runtime.after(ms, () => {
+      for (const response of this.connections.values())
+        if (response?.headersSent && !response.writableFinished) response.destroy();
+      if (this.connections.size > 0) this.destroyStreamsIn(RECHECK_MS);
+    });
+  }
 }
 
-/**
- * Closes each connection once its streamed response has been sent, until the server has closed.
- *
- * `server.close()` closes only the connections that are idle at that moment. The others would stay open until
- * their keep-alive timeout, and a browser would use them to reconnect to this process.
- */
-export function closeStreamingConnections(server: Server): void {
-  const onFinish = (message: unknown) => {
-    const finished = message as { server: Server; response: ServerResponse; socket: Socket };
-    if (finished.server === server && finished.response.chunkedEncoding) finished.socket.destroySoon();
-  };
-  subscribe(RESPONSE_FINISHED, onFinish);
-  server.once('close', () => unsubscribe(RESPONSE_FINISHED, onFinish));
+/** Closes a connection once this response has been sent. HTTP/2 has no such step, because it closes whole sessions. */
+function closeAfter(response: ServerResponse, socket: Socket): void {
+  if (response.req.httpVersionMajor > 1 || response.writableFinished) return;
+  // This adds `Connection: close` if the headers are still unsent, so that the client doesn't reuse the connection.
+  response.shouldKeepAlive = false;
+  response.once('finish', () => socket.destroySoon());
 }

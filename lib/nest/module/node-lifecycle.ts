@@ -1,4 +1,6 @@
+import { EventEmitter } from 'node:events';
 import type { Server } from 'node:http';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { Inject, Injectable, Logger } from '@nestjs/common';
 import { DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
@@ -12,7 +14,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { KernelHolder } from '../services/kernel-holder.js';
 import { WorkerRefs } from '../services/worker-ref.js';
 import { bootLine, nodeWarnings, securityWarnings, storeWarnings } from './boot-log.js';
-import { beforeServerCloses, closeStreamingConnections } from './http-shutdown.js';
+import { HttpShutdown } from './http-shutdown.js';
 import { createNode } from './node-factory.js';
 import { onSigterm } from './sigterm-listener.js';
 import { resolveOptions, type ResolvedSwarmOptions } from '../options/resolve-options.js';
@@ -44,6 +46,8 @@ export class SwarmNodeLifecycle {
       }
     | undefined;
   private stopping: Promise<void> | undefined;
+  private httpShutdown: HttpShutdown | undefined;
+  private endsSubscriptionsWithServer = false;
   private stopReportingErrors: (() => void) | undefined;
   private stopListeningForSigterm: (() => void) | undefined;
   /** Resolves `drain.noticeMs` after SIGTERM, once load balancers have had time to stop sending requests. */
@@ -130,6 +134,8 @@ export class SwarmNodeLifecycle {
       this.stopListeningForSigterm = onSigterm(() =>
         this.startNoticePeriod(kernel, runtime, options.noticeMs),
       );
+    const server = this.http.httpAdapter?.getHttpServer() as Server | undefined;
+    if (server instanceof EventEmitter) this.httpShutdown = new HttpShutdown(server, runtime);
     monitor.start();
     try {
       await kernel.start({ isApplicationStarting: true });
@@ -187,7 +193,7 @@ export class SwarmNodeLifecycle {
    * with its HTTP server, because other servers, such as gRPC, also wait for their open streams.
    */
   serversClosing(): void {
-    if (!this.listeningServer) this.node?.kernel.endSubscriptions();
+    if (!this.endsSubscriptionsWithServer) this.node?.kernel.endSubscriptions();
   }
 
   /**
@@ -200,20 +206,14 @@ export class SwarmNodeLifecycle {
     this.holder.complete();
   }
 
-  private get listeningServer(): Server | undefined {
-    const server = this.http.httpAdapter?.getHttpServer() as Server | undefined;
-    return server?.listening ? server : undefined;
-  }
-
   /** Makes the HTTP server end this node's subscriptions when it closes, so that it doesn't wait for them. */
   private endSubscriptionsWithServer(): void {
-    const server = this.listeningServer;
-    const kernel = this.node?.kernel;
-    if (!server || !kernel) return;
-    beforeServerCloses(server, () => {
-      if (kernel.readerCount > 0) closeStreamingConnections(server);
-      kernel.endSubscriptions();
-    });
+    if (!this.node || !this.httpShutdown) return;
+    const { kernel, runtime, options } = this.node;
+    const deadline = runtime.now() + options.kernel.drain.timeoutMs;
+    this.endsSubscriptionsWithServer = this.httpShutdown.expectClose(deadline, () =>
+      kernel.endSubscriptions(),
+    );
   }
 
   private async close({
@@ -225,6 +225,8 @@ export class SwarmNodeLifecycle {
   }): Promise<void> {
     try {
       await kernel.stop();
+      // Streams and subscriptions report their end a tick later, and the process may exit right after this.
+      await nextTick();
     } catch (error) {
       this.logger.error(
         `the node failed to leave the cluster gracefully; continuing the shutdown: ${stackOf(error)}`,

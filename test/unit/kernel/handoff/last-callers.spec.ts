@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { ShuttingDownError } from '../../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import type { DieReason } from '../../../../lib/kernel/workers/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
@@ -113,7 +114,7 @@ describe('a leaving node whose HTTP server still receives requests', () => {
     await swarm.settle(kernel.stop());
   });
 
-  it("doesn't wait for its server if other nodes need to restart workers that it couldn't hand off", async () => {
+  it('serves its last requests after leaving a worker behind, which then restarts elsewhere', async () => {
     const swarm = new KernelSwarm();
     const stubborn = workerType('Device', {
       begin: async () => {
@@ -128,6 +129,11 @@ describe('a leaving node whose HTTP server still receives requests', () => {
     await swarm.scheduler.advance(NOTICE_MS - 100);
     expect(await swarm.outcome(other!.kernel.call(name, echo)), 'the worker keeps running').toBe(7);
     await swarm.settle(handedOff);
+    await swarm.scheduler.advance(1_000);
+    await swarm.settle(leaving!.kernel.register('remote', 'Device', undefined, {}));
+    expect(await swarm.outcome(leaving!.kernel.call('remote', echo))).toBe(7);
+    await expect(leaving!.kernel.call(name, echo)).rejects.toThrow(ShuttingDownError);
+    await swarm.settle(leaving!.kernel.stop());
     await swarm.scheduler.advance(1_000);
     expect(other!.kernel.lookup(name)?.node).toBe(other!.kernel.self.id);
   });
