@@ -140,6 +140,15 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
     await shows(page, 'leader', 'Starting price');
   });
 
+  it("tells its visitors that an auction was deleted, and doesn't reconnect", async () => {
+    const id = await openAuction();
+    const page = await visit(`${first}/#${id}`, "recorded.includes('snapshot')");
+    expect((await fetch(`${second}/auctions/${id}`, { method: 'DELETE' })).status).toBe(200);
+    await page.until("!document.getElementById('missing').hidden");
+    expect(await page.evaluate('recorded')).toEqual(['open', 'snapshot']);
+    expect((await fetch(`${first}/auctions/${id}`)).status).toBe(404);
+  });
+
   it('shows a bid in every browser, and tells the bidder if a bid is too low', async () => {
     const id = await openAuction();
     const [one, two] = [await visit(`${first}/#${id}`), await visit(`${second}/#${id}`)];

@@ -15,6 +15,11 @@ const on = (type, listener) => events.addEventListener(type, ({ data }) => liste
 on('snapshot', (bids) => $('bids').replaceChildren(...bids.map(rowOf).toReversed()));
 on('event', (bid) => $('bids').prepend(rowOf(bid)));
 on('status', showStatus);
+on('end', () => {
+  events.close();
+  showConnection('Closed');
+  showMissing();
+});
 
 events.addEventListener(
   'open',
@@ -33,8 +38,7 @@ events.addEventListener(
     if (events.readyState !== EventSource.CLOSED) return showConnection('Reconnecting');
     showConnection('Closed');
     if ((await fetch(auctionUrl)).status !== 404) throw new Error('The connection failed. Reload the page.');
-    $('auction').hidden = true;
-    $('missing').hidden = false;
+    showMissing();
   }),
 );
 
@@ -81,6 +85,11 @@ function showClock() {
   const seconds = Math.max(0, Math.ceil((new Date(status.closesAt) - Date.now()) / 1_000));
   const left = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
   $('clock').textContent = status.isClosed ? 'Closed' : `Closes in ${left}`;
+}
+
+function showMissing() {
+  $('auction').hidden = true;
+  $('missing').hidden = false;
 }
 
 function showConnection(state) {

@@ -1,6 +1,6 @@
-import { Body, Controller, Get, type MessageEvent, Param, Post, Sse } from '@nestjs/common';
+import { Body, Controller, Delete, Get, type MessageEvent, Param, Post, Sse } from '@nestjs/common';
 import { SwarmRegistry } from 'nestjs-swarm';
-import { map, merge, type Observable } from 'rxjs';
+import { endWith, map, merge, type Observable } from 'rxjs';
 import { IntegerPipe, TextPipe } from '../common/validation.pipes.js';
 import { auctionName, AuctionPipe, type AuctionRef } from './auction.pipe.js';
 import { type AuctionStatus, AuctionWorker, type Bid } from './auction.worker.js';
@@ -35,6 +35,12 @@ export class AuctionsController {
     return auction.call('status');
   }
 
+  /** Deletes the auction, which ends the subscriptions to it. */
+  @Delete()
+  async withdraw(@Param('id', AuctionPipe) auction: AuctionRef): Promise<void> {
+    await this.swarm.unregister(auction.name);
+  }
+
   /** Responds with 409 if the bid is too low or too late. */
   @Post('bids')
   bid(
@@ -51,6 +57,6 @@ export class AuctionsController {
     return merge(
       auction.feed('accepted', { snapshot: 'history' }),
       auction.live('status').pipe(map((data) => ({ type: 'status', data }))),
-    );
+    ).pipe(endWith({ type: 'end', data: {} })); // Without this, the browser would reconnect to a deleted auction.
   }
 }

@@ -2,6 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { build } from 'rolldown';
 import { compilePage } from '../../../package/support/compiled-page.js';
 
 /** A stand-in for a model. It echoes the conversation, and never finishes a reply to "endless". */
@@ -25,6 +26,7 @@ import { Assistant } from './chat/assistant.worker.js';
 import { LanguageModel } from './chat/language-model.js';
 import { Room } from './chat/room.worker.js';
 import { RoomsController } from './chat/rooms.controller.js';
+import { RoomsService } from './chat/rooms.service.js';
 
 const { PLATFORM, CLUSTER, INTEGRATIONS = '', DRAIN_MS = 25_000, HANDOFF_MS = 5_000 } = process.env;
 
@@ -67,6 +69,7 @@ const hasGraphQL = INTEGRATIONS.includes('graphql');
   controllers: [RoomsController, ProbeController],
   providers: [
     Room,
+    RoomsService,
     Assistant,
     LanguageModel,
     ...(hasGateway ? [(await import('./chat/rooms.gateway.js')).RoomsGateway] : []),
@@ -103,6 +106,13 @@ export class ChatApp {
   async client<T>(file: string, name: string): Promise<Watch<T>> {
     const url = pathToFileURL(join(this.folder, 'web', `${file}.js`));
     return ((await import(url.href)) as Record<string, Watch<T>>)[name]!;
+  }
+
+  /** Bundles one of the page's `web/` files into a script that defines the global `client`. */
+  async script(file: string): Promise<string> {
+    const input = join(this.folder, 'web', `${file}.js`);
+    const bundle = await build({ input, write: false, output: { format: 'iife', name: 'client' } });
+    return bundle.output[0].code;
   }
 
   async remove(): Promise<void> {

@@ -1,15 +1,15 @@
 // The tests of docs/realtime.md. Each HTTP platform runs them in its own spec file.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EventSource } from 'eventsource';
+import { createClient } from 'graphql-ws';
 import { io } from 'socket.io-client';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { Browser, hasBrowser } from '../../dashboard/support/browser.js';
 import { PATIENCE_MS } from '../../support/patience.js';
 import { ChatApp, type Watch } from './chat-app.js';
 import { ChatCluster } from './chat-cluster.js';
-
-/** Shorter than every timeout that a stuck shutdown would wait for. The shortest is Apollo's grace period. */
-const PROMPT_EXIT_MS = 9_500;
+import { PROMPT_EXIT_MS } from './prompt-exit.js';
 
 /** The reply to "next" after an interrupted reply to "endless". The stand-in model echoes the conversation. */
 const AFTER_ENDLESS_REPLY = [
@@ -95,14 +95,15 @@ export function testRealtimePage(platform: 'express' | 'fastify'): void {
   it('releases Socket.IO and GraphQL subscriptions when their clients leave', async () => {
     const cluster = await ChatCluster.start(app, platform, { INTEGRATIONS: 'socket.io,graphql' });
     const id = await cluster.idOn(cluster.second, 'room');
+    await cluster.say(id, 'one');
     const room = view(overSocketIo, cluster.origin, id);
     const stats = view(overGraphQL, cluster.origin, id);
-    await until(() => [room.rendered, stats.rendered]).toEqual([[[]], [0]]);
-    await cluster.say(id, 'one');
-    await until(() => room.rendered).toEqual([[], ['one']]);
-    await until(() => stats.rendered).toEqual([0, 1]);
+    await until(() => [room.rendered, stats.rendered]).toEqual([[['one']], [1]]);
+    await cluster.say(id, 'two');
+    await until(() => room.rendered).toEqual([['one'], ['one', 'two']]);
+    await until(() => stats.rendered).toEqual([1, 2]);
     const query = { query: `{ recent(id: "${id}") }` };
-    expect(await cluster.first.post('graphql', query)).toEqual({ data: { recent: ['one'] } });
+    expect(await cluster.first.post('graphql', query)).toEqual({ data: { recent: ['one', 'two'] } });
     room.close();
     stats.close();
     await cluster.released();
@@ -117,12 +118,13 @@ export function testRealtimePage(platform: 'express' | 'fastify'): void {
         HANDOFF_MS: '20000',
       });
       const ids = [await cluster.idOn(cluster.first, 'room'), await cluster.idOn(cluster.second, 'room')];
+      await Promise.all(ids.map((id) => cluster.say(id, 'first')));
       const open = <T>(watch: Watch<T>) =>
         ids.flatMap((id) => Array.from({ length: 10 }, () => view(watch, cluster.origin, id)));
       // Every variant has SSE clients, because Socket.IO and Apollo close the server that serves them.
       const rooms = [...open(overSse), ...(integration === 'socket.io' ? open(overSocketIo) : [])];
       const stats = integration === 'graphql' ? open(overGraphQL) : [];
-      const lines: string[] = [];
+      const lines = ['first'];
       const sayToAll = async (line: string) => {
         lines.push(line);
         await Promise.all(ids.map((id) => cluster.say(id, line)));
@@ -150,23 +152,67 @@ export function testRealtimePage(platform: 'express' | 'fastify'): void {
     await until(() => next.events).toEqual(AFTER_ENDLESS_REPLY);
   });
 
-  it('tells clients about a drained node that still serves HTTP, and retries after its 503', async () => {
+  it('keeps its clients trying while a drained node still serves HTTP', async () => {
     const cluster = await ChatCluster.start(app, platform, { INTEGRATIONS: 'socket.io' });
     const id = await cluster.idOn(cluster.second, 'room');
-    const socket = io(cluster.origin, { transports: ['websocket'], reconnection: false });
+    await cluster.say(id, 'one');
+    const rooms = [overSse, overSocketIo].map((watch) => view(watch, cluster.origin, id));
+    const socket = io(cluster.origin, { transports: ['websocket'], reconnection: false, forceNew: true });
     onTestFinished(() => void socket.close());
     const received: string[] = [];
     socket.onAny((event: string) => received.push(event)).emit('watch', id);
-    await until(() => received).toEqual(['snapshot']);
+    await until(() => [received, ...rooms.map(({ latest }) => latest())]).toEqual([
+      ['snapshot'],
+      ['one'],
+      ['one'],
+    ]);
     await cluster.first.post('drain');
     await until(() => received).toEqual(['snapshot', 'exception']);
     expect(socket.connected).toBe(true);
 
-    const requests = vi.spyOn(globalThis, 'fetch');
-    onTestFinished(() => requests.mockRestore());
-    const room = view(overSse, cluster.origin, id);
-    await until(() => requests.mock.settledResults[0]?.value?.status).toBe(503);
+    await cluster.say(id, 'two');
     await cluster.first.end('SIGTERM');
-    await until(() => room.rendered).toEqual([[]]);
+    await until(() => rooms.map(({ latest }) => latest())).toEqual(rooms.map(() => ['one', 'two']));
+  });
+
+  it('lets a GraphQL client outlast the only node', async () => {
+    const cluster = await ChatCluster.start(app, platform, { INTEGRATIONS: 'graphql' });
+    await cluster.say('lobby', 'one');
+    await cluster.second.end('SIGTERM');
+    const client = createClient({ url: `${cluster.origin.replace('http', 'ws')}/graphql`, retryAttempts: 0 });
+    const results = client.iterate({ query: 'subscription { stats(id: "lobby") { lines } }' });
+    expect((await results.next()).value).toEqual({ data: { stats: { lines: 1 } } });
+    // A client retries after "going away", but never after an error from the subscription itself.
+    const closed = expect(results.next()).rejects.toMatchObject({ code: 1001 });
+    await cluster.first.end('SIGTERM');
+    await closed;
+  });
+
+  it.skipIf(!hasBrowser())('tells a browser that its room was deleted, and leaves it deleted', async () => {
+    const cluster = await ChatCluster.start(app, platform, { INTEGRATIONS: 'socket.io' });
+    const browser = await Browser.start();
+    onTestFinished(() => browser.close());
+    const page = await browser.open();
+    await page.show(`${cluster.origin}/probe`, "location.pathname === '/probe'");
+    await page.evaluate(`window.sources = [];
+      window.EventSource = class extends EventSource { constructor(url) { sources.push(super(url)); } }`);
+    for (const file of ['watch-with-sse', 'watch-with-socket-io']) {
+      const watch = `window.shown = []; client.watchRoom(location.origin, '${file}', (lines) => shown.push(lines))`;
+      await cluster.say(file, 'one');
+      await page.evaluate(`${await app.script(file)}; ${watch}`);
+      await page.until('shown.length');
+      await cluster.second.request('DELETE', `rooms/${file}`);
+      await page.until('shown.length > 1');
+      expect(await page.evaluate('shown')).toEqual([['one'], 'gone']);
+      // This is what a client does if it was disconnected when the room was deleted.
+      await page.evaluate(watch);
+      await page.until('shown.length');
+      expect(await page.evaluate('shown')).toEqual(['gone']);
+      expect((await cluster.second.request('GET', `rooms/${file}/stats`)).status).toBe(404);
+    }
+    expect(await page.evaluate('sources.map(({ readyState }) => readyState === EventSource.CLOSED)')).toEqual(
+      [true, true],
+    );
+    expect([...cluster.first.problems, ...cluster.second.problems]).toEqual([]);
   });
 }
