@@ -91,6 +91,12 @@ groups:
         annotations:
           summary: Casts or publishes were dropped
 
+      - alert: SwarmKeysEvicted
+        expr: sum by (job, type, kind) (increase(nestjs_swarm_idempotency_evictions_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.type }} evicted the {{ $labels.kind }} of an idempotent call before it expired'
+
       - alert: SwarmJobFailed
         expr: sum by (job, name) (increase(nestjs_swarm_job_failures_total[15m])) > 0
         labels: { severity: warning }

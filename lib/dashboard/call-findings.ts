@@ -61,3 +61,29 @@ export function failingCalls({ reports }: FindingsSource): Finding[] {
       };
     });
 }
+
+/** Reports worker types that have evicted idempotency keys, or their replies, before they expired. */
+export function evictedKeys({ reports }: FindingsSource): Finding[] {
+  const all = [...reports.values()].flatMap(({ types }) => types);
+  return [...new Set(all.map(({ type }) => type))].flatMap((type): Finding | [] => {
+    const evictions = all.flatMap((report) => (report.type === type && report.evictedLastHour) || []);
+    const keys = sumOf(evictions.map((one) => one.keys));
+    const replies = sumOf(evictions.map((one) => one.replies));
+    if (keys > 0)
+      return {
+        level: 'act',
+        title: `${type} evicted ${counted(keys, 'idempotency key')} in the last hour`,
+        text: ["The keys hadn't expired. If one of their calls is repeated, it's applied again."],
+        remedy: [
+          "Raise the class's idempotency.maxKeys and idempotency.maxBytes, lower its idempotency.ttlMs, or set idempotency.whenFull to 'reject'.",
+        ],
+      };
+    if (replies === 0) return [];
+    return {
+      level: 'watch',
+      title: `${type} evicted ${counted(replies, 'recorded reply', 'recorded replies')} in the last hour`,
+      text: ["If one of these calls is repeated, it isn't applied again, but fails with IdempotencyError."],
+      remedy: ["Return smaller replies, or raise the class's idempotency.maxBytes."],
+    };
+  });
+}

@@ -3,7 +3,7 @@
 import { REMEDIES } from '../common/events/index.js';
 import type { NodeReport } from '../nest/monitoring/index.js';
 import type { LostNode } from '../kernel/assembly/vitals.interface.js';
-import { failingCalls, unavailableStore } from './call-findings.js';
+import { evictedKeys, failingCalls, unavailableStore } from './call-findings.js';
 import type { EventFeed } from './event-feed.js';
 import { listed, node, remedyFor, sentenceOf, withNodes, worker } from './sentences.js';
 import type { SwarmPicture } from './swarm-picture.js';
@@ -35,6 +35,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...unavailableStore(source),
     ...blockedWorkers(source),
     ...failingCalls(source),
+    ...evictedKeys(source),
     ...surplusNodes(source),
     ...hungJobs(source),
     ...failedJobs(source),

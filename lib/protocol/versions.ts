@@ -90,6 +90,8 @@ export const SINCE = {
   'FoundStates.doubts': 6,
 
   // Unreleased: every new frame, field, and value belongs here.
+  /** Also covers fingerprints that ignore `undefined` properties. */
+  'Records.hashedKeys': 7,
   'Tombstones.areExpired': 7,
 } as const;
 

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import {
   BadRequestException,
@@ -111,6 +112,12 @@ class Wallet {
   @MessagePattern('deferred')
   deferred(@Ctx() ctx: SwarmContext) {
     return from(this.slow(ctx));
+  }
+
+  @MessagePattern('statement')
+  statement() {
+    this.paid++;
+    return 'x'.repeat(300_000);
   }
 
   @MessagePattern('installments')
@@ -333,23 +340,100 @@ describe('idempotencyKey', () => {
     },
   );
 
-  it('forgets a key after ttlMs', async () => {
+  it('forgets a key ttlMs after its last use, even across restarts', async () => {
     const wallet = await startWallet();
     const pay = () => wallet.ref.call('charge', CENT, key('a'));
-    await pay();
-    await wallet.advance(3_500_000);
-    expect(await pay()).toBe(1);
+    for (let repeats = 0; repeats < 3; repeats++) {
+      expect(await pay()).toBe(1);
+      await wallet.restart();
+      await wallet.advance(3_500_000);
+    }
     await wallet.advance(100_000);
     expect([await pay(), await pay()]).toEqual([2, 2]);
   });
 
-  it('evicts the oldest keys with one warning', async () => {
+  it('accepts a repeat whose DTO has gained an optional field', async () => {
+    const { ref } = await startWallet();
+    await ref.call('charge', CENT, key('a'));
+    expect(await ref.call('charge', { ...CENT, note: undefined as never }, key('a'))).toBe(1);
+  });
+
+  it('evicts the oldest keys with one warning, and counts them', async () => {
     const warnings: string[] = [];
-    const { registry } = await startCluster(1, [Wallet], {}, warnings);
+    const { cluster, registry } = await startCluster(1, [Wallet], {}, warnings);
     const pay = (name: string) => registry(0).ref('w', Wallet).call('charge', CENT, key(name));
+    const metrics = () => cluster.app(0).get(SwarmCluster).metrics();
+    expect(metrics()).toContain('idempotency_evictions_total{type="Wallet",kind="key"} 0\n');
     for (const name of 'abcde') await pay(name);
     expect([await pay('c'), await pay('a')]).toEqual([3, 6]);
     expect(warnings.filter((line) => line.includes('evicted idempotency keys'))).toHaveLength(1);
+    expect(metrics()).toContain('idempotency_evictions_total{type="Wallet",kind="key"} 3\n');
+  });
+
+  it("evicts a large reply instead of other keys, and doesn't apply its repeat", async () => {
+    const { cluster, registry } = await startCluster(2, [Wallet]);
+    const ref = (node: number) => registry(node).ref('w', Wallet);
+    const statement = (node: number) => ref(node).call('statement', undefined, key('large'));
+    await ref(0).call('charge', CENT, key('a'));
+    await statement(0);
+    expect(await statement(1)).toHaveLength(300_000);
+    expect(await ref(0).call('charge', CENT, key('a'))).toBe(1);
+    await ref(0).call('charge', CENT, key('b'));
+    for (const node of [0, 1]) {
+      await expect(statement(node)).rejects.toThrow(IdempotencyError);
+      await expect(statement(node)).rejects.toThrow('was already applied');
+    }
+    expect(await ref(0).call('peek')).toBe(3);
+    const metrics = [0, 1].map((node) => cluster.app(node).get(SwarmCluster).metrics()).join('');
+    expect(metrics).toContain('idempotency_evictions_total{type="Wallet",kind="reply"} 1\n');
+  });
+
+  it('gives a long key no more room than a short one', async () => {
+    @SwarmWorker({ idempotency: { maxBytes: 1_000 } })
+    class Small extends Wallet {}
+    const { registry } = await startCluster(2, [Small]);
+    const pay = (id: number) =>
+      registry(0)
+        .ref('w', Small)
+        .call('charge', CENT, key(`${id}`.padStart(1_000, 'x')));
+    for (let id = 0; id < 10; id++) await pay(id);
+    expect([await pay(0), await pay(9)]).toEqual([1, 10]);
+  });
+
+  it("rejects a new key with a 503 until one expires, with whenFull: 'reject'", async () => {
+    @SwarmWorker({ idempotency: { ttlMs: 60_000, maxKeys: 2, whenFull: 'reject' } })
+    class Strict extends Wallet {}
+    const { cluster, registry } = await startCluster(2, [Strict]);
+    const pay = (name: string, node = 0) => registry(node).ref('w', Strict).call('charge', CENT, key(name));
+    await Promise.all([pay('a'), pay('b'), expect(pay('c')).rejects.toMatchObject({ status: 503 })]);
+    await expect(pay('c', 1)).rejects.toMatchObject({ status: 503 });
+    expect([await pay('a'), await registry(0).call('w', 'pay', CENT), runs.length]).toEqual([1, 3, 3]);
+    await cluster.advance(60_000);
+    expect(await pay('c')).toBe(4);
+  });
+
+  it('keeps equal keys in different scopes apart, in message IDs too', async () => {
+    const user = new AsyncLocalStorage<string | undefined>();
+    let checked: string | undefined;
+    const logIn: CanActivate = {
+      canActivate(host) {
+        // The ID isn't scoped yet, and must not be cached.
+        void host.switchToRpc().getContext<SwarmContext>().messageId;
+        checked = user.getStore();
+        return true;
+      },
+    };
+    @UseGuards(logIn)
+    @SwarmWorker({ idempotency: { scope: () => (checked === user.getStore() ? checked : 'unchecked') } })
+    class Shared extends Wallet {}
+    const { registry } = await startCluster(2, [Shared], { propagate: { user } });
+    const pay = (name: string | undefined) =>
+      user.run(name, () => registry(0).ref('w', Shared).call('charge', CENT, key('a')));
+    const replies = [];
+    for (const name of ['ada', 'bob', undefined, '', 'ada', undefined]) replies.push(await pay(name));
+    expect([replies, new Set(runs.map(({ messageId }) => messageId)).size]).toEqual([[1, 2, 3, 4, 1, 3], 4]);
+    await expect(pay(7 as never)).rejects.toThrow('scope must return a string or undefined');
+    expect(runs).toHaveLength(4);
   });
 
   it.each([
@@ -465,6 +549,8 @@ describe('retryCalls', () => {
     [{ retryCalls: 'yes' as never }, 'retryCalls must be true or false'],
     [{ idempotency: { maxKeys: 0 } }, 'idempotency maxKeys must be a whole number'],
     [{ idempotency: { ttl: 1 } as never }, 'idempotency has no option "ttl"'],
+    [{ idempotency: { whenFull: 'drop' as never } }, "idempotency whenFull must be 'evict' or 'reject'"],
+    [{ idempotency: { scope: 'user' as never } }, 'idempotency scope must be a function'],
     [{ idempotency: 5 as never }, 'idempotency must be an object'],
   ])('fails the boot with %j', async (options, problem) => {
     @SwarmWorker(options)

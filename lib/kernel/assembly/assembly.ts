@@ -594,6 +594,10 @@ export function assemble(
     reminderFailed: (failure) => events.emit({ type: 'reminder-failed', ...failure }),
     isDurable,
     isStored,
+    hasOlderHosts: () =>
+      [...members.peers()].some(
+        (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Records.hashedKeys'),
+      ),
     stateChanged: (name, state) => states.stateChanged(name, state),
     storeFailureOf: (name) => states.storeFailureOf(name),
     verifySaved: (name) => states.verifySaved(name),

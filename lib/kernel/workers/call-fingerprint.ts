@@ -7,30 +7,48 @@ const FINGERPRINT_BYTES = 12;
 const RULES = { root: 'data', instances: 'flatten', maxBytes: Infinity } as const;
 
 /**
- * Returns a hash of a handler's name and a decoded payload, as a Latin-1 string. Deeply equal payloads have the
- * same hash, whatever the order of their properties, map entries, and set items.
+ * Returns the hashes of a handler's name and a decoded payload, as Latin-1 strings. Deeply equal payloads have the
+ * same hashes, whatever the order of their properties, map entries, and set items.
+ *
+ * The first hash ignores properties whose value is `undefined`, which a DTO has for each optional field. The last is
+ * the one that release 0.3 saves, which doesn't. For most payloads, there is only one.
  */
-export function fingerprintOf(codec: PayloadCodec, handler: string, payload: unknown): string {
-  return createHash('sha256')
-    .update(`${handler}\n`)
-    .update(codec.encode(sorted(codec, payload), RULES))
-    .digest()
-    .toString('latin1', 0, FINGERPRINT_BYTES);
+export function fingerprintsOf(codec: PayloadCodec, handler: string, payload: unknown): string[] {
+  const hashOf = (keepsUndefined: () => boolean): string =>
+    createHash('sha256')
+      .update(`${handler}\n`)
+      .update(codec.encode(sorted(codec, payload, keepsUndefined), RULES))
+      .digest()
+      .toString('latin1', 0, FINGERPRINT_BYTES);
+  let hasUndefined = false;
+  const hash = hashOf(() => {
+    hasUndefined = true;
+    return false;
+  });
+  return hasUndefined ? [hash, hashOf(() => true)] : [hash];
 }
 
-/** Returns a copy of a value in which all unordered collections are sorted. */
-function sorted(codec: PayloadCodec, value: unknown): unknown {
+/**
+ * Returns a copy of a value in which all unordered collections are sorted.
+ *
+ * @param keepsUndefined called for each property whose value is `undefined`
+ */
+function sorted(codec: PayloadCodec, value: unknown, keepsUndefined: () => boolean): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((item) => sorted(codec, item));
-  if (value instanceof Set) return new Set(sortedItems(codec, value));
-  if (value instanceof Map) return new Map(sortedItems(codec, value) as Array<[unknown, unknown]>);
+  const sort = (item: unknown): unknown => sorted(codec, item, keepsUndefined);
+  if (Array.isArray(value)) return value.map(sort);
+  if (value instanceof Set) return new Set(inByteOrder(codec, Array.from(value, sort)));
+  if (value instanceof Map)
+    return new Map(inByteOrder(codec, Array.from(value, sort)) as Array<[unknown, unknown]>);
   if (Object.getPrototypeOf(value) !== Object.prototype) return value;
-  const entries = Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1));
-  return Object.fromEntries(entries.map(([key, field]) => [key, sorted(codec, field)]));
+  const entries = Object.entries(value)
+    .filter(([, field]) => field !== undefined || keepsUndefined())
+    .sort(([one], [other]) => (one < other ? -1 : 1));
+  return Object.fromEntries(entries.map(([key, field]) => [key, sort(field)]));
 }
 
-function sortedItems(codec: PayloadCodec, items: Iterable<unknown>): unknown[] {
-  return Array.from(items, (item) => sorted(codec, item))
+function inByteOrder(codec: PayloadCodec, items: readonly unknown[]): unknown[] {
+  return items
     .map((item) => ({ item, bytes: codec.encode(item, RULES) }))
     .sort((one, other) => Buffer.compare(one.bytes, other.bytes))
     .map(({ item }) => item);

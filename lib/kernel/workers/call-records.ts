@@ -18,17 +18,19 @@ import {
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { CallAttempt } from '../../protocol/call-attempt.js';
-import { fingerprintOf } from './call-fingerprint.js';
+import { fingerprintsOf } from './call-fingerprint.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
 import { CallerRecords } from './caller-records.js';
 import type { DurableState, RevisionRecords } from './durable-state.js';
 import type { HostedType } from './hosted-type.js';
+import { evictedReplyError, keyScopeOf, keysFullError, savedKeysOf } from './idempotency-key.js';
 import { DEFAULT_KEY_LIMITS, type KeyRecord, KeyRecords } from './key-records.js';
 import type { Message } from './message.js';
 import {
   corruptRecords,
   decodeOutcome,
   encodeOutcome,
+  EVICTED_OUTCOME,
   type Outcome,
   RecordReader,
   RECORDS_VERSION,
@@ -43,8 +45,11 @@ import type { HandlerEntry } from './worker-definition.interface.js';
 const RESERVED_BYTES = 3 * 1024 * 1024;
 /** An outcome of up to this length is always kept, because the error that would replace it isn't shorter. */
 const SMALL_OUTCOME_BYTES = 64;
-/** How often a worker with records looks for expired ones. */
+/** The shortest time between two searches for expired records. */
 const EXPIRY_INTERVAL_MS = 30_000;
+const LONGEST_TIMER_MS = 24 * 60 * 60_000;
+/** How long expired records wait for the next revision, so that deleting them costs an active worker no write. */
+const QUIET_MS = 10 * 60_000;
 
 const SKIP_HANDLER: HandlerEntry['invoke'] = () => undefined;
 
@@ -53,6 +58,8 @@ export interface RecordsOwner {
   readonly name: string;
   readonly hosted: HostedType;
   readonly isMidHandler: boolean;
+  readonly runsHandler: boolean;
+  mayDispatch(now: number): boolean;
 }
 
 export class CallRecords implements RevisionRecords {
@@ -61,7 +68,13 @@ export class CallRecords implements RevisionRecords {
   private keys: KeyRecords | undefined;
   /** The key of the last call, until a revision includes it. */
   private newKey: KeyRecord | undefined;
+  /** Like `newKey`, if the last call was a repeat. */
+  private renewedKey: KeyRecord | undefined;
+  /** The length of the latest revision's records, and when that revision was made or restored. */
+  private savedLength = 0;
+  private savedAt = 0;
   private expiryTimer: Timer | undefined;
+  private sweepAt = Infinity;
 
   // The remaining fields describe the running handler.
   private scope: CallScope | undefined;
@@ -70,7 +83,7 @@ export class CallRecords implements RevisionRecords {
   /** The outcome of an earlier attempt or call, which replaces the handler's. */
   private replay: Outcome | undefined;
   /** Set once a call with an unused key has passed the guards. */
-  private fingerprint: string | undefined;
+  private unusedKey: Pick<KeyRecord, 'key' | 'fingerprint'> | undefined;
 
   constructor(
     private readonly owner: RecordsOwner,
@@ -87,8 +100,8 @@ export class CallRecords implements RevisionRecords {
     if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
     for (let count = reader.number(); count > 0; count--) this.callers.push(CallerRecords.read(reader));
     if (!reader.isDone) this.ownKeys().read(reader);
-    this.expire();
-    this.expireLater();
+    this.noteSaved(saved);
+    this.sweep();
   }
 
   /** True if a handler is running, and the calling code isn't part of it. */
@@ -103,7 +116,7 @@ export class CallRecords implements RevisionRecords {
   handlerStarts(message: Message, handler: HandlerEntry, scope: CallScope): HandlerEntry['invoke'] {
     const { attempt } = message;
     this.scope = scope;
-    this.caller = this.replay = this.fingerprint = undefined;
+    this.caller = this.replay = this.unusedKey = undefined;
     const invoke = attempt ? this.callStarts(message, attempt, handler) : handler.invoke;
     for (const caller of this.callers) if (caller.node === message.from) caller.isTouched = true;
     return invoke;
@@ -118,22 +131,22 @@ export class CallRecords implements RevisionRecords {
 
   /** Records the outcome of the finished handler, if its call can be retried. */
   handlerEnded({ attempt, timeoutMs }: Message, error: SwarmError | undefined, reply?: Uint8Array): void {
-    const { caller, durable, fingerprint } = this;
+    const { caller, durable, unusedKey } = this;
     if (!caller || !attempt) return;
     const { codec, runtime } = this.owner.hosted.parts;
     const outcome = encodeOutcome(codec, error, reply);
     caller.add(attempt.sequence, this.fitted(outcome));
-    caller.keepUntil(runtime.wallClock() + timeoutMs);
-    this.expireLater();
+    const now = Math.floor(runtime.calendar.wallClock());
+    caller.keepUntil(now + timeoutMs);
+    this.sweepBy(caller.nextExpiry, now);
     // A handler that has called `save()` needs a record even if it changed nothing afterward.
     const hasSaved = durable.fields !== this.fieldsAtStart;
     this.mustSave ||= hasSaved;
-    if (attempt.key === undefined || fingerprint === undefined) return;
+    if (!unusedKey) return;
     // A failure without changes leaves the key unused. A method that an interceptor has given up on may still
     // make some.
     if (error && !hasSaved && !this.owner.isMidHandler && durable.isUnchanged()) return;
-    const at = Math.floor(runtime.calendar.wallClock());
-    this.newKey = { key: attempt.key, at, fingerprint, outcome: this.fitted(outcome, 0) };
+    this.newKey = { ...unusedKey, at: now, outcome };
     this.mustSave = true;
   }
 
@@ -153,18 +166,17 @@ export class CallRecords implements RevisionRecords {
   }
 
   addTo(fields: StateBytes): StateBytes {
-    let count = 0;
-    let callers = '';
-    for (const caller of this.callers) {
-      if (caller.isTouched) caller.save();
-      if (!caller.isSaved) continue;
-      count++;
-      callers += caller.text;
-    }
-    const keys = this.keys || this.newKey ? this.saveKeys() : '';
+    for (const caller of this.callers) if (caller.isTouched) caller.save();
+    if (this.keys || this.newKey) this.saveKeys();
     this.mustSave = false;
-    if (count === 0 && keys === '') return fields;
-    return withRecords(fields, `${RECORDS_VERSION},${count},${callers}${keys}`);
+    const records = this.savedForm();
+    this.noteSaved(records);
+    return records === '' ? fields : withRecords(fields, records);
+  }
+
+  /** Makes the next capture delete expired records from the store, even if the state hasn't changed. */
+  dropExpired(): void {
+    if (this.expire()) this.mustSave = true;
   }
 
   captured(): void {
@@ -176,7 +188,7 @@ export class CallRecords implements RevisionRecords {
 
   rollBack(): void {
     for (const caller of this.callers) caller.rollBack();
-    this.newKey = undefined;
+    this.newKey = this.renewedKey = undefined;
     this.mustSave = false;
   }
 
@@ -206,33 +218,45 @@ export class CallRecords implements RevisionRecords {
     if (this.replay) return SKIP_HANDLER;
     this.caller = caller;
     this.fieldsAtStart = this.durable.fields;
-    return key === undefined
-      ? handler.invoke
-      : this.unlessRepeated(key, handler.name ?? message.pattern, handler);
+    return key === undefined ? handler.invoke : this.unlessRepeated(message, key, handler);
   }
 
   /** Returns a function that runs the handler's guards, and then the handler unless the key has a record. */
-  private unlessRepeated(key: string, handlerName: string, handler: HandlerEntry): HandlerEntry['invoke'] {
-    const { name, hosted } = this.owner;
-    const { codec, runtime } = hosted.parts;
+  private unlessRepeated(message: Message, key: string, handler: HandlerEntry): HandlerEntry['invoke'] {
+    const { definition, parts } = this.owner.hosted;
     return (instance, payload, context) => {
       // Guards and pipes may change the payload.
-      const fingerprint = fingerprintOf(codec, handlerName, payload);
+      const fingerprints = fingerprintsOf(parts.codec, handler.name ?? message.pattern, payload);
       const isNew = (): boolean => {
-        const record = this.keys?.find(key, runtime.calendar.wallClock());
-        if (!record) {
-          this.fingerprint = fingerprint;
-          return true;
-        }
-        this.replay =
-          record.fingerprint === fingerprint
-            ? decodeOutcome(codec, record.outcome)
-            : { error: new IdempotencyError(name, key) };
-        return false;
+        message.keyScope = keyScopeOf(definition);
+        this.replay = this.useKey(key, savedKeysOf(key, message.keyScope), fingerprints);
+        return this.replay === undefined;
       };
       if (handler.invokeIf) return handler.invokeIf(isNew, instance, payload, context);
       return isNew() ? handler.invoke(instance, payload, context) : undefined;
     };
+  }
+
+  /** Looks up the running call's key. Returns the call's outcome, or `undefined` if its handler must run. */
+  private useKey(key: string, savedKeys: string[], fingerprints: string[]): Outcome | undefined {
+    const { name, hosted } = this.owner;
+    const { codec, runtime, services } = hosted.parts;
+    const now = Math.floor(runtime.calendar.wallClock());
+    const record = savedKeys.map((saved) => this.keys?.find(saved, now)).find(Boolean);
+    if (!record) {
+      if (this.keys?.rejectsNewKey(now)) return { error: keysFullError(name) };
+      const form = savedKeys.length + fingerprints.length > 2 && services.hasOlderHosts() ? -1 : 0;
+      this.unusedKey = { key: savedKeys.at(form)!, fingerprint: fingerprints.at(form)! };
+      return undefined;
+    }
+    if (!fingerprints.includes(record.fingerprint)) return { error: new IdempotencyError(name, key) };
+    // The reply waits until the renewal is saved, because its sender will count on it.
+    if (now > record.at) {
+      this.renewedKey = { ...record, at: now };
+      this.mustSave = true;
+    }
+    if (record.outcome === EVICTED_OUTCOME) return { error: evictedReplyError(name, key) };
+    return decodeOutcome(codec, record.outcome);
   }
 
   private callerOf(node: string, process: number): CallerRecords {
@@ -249,12 +273,10 @@ export class CallRecords implements RevisionRecords {
   /**
    * Returns the outcome if there is room for it, and otherwise an error that says that the reply was too large.
    * The call is recorded either way.
-   *
-   * @param used the space that other outcomes take
    */
-  private fitted(outcome: string, used?: number): string {
+  private fitted(outcome: string): string {
     if (outcome.length <= SMALL_OUTCOME_BYTES) return outcome;
-    const left = this.maxBytes - (used ?? this.callers.reduce((sum, { size }) => sum + size, 0));
+    const left = this.maxBytes - this.callers.reduce((sum, { size }) => sum + size, 0);
     if (outcome.length <= left) return outcome;
     const error = new PayloadTooLargeError('the recorded reply', outcome.length, Math.max(left, 0));
     return encodeOutcome(this.owner.hosted.parts.codec, error, undefined);
@@ -262,39 +284,84 @@ export class CallRecords implements RevisionRecords {
 
   private ownKeys(): KeyRecords {
     const { idempotency: limits = DEFAULT_KEY_LIMITS } = this.owner.hosted.definition;
-    return (this.keys ??= new KeyRecords({ ...limits, maxBytes: Math.min(limits.maxBytes, this.maxBytes) }));
+    return (this.keys ??= new KeyRecords(limits, this.maxBytes));
   }
 
-  /** Adds the new key, applies the limits, and returns the saved form of all keys. */
-  private saveKeys(): string {
+  /** Adds the last call's key, and applies the limits. */
+  private saveKeys(): void {
     const { name, hosted } = this.owner;
-    const { runtime, logger, evictionWarnings } = hosted.parts;
+    const { runtime, logger, evictionWarnings, observer } = hosted.parts;
     const { type } = hosted.definition;
     const keys = this.ownKeys();
-    if (this.newKey) keys.add(this.newKey);
-    this.newKey = undefined;
-    if (keys.prune(runtime.calendar.wallClock()) > 0 && evictionWarnings.allows(type, runtime.now()))
-      logger.warn(
-        `${type} "${name}" evicted idempotency keys before they expired, so a repeated call may be applied twice. ` +
-          'Raise idempotency.maxKeys and idempotency.maxBytes in @SwarmWorker, or lower idempotency.ttlMs',
-      );
-    return keys.text;
+    const used = this.newKey ?? this.renewedKey;
+    if (used) keys.add(used);
+    this.newKey = this.renewedKey = undefined;
+    const evictions = keys.prune(runtime.calendar.wallClock());
+    if (evictions.keys + evictions.replies === 0) return;
+    observer?.keysEvicted?.(type, evictions);
+    const loss =
+      evictions.keys > 0
+        ? 'idempotency keys before they expired, so a repeated call may be applied twice. Raise idempotency.maxKeys and idempotency.maxBytes'
+        : 'the replies of idempotency keys before they expired, so a repeated call may fail with IdempotencyError. Raise idempotency.maxBytes';
+    if (evictionWarnings.allows(type + loss, runtime.now()))
+      logger.warn(`${type} "${name}" evicted ${loss} in @SwarmWorker, or lower idempotency.ttlMs`);
   }
 
-  /** Frees the records of callers that have gone quiet. They leave the saved state with its next revision. */
-  private expireLater(): void {
-    if (this.expiryTimer || this.callers.length === 0) return;
-    const { runtime } = this.owner.hosted.parts;
-    this.expiryTimer = runtime.after(EXPIRY_INTERVAL_MS, () => {
-      this.expiryTimer = undefined;
-      this.expire();
-      this.expireLater();
-    });
+  /** Returns the saved form of all records, or an empty string if there are none. */
+  private savedForm(): string {
+    let count = 0;
+    let callers = '';
+    for (const caller of this.callers) {
+      if (!caller.isSaved) continue;
+      count++;
+      callers += caller.text;
+    }
+    const keys = this.keys?.text ?? '';
+    return count === 0 && keys === '' ? '' : `${RECORDS_VERSION},${count},${callers}${keys}`;
   }
 
-  private expire(): void {
-    const now = this.owner.hosted.parts.runtime.wallClock();
+  private noteSaved(records: string): void {
+    this.savedLength = records.length;
+    this.savedAt = this.owner.hosted.parts.runtime.calendar.wallClock();
+  }
+
+  /** Frees expired records. Returns true if the store still has some that are gone here. */
+  private expire(): boolean {
+    const { isStored, parts } = this.owner.hosted;
+    const now = parts.runtime.calendar.wallClock();
     // A touched caller has a call that is still running, or that no revision includes yet.
     this.callers = this.callers.filter((caller) => caller.isTouched || !caller.expire(now));
+    this.keys?.expire(now);
+    return isStored && this.savedForm().length < this.savedLength;
+  }
+
+  /** Frees expired records, and deletes them from the store if no other revision has done so for a while. */
+  private sweep(): void {
+    const { owner } = this;
+    const { definition, parts } = owner.hosted;
+    const { ttlMs } = definition.idempotency ?? DEFAULT_KEY_LIMITS;
+    const now = parts.runtime.calendar.wallClock();
+    const saveAt = this.expire() ? this.savedAt + Math.min(ttlMs, QUIET_MS) : Infinity;
+    if (saveAt <= now && !owner.runsHandler && owner.mayDispatch(parts.runtime.now())) {
+      this.mustSave = true;
+      this.durable.captureSoon((error) => parts.handlerFailed(definition.type, owner.name, 'save()', error));
+    }
+    const next = Math.min(saveAt, this.keys?.nextExpiry ?? Infinity);
+    this.sweepBy(
+      this.callers.reduce((first, { nextExpiry }) => Math.min(first, nextExpiry), next),
+      now,
+    );
+  }
+
+  /** Schedules a sweep for `time`, unless one comes earlier. */
+  private sweepBy(time: number, now: number): void {
+    const delayMs = Math.min(Math.max(time - now, EXPIRY_INTERVAL_MS), LONGEST_TIMER_MS);
+    if (time === Infinity || now + delayMs >= this.sweepAt) return;
+    this.expiryTimer?.cancel();
+    this.sweepAt = now + delayMs;
+    this.expiryTimer = this.owner.hosted.parts.runtime.calendar.after(delayMs, () => {
+      this.sweepAt = Infinity;
+      this.sweep();
+    });
   }
 }

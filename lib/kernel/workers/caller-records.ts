@@ -63,6 +63,11 @@ export class CallerRecords {
     return `${this.head}${this.oldestPending},${this.expiresAt},${sized(this.savedEntries)}`;
   }
 
+  /** When `expire` next has something to do, in milliseconds since the Unix epoch. */
+  get nextExpiry(): number {
+    return (this.expiresAt + (this.records.length > 0 ? 0 : REJECT_ATTEMPTS_S)) * 1_000;
+  }
+
   /** True if the caller no longer waits for this call, whose record may be gone. */
   hasSettled(sequence: number): boolean {
     return sequence < this.oldestPending;

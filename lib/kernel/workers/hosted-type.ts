@@ -5,6 +5,7 @@ import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import type { ErrorListener } from './error-listener.js';
 import type { Gate } from './gate.js';
 import type { DelayedReplies } from './delayed-replies.js';
+import type { Evictions } from './key-records.js';
 import type { MailboxMemory } from './mailbox-memory.js';
 import type { MailboxScheduler } from './mailbox-scheduler.js';
 import type { Message } from './message.js';
@@ -78,6 +79,8 @@ export interface DispatchObserver {
    * @param startedAt the `checkedAt` that was passed to `dispatching`
    */
   handlerEnded?(type: string, message: Message, startedAt: number, error: Error | undefined): void;
+  /** Called when a worker has evicted idempotency keys, or their replies, before they expired. */
+  keysEvicted?(type: string, evictions: Evictions): void;
 }
 
 /** What a `HandlerWrapper` can read from the handler's activation. */

@@ -1,11 +1,15 @@
-// One worker's idempotency keys, oldest first, each with the outcome of the call that used it.
-import { RecordReader, sized, sizedName } from './record-format.js';
+// One worker's idempotency keys, least recently used first, each with the outcome of the call that used it.
+import { EVICTED_OUTCOME, RecordReader, sized, sizedName } from './record-format.js';
 
 /** How long a worker remembers idempotency keys, and how many. */
 export interface KeyLimits {
   readonly ttlMs: number;
   readonly maxKeys: number;
   readonly maxBytes: number;
+  /** Defaults to `evict`. */
+  readonly whenFull?: 'evict' | 'reject' | undefined;
+  /** Returns the scope of the running call's key. */
+  readonly scope?: (() => unknown) | undefined;
 }
 
 export const DEFAULT_KEY_LIMITS: KeyLimits = {
@@ -15,8 +19,9 @@ export const DEFAULT_KEY_LIMITS: KeyLimits = {
 };
 
 export interface KeyRecord {
+  /** The key in one of the forms of `savedKeysOf`. */
   readonly key: string;
-  /** When the call was handled, in milliseconds since the Unix epoch. */
+  /** When the key was last used, in milliseconds since the Unix epoch. */
   readonly at: number;
   /** A hash of the call's handler and payload. */
   readonly fingerprint: string;
@@ -24,15 +29,47 @@ export interface KeyRecord {
   readonly outcome: string;
 }
 
+/** What the limits have cost before `ttlMs`. */
+export interface Evictions {
+  readonly keys: number;
+  /** Replies whose keys remain. */
+  readonly replies: number;
+}
+
+interface Entry {
+  readonly at: number;
+  /** The length of the entry's saved form. */
+  length: number;
+  /** The length without the outcome. */
+  readonly headLength: number;
+}
+
+const EVICTED = sized(EVICTED_OUTCOME);
+
 export class KeyRecords {
   /** The saved form of all keys. */
   text = '';
-  /** Each key's time, and the position of its entry, counted from the first entry that was ever added. */
-  private readonly byKey = new Map<string, { at: number; start: number; end: number }>();
-  /** The position at which `text` starts. */
-  private start = 0;
+  /** The entries in the order of `text`. */
+  private readonly byKey = new Map<string, Entry>();
+  private newest: Entry | undefined;
+  /** The space that evicting all replies would free. */
+  private replyBytes = 0;
 
-  constructor(private readonly limits: KeyLimits) {}
+  /** @param capacity the most that a revision has room for, whatever the limits are */
+  constructor(
+    private readonly limits: KeyLimits,
+    private readonly capacity = Infinity,
+  ) {}
+
+  /** When the oldest key expires, in milliseconds since the Unix epoch. */
+  get nextExpiry(): number {
+    const [oldest] = this.byKey.values();
+    return oldest ? oldest.at + this.limits.ttlMs : Infinity;
+  }
+
+  private get maxBytes(): number {
+    return Math.min(this.limits.maxBytes, this.capacity);
+  }
 
   /** Adds the keys that make up the rest of saved records. */
   read(reader: RecordReader): void {
@@ -41,46 +78,117 @@ export class KeyRecords {
 
   /** Returns a key's record, unless it has expired. */
   find(key: string, now: number): KeyRecord | undefined {
-    const found = this.byKey.get(key);
-    if (!found || this.hasExpired(found.at, now)) return undefined;
-    return readKey(new RecordReader(this.text.slice(found.start - this.start, found.end - this.start)));
+    const entry = this.byKey.get(key);
+    if (!entry || now - entry.at >= this.limits.ttlMs) return undefined;
+    const start = this.startOf(entry);
+    return readKey(new RecordReader(this.text.slice(start, start + entry.length)));
   }
 
+  /** Adds a key as the newest, in place of any earlier record of it. */
   add({ key, at, fingerprint, outcome }: KeyRecord): void {
-    const start = this.start + this.text.length;
-    this.text += `${sizedName(key)}${at},${sized(fingerprint)}${sized(outcome)}`;
-    // An expired key may be used again. Its old entry goes when the keys after it do.
-    this.byKey.delete(key);
-    this.byKey.set(key, { at, start, end: this.start + this.text.length });
+    this.remove(key);
+    const head = `${sizedName(key)}${at},${sized(fingerprint)}`;
+    const text = head + sized(outcome);
+    this.text += text;
+    this.newest = { at, length: text.length, headLength: head.length };
+    this.byKey.set(key, this.newest);
+    this.replyBytes += replyBytesOf(this.newest);
+  }
+
+  /** True if a new key must be rejected, because only evicting another key could make room for it. */
+  rejectsNewKey(now: number): boolean {
+    const { whenFull, maxKeys } = this.limits;
+    if (whenFull !== 'reject') return false;
+    this.expire(now);
+    return this.byKey.size >= maxKeys || this.text.length - this.replyBytes >= this.maxBytes;
+  }
+
+  expire(now: number): void {
+    for (const [key, { at }] of this.byKey) {
+      if (now - at < this.limits.ttlMs) break;
+      this.remove(key);
+    }
   }
 
   /**
-   * Drops expired keys, and evicts the oldest keys beyond the limits. The newest key is never evicted, whatever
-   * its size. Returns the number of evicted keys.
+   * Drops expired keys and applies the limits. The newest key is never evicted. Its reply doesn't count, so that one
+   * large reply costs no other.
    */
-  prune(now: number): number {
-    const { byKey, limits } = this;
-    const end = this.start + this.text.length;
-    let first = end;
-    let evicted = 0;
-    for (const [key, { at, start }] of byKey) {
-      if (!this.hasExpired(at, now)) {
-        if (byKey.size === 1 || (byKey.size <= limits.maxKeys && end - start <= limits.maxBytes)) {
-          first = start;
-          break;
-        }
-        evicted++;
+  prune(now: number): Evictions {
+    this.expire(now);
+    const { byKey, limits, newest, maxBytes } = this;
+    const spared = newest && replyBytesOf(newest) <= this.capacity - maxBytes ? newest : undefined;
+    let keys = 0;
+    // With 'reject', the keys are over a limit only by the last key's length, or because the limit was lowered.
+    if (limits.whenFull !== 'reject')
+      for (const key of byKey.keys()) {
+        const fits = byKey.size <= limits.maxKeys && this.text.length - this.replyBytes <= maxBytes;
+        if (fits || byKey.size === 1) break;
+        this.remove(key);
+        keys++;
       }
-      byKey.delete(key);
-    }
-    this.text = this.text.slice(first - this.start);
-    this.start = first;
-    return evicted;
+    return { keys, replies: this.evictReplies(maxBytes, spared) };
   }
 
-  private hasExpired(at: number, now: number): boolean {
-    return now - at >= this.limits.ttlMs;
+  /** Evicts replies until the rest fits. A reply that is twice as large goes at half the age. */
+  private evictReplies(maxBytes: number, spared: Entry | undefined): number {
+    const sparedBytes = spared ? replyBytesOf(spared) : 0;
+    let excess = this.text.length - sparedBytes - maxBytes;
+    if (excess <= 0 || this.replyBytes === sparedBytes) return 0;
+    const candidates = Array.from(this.byKey.values(), (entry, index) => ({
+      entry,
+      weight: entry === spared ? 0 : replyBytesOf(entry) * (this.byKey.size - index),
+    })).sort((one, other) => other.weight - one.weight);
+    const evicted = new Set<Entry>();
+    for (const { entry, weight } of candidates) {
+      if (excess <= 0 || weight === 0) break;
+      evicted.add(entry);
+      excess -= replyBytesOf(entry);
+    }
+    this.replaceOutcomes(evicted);
+    return evicted.size;
   }
+
+  private replaceOutcomes(evicted: ReadonlySet<Entry>): void {
+    let text = '';
+    let copied = 0;
+    let start = 0;
+    for (const entry of this.byKey.values()) {
+      const end = start + entry.length;
+      if (evicted.has(entry)) {
+        text += this.text.slice(copied, start + entry.headLength) + EVICTED;
+        copied = end;
+        this.replyBytes -= replyBytesOf(entry);
+        entry.length = entry.headLength + EVICTED.length;
+      }
+      start = end;
+    }
+    this.text = text + this.text.slice(copied);
+  }
+
+  private remove(key: string): void {
+    const entry = this.byKey.get(key);
+    if (!entry) return;
+    const start = this.startOf(entry);
+    this.text = this.text.slice(0, start) + this.text.slice(start + entry.length);
+    this.byKey.delete(key);
+    this.replyBytes -= replyBytesOf(entry);
+    if (entry === this.newest) this.newest = undefined;
+  }
+
+  private startOf(wanted: Entry): number {
+    let start = 0;
+    for (const entry of this.byKey.values()) {
+      if (entry === wanted) break;
+      start += entry.length;
+    }
+    return start;
+  }
+}
+
+/** Returns the space that evicting an entry's reply would free. A short reply takes less than the note that it's gone. */
+function replyBytesOf({ length, headLength }: Entry): number {
+  return Math.max(0, length - headLength - EVICTED.length);
 }
 
 function readKey(reader: RecordReader): KeyRecord {

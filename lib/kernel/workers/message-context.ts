@@ -90,6 +90,8 @@ export class MessageContext extends SwarmContext {
 
   get messageId(): string {
     const { message, owner, reminder } = this;
+    // A guard may read the ID before the key has its scope.
+    if (message.keyScope !== undefined) return messageIdOf(message, owner);
     this.id ??= reminder ? reminderIdOf(owner.name, reminder) : messageIdOf(message, owner);
     return this.id;
   }

@@ -20,10 +20,12 @@ export function uniqueIdOf({ fence, hosted }: IdSource): string {
 }
 
 /** Returns the ID of a call or cast. A message that can't be retried gets a new one each time. */
-export function messageIdOf({ name, from, attempt }: Message, source: IdSource): string {
+export function messageIdOf({ name, from, attempt, keyScope }: Message, source: IdSource): string {
   if (!attempt) return hashOf('message', name, source.hosted.parts.services.node, uniqueIdOf(source));
-  if (attempt.key !== undefined) return hashOf('key', name, attempt.key);
-  return hashOf('call', from, attempt.process, attempt.sequence);
+  if (attempt.key === undefined) return hashOf('call', from, attempt.process, attempt.sequence);
+  return keyScope === undefined
+    ? hashOf('key', name, attempt.key)
+    : hashOf('key', name, attempt.key, keyScope);
 }
 
 /** Returns the ID of a reminder's current occurrence. */
@@ -34,6 +36,7 @@ export function reminderIdOf(
   return hashOf('reminder', name, pattern, key, id, occurrence.getTime());
 }
 
-function hashOf(...parts: ReadonlyArray<string | number>): string {
+/** Returns a short hash of some values. */
+export function hashOf(...parts: ReadonlyArray<string | number>): string {
   return createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, ID_LENGTH);
 }

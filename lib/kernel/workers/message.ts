@@ -153,6 +153,8 @@ export class Message implements MessageContent, Deadline {
   declare workerType: string | undefined;
   /** Set if the call may be retried. */
   declare attempt: CallAttempt | undefined;
+  /** The scope of the attempt's idempotency key. Set once the call has passed its guards. */
+  declare keyScope: string | undefined;
   /** Only set on the node that made the call. */
   declare sender: CallSender | undefined;
   /** Set if the call can be canceled. */

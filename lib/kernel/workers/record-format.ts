@@ -9,6 +9,7 @@
 // A number is decimal and ends with a comma. A text is preceded by its length.
 import { Buffer } from 'node:buffer';
 import {
+  IdempotencyError,
   PayloadTooLargeError,
   RemoteError,
   type RemoteFailure,
@@ -36,7 +37,7 @@ export interface Outcome {
 
 /** The errors that a call can have after its handler ran. */
 type SavedError =
-  | { readonly remote: RemoteFailure }
+  | { readonly remote: RemoteFailure; readonly repeated?: readonly [workerName: string, key: string] }
   | { readonly what: string; readonly bytes: number; readonly maxBytes: number }
   | { readonly path: string; readonly reason: string };
 
@@ -45,8 +46,16 @@ const ERROR = 'e';
 const RULES = { root: 'the call records', instances: 'flatten', maxBytes: Infinity } as const;
 
 /** The encoded key of the records in a state object, and the tag of their value. */
-const RECORDS_HEAD = `${String.fromCharCode(PayloadTag.ShortString | RECORDS.length)}${RECORDS}${String.fromCharCode(PayloadTag.Buffer)}`;
+const RECORDS_HEAD = shortString(RECORDS) + String.fromCharCode(PayloadTag.Buffer);
 const MAX_SHORT_OBJECT = PayloadTag.ShortObject | 0x0f;
+
+const ONE_PROPERTY = String.fromCharCode(PayloadTag.ShortObject | 1);
+/** Stands in for a key's evicted reply. It's a saved error, so that release 0.3 fails the repeat too. */
+export const EVICTED_OUTCOME = `${ERROR}${ONE_PROPERTY}${shortString('remote')}${ONE_PROPERTY}${shortString('message')}${shortString('already applied')}`;
+
+function shortString(text: string): string {
+  return String.fromCharCode(PayloadTag.ShortString | text.length) + text;
+}
 
 /** Encodes a Latin-1 string with its length. */
 export function sized(text: string): string {
@@ -108,7 +117,10 @@ export function decodeOutcome(codec: PayloadCodec, outcome: string): Outcome {
   const bytes = Buffer.from(outcome.slice(1), 'latin1');
   if (outcome.startsWith(REPLY)) return { answer: { bytes } };
   const saved = codec.decode(bytes) as SavedError;
-  if ('remote' in saved) return { error: new RemoteError(saved.remote) };
+  if ('remote' in saved) {
+    const { remote, repeated } = saved;
+    return { error: repeated ? new IdempotencyError(...repeated, remote.message) : new RemoteError(remote) };
+  }
   if ('path' in saved) return { error: new UnserializableError(saved.path, saved.reason) };
   return { error: new PayloadTooLargeError(saved.what, saved.bytes, saved.maxBytes) };
 }
@@ -118,7 +130,10 @@ function savedErrorOf(error: SwarmError): SavedError {
   if (error instanceof UnserializableError) return { path: error.path, reason: error.reason };
   if (error instanceof PayloadTooLargeError)
     return { what: error.what, bytes: error.bytes, maxBytes: error.maxBytes };
-  return { remote: { name: error.name, message: error.message } };
+  const remote = { name: error.name, message: error.message };
+  return error instanceof IdempotencyError
+    ? { remote, repeated: [error.workerName, error.idempotencyKey] }
+    : { remote };
 }
 
 /**

@@ -1,6 +1,7 @@
 // Puts a worker to sleep after `idleMs` without activity: runs its `@OnHandoff('sleep')` hook, saves its state,
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
+import type { ActivationFields } from './activation-fields.js';
 import type { DurableState } from './durable-state.js';
 import type { HostedType } from './hosted-type.js';
 import type { Pause } from './pause.js';
@@ -18,6 +19,7 @@ export interface SleepOwner {
   readonly isIdle: boolean;
   readonly liveInstance: object | undefined;
   readonly durable: DurableState | undefined;
+  readonly fields: Pick<ActivationFields, 'records'> | undefined;
   mayWork(): boolean;
   ensurePause(): Pause;
   runHook<T>(pattern: string, hook: () => T): T;
@@ -71,6 +73,7 @@ export class Sleep {
     this.isFallingAsleep = true;
     if (hosted.definition.sleep) await this.runHook();
     if (owner.isEnded) return;
+    owner.fields?.records?.dropExpired();
     try {
       durable?.capture();
     } catch (error) {

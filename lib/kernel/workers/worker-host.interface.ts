@@ -76,6 +76,8 @@ export interface WorkerServices {
   isDurable(type: string): boolean;
   /** True if this type's state is persisted to a store. */
   isStored(type: string): boolean;
+  /** True if a worker could move to a node that only knows the saved keys and fingerprints of release 0.3. */
+  hasOlderHosts(): boolean;
   /** Starts saving the latest revision of a worker's state. */
   stateChanged(name: string, state: SavedStateSource): void;
   /** Returns the database's error if the worker is waiting for a store that is failing. */

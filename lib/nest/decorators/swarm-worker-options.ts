@@ -125,16 +125,32 @@ export interface SwarmWorkerOptions {
    */
   readonly retryCalls?: boolean | undefined;
   /**
-   * How long each worker remembers idempotency keys, and how many. Beyond `maxKeys` or `maxBytes`, which includes the
-   * replies, the oldest keys are evicted with a warning.
+   * How long each worker remembers idempotency keys, and how many.
    *
-   * @default { ttlMs: 86_400_000, maxKeys: 1_000, maxBytes: 262_144 }
+   * @default { ttlMs: 86_400_000, maxKeys: 1_000, maxBytes: 262_144, whenFull: 'evict' }
    */
   readonly idempotency?:
     | {
+        /** How long a key lasts after its last use. Each repeat renews it. */
         readonly ttlMs?: number | undefined;
+        /** The maximum number of keys. */
         readonly maxKeys?: number | undefined;
+        /**
+         * The space for keys and their replies, apart from the latest reply. The oldest and largest replies are evicted
+         * before any key is. A repeat whose reply is gone fails with `IdempotencyError`, and isn't applied again.
+         */
         readonly maxBytes?: number | undefined;
+        /**
+         * What happens to a new key at `maxKeys`, or once the keys alone fill `maxBytes`. `'evict'` forgets the least
+         * recently used key, whose repeat is then applied again. `'reject'` fails the new call with a 503, before its
+         * handler runs.
+         */
+        readonly whenFull?: 'evict' | 'reject' | undefined;
+        /**
+         * Returns the scope of a call's key, such as the user's ID. Equal keys in different scopes are different keys.
+         * It runs after the guards, in the message's async context.
+         */
+        readonly scope?: (() => string | undefined) | undefined;
       }
     | undefined;
 }

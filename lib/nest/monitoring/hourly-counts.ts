@@ -6,14 +6,14 @@ export class HourlyCounts {
   private readonly minutes: Array<{ readonly begin: number; readonly counts: Map<string, number> }> = [];
 
   /** @param now monotonic time in milliseconds */
-  add(key: string, now: number): void {
+  add(key: string, now: number, count = 1): void {
     let minute = this.minutes.at(-1);
     if (!minute || now - minute.begin >= MINUTE_MS) {
       minute = { begin: now, counts: new Map() };
       this.minutes.push(minute);
       if (this.minutes.length > MINUTES) this.minutes.shift();
     }
-    minute.counts.set(key, (minute.counts.get(key) ?? 0) + 1);
+    minute.counts.set(key, (minute.counts.get(key) ?? 0) + count);
   }
 
   sums(now: number): Map<string, number> {

@@ -9,11 +9,13 @@ import type { StatementKind, StoreObserver } from '../../kernel/durability/store
 import type { CallObserver } from '../../kernel/messaging/call-observer.interface.js';
 import { DispatchChannel } from '../../kernel/workers/dispatch-channel.js';
 import type { DispatchObserver } from '../../kernel/workers/hosted-type.js';
+import type { Evictions } from '../../kernel/workers/key-records.js';
 import type { Message } from '../../kernel/workers/message.js';
 import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { type ActivityReport, type MailboxReport, OTHER } from './activity-report.js';
 import { codeOf, isFailure, LatestErrors } from './call-errors.js';
+import { EvictionCounts } from './eviction-counts.js';
 import { type HandlerMeter, HandlerMeters, Tally } from './handler-meters.js';
 import { Intervals } from './last-minute.js';
 import { MessageMeter } from './message-meter.js';
@@ -32,6 +34,7 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
     remove: new Tally(),
     find: new Tally(),
   };
+  readonly evictions = new EvictionCounts();
   private readonly workers = new NotableWorkers(this.intervals);
   private readonly errors = new LatestErrors();
   private readonly channel = new DispatchChannel();
@@ -76,6 +79,10 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
     if (startedAt === undefined) return;
     const weight = meter.callSampler.weightAt(startedAt);
     if (weight > 0) this.timeCall(meter, startedAt, weight);
+  }
+
+  keysEvicted(type: string, evictions: Evictions): void {
+    this.evictions.add(type, evictions, this.runtime.now());
   }
 
   statementEnded(operation: StatementKind, durationMs: number, isFailed: boolean): void {

@@ -248,6 +248,20 @@ export const METRICS: readonly Metric[] = [
     values: ({ failures }) => Array.from(failures.failedReminders, ([pattern, count]) => [count, pattern]),
   },
   {
+    name: 'nestjs_swarm_idempotency_evictions_total',
+    type: 'counter',
+    labels: ['type', 'kind'],
+    help: 'Idempotency keys, or only their replies, that workers on this node evicted before they expired',
+    values: ({ vitals, meters }) =>
+      vitals.self.types.flatMap((type): Value[] => {
+        const { keys, replies } = meters.evictions.totalOf(type);
+        return [
+          [keys, type, 'key'],
+          [replies, type, 'reply'],
+        ];
+      }),
+  },
+  {
     name: 'nestjs_swarm_lease_seconds',
     type: 'gauge',
     labels: ['type'],

@@ -115,6 +115,7 @@ export class NodeMonitor {
           type,
           messagesPerSecond: load ? (load.messages.get(type) ?? 0) : null,
           failedLastHour: failures.get(type) ?? 0,
+          evictedLastHour: this.meters.evictions.lastHourOf(type, now),
           stateBytes: stateBytes.get(type) ?? null,
           keptIn: keptIn ?? null,
         })),

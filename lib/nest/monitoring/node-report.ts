@@ -29,6 +29,8 @@ export interface TypeReport {
   readonly type: string;
   readonly messagesPerSecond: number | null;
   readonly failedLastHour: number;
+  /** Idempotency keys and replies that were evicted before they expired. Absent if the node's version doesn't report it. */
+  readonly evictedLastHour?: { readonly keys: number; readonly replies: number };
   /**
    * The mean state size in a sample of workers, or `null` if the node has no replicated or persisted state of
    * this type.

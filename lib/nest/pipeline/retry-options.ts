@@ -12,6 +12,8 @@ export function retryOptionsOf(
     ttlMs = DEFAULT_KEY_LIMITS.ttlMs,
     maxKeys = DEFAULT_KEY_LIMITS.maxKeys,
     maxBytes = DEFAULT_KEY_LIMITS.maxBytes,
+    whenFull,
+    scope,
   } = idempotency;
   const patterns = (isReadOnly: boolean): string[] =>
     handlers
@@ -20,6 +22,6 @@ export function retryOptionsOf(
   return {
     retryCalls,
     retryable: { readOnly: patterns(true), recorded: retryCalls ? patterns(false) : [] },
-    idempotency: { ttlMs, maxKeys, maxBytes },
+    idempotency: { ttlMs, maxKeys, maxBytes, whenFull, scope },
   };
 }

@@ -53,6 +53,14 @@ const IDEMPOTENCY_RULES = new Map<string, Rule>([
   ['ttlMs', count(1, ' of milliseconds')],
   ['maxKeys', count(1)],
   ['maxBytes', count(1, ' of bytes')],
+  [
+    'whenFull',
+    (value) => (value === 'evict' || value === 'reject' ? undefined : "must be 'evict' or 'reject'"),
+  ],
+  [
+    'scope',
+    (value) => (typeof value === 'function' ? undefined : 'must be a function that returns a string'),
+  ],
 ]);
 
 function idempotencyProblem(value: unknown): string | undefined {

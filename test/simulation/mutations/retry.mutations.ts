@@ -4,16 +4,20 @@ import { RetriedCall } from '../../../lib/kernel/messaging/retried-call.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
 import { CallRecords } from '../../../lib/kernel/workers/call-records.js';
 import { CallerRecords } from '../../../lib/kernel/workers/caller-records.js';
+import { Checkpoint } from '../../../lib/kernel/workers/checkpoint.js';
 import { DurableState, type Outgoing } from '../../../lib/kernel/workers/durable-state.js';
-import { KeyRecords } from '../../../lib/kernel/workers/key-records.js';
+import { type KeyRecord, KeyRecords } from '../../../lib/kernel/workers/key-records.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+import { repeatedKeys } from './repeated-keys.history.js';
 import { retriedCalls, type RetryFailure, type RetrySetup } from './retries.history.js';
 import { keyAcrossRollback } from './stored-keys.history.js';
 
 const APPLIED_TWICE = /^P12: .* was applied twice/;
 const LOST = /^P12: .* was acknowledged at position .* but is/;
 const NOT_RETRIED = /^P12: .* failed instead of being retried/;
+
+const REPEATED_KEYS: SimulatedHistory = { name: 'repeated keys', run: repeatedKeys };
 
 type AddTo = (fields: StateBytes) => StateBytes;
 type HandlerEnded = (reply: Outgoing, captureNow: boolean) => void;
@@ -46,6 +50,35 @@ export const retryMutations: readonly Mutation[] = [
     history: under({}, 'breakLinks'),
     withinSeeds: 10,
     plant: () => replaceMethod(KeyRecords, 'find', () => undefined),
+  },
+  {
+    name: "records an aborted handler's result as its key's reply",
+    promise: LOST,
+    history: REPEATED_KEYS,
+    withinSeeds: 2,
+    plant: () =>
+      replaceMethod(
+        ActivationFields,
+        'methodEnded',
+        (_self, original: (message: unknown, isCutOff: boolean) => void, message) => original(message, false),
+      ),
+  },
+  {
+    name: "leaves an aborted call's key unused without rolling the call back",
+    promise: APPLIED_TWICE,
+    history: REPEATED_KEYS,
+    withinSeeds: 2,
+    plant: () => replaceMethod(Checkpoint, 'rollBack', () => undefined),
+  },
+  {
+    name: "doesn't renew a repeated key",
+    promise: APPLIED_TWICE,
+    history: REPEATED_KEYS,
+    withinSeeds: 2,
+    plant: () =>
+      replaceMethod<KeyRecords, [KeyRecord], void>(KeyRecords, 'add', (keys, original, record) => {
+        if (!keys.find(record.key, record.at)) original(record);
+      }),
   },
   {
     name: 'keeps the records of retries only in memory',

@@ -3,12 +3,18 @@ import { UnserializableError } from '../../../../lib/common/errors/index.js';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import { bytesOf } from '../../../../lib/common/payload/state-bytes.js';
 import type { Timer } from '../../../../lib/common/runtime/runtime.interface.js';
-import { fingerprintOf } from '../../../../lib/kernel/workers/call-fingerprint.js';
-import { KeyRecords } from '../../../../lib/kernel/workers/key-records.js';
-import { RecordReader, splitRecords, withRecords } from '../../../../lib/kernel/workers/record-format.js';
+import { seededRandom } from '../../../../lib/common/runtime/virtual-runtime.js';
+import { fingerprintsOf } from '../../../../lib/kernel/workers/call-fingerprint.js';
+import { DEFAULT_KEY_LIMITS, KeyRecords } from '../../../../lib/kernel/workers/key-records.js';
+import {
+  EVICTED_OUTCOME,
+  RecordReader,
+  splitRecords,
+  withRecords,
+} from '../../../../lib/kernel/workers/record-format.js';
 import { RECORDS } from '../../../../lib/stores/index.js';
 import { attempt, expectBoundedRecords, retrying } from './support/attempts.js';
-import { durableAccount } from './support/durable-worker.js';
+import { type DurableAccount, durableAccount } from './support/durable-worker.js';
 
 const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
 const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -195,39 +201,152 @@ describe('the message ID of a reminder', () => {
   });
 });
 
+describe('expired records', () => {
+  const MINUTE = 60_000;
+  const SECRET = 'a reply that must not stay';
+  const stored = (more = {}) => durableAccount({ token: (own) => (own.checking--, SECRET) }, more);
+  const copiesIn = (account: DurableAccount) =>
+    String(Reflect.get(account.saved(), RECORDS)).split(SECRET).length - 1;
+
+  it('leave the store of a worker that never changes again', async () => {
+    const account = await stored({ idempotency: { ...DEFAULT_KEY_LIMITS, ttlMs: 60 * MINUTE } });
+    attempt(account, 'token', { key: 'k' });
+    const copies = [];
+    for (const minutes of [9, 2, 48, 2]) {
+      await account.advance(minutes * MINUTE);
+      copies.push(copiesIn(account));
+    }
+    expect(copies).toEqual([2, 1, 1, 0]);
+  });
+
+  it('leave the store before the worker sleeps', async () => {
+    const account = await stored({ idleMs: MINUTE });
+    attempt(account, 'token', { key: 'k' });
+    await account.advance(2 * MINUTE);
+    expect(copiesIn(account)).toBe(1);
+    await account.advance(DEFAULT_KEY_LIMITS.ttlMs);
+    await account.restart();
+    await account.advance(2 * MINUTE);
+    expect([copiesIn(account), account.host.has('lamp')]).toEqual([0, false]);
+  });
+
+  it('cost an active worker no extra write', async () => {
+    const account = await stored({ retryCalls: true });
+    for (let sequence = 0; sequence < 10; sequence++) {
+      attempt(account, 'token', { sequence, oldestPending: sequence });
+      await account.advance(5 * MINUTE);
+    }
+    expect(account.revisions()).toHaveLength(10);
+  });
+
+  it("aren't deleted in the middle of a handler", async () => {
+    const account = await retrying({ hang: (own) => (own.savings++, new Promise(() => undefined)) });
+    attempt(account, 'spend', {});
+    attempt(account, 'hang', {}, 'other@h:3');
+    await account.advance(30 * MINUTE);
+    expect(account.revisions()).toMatchObject([{ savings: 0 }]);
+  });
+});
+
+it("gives a retry the same IdempotencyError as the attempt that didn't match", async () => {
+  const account = await retrying({ other: () => undefined });
+  attempt(account, 'spend', { key: 'k' });
+  const replies = [1, 1].map((sequence) => attempt(account, 'other', { key: 'k', sequence }));
+  await account.advance(10);
+  expect(replies.map(({ outcome }) => outcome)).toEqual(['ERR_SWARM_IDEMPOTENCY', 'ERR_SWARM_IDEMPOTENCY']);
+});
+
 describe('KeyRecords', () => {
-  const limits = { ttlMs: 100, maxKeys: 3, maxBytes: 200 };
+  const limits = { ttlMs: 100, maxKeys: 3, maxBytes: 400 };
   const record = (key: string, at = 0, outcome = 'r') => ({ key, at, fingerprint: '\xff,1', outcome });
   const known = (keys: KeyRecords, now = 0) => [...'abcdé'].filter((key) => keys.find(key, now)).join('');
+  /** Adds one key per reply length, and returns the keys whose replies are gone. */
+  const evictedOf = (keys: KeyRecords, ...lengths: number[]) => {
+    for (const [index, length] of lengths.entries()) {
+      keys.add(record('abcdé'[index]!, 0, 'r'.repeat(length)));
+      keys.prune(0);
+    }
+    return [...'abcdé'].filter((key) => keys.find(key, 0)?.outcome === EVICTED_OUTCOME).join('');
+  };
 
-  it('evicts the oldest keys beyond maxKeys', () => {
+  it('evicts the least recently used keys beyond maxKeys', () => {
     const keys = new KeyRecords(limits);
-    for (const key of 'abcdé') keys.add(record(key));
-    expect([keys.prune(0), known(keys), keys.find('é', 0)]).toEqual([2, 'cdé', record('é')]);
+    for (const key of 'abcadé') keys.add(record(key));
+    expect([keys.prune(0), known(keys), keys.find('é', 0)]).toEqual([
+      { keys: 2, replies: 0 },
+      'adé',
+      record('é'),
+    ]);
   });
 
-  it('evicts the oldest keys beyond maxBytes, but never the newest', () => {
-    const keys = new KeyRecords(limits);
-    for (const key of 'abc') keys.add(record(key, 0, 'r'.repeat(70)));
-    expect([keys.prune(0), known(keys)]).toEqual([1, 'bc']);
-    keys.add(record('d', 0, 'r'.repeat(500)));
-    expect([keys.prune(0), known(keys)]).toEqual([2, 'd']);
+  it.each([
+    [[150, 150, 150, 150], 'a'],
+    [[60, 60, 5_000, 60], 'c'],
+    [[60, 60, 60, 5_000], ''],
+    [[20, 20, 300, 300, 1], 'cd'],
+  ])('evicts, of replies with the lengths %j, "%s" and no key', (lengths, evicted) => {
+    const keys = new KeyRecords({ ...limits, maxKeys: 5, maxBytes: 430 });
+    expect([evictedOf(keys, ...lengths), known(keys).length]).toEqual([evicted, lengths.length]);
   });
+
+  it('evicts the newest reply if a revision has no room for it', () => {
+    const keys = new KeyRecords(limits, 1_000);
+    expect([evictedOf(keys, 60, 5_000), known(keys)]).toEqual(['b', 'ab']);
+  });
+
+  it('evicts keys once they fill maxBytes without their replies, but never the newest', () => {
+    const keys = new KeyRecords({ ...limits, maxBytes: 1 });
+    expect([evictedOf(keys, 60, 60), known(keys)]).toEqual(['', 'b']);
+  });
+
+  it.each([{ maxKeys: 2 }, { maxBytes: 60 }])(
+    "rejects new keys at %j until one expires, with 'reject'",
+    (limit) => {
+      const keys = new KeyRecords({ ...limits, ...limit, whenFull: 'reject' });
+      const rejects = [...'abc'].map((key, at) => {
+        keys.add(record(key, at, 'r'.repeat(500)));
+        expect(keys.prune(at).keys).toBe(0);
+        return keys.rejectsNewKey(at);
+      });
+      expect([rejects, known(keys), keys.rejectsNewKey(101)]).toEqual([[false, true, true], 'abc', false]);
+    },
+  );
 
   it('forgets expired keys without counting them as evicted', () => {
     const keys = new KeyRecords(limits);
     keys.add(record('a', 0));
     keys.add(record('b', 50));
     expect([known(keys, 99), known(keys, 100)]).toEqual(['ab', 'b']);
-    expect([keys.prune(150), keys.text]).toEqual([0, '']);
+    expect([keys.prune(150), keys.text]).toEqual([{ keys: 0, replies: 0 }, '']);
   });
 
-  it('restores the newest use of a key that was used again', () => {
-    const keys = new KeyRecords(limits);
-    for (const one of [record('a', 0), record('b', 50), record('a', 120, 'r2')]) keys.add(one);
+  it('restores the newest use of a key that release 0.3 has saved twice', () => {
+    const texts = [record('a', 0), record('b', 50), record('a', 120, 'r2')].map((one) => {
+      const keys = new KeyRecords(limits);
+      keys.add(one);
+      return keys.text;
+    });
     const restored = new KeyRecords(limits);
-    restored.read(new RecordReader(keys.text));
-    expect([restored.find('a', 120), known(restored, 120)]).toEqual([record('a', 120, 'r2'), 'ab']);
+    restored.read(new RecordReader(texts.join('')));
+    expect([restored.find('a', 120), restored.text]).toEqual([record('a', 120, 'r2'), texts[1]! + texts[2]!]);
+  });
+
+  it('stays within its limits and equal to its saved form, whatever the order of uses', () => {
+    const random = seededRandom(1);
+    const keys = new KeyRecords({ ttlMs: 100, maxKeys: 30, maxBytes: 1_500 });
+    const names = Array.from({ length: 60 }, (_, index) => `key-${index}`);
+    for (let now = 0; now < 500; now++) {
+      const key = names[Math.floor(random() * names.length)]!;
+      const used = { ...(keys.find(key, now) ?? record(key, 0, key.repeat(random() ** 4 * 100))), at: now };
+      keys.add(used);
+      keys.prune(now);
+      const restored = new KeyRecords({ ...limits });
+      restored.read(new RecordReader(keys.text));
+      expect(names.map((name) => restored.find(name, now))).toEqual(
+        names.map((name) => keys.find(name, now)),
+      );
+      expect([keys.find(key, now), keys.text.length - used.outcome.length <= 1_500]).toEqual([used, true]);
+    }
   });
 });
 
@@ -246,8 +365,15 @@ describe('withRecords', () => {
   });
 });
 
-describe('fingerprintOf', () => {
-  const of = (payload: unknown, handler = 'pay') => fingerprintOf(codec, handler, payload);
+describe('fingerprintsOf', () => {
+  const of = (payload: unknown, handler = 'pay') => fingerprintsOf(codec, handler, payload)[0];
+
+  it('ignores undefined properties at any depth, but no other undefined', () => {
+    const nested = (item: object) => ({ list: [item], map: new Map([[1, item]]), set: new Set([item]) });
+    expect(of(nested({ a: 1, b: undefined }))).toBe(of(nested({ a: 1 })));
+    const others = [{}, { a: null }, [], [undefined], new Map(), new Map([[1, undefined]])];
+    expect(new Set(others.map((payload) => of(payload))).size).toBe(others.length);
+  });
 
   it('ignores the order of properties, map entries, and set items', () => {
     const entries = [

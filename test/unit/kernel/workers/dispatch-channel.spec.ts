@@ -79,6 +79,7 @@ describe('the dispatch channel', () => {
       storeFailureOf: () => undefined,
       workerIdle: () => undefined,
       isDurable: () => false,
+      hasOlderHosts: () => false,
       isStored: () => false,
       stateChanged: () => undefined,
       stateEnded: () => undefined,

@@ -209,6 +209,7 @@ describe('a lease', () => {
       storeFailureOf: () => undefined,
       workerIdle: () => undefined,
       isDurable: () => false,
+      hasOlderHosts: () => false,
       isStored: () => false,
       stateChanged: () => undefined,
       stateEnded: () => undefined,

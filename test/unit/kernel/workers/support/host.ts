@@ -88,6 +88,7 @@ export function hostOf(
     storeFailureOf: () => undefined,
     workerIdle: () => undefined,
     isDurable: () => false,
+    hasOlderHosts: () => false,
     isStored: () => false,
     stateChanged: () => undefined,
     stateEnded: () => undefined,
