@@ -145,7 +145,7 @@ describe('the recipes', () => {
     expect(await balances()).toEqual([70, 130]);
   });
 
-  it("remembers an account's last 5,000 keys", async () => {
+  it("rejects an account's 5,001st key instead of forgetting one", async () => {
     // As long as a `messageId`, so that the keys take as much space.
     const deposit = (index: number) =>
       account('anna').call('deposit', 1, { idempotencyKey: String(index).padStart(22, '0') });
@@ -153,9 +153,9 @@ describe('the recipes', () => {
       await Promise.all(Array.from({ length: 250 }, (_, index) => deposit(first + index)));
     await deposit(0);
     expect(await balances()).toEqual([5_100, 100]);
-    await deposit(5_000);
+    await expect(deposit(5_000)).rejects.toMatchObject({ status: 503 });
     await deposit(0);
-    expect(await balances()).toEqual([5_102, 100]);
+    expect(await balances()).toEqual([5_100, 100]);
   });
 
   it('awards the points of each purchase once if the outbox loses the replies', async () => {
