@@ -154,6 +154,9 @@ export function assemble(
       if (row?.orphaned) failover.orphanAppeared(row);
     },
     rowMoved: (from, to) => router.workerMoved(from, to),
+    rowRemoved(row) {
+      if (row.isRunning && endings.continuesInStore(row)) router.workerFellAsleep(row);
+    },
     rowHiding: (row) => watch.rowHiding(row),
     rowContested(name, row) {
       noteChange(name);

@@ -1,6 +1,6 @@
 // Keeps one node's messages to a worker in order across a move. After a move, this node sends a marker (an
 // empty message) through the former host, behind the older messages. It delays new messages until the marker
-// has reached the new host.
+// has reached the new host. A worker that falls asleep counts as moved, because it may wake on any node.
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import { FrameKind, protocolHasFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -17,6 +17,8 @@ import { Message, type ReplyTarget } from '../workers/message.js';
 const MARKER_TIMEOUT_MS = 1_000;
 /** The delay before resending an ordering marker over a link that was full or broken. */
 const MARKER_RETRY_MS = 20;
+/** The host of a worker that has fallen asleep. Its earlier messages may be on whichever node it leaves next. */
+const ANY_NODE = '*';
 
 export interface MessageOrderParts {
   readonly self: NodeId;
@@ -116,6 +118,15 @@ export class MessageOrder {
   }
 
   workerMoved({ name, node: from }: Pick<Row, 'name' | 'node'>, { node: to }: Pick<Row, 'node'>): void {
+    this.workerLeft(name, from, to, MARKER_TIMEOUT_MS);
+  }
+
+  /** The marker waits for the worker to wake, which newer messages would have to do anyway. */
+  workerFellAsleep({ name, node }: Pick<Row, 'name' | 'node'>): void {
+    this.workerLeft(name, node, ANY_NODE, Math.max(MARKER_TIMEOUT_MS, this.parts.callTimeoutMs));
+  }
+
+  private workerLeft(name: string, from: NodeId, to: NodeId, timeoutMs: number): void {
     // Messages in a local mailbox are forwarded before anything else can be sent.
     if (from === this.parts.self) return;
     const mayOvertake = this.hasMessagesAt(name, from, to);
@@ -126,7 +137,7 @@ export class MessageOrder {
       this.markers.delete(name);
       this.orderRestored(name);
     };
-    this.markers.set(name, new Marker(name, from, this.parts, this.send, arrived));
+    this.markers.set(name, new Marker(name, from, timeoutMs, this.parts, this.send, arrived));
   }
 
   /**
@@ -134,9 +145,10 @@ export class MessageOrder {
    * messages as bound for the new host, in case the worker moves again.
    */
   private hasMessagesAt(name: string, formerHost: NodeId, newHost: NodeId): boolean {
-    const calls = this.callsTo(name).filter(({ workerNode }) => workerNode === formerHost);
+    const isThere = (node: NodeId | undefined): boolean => node === formerHost || node === ANY_NODE;
+    const calls = this.callsTo(name).filter(({ workerNode }) => isThere(workerNode));
     for (const call of calls) call.workerNode = newHost;
-    const isCast = (this.recent.get(name) ?? this.older.get(name)) === formerHost;
+    const isCast = isThere(this.recent.get(name) ?? this.older.get(name));
     if (isCast) this.castSent(name, newHost);
     return isCast || calls.length > 0;
   }
@@ -173,11 +185,12 @@ class Marker implements ReplyTarget {
   constructor(
     private readonly name: string,
     public formerHost: NodeId,
+    timeoutMs: number,
     private readonly parts: MessageOrderParts,
     private readonly sendTo: (to: NodeId, marker: Message) => SendResult,
     private readonly arrived: () => void,
   ) {
-    this.deadline = parts.runtime.now() + MARKER_TIMEOUT_MS;
+    this.deadline = parts.runtime.now() + timeoutMs;
     this.send();
   }
 

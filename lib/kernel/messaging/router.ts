@@ -136,7 +136,7 @@ export class Router {
   readonly parked: ParkedMessages;
   /**
    * Messages held back so that they don't overtake this node's earlier messages to a worker that has just
-   * moved.
+   * moved or fallen asleep.
    */
   private readonly heldForOrder: ParkedMessages;
   readonly cycles: CallCycles;
@@ -333,6 +333,10 @@ export class Router {
 
   workerMoved(from: Row, to: Row): void {
     this.remote.order.workerMoved(from, to);
+  }
+
+  workerFellAsleep(row: Row): void {
+    this.remote.order.workerFellAsleep(row);
   }
 
   /** Records that a group message was sent to a member's host. */

@@ -144,10 +144,10 @@ export class Endings {
 
   /** Returns true if a worker whose row has been removed, on any node, is only asleep. */
   continuesInStore({ type, node, isPinned, registration }: Row): boolean {
-    const { tombstones, host, isStored, membership } = this.parts;
+    const { tombstones, host, stored, isStored, membership } = this.parts;
     if (isPinned || tombstones.has(registration)) return false;
     const definition = host.definition(type);
-    if (definition) return isStored(type) && alwaysHasState(definition);
+    if (definition && stored) return isStored(type) && alwaysHasState(definition);
     return membership.members.get(node)?.info.store?.types.includes(type) === true;
   }
 

@@ -15,6 +15,8 @@ export interface IndexListener {
   rowChanged(name: string, row: Row | undefined, isVisibleChange: boolean): void;
   /** Called when a name's highest-ranking row is on a different node than before. */
   rowMoved?(from: Row, to: Row): void;
+  /** Called when a name's last row has been removed. */
+  rowRemoved?(row: Row): void;
   /**
    * Called just before a row that lookups can find changes or is hidden, while the row still has its old
    * content.
@@ -91,6 +93,7 @@ export class RegistryIndex {
   private reportMove(before: Row | undefined): void {
     const now = before && this.get(before.name);
     if (now && now.node !== before.node) this.listener.rowMoved?.(before, now);
+    else if (before && !now) this.listener.rowRemoved?.(before);
   }
 
   private takeOut(row: Row): void {
