@@ -122,6 +122,7 @@ async function build() {
 }
 
 if ((await build()) && (await check('test prerequisites', 'node', ['test/prepare.mjs']))) {
+  if (isFull) await check('database clients and Bun', 'node', ['test/clients/install.mjs']);
   // By default, Vitest leaves one core idle, which is half of a two-core machine.
   await tests('unit', '--maxWorkers=100%');
   // Tests with real processes mostly wait, so CPU-bound checks run alongside them.

@@ -1,6 +1,8 @@
 // Classifies PostgreSQL errors by their SQLSTATE code.
 
 const LOCK_TIMEOUT = '55P03';
+const NO_PRIVILEGE = '42501';
+const POLICY_VIOLATION = 'new row violates row-level security policy';
 /** The error codes for a serialization failure, a deadlock, and a lock timeout. */
 const CONFLICTS: ReadonlySet<unknown> = new Set(['40001', '40P01', LOCK_TIMEOUT]);
 /**
@@ -11,15 +13,22 @@ const REJECTED_ROW = /^(22|23|44|54|P0)/;
 
 interface ClientError {
   readonly code?: unknown;
-  /** Holds the SQLSTATE in a Prisma error, whose top-level `code` is Prisma's own. */
-  readonly meta?: { readonly code?: unknown };
+  readonly message?: unknown;
+  readonly routine?: unknown;
+  /** The details of a Prisma error, whose top-level `code` is Prisma's own. */
+  readonly meta?: {
+    /** The SQLSTATE, if Prisma uses its own query engine. */
+    readonly code?: unknown;
+    /** Set instead if Prisma uses a driver adapter, which it always does since version 7. */
+    readonly driverAdapterError?: { readonly cause?: { readonly originalCode?: unknown } };
+  };
   /** The driver's error, if a query builder such as Drizzle wrapped it. */
   readonly cause?: { readonly code?: unknown };
 }
 
 export function sqlStateOf(error: unknown): string {
   const { code, meta, cause } = (error ?? {}) as ClientError;
-  return String(meta?.code ?? code ?? cause?.code ?? '');
+  return String(meta?.driverAdapterError?.cause?.originalCode ?? meta?.code ?? code ?? cause?.code ?? '');
 }
 
 /** True if the statement conflicted with another transaction, so a retry may succeed. */
@@ -30,9 +39,11 @@ export function isConflict(error: unknown): boolean {
 /** True if a single row can cause this error, so the statement might succeed without that row. */
 export function isRowError(error: unknown): boolean {
   const code = sqlStateOf(error);
+  const { routine, message } = (error ?? {}) as ClientError;
   // A row-level security violation has the same error code as a missing grant, but a missing grant affects
-  // every row.
+  // every row. Prisma doesn't pass on the routine, which leaves only the message, if the server's language is English.
   const violatesPolicy =
-    (error as { readonly routine?: unknown } | undefined)?.routine === 'ExecWithCheckOptions';
+    routine === 'ExecWithCheckOptions' ||
+    (code === NO_PRIVILEGE && String(message).includes(POLICY_VIOLATION));
   return violatesPolicy || code === LOCK_TIMEOUT || REJECTED_ROW.test(code);
 }

@@ -1,0 +1,11 @@
+// Loads the packages of `test/clients/`, which `node test/clients/install.mjs` installs.
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+
+const FOLDER = new URL('../../../build/clients/', import.meta.url);
+
+/** True if the tests that need these packages should run. With `CI=true`, they fail if the packages are missing. */
+export const hasClients = process.env['CI'] === 'true' || existsSync(new URL('prisma-client', FOLDER));
+
+/** Loads or resolves one of the packages. They have no types here, because the quick suite doesn't install them. */
+export const requireClient = createRequire(new URL('package.json', FOLDER));
