@@ -10,6 +10,7 @@ import {
   Socket,
   type SocketConstructorOpts,
 } from 'node:net';
+import { versions } from 'node:process';
 import {
   checkServerIdentity as checkByName,
   connect as connectTls,
@@ -30,6 +31,9 @@ import type { SwarmTlsOptions } from './tls-options.js';
 const FIRST_READ_BYTES = 4 * 1024;
 /** The maximum read buffer size, which fits a 64 KiB frame and its neighbors in one read. */
 const MAX_READ_BYTES = 128 * 1024;
+
+/** Reusable read buffers depend on how Node.js implements sockets. Bun's look the same, but don't survive rewrapping. */
+const REUSES_BUFFERS = versions['bun'] === undefined;
 
 /** Callbacks for a server's incoming connections. */
 export interface ServerListener {
@@ -86,7 +90,7 @@ export class Sockets {
   server(listener: ServerListener): Server {
     const server = this.tls ? this.tlsServer(this.tls, listener) : createServer({ noDelay: true });
     server.on('connection', (given: Socket) => {
-      const socket = this.tls ? given : withReusableBuffer(given);
+      const socket = this.tls || !REUSES_BUFFERS ? given : withReusableBuffer(given);
       if (!listener.reached(socket)) socket.destroy();
       else if (!this.tls) listener.accepted(socket);
     });
@@ -111,7 +115,10 @@ export class Sockets {
 }
 
 function dialPlain(host: string, port: number, lookup: LookupFunction): Socket {
-  return createWithReusableBuffer((onread) => connect({ host, port, lookup, noDelay: true, onread }));
+  const options = { host, port, lookup, noDelay: true };
+  return REUSES_BUFFERS
+    ? createWithReusableBuffer((onread) => connect({ ...options, onread }))
+    : connect(options);
 }
 
 /**

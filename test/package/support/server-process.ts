@@ -19,25 +19,28 @@ export class ServerProcess {
   }
 
   /** Starts the script on a free port. Use `printed()` to wait until it's listening. */
-  static async start(script: string, cwd: string, settings: NodeJS.ProcessEnv = {}): Promise<ServerProcess> {
+  static async start(
+    script: string,
+    cwd: string,
+    settings: NodeJS.ProcessEnv = {},
+    program = process.execPath,
+  ): Promise<ServerProcess> {
     const port = await freePort();
     // Local discovery uses the temporary folder, so point it at a folder that the test deletes.
     const folders = { TMPDIR: cwd, TMP: cwd, TEMP: cwd };
     const env = { ...cleanEnv, ...folders, PORT: String(port), ...settings };
-    return new ServerProcess(
-      spawn(process.execPath, [script], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] }),
-      port,
-    );
+    return new ServerProcess(spawn(program, [script], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] }), port);
   }
 
-  /** Resolves once the process's output matches `text`. */
-  async printed(text: RegExp): Promise<void> {
+  /** Resolves once the process's output matches `text`, and returns the match. */
+  async printed(text: RegExp): Promise<RegExpExecArray> {
     const deadline = performance.now() + START_TIMEOUT_MS;
     while (!text.test(this.output)) {
       if (this.isGone || performance.now() > deadline)
         throw new Error(`the process didn't print ${text}:\n${this.output}`);
       await sleep(20);
     }
+    return text.exec(this.output)!;
   }
 
   /** The HTTP port. A script can pick its own and print it. */
