@@ -1,4 +1,4 @@
-import { context, trace, type Tracer } from '@opentelemetry/api';
+import { context, createContextKey, trace, type Tracer } from '@opentelemetry/api';
 import {
   type HandledMessage,
   type HandleTrace,
@@ -11,6 +11,9 @@ import { describeSent, recordFailure, SYSTEM } from './conventions.js';
 import { guarded } from './guarded.js';
 import { HandlerSpans } from './handler-spans.js';
 import { decodeTraceHeader, encodeTraceHeader } from './trace-header.js';
+
+/** The key that `suppressTracing()` sets. That function is in the SDK, which the library doesn't depend on. */
+const SUPPRESS_TRACING = createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING');
 
 export class OpenTelemetryTracer extends MessageTracer {
   sending(message: SentMessage): SendTrace | undefined {
@@ -34,6 +37,10 @@ export class OpenTelemetryTracer extends MessageTracer {
 
   handling(message: HandledMessage, header: Uint8Array): HandleTrace | undefined {
     return guarded(() => new HandlerSpans(tracer(), message, decodeTraceHeader(header)));
+  }
+
+  untraced<T>(work: () => T): T {
+    return context.with(context.active().setValue(SUPPRESS_TRACING, true), work);
   }
 }
 

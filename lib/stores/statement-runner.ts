@@ -17,6 +17,9 @@ const MAX_ABANDONED = 16;
 /** The shortest delay before retrying a statement that conflicted with another transaction. */
 const BUSY_DELAY_MS = 3;
 
+/** Runs a statement in surroundings of the node's choice, such as a context in which tracing is turned off. */
+export type StatementWrapper = <R>(statement: () => Promise<R>) => Promise<R>;
+
 export class StatementRunner {
   /**
    * The async context that statements run in. Transaction libraries find the current transaction in the async
@@ -32,6 +35,7 @@ export class StatementRunner {
   constructor(
     private readonly backend: StoreBackend,
     private readonly runtime: Runtime,
+    private readonly wrap: StatementWrapper = (statement) => statement(),
   ) {}
 
   /**
@@ -74,7 +78,10 @@ export class StatementRunner {
       };
       const start = (): void => {
         this.running++;
-        this.context.runInAsyncScope(statement).finally(settled).then(resolve, reject);
+        this.context
+          .runInAsyncScope(() => this.wrap(statement))
+          .finally(settled)
+          .then(resolve, reject);
       };
       this.queue.add(start);
       this.startQueued();

@@ -5,7 +5,7 @@ import { withProperties } from '../common/collections/with-properties.js';
 import { fromReadable, toReadable } from './readable-payload.js';
 import { columnsOfState, type SavedReminder, remindersOfColumn, stateOfColumns } from './state-columns.js';
 import { asleepSinceOf, withSleepMark } from './sleep-mark.js';
-import { StatementRunner } from './statement-runner.js';
+import { StatementRunner, type StatementWrapper } from './statement-runner.js';
 import type { StateStore } from './state-store.js';
 import {
   StoreBackend,
@@ -134,13 +134,14 @@ export class WorkerStore {
     store: StateStore,
     private readonly cluster: string,
     private readonly runtime: Runtime,
+    wrapStatement?: StatementWrapper,
   ) {
     if (!(store instanceof StoreBackend))
       throw new TypeError(
         'the store must be created by postgresStore, sqliteStore, redisStore, or memoryStore',
       );
     this.backend = store;
-    this.runner = new StatementRunner(store, runtime);
+    this.runner = new StatementRunner(store, runtime, wrapStatement);
   }
 
   /** The name of the database, such as `PostgreSQL`. */

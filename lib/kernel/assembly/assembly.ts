@@ -106,7 +106,8 @@ export function assemble(
   const { host, codec, refs, logger, discovery, observer, protocol = PROTOCOL } = parts;
   const clock = new HybridLogicalClock(runtime);
   const quorums = ownQuorums(options, host);
-  const workerStore = parts.store && new WorkerStore(parts.store, options.cluster, runtime);
+  const workerStore =
+    parts.store && new WorkerStore(parts.store, options.cluster, runtime, parts.wrapStatement);
   const self = ownInfo(options, host, quorums, bound, clock, logger, workerStore?.database);
   const count = (counter: string): void => events.count(counter);
   const dropped = (name: string, pattern: string, reason: string): void =>

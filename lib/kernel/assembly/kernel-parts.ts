@@ -3,6 +3,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import type { PayloadCodec, RefFactory } from '../../common/payload/payload.interface.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { StateStore } from '../../stores/index.js';
+import type { StatementWrapper } from '../../stores/statement-runner.js';
 import type { StoreObserver } from '../durability/store-connection.js';
 import type { CallObserver } from '../messaging/call-observer.interface.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
@@ -22,6 +23,7 @@ export interface KernelParts {
   readonly protocol?: { readonly min: number; readonly max: number };
   /** Persists workers whose durability is `'store'`. */
   readonly store?: StateStore | undefined;
+  readonly wrapStatement?: StatementWrapper | undefined;
   readonly codec: PayloadCodec;
   readonly refs: RefFactory;
   readonly logger: KernelLogger;

@@ -58,4 +58,6 @@ export abstract class MessageTracer extends SwarmTelemetry {
   abstract sending(message: SentMessage): SendTrace | undefined;
   /** @param header the sender's `SendTrace.header` */
   abstract handling(message: HandledMessage, header: Uint8Array): HandleTrace | undefined;
+  /** Runs the library's own work, so that instrumented clients create no spans for it. */
+  abstract untraced<T>(work: () => T): T;
 }

@@ -12,6 +12,9 @@ import { LocalWorkerHost, type LocalWorkerHostParts } from '../../kernel/workers
 import type { DispatchObserver } from '../../kernel/workers/hosted-type.js';
 import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
 
+/** How the application's tracing, request context, and error tracking take part in the node's work. */
+type NodeHooks = Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> & Pick<KernelParts, 'wrapStatement'>;
+
 /** Builds a node without starting it. Tests can replace its components through `parts`. */
 export function createNode(
   options: ResolvedSwarmOptions,
@@ -20,7 +23,7 @@ export function createNode(
   logger: KernelLogger,
   parts: TestParts & { readonly runtime: Runtime },
   observer: DispatchObserver & KernelParts['observer'],
-  { wrapper, onError }: Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> = {},
+  { wrapper, onError, wrapStatement }: NodeHooks = {},
 ): Kernel {
   const { kernel: kernelOptions, discovery, listen, port, listenPort, tls, mailboxLimit } = options;
   const secrets = acceptedSecrets(options.secrets);
@@ -57,6 +60,7 @@ export function createNode(
     discovery,
     secrets,
     store,
+    wrapStatement,
     codec,
     refs,
     logger,

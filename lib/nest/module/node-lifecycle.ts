@@ -6,6 +6,7 @@ import { DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { stackOf } from '../../common/errors/thrown.js';
 import { ContextPropagator } from '../context/context-propagator.js';
+import type { MessageTracer } from '../context/message-tracer.js';
 import { NodeMonitor } from '../monitoring/index.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import { GuardedLogger } from '../../common/runtime/guarded-logger.js';
@@ -102,9 +103,12 @@ export class SwarmNodeLifecycle {
       jobs: () => jobs.load(),
     });
     const propagator = ContextPropagator.create(this.options, this.refs);
+    const tracer = this.options.telemetry as MessageTracer | undefined;
     const kernel = createNode(resolved, definitions, this.refs, this.logger, parts, monitor.meters, {
       wrapper: propagator,
       onError,
+      // A statement serves many messages or none, so its span would start a trace of its own.
+      wrapStatement: tracer && ((statement) => tracer.untraced(statement)),
     });
     monitor.observe(kernel);
     const jobClient = jobs.attach(kernel);
