@@ -96,6 +96,9 @@ export const SINCE = {
   'FoundStates.failedNodes': 7,
   /** The receiver of a `StateOffer` compares lineages, and accepts a `begin` hook's result along with the fields. */
   'StateOffer.lineage': 7,
+  /** Also covers fingerprints that ignore `undefined` properties. */
+  'Records.hashedKeys': 7,
+  'Tombstones.areExpired': 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -108,7 +108,8 @@ export function assemble(
   const { host, codec, refs, logger, discovery, observer, protocol = PROTOCOL } = parts;
   const clock = new HybridLogicalClock(runtime);
   const quorums = ownQuorums(options, host);
-  const workerStore = parts.store && new WorkerStore(parts.store, options.cluster, runtime);
+  const workerStore =
+    parts.store && new WorkerStore(parts.store, options.cluster, runtime, parts.wrapStatement);
   const self = ownInfo(options, host, quorums, bound, clock, logger, workerStore?.database);
   const count = (counter: string): void => events.count(counter);
   const dropped = (name: string, pattern: string, reason: string): void =>
@@ -116,8 +117,9 @@ export function assemble(
 
   const waiters = new NameWaiters(runtime);
   const viewWaiters = new NameWaiters(runtime);
-  const watch = new RegistryWatch((error) =>
-    logger.error(`A registry listener threw an error: ${messageOf(error)}`),
+  const watch = new RegistryWatch(
+    (error) => logger.error(`A registry listener threw an error: ${messageOf(error)}`),
+    (row) => endings.continuesInStore(row),
   );
   const idleWaiters = new IdleWaiters(runtime);
   const history = new PlacementHistory(() => runtime.wallClock());
@@ -155,6 +157,9 @@ export function assemble(
       if (row?.orphaned) failover.orphanAppeared(row);
     },
     rowMoved: (from, to) => router.workerMoved(from, to),
+    rowRemoved(row) {
+      if (row.isRunning && endings.continuesInStore(row)) router.workerFellAsleep(row);
+    },
     rowHiding: (row) => watch.rowHiding(row),
     rowContested(name, row) {
       noteChange(name);
@@ -201,7 +206,7 @@ export function assemble(
         if (announcedMembers.delete(id)) events.emit({ type: 'node-down', node: id, reason });
         const table = peerRows.takeTable(id);
         orphans.nodeDied(id, incarnation, table);
-        if (table && !isReincarnated) repeatedDeaths.nodeDown(table);
+        if (table && !isReincarnated && cause !== 'left') repeatedDeaths.nodeDown(table);
         if (!isReincarnated) incomingMoves.nodeDown(id, incarnation);
         recovery.nodeDown(id);
         viewLog.nodeDown(id, reason);
@@ -509,7 +514,7 @@ export function assemble(
       ...shared,
       members,
       store: storedWorkers,
-      expired: (worker) => endings.endEverywhere(worker),
+      expired: (worker) => endings.endEverywhere(worker, true),
     });
   const crashes = new ProcessCrashes(shared);
   const supervisor = new Supervisor(shared, starts, endings);
@@ -616,6 +621,10 @@ export function assemble(
     isDurable,
     isStored,
     isContested,
+    hasOlderHosts: () =>
+      [...members.peers()].some(
+        (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Records.hashedKeys'),
+      ),
     stateChanged: (name, state) => states.stateChanged(name, state),
     storeFailureOf: (name) => states.storeFailureOf(name),
     verifySaved: (name) => states.verifySaved(name),

@@ -99,8 +99,6 @@ export interface Kernel {
   subscribe(name: string, request: SubscribeRequest, observer: StreamObserver): StreamHandle;
   /** Fails this node's subscribers with `ShuttingDownError`, and rejects new ones. Works at any time. */
   endSubscriptions(): void;
-  /** The number of streams and subscribers that are reading on this node. Works at any time. */
-  readonly readerCount: number;
   /**
    * Sends a one-way message. Throws only if `data` is invalid or the node hasn't started (`NotStartedError`).
    * All other failures are reported as `message-dropped` events.
@@ -171,6 +169,8 @@ export interface Kernel {
   stateSizes(): ReadonlyMap<string, number>;
   /** Returns up to `limit` local workers with the most messages in their mailboxes, longest first. */
   longestMailboxes(limit: number): MailboxLength[];
+  /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
+  mailboxAges(): ReadonlyMap<string, number>;
   /** Returns an object that lists upcoming reminders. */
   pendingReminders(): PendingReminders;
   /** Returns an object that reads the store without waking workers, or `undefined` without a store. */

@@ -6,7 +6,7 @@ import { type SwarmError, WorkerNotFoundError } from '../../common/errors/index.
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
-import type { DieReason } from '../workers/worker-definition.interface.js';
+import { alwaysHasState, type DieReason } from '../workers/worker-definition.interface.js';
 import type { Message } from '../workers/message.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/not-handled.error.js';
@@ -142,6 +142,15 @@ export class Endings {
     return stored !== undefined && !isPinned && (isStored(type) || !host.definition(type));
   }
 
+  /** Returns true if a worker whose row has been removed, on any node, is only asleep. */
+  continuesInStore({ type, node, isPinned, registration }: Row): boolean {
+    const { tombstones, host, stored, isStored, membership } = this.parts;
+    if (isPinned || tombstones.has(registration)) return false;
+    const definition = host.definition(type);
+    if (definition && stored) return isStored(type) && alwaysHasState(definition);
+    return membership.members.get(node)?.info.store?.types.includes(type) === true;
+  }
+
   /**
    * Returns true if ending the registration deletes it from the store. A worker that failed too often stays
    * in the store, and the next message restarts it.
@@ -221,13 +230,14 @@ export class Endings {
     reroute(row.name, waiting);
   }
 
-  onTombstones({ registrations }: TombstonesFrame): void {
-    for (const [name, registration] of registrations) this.addTombstone(name, registration);
+  onTombstones({ registrations, areExpired }: TombstonesFrame): void {
+    for (const [name, registration] of registrations) this.addTombstone(name, registration, areExpired);
   }
 
   /** Records that a registration has ended, and stops its worker if it's running here. */
-  addTombstone(name: string, registration: string): void {
-    this.parts.tombstones.add(name, registration);
+  addTombstone(name: string, registration: string, isExpired = false): void {
+    if (isExpired) this.parts.tombstones.addExpired(name, registration);
+    else this.parts.tombstones.add(name, registration);
     this.parts.peerRows.reportEnded(name, registration);
     this.parts.waiters.wake(name);
     this.parts.copies.rowChanged(name);
@@ -252,9 +262,13 @@ export class Endings {
   }
 
   /** Ends a registration whose worker isn't running anywhere, and broadcasts the tombstone. */
-  endEverywhere({ name, registration }: Pick<Row, 'name' | 'registration'>): void {
+  endEverywhere({ name, registration }: Pick<Row, 'name' | 'registration'>, isExpired = false): void {
     const { transport, membership } = this.parts;
-    const frame: TombstonesFrame = { kind: FrameKind.Tombstones, registrations: [[name, registration]] };
+    const frame: TombstonesFrame = {
+      kind: FrameKind.Tombstones,
+      registrations: [[name, registration]],
+      areExpired: isExpired,
+    };
     this.onTombstones(frame);
     transport.broadcast([...membership.members.linkedIds()], frame);
   }

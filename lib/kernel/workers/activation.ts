@@ -16,10 +16,11 @@ import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.j
 import { ActivationFields, type FieldsOwner } from './activation-fields.js';
 import { ACTIVATION_TRANSITIONS, type ActivationEvent, type ActivationPhase } from './activation-phase.js';
 import { type ActingWorker, scopeStorage, CallScope } from './call-scope.js';
+import { watchFailure } from './error-listener.js';
 import type { GateWaiter } from './gate.js';
 import type { DurableState } from './durable-state.js';
 import { handlerFailure } from './handler-failure.js';
-import { readDecision } from './handoff-decision.js';
+import { readDecision, restart } from './handoff-decision.js';
 import { Pause, type PauseOwner } from './pause.js';
 import type { HostedType } from './hosted-type.js';
 import { isThenable } from './is-thenable.js';
@@ -196,7 +197,7 @@ export class Activation
     this.transition(spec.isMove ? 'arrive' : 'start');
     if (spec.pinned) return this.instanceStarted(spec.pinned.instance, spec);
     this.isRestored = spec.state !== undefined || (spec.fields !== undefined && !spec.isFresh);
-    const made = this.runMethod(() => this.hosted.definition.create());
+    const made = this.runHook('constructor', () => this.hosted.definition.create());
     if (!isThenable(made)) return this.startInstance(made, spec);
     return Promise.resolve(made as PromiseLike<object>).then((instance) =>
       this.startInstance(instance, spec),
@@ -234,8 +235,9 @@ export class Activation
     this.mailbox.push(placeholder, true);
   }
 
-  mayDispatch(now: number): boolean {
-    return !this.currentPause?.blocksMessages && this.mayHandle(now);
+  mayDispatch(now: number, next?: Message): boolean {
+    if (this.currentPause?.blocksMessages || !this.mayHandle(now)) return false;
+    return !next || !this.readers || this.readers.admitsHandler(now, next);
   }
 
   mayRead(now: number): boolean {
@@ -259,10 +261,7 @@ export class Activation
   }
 
   handle(message: Message, now: number): Promise<void> | void {
-    if (this.fields?.isPlaceholder(message)) {
-      this.readers?.beforeAsyncHandler();
-      return this.fields.runReminders();
-    }
+    if (this.fields?.isPlaceholder(message)) return this.fields.runReminders();
     const { definition } = this.hosted;
     const handler = definition.handler(message.pattern);
     if (!this.instance || !handler || (message.kind === 'call' && handler.accepts === 'event')) {
@@ -292,14 +291,11 @@ export class Activation
     const scope = new CallScope(chain, this);
     const context = new MessageContext(message, this);
     const wasSynchronous = isSynchronous.get(message.pattern);
-    if (stream) stream.scope = scope;
+    stream?.handlerStarts(scope);
     let { invoke } = handler;
     if (definition.concurrency === 1) {
-      if (!wasSynchronous || stream) {
-        this.durable?.captureIfDue();
-        this.readers?.beforeAsyncHandler();
-      }
-      invoke = this.fields?.records?.handlerStarts(message, handler, scope) ?? invoke;
+      if (!wasSynchronous || stream) this.durable?.captureIfDue();
+      invoke = this.fields?.handlerStarts(message, handler, scope) ?? invoke;
       this.isMidHandler = true;
     }
     let result: unknown;
@@ -338,7 +334,7 @@ export class Activation
     context.finish();
     this.hosted.parts.observer?.handlerEnded?.(this.hosted.definition.type, message, startedAt, failure);
     const isFinished = !context.unsettledCalls;
-    if (isFinished) this.isMidHandler = false;
+    if (isFinished) this.methodEnded(message, context);
     // A cast's error has been logged. Replying with it would report the cast as dropped.
     const error = message.kind === 'call' ? failure : undefined;
     const answer = failure || value === END_OF_ITEMS ? undefined : { value };
@@ -349,10 +345,15 @@ export class Activation
       return context.running;
     }
     return context.running?.then(() => {
-      this.isMidHandler = false;
+      this.methodEnded(message, context);
       this.fields?.saveSoon();
       this.readers?.stateSettled();
     });
+  }
+
+  private methodEnded(message: Message, context: MessageContext): void {
+    this.isMidHandler = false;
+    this.fields?.methodEnded(message, context.isCutOff === true);
   }
 
   stateSaved(): void {
@@ -371,14 +372,14 @@ export class Activation
     if (this.isEnded)
       throw new NodeUnavailableError(services.node, `"${name}" has stopped on this node (${this.endReason})`);
     // During a move, the source node retains the state until this activation has saved it.
-    if (!durable || this.phase === 'arriving') return this.readers?.stateSettled();
+    if (!durable || this.phase === 'arriving') return this.readers?.saved();
     this.sleep?.noteActivity();
     const isDeferred = this.fields?.defersSave === true;
     if (!isDeferred) {
       durable.capture(true);
       this.fields?.setCheckpoint();
-      this.readers?.stateSettled();
     }
+    const queriesUpdated = isDeferred ? undefined : this.readers?.saved();
     const { runtime, saveTimeoutMs } = hosted.parts;
     return new Promise((resolve, reject) => {
       const failed = (why: string) => (): void =>
@@ -396,10 +397,10 @@ export class Activation
         timer.cancel();
         settle();
       };
-      const [send, fail] = [ended(resolve), ended(failed('the worker has stopped'))];
-      if (isDeferred)
-        durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });
-      else durable.whenSaved(send, fail);
+      const [send, fail] = [ended(() => resolve(queriesUpdated)), ended(failed('the worker has stopped'))];
+      if (!isDeferred) return durable.whenSaved(send, fail);
+      this.fields?.checkpoint?.addWaitingSave(reject);
+      return durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });
     });
   }
 
@@ -441,15 +442,14 @@ export class Activation
 
   sendWhenSaved(send: () => void): void {
     const { durable } = this;
-    if (durable && !this.isEnded) durable.sendWhenSaved(send);
+    if (durable && !this.isEnded) durable.sendWhenSaved(this.fields?.checkpoint?.revocable(send) ?? send);
     else if (!durable?.isRejected) send();
   }
 
   expired(message: Message): void {
-    message.reply(
-      new CallTimeoutError(`the call "${message.pattern}" to "${this.name}"`, 0, 'it expired in the mailbox'),
-      undefined,
-    );
+    const reason = message.queuedIn?.delayReason ?? 'it expired in the mailbox';
+    const call = `the call "${message.pattern}" to "${this.name}"`;
+    message.reply(new CallTimeoutError(call, message.timeoutMs, reason), undefined);
   }
 
   becameIdle(): void {
@@ -509,7 +509,7 @@ export class Activation
     if (definition.stay) this.stateReturn ??= new StateReturn(this, timeoutMs);
     let isLate = false;
     const result: unknown = this.ensurePause().runMethod('begin', timeoutMs, () => {
-      const decision: unknown = this.runMethod(() => definition.begin?.(instance));
+      const decision: unknown = this.runHook('begin', () => definition.begin?.(instance));
       return this.stateReturn ? this.stateReturn.watch(decision, () => isLate) : decision;
     });
     if (!(result instanceof Promise)) return this.encodeDecision(result);
@@ -524,7 +524,7 @@ export class Activation
 
   private encodeDecision(result: unknown): PackedDecision {
     const { definition, parts } = this.hosted;
-    const decision = readDecision(result);
+    const decision = readDecision(result === undefined ? restart() : result);
     if (!decision) throw new TypeError(noDecisionText(definition.type, result));
     if (decision.kind !== 'resume') return { kind: decision.kind };
     // Record the state first, so that the `stay` hook receives it even if serialization fails.
@@ -548,7 +548,7 @@ export class Activation
     } catch {
       // The state never leaves this worker, so the original will do.
     }
-    return this.runMethod(() => definition.stay?.(instance, copy));
+    return this.runHook('stay', () => definition.stay?.(instance, copy));
   }
 
   /**
@@ -589,7 +589,7 @@ export class Activation
         ? parts.codec.decode(state)
         : Object.fromEntries(unpackedFields(type, definition.fields ?? [], saved));
     const hook = async (): Promise<void> => {
-      await this.runMethod(() => conflict(instance, other()));
+      await this.runHook('conflict', () => conflict(instance, other()));
     };
     // Everything is saved in one revision when the exclusive access ends. The other activation stops even if the
     // hook fails, so its reminders come first.
@@ -661,13 +661,14 @@ export class Activation
 
   private async runDie(timeoutMs: number): Promise<void> {
     const { instance, endReason: reason } = this;
+    const sleeping = this.sleep?.isAsleep === true;
     const { definition, isPinned } = this.hosted;
     if (this.isHandling || this.currentPause?.isBusy) await this.ensurePause().whenIdle(timeoutMs);
     if (this.readers && this.endsRegistration) await this.readers.finish();
     try {
       if (!instance || !reason || isPinned || !definition.die) return;
       await this.ensurePause().runMethod('die', timeoutMs, () =>
-        this.runMethod(() => definition.die?.(instance, reason), true),
+        this.runHook('die', () => definition.die?.(instance, reason, { sleeping })),
       );
     } catch (error) {
       this.lateFailure('die', error);
@@ -706,7 +707,9 @@ export class Activation
     }
     if (!definition.start) return this.instanceStarted(instance, spec);
     const args: unknown = spec.args === null ? undefined : parts.codec.decode(spec.args);
-    const starting: unknown = this.runMethod(() => definition.start?.(instance, this.context, args));
+    const starting: unknown = this.runHook('onWorkerStart', () =>
+      definition.start?.(instance, this.context, args),
+    );
     if (!isThenable(starting)) return this.instanceStarted(instance, spec);
     return Promise.resolve(starting).then(() => this.instanceStarted(instance, spec));
   }
@@ -744,14 +747,22 @@ export class Activation
       throw new WorkerStartError(this.name, reason);
     }
     // The bytes belong to this move alone, so the decoded values can share their memory.
-    return this.runMethod(() => definition.end?.(instance, parts.codec.decode(state, true)));
+    return this.runHook('end', () => definition.end?.(instance, parts.codec.decode(state, true)));
   }
 
   private assertNotEnded(): void {
     if (this.isEnded) throw new WorkerStartError(this.name, 'it was stopped while starting');
   }
 
-  /** Runs a lifecycle method in a scope with an empty call chain. */
+  /** Like `runMethod`, but also passes the hook's error to `onError`. */
+  runHook<T>(pattern: string, hook: () => T): T {
+    const { definition, parts } = this.hosted;
+    const report = (error: unknown): void =>
+      parts.onError?.(error, { name: this.name, type: definition.type, kind: 'hook', pattern });
+    return this.runMethod(parts.onError ? () => watchFailure(hook, report) : hook, pattern === 'die');
+  }
+
+  /** Runs worker code in an async context of its own, and in a scope with an empty call chain. */
   runMethod<T>(method: () => T, isDying = false): T {
     const scope = new CallScope(NO_CALLERS, this, isDying);
     const ended = (): void => scope.end();
@@ -835,6 +846,5 @@ export class Activation
 }
 
 function noDecisionText(type: string, result: unknown): string {
-  const what = result === undefined ? 'nothing' : `"${messageOf(result)}"`;
-  return `${type}: @OnHandoff('begin') returned ${what}; return resume(state), restart(), or ignore()`;
+  return `${type}: @OnHandoff('begin') returned "${messageOf(result)}"; return resume(state), restart(), or ignore()`;
 }

@@ -1,9 +1,11 @@
 import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
-import type { NodeAsyncContext } from '../../common/runtime/node-async-context.js';
+import type { IsolatedContexts } from '../../common/runtime/node-async-context.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
+import type { ErrorListener } from './error-listener.js';
 import type { Gate } from './gate.js';
 import type { DelayedReplies } from './delayed-replies.js';
+import type { Evictions } from './key-records.js';
 import type { MailboxMemory } from './mailbox-memory.js';
 import type { MailboxScheduler } from './mailbox-scheduler.js';
 import type { Message } from './message.js';
@@ -19,10 +21,10 @@ export interface ActivationParts {
   readonly services: WorkerServices;
   readonly mailboxScheduler: MailboxScheduler;
   /**
-   * The async context in which all worker code runs. Without it, a worker would inherit the async context of
-   * its first message's sender.
+   * Creates the async contexts in which worker code runs. Without them, a worker would inherit the context of its
+   * message's sender, or of the handler before it.
    */
-  readonly context: NodeAsyncContext;
+  readonly context: IsolatedContexts;
   readonly mailboxMemory: MailboxMemory;
   /** Yields to the event loop between workers' `join()` and `leave()` calls. */
   readonly eventLoopYielder: EventLoopYielder;
@@ -36,12 +38,17 @@ export interface ActivationParts {
   readonly checksState: boolean;
   readonly observer: DispatchObserver | undefined;
   readonly wrapper: HandlerWrapper | undefined;
+  readonly onError: ErrorListener | undefined;
   /** Limits the warnings about evicted idempotency keys, by worker type. */
   readonly evictionWarnings: WarningThrottle;
+  /** Limits the warnings about what rollbacks have undone. */
+  readonly rollbackWarnings: WarningThrottle;
   /** Returns a number that it hasn't returned before. */
   nextNumber(): number;
   /** False once a draining node has interrupted its streams. */
   mayStream(): boolean;
+  /** True once a draining node has interrupted its reminders. */
+  isStopping(): boolean;
   /** Logs a worker error that has no caller to receive it. */
   handlerFailed(type: string, name: string, pattern: string, error: unknown): void;
 }
@@ -72,6 +79,8 @@ export interface DispatchObserver {
    * @param startedAt the `checkedAt` that was passed to `dispatching`
    */
   handlerEnded?(type: string, message: Message, startedAt: number, error: Error | undefined): void;
+  /** Called when a worker has evicted idempotency keys, or their replies, before they expired. */
+  keysEvicted?(type: string, evictions: Evictions): void;
 }
 
 /** What a `HandlerWrapper` can read from the handler's activation. */

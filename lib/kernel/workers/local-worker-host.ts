@@ -6,11 +6,16 @@ import { topOf } from '../../common/collections/top-of.js';
 import { withProperties } from '../../common/collections/with-properties.js';
 import { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
 import type { SavedReminder } from '../../stores/index.js';
-import { emptyAsyncContext, NodeAsyncContext } from '../../common/runtime/node-async-context.js';
+import {
+  emptyAsyncContext,
+  IsolatedContexts,
+  NodeAsyncContext,
+} from '../../common/runtime/node-async-context.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import { Activation } from './activation.js';
+import type { ErrorListener } from './error-listener.js';
 import { FailureLog } from './failure-log.js';
 import { Gate } from './gate.js';
 import { DelayedReplies } from './delayed-replies.js';
@@ -56,6 +61,7 @@ export interface LocalWorkerHostParts {
   readonly logger: KernelLogger;
   readonly observer?: DispatchObserver;
   readonly wrapper?: HandlerWrapper | undefined;
+  readonly onError?: ErrorListener | undefined;
 }
 
 export class LocalWorkerHost implements WorkerHost {
@@ -73,6 +79,7 @@ export class LocalWorkerHost implements WorkerHost {
   private readonly alwaysOpen = new Gate();
   private readonly hostedTypes = new Map<string, HostedType>();
   private readonly pinnedTypes = new WeakMap<WorkerDefinition, HostedType>();
+  private isStopping = false;
   private shared: ActivationParts | undefined;
   private mayStream = true;
 
@@ -86,22 +93,25 @@ export class LocalWorkerHost implements WorkerHost {
   attach(services: WorkerServices): void {
     const { runtime, codec, logger, mailboxLimit, maxPayloadBytes, debug, definitions, observer } =
       this.parts;
-    const { saveTimeoutMs = SAVE_TIMEOUT_MS, wrapper } = this.parts;
+    const { saveTimeoutMs = SAVE_TIMEOUT_MS, wrapper, onError } = this.parts;
     const failures = new FailureLog(runtime, logger);
     const handlerFailed: ActivationParts['handlerFailed'] = (type, name, pattern, error) =>
       failures.log(`${type} "${name}" threw in "${pattern}"`, error);
-    const context = wrapper ? emptyAsyncContext() : new NodeAsyncContext();
+    const newContext = (): NodeAsyncContext => (wrapper ? emptyAsyncContext() : new NodeAsyncContext());
     let lastNumber = 0;
     const parts: ActivationParts = {
       ...{ runtime, codec, logger, services, observer, handlerFailed },
       ...{ mailboxLimit, maxPayloadBytes, saveTimeoutMs, debug },
       checksState: this.parts.checksState ?? debug,
       mayStream: () => this.mayStream,
-      context,
+      context: new IsolatedContexts(newContext()),
       wrapper,
-      mailboxScheduler: new MailboxScheduler(runtime, context),
+      onError,
+      mailboxScheduler: new MailboxScheduler(runtime, newContext()),
       mailboxMemory: new MailboxMemory(),
       evictionWarnings: new WarningThrottle(),
+      rollbackWarnings: new WarningThrottle(),
+      isStopping: () => this.isStopping,
       nextNumber: () => ++lastNumber,
       eventLoopYielder: new EventLoopYielder(runtime),
     };
@@ -265,6 +275,16 @@ export class LocalWorkerHost implements WorkerHost {
     for (const { readers } of this.activations.values()) readers?.interruptStreams();
   }
 
+  interruptReminders(): void {
+    this.isStopping = true;
+    for (const { fields, isEnded } of this.activations.values()) if (!isEnded) fields?.interruptReminders();
+  }
+
+  runsHandler(name: string): boolean {
+    const activation = this.activations.get(name);
+    return activation?.isEnded === false && activation.mailbox.isBusy;
+  }
+
   instanceOf(name: string): object | undefined {
     return this.activations.get(name)?.liveInstance;
   }
@@ -288,6 +308,17 @@ export class LocalWorkerHost implements WorkerHost {
     return topOf(this.activations.values(), limit, ({ mailbox }) => mailbox.size).map(
       ({ name, hosted, mailbox }) => ({ name, type: hosted.definition.type, waiting: mailbox.size }),
     );
+  }
+
+  mailboxAges(): ReadonlyMap<string, number> {
+    const ages = new Map<string, number>();
+    if (!this.shared?.mailboxMemory.size) return ages;
+    const now = this.parts.runtime.now();
+    for (const { hosted, mailbox, readers } of this.activations.values()) {
+      const age = now - Math.min(mailbox.oldestSince, readers?.reads.mailbox.oldestSince ?? Infinity);
+      if (age > 0 && age > (ages.get(hosted.definition.type) ?? 0)) ages.set(hosted.definition.type, age);
+    }
+    return ages;
   }
 
   inspect(): { readonly workers: number; readonly waiting: number } {

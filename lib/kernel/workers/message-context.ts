@@ -1,14 +1,15 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CallTimeoutError, type RemoteError } from '../../common/errors/index.js';
-import { errorNameOf } from '../../common/errors/thrown.js';
-import { emptyAsyncContext } from '../../common/runtime/node-async-context.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
+import { streamRequestOf } from '../../protocol/stream-request.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
+import { watchFailure } from './error-listener.js';
 import { handlerFailure } from './handler-failure.js';
 import type { HandlerWrapper, WrappedActivation } from './hosted-type.js';
 import { isThenable } from './is-thenable.js';
 import type { Message } from './message.js';
 import type { ItemSink } from './readers/outgoing-stream.js';
+import { toRemoteFailure } from './remote-failure.js';
 import { SwarmContext } from './swarm-context.js';
 import type { WorkerContext } from './worker-context.js';
 import type { HandlerEntry } from './worker-definition.interface.js';
@@ -44,11 +45,13 @@ export class MessageContext extends SwarmContext {
   declare onMethodReturned: ((value: unknown, isDeferred: boolean) => void) | undefined;
   /** Set if the message is an occurrence of this reminder. */
   declare reminder: SavedReminder | undefined;
+  /** True if the handler was told to stop before it had finished, so its result may be partial. */
+  declare isCutOff: boolean | undefined;
   declare private id: string | undefined;
   declare private controller: AbortController | undefined;
   declare private stopWatching: Array<() => void> | undefined;
-  /** The async context that the `HandlerWrapper` has set up. */
-  declare private asyncContext: AsyncResource | undefined;
+  /** The handler's async context, including what the `HandlerWrapper` has set up. */
+  private asyncContext: AsyncResource | undefined;
   private isFinished = false;
 
   constructor(
@@ -60,6 +63,14 @@ export class MessageContext extends SwarmContext {
 
   get worker(): WorkerContext {
     return this.owner.context;
+  }
+
+  get kind(): SwarmContext['kind'] {
+    const { kind, stream, envelope, isEvaluation } = this.message;
+    if (this.reminder) return 'reminder';
+    if (stream) return 'stream';
+    if (isEvaluation || streamRequestOf(envelope)) return 'subscription';
+    return kind === 'call' ? 'call' : 'cast';
   }
 
   get pattern(): string {
@@ -79,6 +90,8 @@ export class MessageContext extends SwarmContext {
 
   get messageId(): string {
     const { message, owner, reminder } = this;
+    // A guard may read the ID before the key has its scope.
+    if (message.keyScope !== undefined) return messageIdOf(message, owner);
     this.id ??= reminder ? reminderIdOf(owner.name, reminder) : messageIdOf(message, owner);
     return this.id;
   }
@@ -86,9 +99,9 @@ export class MessageContext extends SwarmContext {
   get signal(): AbortSignal {
     if (this.controller) return this.controller.signal;
     const controller = (this.controller = new AbortController());
-    // Abort in the node's async context, because the signal's listeners are worker code.
+    // Abort in a new async context, because the signal's listeners are worker code.
     const abort = (): void => this.owner.hosted.parts.context.runInAsyncScope(() => controller.abort());
-    if (!this.isFinished) this.stopWatching = [this.onCallerGone(abort), onAbort(this.worker.signal, abort)];
+    if (!this.isFinished) this.stopWatching = [this.watchCaller(abort), onAbort(this.worker.signal, abort)];
     return controller.signal;
   }
 
@@ -104,12 +117,20 @@ export class MessageContext extends SwarmContext {
 
   /**
    * Calls `stop` when the caller cancels, or shortly after the message's deadline. A cast has neither, and a call
-   * with an idempotency key always runs to its end, so `stop` is never called for those. Returns a function that removes the listener.
+   * with an idempotency key only stops if its handler reads `signal`, so `stop` is never called for those. Returns a
+   * function that removes the listener.
    */
   onCallerGone(stop: () => void): () => void {
-    const { deadline, cancellation, attempt } = this.message;
-    if (attempt?.key !== undefined) return () => undefined;
+    return this.message.attempt?.key === undefined ? this.watchCaller(stop) : () => undefined;
+  }
+
+  private watchCaller(listener: () => void): () => void {
+    const { deadline, cancellation } = this.message;
     const { runtime } = this.owner.hosted.parts;
+    const stop = (): void => {
+      this.isCutOff = true;
+      listener();
+    };
     const stopListening = cancellation?.listen(stop);
     const expire = (): void => {
       // A caller whose event loop was blocked is still waiting, and must not get the handler's partial result.
@@ -128,30 +149,42 @@ export class MessageContext extends SwarmContext {
     };
   }
 
-  /** Runs the message's handler in its scope. */
+  /** Runs the message's handler in its scope, and in an async context of its own. */
   run(scope: CallScope, invoke: HandlerEntry['invoke'], instance: object, payload: unknown): unknown {
-    const { wrapper } = this.owner.hosted.parts;
-    return wrapper
-      ? this.runWrapped(wrapper, scope, invoke, instance, payload)
-      : scopeStorage.run(scope, invoke, instance, payload, this);
+    const { wrapper, onError, context } = this.owner.hosted.parts;
+    const own = (this.asyncContext = context.create());
+    return wrapper || onError
+      ? own.runInAsyncScope(this.runWrapped, this, wrapper, scope, invoke, instance, payload)
+      : own.runInAsyncScope(this.runInScope, this, scope, invoke, instance, payload);
   }
 
-  /** Separate from `run`, which would otherwise allocate a closure context for every message. */
-  private runWrapped(
-    wrapper: HandlerWrapper,
+  private runInScope(
     scope: CallScope,
     invoke: HandlerEntry['invoke'],
     instance: object,
     payload: unknown,
   ): unknown {
-    const handler = (): unknown => {
-      this.asyncContext = new AsyncResource('SwarmHandler');
-      const result = scopeStorage.run(scope, invoke, instance, payload, this);
+    return scopeStorage.run(scope, invoke, instance, payload, this);
+  }
+
+  /** Separate from `run`, which would otherwise allocate a closure context for every message. */
+  private runWrapped(
+    wrapper: HandlerWrapper | undefined,
+    scope: CallScope,
+    invoke: HandlerEntry['invoke'],
+    instance: object,
+    payload: unknown,
+  ): unknown {
+    const start = (): unknown => {
+      const result = this.runInScope(scope, invoke, instance, payload);
       // A lazy thenable, such as a query builder, must start in the handler's context.
       return isThenable(result) ? Promise.resolve(result) : result;
     };
-    // The current context may be another handler's, for example if its `save()` reevaluates a live query.
-    return emptyAsyncContext().runInAsyncScope(() => wrapper.runHandler(this.message, this.owner, handler));
+    const handler = (): unknown => {
+      if (wrapper) this.asyncContext = new AsyncResource('SwarmHandler');
+      return this.owner.hosted.parts.onError ? watchFailure(start, (thrown) => this.report(thrown)) : start();
+    };
+    return wrapper ? wrapper.runHandler(this.message, this.owner, handler) : handler();
   }
 
   /** Keeps the worker's turn until `work` settles, even if the reply is sent earlier. */
@@ -172,21 +205,44 @@ export class MessageContext extends SwarmContext {
   /** Converts what the handler threw into the caller's error, and logs it unless it's expected. */
   failure(thrown: unknown): RemoteError {
     const { isDeliberate, error } = handlerFailure(thrown, this.owner.hosted.parts);
-    if (!isDeliberate || !this.hasCaller) this.log(thrown);
+    if (!isDeliberate || !this.hasCaller) this.inContext(() => this.write(thrown));
     return error;
   }
 
-  /** Logs an error from the handler, unless it only reports that `signal` was aborted. */
+  /** Logs and reports an error that the handler's result doesn't carry, for example because its stream has ended. */
   log(thrown: unknown): void {
+    this.inContext(() => {
+      this.report(thrown);
+      this.write(thrown);
+    });
+  }
+
+  private report(thrown: unknown): void {
     const { name, hosted } = this.owner;
-    if (this.controller?.signal.aborted && isAbortError(thrown)) return;
-    const log = (): void => hosted.parts.handlerFailed(hosted.definition.type, name, this.pattern, thrown);
-    // The application's logger may add the request ID or trace ID to the line.
-    if (this.asyncContext) this.asyncContext.runInAsyncScope(log);
-    else log();
+    const { kind, pattern } = this;
+    if (!this.isOwnAbort(thrown))
+      hosted.parts.onError?.(thrown, { name, type: hosted.definition.type, kind, pattern });
+  }
+
+  private write(thrown: unknown): void {
+    const { name, hosted } = this.owner;
+    if (!this.isOwnAbort(thrown))
+      hosted.parts.handlerFailed(hosted.definition.type, name, this.pattern, thrown);
+  }
+
+  /** True if the error only reports that `signal` was aborted, or that the handler's stream has ended. */
+  private isOwnAbort(thrown: unknown): boolean {
+    const isAborted = this.controller?.signal.aborted || this.message.stream?.hasEndedSource;
+    return isAborted === true && isAbortError(thrown);
+  }
+
+  /** The application's logger and error tracker may read the request ID or trace ID from the handler's context. */
+  private inContext(work: () => void): void {
+    if (this.asyncContext) this.asyncContext.runInAsyncScope(work);
+    else work();
   }
 }
 
 function isAbortError(thrown: unknown): boolean {
-  return typeof thrown === 'object' && thrown !== null && errorNameOf(thrown) === 'AbortError';
+  return toRemoteFailure(thrown, false).name === 'AbortError';
 }

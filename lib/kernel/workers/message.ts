@@ -131,6 +131,8 @@ export class Message implements MessageContent, Deadline {
   since = 0;
   /** Why the message is waiting, if known. */
   delayReason: string | undefined;
+  /** The mailbox in which the message is waiting for its turn. */
+  queuedIn: { readonly delayReason: string | undefined } | undefined;
   /**
    * True if one save may cover the state changes of this message and others, in which case their replies are
    * sent together.
@@ -151,12 +153,16 @@ export class Message implements MessageContent, Deadline {
   declare workerType: string | undefined;
   /** Set if the call may be retried. */
   declare attempt: CallAttempt | undefined;
+  /** The scope of the attempt's idempotency key. Set once the call has passed its guards. */
+  declare keyScope: string | undefined;
   /** Only set on the node that made the call. */
   declare sender: CallSender | undefined;
   /** Set if the call can be canceled. */
   declare cancellation: Cancellation | undefined;
   /** The stream that receives the handler's items. Only set on the message that a streaming handler runs with. */
   declare stream: OutgoingStream | undefined;
+  /** True if the worker has created the message to reevaluate a live query. */
+  declare isEvaluation: boolean | undefined;
 
   private constructor(
     readonly kind: 'call' | 'cast' | 'marker',
@@ -230,6 +236,7 @@ export class Message implements MessageContent, Deadline {
   /** Prepares a queued message for rerouting after its worker has stopped running on this node. */
   leaveMailbox(deadline: number): void {
     this.release();
+    this.queuedIn = undefined;
     this.deadline = deadline;
     this.hops = 0;
     this.hasBackedOff = false;

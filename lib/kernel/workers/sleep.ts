@@ -1,6 +1,7 @@
 // Puts a worker to sleep after `idleMs` without activity: runs its `@OnHandoff('sleep')` hook, saves its state,
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
+import type { ActivationFields } from './activation-fields.js';
 import type { DurableState } from './durable-state.js';
 import type { HostedType } from './hosted-type.js';
 import type { Pause } from './pause.js';
@@ -18,9 +19,10 @@ export interface SleepOwner {
   readonly isIdle: boolean;
   readonly liveInstance: object | undefined;
   readonly durable: DurableState | undefined;
+  readonly fields: Pick<ActivationFields, 'records'> | undefined;
   mayWork(): boolean;
   ensurePause(): Pause;
-  runMethod<T>(method: () => T): T;
+  runHook<T>(pattern: string, hook: () => T): T;
   lateFailure(phase: string, error: unknown): void;
   wake(): void;
 }
@@ -31,6 +33,8 @@ export class Sleep {
    * next activation.
    */
   isFallingAsleep = false;
+  /** True if the activation has stopped because the worker went to sleep. */
+  isAsleep = false;
   private activeAt = 0;
   private timer: Timer | undefined;
 
@@ -69,6 +73,7 @@ export class Sleep {
     this.isFallingAsleep = true;
     if (hosted.definition.sleep) await this.runHook();
     if (owner.isEnded) return;
+    owner.fields?.records?.dropExpired();
     try {
       durable?.capture();
     } catch (error) {
@@ -78,8 +83,12 @@ export class Sleep {
     if (durable?.isSaved === false) await new Promise<void>((resolve) => durable.whenSaved(resolve));
     if (owner.isEnded) return;
     // If background work has called `save()` in the meantime, the worker isn't idle after all.
-    if (durable?.isSaved !== false && owner.mayWork())
+    if (durable?.isSaved !== false && owner.mayWork()) {
+      // The node stops the activation synchronously, unless it has other plans for the worker.
+      this.isAsleep = true;
       hosted.parts.services.workerIdle(owner.name, owner.fence);
+      this.isAsleep = owner.isEnded;
+    }
     this.isFallingAsleep = false;
     if (!owner.isEnded) owner.wake();
   }
@@ -88,7 +97,7 @@ export class Sleep {
     const { owner } = this;
     const instance = owner.liveInstance;
     const hook = async (): Promise<void> => {
-      if (instance) await owner.runMethod(() => owner.hosted.definition.sleep?.(instance));
+      if (instance) await owner.runHook('sleep', () => owner.hosted.definition.sleep?.(instance));
     };
     const pause = owner.ensurePause();
     try {

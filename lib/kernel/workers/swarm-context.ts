@@ -1,17 +1,24 @@
 import type { WorkerContext } from './worker-context.js';
 
-declare const kind: unique symbol;
+declare const brand: unique symbol;
 
 /**
  * The context of the message being handled. Inject it into a handler with `@Ctx()`.
  *
  * Only the library creates instances. This is a class so that it can appear in the signatures of decorated
  * methods.
+ *
+ * @typeParam W the worker's class. With it, the patterns and data of reminders are type-checked.
  */
-export abstract class SwarmContext {
-  declare private readonly [kind]: 'swarm';
+export abstract class SwarmContext<W = unknown> {
+  declare private readonly [brand]: 'swarm';
   /** The context of the worker that is handling the message. */
-  abstract readonly worker: WorkerContext;
+  abstract readonly worker: WorkerContext<W>;
+  /**
+   * How the message was sent, so that a guard can tell the worker's own reminders from callers. A publish is a
+   * `'cast'`. The handler of a live query, or of a feed's snapshot, runs as a `'subscription'`.
+   */
+  abstract readonly kind: 'call' | 'cast' | 'stream' | 'subscription' | 'reminder';
   /** The pattern that the sender used. */
   abstract readonly pattern: string;
   /** The ID of the node that sent the message. */
@@ -22,9 +29,11 @@ export abstract class SwarmContext {
    */
   abstract readonly deadline: number | undefined;
   /**
-   * Aborted when the caller cancels or times out, or when this activation stops. In a stream, it's also aborted if
-   * the node needs the handler to return so that it can shut down. It's never aborted after the handler has
-   * finished.
+   * Aborted when the caller cancels or times out, or when this activation stops. In a stream or a reminder, it's
+   * also aborted if the node needs the handler to return so that it can shut down. It's never aborted after the
+   * handler has finished.
+   *
+   * If a reminder or a call with an `idempotencyKey` has read the signal and is aborted, its changes are rolled back.
    */
   abstract readonly signal: AbortSignal;
   /**

@@ -82,6 +82,8 @@ export interface WorkerServices {
   isStored(type: string): boolean;
   /** True if a worker must not handle messages until `WorkerHost.wake`, because its name has another activation. */
   isContested(name: string): boolean;
+  /** True if a worker could move to a node that only knows the saved keys and fingerprints of release 0.3. */
+  hasOlderHosts(): boolean;
   /** Starts saving the latest revision of a worker's state. */
   stateChanged(name: string, state: SavedStateSource): void;
   /** Returns the database's error if the worker is waiting for a store that is failing. */
@@ -194,7 +196,7 @@ export interface WorkerHost {
    *
    * Rejects with any error from the hook, or with:
    *
-   * - `TypeError` if the hook didn't return a decision.
+   * - `TypeError` if the hook returned a value that isn't a decision.
    * - `UnserializableError` or `PayloadTooLargeError` if the state can't be serialized or is too large.
    * - `OperationTimeoutError` after `timeoutMs`.
    * - `WorkerNotFoundError` or `NodeUnavailableError` if the worker stops.
@@ -259,6 +261,13 @@ export interface WorkerHost {
   allowMessagesUntil(type: string, until: number, underLease: boolean): void;
   /** Asks all streaming handlers to return, fails their streams, and rejects new ones. Used late in a drain. */
   interruptStreams(): void;
+  /**
+   * Aborts the signals of running reminders, which then wait for their worker's next activation. From now on, a
+   * reminder that is cut off doesn't count as a crash. Used late in a drain.
+   */
+  interruptReminders(): void;
+  /** True if the worker is in the middle of a message or a reminder. */
+  runsHandler(name: string): boolean;
   /** Returns the instance of a running worker. */
   instanceOf(name: string): object | undefined;
   /** Returns the name of any worker that is running a handler, waiting for a save, or stopping. */
@@ -269,6 +278,8 @@ export interface WorkerHost {
   waitingFor(name: string): number;
   /** Returns up to `limit` workers with the most messages in their mailboxes, longest first. */
   longestMailboxes(limit: number): MailboxLength[];
+  /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
+  mailboxAges(): ReadonlyMap<string, number>;
   /** Returns the number of workers on this node and the total number of messages in their mailboxes. */
   inspect(): { readonly workers: number; readonly waiting: number };
 }

@@ -8,9 +8,12 @@ import type { TestParts } from './test-parts.js';
 import { acceptedSecrets } from '../options/accepted-secrets.js';
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import { TcpTransport } from '../../transport/tcp/tcp-transport.js';
-import { LocalWorkerHost } from '../../kernel/workers/local-worker-host.js';
-import type { DispatchObserver, HandlerWrapper } from '../../kernel/workers/hosted-type.js';
+import { LocalWorkerHost, type LocalWorkerHostParts } from '../../kernel/workers/local-worker-host.js';
+import type { DispatchObserver } from '../../kernel/workers/hosted-type.js';
 import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+
+/** How the application's tracing, request context, and error tracking take part in the node's work. */
+type NodeHooks = Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> & Pick<KernelParts, 'wrapStatement'>;
 
 /** Builds a node without starting it. Tests can replace its components through `parts`. */
 export function createNode(
@@ -20,7 +23,7 @@ export function createNode(
   logger: KernelLogger,
   parts: TestParts & { readonly runtime: Runtime },
   observer: DispatchObserver & KernelParts['observer'],
-  wrapper?: HandlerWrapper,
+  { wrapper, onError, wrapStatement }: NodeHooks = {},
 ): Kernel {
   const { kernel: kernelOptions, discovery, listen, port, listenPort, tls, mailboxLimit } = options;
   const secrets = acceptedSecrets(options.secrets);
@@ -47,6 +50,7 @@ export function createNode(
     logger,
     observer,
     wrapper,
+    onError,
   });
   const { store } = options;
   const kernelParts = {
@@ -56,6 +60,7 @@ export function createNode(
     discovery,
     secrets,
     store,
+    wrapStatement,
     codec,
     refs,
     logger,

@@ -1,9 +1,12 @@
+import { EventEmitter } from 'node:events';
 import type { Server } from 'node:http';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { Inject, Injectable, Logger } from '@nestjs/common';
 import { DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { stackOf } from '../../common/errors/thrown.js';
 import { ContextPropagator } from '../context/context-propagator.js';
+import type { MessageTracer } from '../context/message-tracer.js';
 import { NodeMonitor } from '../monitoring/index.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import { GuardedLogger } from '../../common/runtime/guarded-logger.js';
@@ -12,7 +15,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { KernelHolder } from '../services/kernel-holder.js';
 import { WorkerRefs } from '../services/worker-ref.js';
 import { bootLine, nodeWarnings, securityWarnings, storeWarnings } from './boot-log.js';
-import { beforeServerCloses, closeStreamingConnections } from './http-shutdown.js';
+import { HttpShutdown } from './http-shutdown.js';
 import { createNode } from './node-factory.js';
 import { onSigterm } from './sigterm-listener.js';
 import { resolveOptions, type ResolvedSwarmOptions } from '../options/resolve-options.js';
@@ -21,6 +24,7 @@ import { SWARM_MODULE_OPTIONS } from './module-definition.js';
 import type { SwarmModuleOptions } from '../options/swarm-options.js';
 import { NestEnhancers } from '../internals/nest-enhancers.js';
 import { type JobClient, JobExplorer, Jobs } from '../jobs/index.js';
+import { errorListenerOf } from '../../kernel/workers/error-listener.js';
 import { onUncaughtError } from '../../kernel/workers/uncaught-errors.js';
 import { WorkerExplorer } from '../pipeline/index.js';
 
@@ -43,6 +47,8 @@ export class SwarmNodeLifecycle {
       }
     | undefined;
   private stopping: Promise<void> | undefined;
+  private httpShutdown: HttpShutdown | undefined;
+  private endsSubscriptionsWithServer = false;
   private stopReportingErrors: (() => void) | undefined;
   private stopListeningForSigterm: (() => void) | undefined;
   /** Resolves `drain.noticeMs` after SIGTERM, once load balancers have had time to stop sending requests. */
@@ -69,7 +75,7 @@ export class SwarmNodeLifecycle {
     const { resolved, inheritAppConfig, problems } = resolveOptions(this.options);
     const explorer = new WorkerExplorer(
       this.discovery,
-      new NestEnhancers(this.moduleRef, inheritAppConfig),
+      new NestEnhancers(this.moduleRef, inheritAppConfig, resolved?.contextType),
       this.options.store !== undefined,
     );
     const workers = await explorer.explore();
@@ -80,9 +86,11 @@ export class SwarmNodeLifecycle {
     );
     const all = [...moduleProblems, ...problems, ...workers.problems, ...found.problems];
     if (all.length > 0 || !resolved) throw new SwarmConfigurationError(all);
+    const onError = this.options.onError && errorListenerOf(this.options.onError, this.logger);
     const jobs = new Jobs(found.crons, found.singletons, {
       runtime: parts.runtime,
       logger: this.logger,
+      onError,
       handoffMs: resolved.kernel.handoff.timeoutMs,
       hasStore: resolved.store !== undefined,
     });
@@ -95,15 +103,13 @@ export class SwarmNodeLifecycle {
       jobs: () => jobs.load(),
     });
     const propagator = ContextPropagator.create(this.options, this.refs);
-    const kernel = createNode(
-      resolved,
-      definitions,
-      this.refs,
-      this.logger,
-      parts,
-      monitor.meters,
-      propagator,
-    );
+    const tracer = this.options.telemetry as MessageTracer | undefined;
+    const kernel = createNode(resolved, definitions, this.refs, this.logger, parts, monitor.meters, {
+      wrapper: propagator,
+      onError,
+      // A statement serves many messages or none, so its span would start a trace of its own.
+      wrapStatement: tracer && ((statement) => tracer.untraced(statement)),
+    });
     monitor.observe(kernel);
     const jobClient = jobs.attach(kernel);
     const warnings = [
@@ -132,6 +138,8 @@ export class SwarmNodeLifecycle {
       this.stopListeningForSigterm = onSigterm(() =>
         this.startNoticePeriod(kernel, runtime, options.noticeMs),
       );
+    const server = this.http.httpAdapter?.getHttpServer() as Server | undefined;
+    if (server instanceof EventEmitter) this.httpShutdown = new HttpShutdown(server, runtime);
     monitor.start();
     try {
       await kernel.start({ isApplicationStarting: true });
@@ -189,7 +197,7 @@ export class SwarmNodeLifecycle {
    * with its HTTP server, because other servers, such as gRPC, also wait for their open streams.
    */
   serversClosing(): void {
-    if (!this.listeningServer) this.node?.kernel.endSubscriptions();
+    if (!this.endsSubscriptionsWithServer) this.node?.kernel.endSubscriptions();
   }
 
   /**
@@ -202,20 +210,14 @@ export class SwarmNodeLifecycle {
     this.holder.complete();
   }
 
-  private get listeningServer(): Server | undefined {
-    const server = this.http.httpAdapter?.getHttpServer() as Server | undefined;
-    return server?.listening ? server : undefined;
-  }
-
   /** Makes the HTTP server end this node's subscriptions when it closes, so that it doesn't wait for them. */
   private endSubscriptionsWithServer(): void {
-    const server = this.listeningServer;
-    const kernel = this.node?.kernel;
-    if (!server || !kernel) return;
-    beforeServerCloses(server, () => {
-      if (kernel.readerCount > 0) closeStreamingConnections(server);
-      kernel.endSubscriptions();
-    });
+    if (!this.node || !this.httpShutdown) return;
+    const { kernel, runtime, options } = this.node;
+    const deadline = runtime.now() + options.kernel.drain.timeoutMs;
+    this.endsSubscriptionsWithServer = this.httpShutdown.expectClose(deadline, () =>
+      kernel.endSubscriptions(),
+    );
   }
 
   private async close({
@@ -227,6 +229,8 @@ export class SwarmNodeLifecycle {
   }): Promise<void> {
     try {
       await kernel.stop();
+      // Streams and subscriptions report their end a tick later, and the process may exit right after this.
+      await nextTick();
     } catch (error) {
       this.logger.error(
         `the node failed to leave the cluster gracefully; continuing the shutdown: ${stackOf(error)}`,

@@ -2,6 +2,7 @@
 import { EVENT_TYPES } from '../../common/events/index.js';
 import type { SwarmVitals } from '../../kernel/assembly/vitals.interface.js';
 import { STORE_OPERATIONS } from '../../kernel/durability/store-connection.js';
+import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { Latency } from './activity-report.js';
 import type { FailureCounts } from './failure-counts.js';
 import { BUCKET_BOUNDS_MS } from './histogram.js';
@@ -21,6 +22,8 @@ export interface MetricsSource {
   readonly meters: Meters;
   /** The longest event loop delay in the last minute. */
   readonly loopDelayMs: number;
+  /** See `Kernel.mailboxAges`. */
+  readonly mailboxAges: ReadonlyMap<string, number>;
   readonly jobs: readonly JobLoad[];
   readonly failures: FailureCounts;
   /** The application's version. */
@@ -157,6 +160,16 @@ export const METRICS: readonly Metric[] = [
     values: ({ meters }) => Array.from(meters.handlers.mailboxWaits(), ([type, waits]) => [waits, type]),
   },
   {
+    name: 'nestjs_swarm_mailbox_age_seconds',
+    type: 'gauge',
+    labels: ['type'],
+    help: 'Time that the oldest message in a mailbox on this node has waited so far, or 0',
+    values: ({ vitals, mailboxAges }) =>
+      [...new Set([...vitals.self.types, ...mailboxAges.keys()])]
+        .filter((type) => !isHiddenType(type))
+        .map((type) => [Math.round(mailboxAges.get(type) ?? 0) / 1_000, type]),
+  },
+  {
     name: 'nestjs_swarm_store_up',
     type: 'gauge',
     labels: [],
@@ -233,6 +246,20 @@ export const METRICS: readonly Metric[] = [
     labels: ['pattern'],
     help: 'Failed reminder attempts on this node',
     values: ({ failures }) => Array.from(failures.failedReminders, ([pattern, count]) => [count, pattern]),
+  },
+  {
+    name: 'nestjs_swarm_idempotency_evictions_total',
+    type: 'counter',
+    labels: ['type', 'kind'],
+    help: 'Idempotency keys, or only their replies, that workers on this node evicted before they expired',
+    values: ({ vitals, meters }) =>
+      vitals.self.types.flatMap((type): Value[] => {
+        const { keys, replies } = meters.evictions.totalOf(type);
+        return [
+          [keys, type, 'key'],
+          [replies, type, 'reply'],
+        ];
+      }),
   },
   {
     name: 'nestjs_swarm_lease_seconds',

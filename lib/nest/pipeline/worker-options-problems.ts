@@ -39,6 +39,10 @@ const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
     ['store', 'backup', 'moves'].includes(value as string)
       ? undefined
       : "must be 'store', 'backup', or 'moves'",
+  removedFields: (value) =>
+    Array.isArray(value) && value.every((name) => typeof name === 'string')
+      ? undefined
+      : "must be an array of saved field names, such as ['total']",
   idleMs: count(1, ' of milliseconds'),
   expireAfterMs: count(1, ' of milliseconds'),
   retryCalls: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),
@@ -49,6 +53,14 @@ const IDEMPOTENCY_RULES = new Map<string, Rule>([
   ['ttlMs', count(1, ' of milliseconds')],
   ['maxKeys', count(1)],
   ['maxBytes', count(1, ' of bytes')],
+  [
+    'whenFull',
+    (value) => (value === 'evict' || value === 'reject' ? undefined : "must be 'evict' or 'reject'"),
+  ],
+  [
+    'scope',
+    (value) => (typeof value === 'function' ? undefined : 'must be a function that returns a string'),
+  ],
 ]);
 
 function idempotencyProblem(value: unknown): string | undefined {
