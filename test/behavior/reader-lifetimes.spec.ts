@@ -145,6 +145,7 @@ describe('a subscriber', () => {
     await room.call('say', 'a');
     await eventually(() => expect(values()).toHaveLength(12));
     expect(new Set(values()).size).toBe(12);
+    expect(new Set(queries.map(({ items }) => items[1]?.[0])).size).toBe(3);
   });
 
   it("isn't delayed by rejected subscribers", async () => {

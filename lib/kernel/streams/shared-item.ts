@@ -2,8 +2,10 @@ import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 
 /** A snapshot, live result, or event that this node has received once for all of its subscribers. */
 export class SharedItem {
-  /** The decoded value, until a subscriber takes it. A primitive stays, because nobody can change it. */
-  private spare: { readonly value: unknown } | undefined;
+  private readonly value: unknown;
+  /** True if `value` is a plain object of primitives. Spreading it costs a tenth of decoding it again. */
+  private readonly isFlat: boolean;
+  private isTaken = false;
 
   /** @throws if the body can't be decoded */
   constructor(
@@ -11,14 +13,24 @@ export class SharedItem {
     readonly position: number,
     readonly body: Uint8Array,
   ) {
-    this.spare = { value: codec.decode(body) };
+    const value = (this.value = codec.decode(body));
+    this.isFlat =
+      isObject(value) &&
+      Object.getPrototypeOf(value) === Object.prototype &&
+      !Object.values(value).some(isObject);
   }
 
   /** Returns a copy of the value that no other subscriber has. */
   take(): unknown {
-    if (!this.spare) return this.codec.decode(this.body);
-    const { value } = this.spare;
-    if (typeof value === 'object' && value !== null) this.spare = undefined;
+    const { value } = this;
+    if (!isObject(value)) return value;
+    if (this.isFlat) return { ...value };
+    if (this.isTaken) return this.codec.decode(this.body);
+    this.isTaken = true;
     return value;
   }
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
 }

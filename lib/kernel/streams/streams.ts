@@ -15,6 +15,7 @@ import { interruptedCallError } from '../messaging/reply-codec.js';
 import { ChannelReaders } from './channel-readers.js';
 import { ChannelWriters } from './channel-writers.js';
 import { IncomingStream } from './incoming-stream.js';
+import { LocalFrames } from './local-frames.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from './stream-observer.interface.js';
 import { MAX_PER_NODE, type ReaderKind, type StreamParts } from './stream-parts.js';
 import type { ReportOutcome } from './subscriber.js';
@@ -30,8 +31,7 @@ export class Streams {
   private readonly parts: SubscriptionParts;
   /** The subscriptions by worker name and topic. */
   private readonly subscriptions = new Map<string, Subscription>();
-  /** The frames that this node has sent to itself and hasn't received yet. */
-  private readonly localFrames: Array<StreamItemsFrame | StreamCreditFrame> = [];
+  private readonly localFrames: LocalFrames<StreamItemsFrame | StreamCreditFrame>;
   private acceptsSubscribers = true;
 
   constructor({ transport, ...given }: StreamsParts) {
@@ -42,11 +42,11 @@ export class Streams {
         node === self || protocolHasFrame(transport.protocolOf(node) ?? 0, FrameKind.StreamItems),
       send: (to, frame) => {
         if (to !== self) return parts.isLinked(to) ? transport.send(to, frame) : 'unlinked';
-        // Deferring lets the event loop run between windows, even if the reader is on this node.
-        if (this.localFrames.push(frame) === 1) runtime.defer(() => this.deliverLocalFrames());
+        this.localFrames.send(frame);
         return 'queued';
       },
     };
+    this.localFrames = new LocalFrames(runtime, (frame) => this.onFrame(self, frame));
     this.writers = new ChannelWriters(parts);
     this.parts = {
       ...parts,
@@ -118,14 +118,10 @@ export class Streams {
    * until `endSubscriptions`.
    */
   close(): void {
-    this.deliverLocalFrames();
+    this.localFrames.flush();
     this.acceptsSubscribers = false;
     for (const subscription of this.subscriptions.values()) subscription.suspend();
     this.parts.readers.close(() => interruptedCallError(this.parts.self));
-  }
-
-  private deliverLocalFrames(): void {
-    for (const frame of this.localFrames.splice(0)) this.onFrame(this.parts.self, frame);
   }
 
   /** Returns a function that reports a request's outcome to the node's observer. */

@@ -43,8 +43,11 @@ export class LiveQueries implements LiveTopicOwner {
     return this.byKey.size;
   }
 
-  all(): Iterable<LiveTopic> {
-    return this.byKey.values();
+  /** Removes and returns all queries, which is much cheaper than letting each remove itself when it ends. */
+  takeAll(): LiveTopic[] {
+    const topics = [...this.byKey.values()];
+    for (const collection of [this.byKey, this.stale, this.current]) collection.clear();
+    return topics;
   }
 
   topicOf(query: LiveQuery): LiveTopic {

@@ -67,7 +67,7 @@ export class Topics {
 
   /** Ends all subscriptions. Unless `end` is final, the subscribers return for a new snapshot. */
   end(end: StreamEnd, error?: SwarmError): void {
-    for (const topic of this.all()) topic.end(end, error);
+    for (const topic of [...this.feeds.values(), ...this.queries.takeAll()]) topic.end(end, error);
   }
 
   /** Sends the last events and results, after the registration has ended. Never rejects. */
@@ -79,10 +79,6 @@ export class Topics {
   close(): void {
     for (const stop of this.stopListening) stop();
     this.stopListening = [];
-  }
-
-  private all(): Topic[] {
-    return [...this.feeds.values(), ...this.queries.all()];
   }
 
   private emit(property: string, { isImmediate }: FeedDefinition, value: unknown): void {
