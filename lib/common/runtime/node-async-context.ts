@@ -23,24 +23,32 @@ export function emptyAsyncContext(): NodeAsyncContext {
   return LOAD_CONTEXT.runInAsyncScope(() => new NodeAsyncContext());
 }
 
+/** Contexts are created in batches, because entering their origin costs as much as creating one. */
+const CONTEXTS_PER_BATCH = 32;
+
 /**
  * Gives each piece of application code an async context of its own. If two of them shared one, a value that the first
  * sets with `AsyncLocalStorage.enterWith`, such as the current user, would still be there for the second.
  */
 export class IsolatedContexts {
+  private readonly unused: AsyncResource[] = [];
+
   /** @param origin has the values that each new context starts with. No other code may run in it. */
   constructor(private readonly origin: NodeAsyncContext) {}
 
   create(): AsyncResource {
-    return this.origin.runInAsyncScope(childOfCurrentContext);
+    if (this.unused.length === 0) this.origin.runInAsyncScope(this.createBatch, this);
+    return this.unused.pop()!;
   }
 
   /** Runs `work` in a new context. */
   runInAsyncScope<This, T>(work: (this: This) => T, thisArg?: This): T {
     return this.create().runInAsyncScope(work, thisArg);
   }
-}
 
-function childOfCurrentContext(): AsyncResource {
-  return new AsyncResource('SwarmWorker');
+  private createBatch(): void {
+    const options = { triggerAsyncId: this.origin.asyncId() };
+    while (this.unused.length < CONTEXTS_PER_BATCH)
+      this.unused.push(new AsyncResource('SwarmWorker', options));
+  }
 }

@@ -155,16 +155,18 @@ export class MessageContext extends SwarmContext {
     const own = (this.asyncContext = context.create());
     return wrapper || onError
       ? own.runInAsyncScope(this.runWrapped, this, wrapper, scope, invoke, instance, payload)
-      : own.runInAsyncScope(this.runInScope, this, scope, invoke, instance, payload);
+      : own.runInAsyncScope(this.enterScope, this, scope, invoke, instance, payload);
   }
 
-  private runInScope(
+  /** Only this handler runs in the current context, so there's no previous scope to restore. */
+  private enterScope(
     scope: CallScope,
     invoke: HandlerEntry['invoke'],
     instance: object,
     payload: unknown,
   ): unknown {
-    return scopeStorage.run(scope, invoke, instance, payload, this);
+    scopeStorage.enterWith(scope);
+    return invoke(instance, payload, this);
   }
 
   /** Separate from `run`, which would otherwise allocate a closure context for every message. */
@@ -176,7 +178,7 @@ export class MessageContext extends SwarmContext {
     payload: unknown,
   ): unknown {
     const start = (): unknown => {
-      const result = this.runInScope(scope, invoke, instance, payload);
+      const result = scopeStorage.run(scope, invoke, instance, payload, this);
       // A lazy thenable, such as a query builder, must start in the handler's context.
       return isThenable(result) ? Promise.resolve(result) : result;
     };
@@ -238,7 +240,7 @@ export class MessageContext extends SwarmContext {
 
   /** The application's logger and error tracker may read the request ID or trace ID from the handler's context. */
   private inContext(work: () => void): void {
-    if (this.asyncContext) this.asyncContext.runInAsyncScope(work);
+    if (this.asyncContext) this.asyncContext.runInAsyncScope(() => scopeStorage.run(undefined, work));
     else work();
   }
 }
