@@ -58,7 +58,10 @@ class Surface {
     const { checker } = this;
     if (symbol.flags & ts.SymbolFlags.Type) {
       this.lines.add(name);
-      const type = checker.getDeclaredTypeOfSymbol(symbol);
+      // A class may gain a type parameter. Its prototype has the members that it offers without a type argument.
+      const prototype =
+        symbol.flags & ts.SymbolFlags.Class && checker.getTypeOfSymbol(symbol).getProperty('prototype');
+      const type = prototype ? checker.getTypeOfSymbol(prototype) : checker.getDeclaredTypeOfSymbol(symbol);
       if (type.isUnion()) this.add(name, type);
       else if (!(type.flags & NAMELESS)) this.addMembers(name, type);
     }
@@ -116,7 +119,10 @@ class Surface {
     const given = signature.parameters.map((parameter) => {
       const declaration = parameter.valueDeclaration as ts.ParameterDeclaration;
       const isOptional = declaration.dotDotDotToken !== undefined || checker.isOptionalParameter(declaration);
-      const type = checker.getTypeOfSymbol(parameter);
+      const declared = checker.getTypeOfSymbol(parameter);
+      // A generic parameter accepts whatever satisfies its constraint.
+      const type =
+        (declared.isTypeParameter() ? declared.getConstraint() : undefined) ?? (declared as ts.Type);
       // Strip `undefined`, whose presence depends on how the parameter's default is written.
       return { isOptional, type: isOptional ? checker.getNonNullableType(type) : type };
     });
