@@ -55,7 +55,7 @@ export const CONFIGURATIONS = {
   'ring, partitions': {
     worker,
     guarantee: 'losses are reported',
-    faults: times(2, 'partition', 'borderline partition'),
+    faults: times(2, 'partition', 'borderline partition', 'partition that starts in one direction'),
   },
   // The lone node serves empty workers.
   'ring, late discovery': { worker, guarantee: 'durable', faults: times(3, 'late discovery') },

@@ -85,21 +85,21 @@ export const FAULTS = {
     await stage.cluster.network.heal();
   },
 
-  /** Only the clients on the larger side write. */
-  async 'partition with one writing side'(stage) {
-    const { cluster, clients } = stage;
-    const victims = minority(stage);
-    for (const node of victims) node.isReadOnly = true;
-    // A write in flight could still change a worker on the smaller side.
-    await clients.betweenWrites(() => split(stage, victims));
-    await failover(stage, victims);
-    // So could a write that arrives before the sides have merged.
-    await clients.betweenWrites(async () => {
-      await cluster.network.heal();
-      await cluster.untilWhole();
-    });
-    for (const node of victims) node.isReadOnly = false;
-  },
+  /** Only the clients on the larger side write, and none of their writes is in flight when the partition starts. */
+  'partition with one writing side': (stage) =>
+    partitionReaders(stage, (victims) => stage.clients.betweenWrites(() => split(stage, victims))),
+
+  /** Only the clients on the larger side write, but for a moment, their writes reach nodes that can't reply. */
+  'partition that starts in one direction': (stage) =>
+    partitionReaders(stage, async (victims) => {
+      const { network, nodes } = stage.cluster;
+      const others = nodes.filter((node) => !victims.includes(node));
+      await Promise.all(
+        victims.flatMap(({ machine }) => others.map((other) => network.block(machine, other.machine))),
+      );
+      await lasts(500);
+      await split(stage, victims);
+    }),
 
   /** Two nodes can't reach each other, in one or both directions, but the others reach both. */
   async 'broken link'({ cluster: { network, nodes }, choices }) {
@@ -268,6 +268,21 @@ async function split(stage: Stage, victims: readonly ClusterNode[]): Promise<voi
   await Promise.all(
     victims.flatMap(({ machine }) => outside.map((other) => cluster.network.separate(machine, other))),
   );
+}
+
+/** Runs a partition, which `cut` starts, in which the smaller side's clients only read. */
+async function partitionReaders(
+  stage: Stage,
+  cut: (victims: readonly ClusterNode[]) => Promise<void>,
+): Promise<void> {
+  const { cluster } = stage;
+  const victims = minority(stage);
+  for (const node of victims) node.isReadOnly = true;
+  await cut(victims);
+  await failover(stage, victims);
+  await cluster.network.heal();
+  await cluster.untilWhole();
+  for (const node of victims) node.isReadOnly = false;
 }
 
 /** Waits until the other nodes have taken over the victims' workers, and each worker has acknowledged a write. */
