@@ -116,7 +116,10 @@ class Surface {
     const given = signature.parameters.map((parameter) => {
       const declaration = parameter.valueDeclaration as ts.ParameterDeclaration;
       const isOptional = declaration.dotDotDotToken !== undefined || checker.isOptionalParameter(declaration);
-      const type = checker.getTypeOfSymbol(parameter);
+      const declared = checker.getTypeOfSymbol(parameter);
+      // A generic parameter accepts its constraint. The released programs check that it does so by default.
+      const isGeneric = declared.flags & TypeFlags.Instantiable && !declaration.dotDotDotToken;
+      const type = isGeneric ? (checker.getBaseConstraintOfType(declared) ?? declared) : declared;
       // Strip `undefined`, whose presence depends on how the parameter's default is written.
       return { isOptional, type: isOptional ? checker.getNonNullableType(type) : type };
     });
