@@ -120,9 +120,9 @@ class Surface {
       const declaration = parameter.valueDeclaration as ts.ParameterDeclaration;
       const isOptional = declaration.dotDotDotToken !== undefined || checker.isOptionalParameter(declaration);
       const declared = checker.getTypeOfSymbol(parameter);
-      // A generic parameter accepts whatever satisfies its constraint.
-      const type =
-        (declared.isTypeParameter() ? declared.getConstraint() : undefined) ?? (declared as ts.Type);
+      // A generic parameter accepts its constraint. The released programs check that it does so by default.
+      const isGeneric = declared.flags & TypeFlags.Instantiable && !declaration.dotDotDotToken;
+      const type = isGeneric ? (checker.getBaseConstraintOfType(declared) ?? declared) : declared;
       // Strip `undefined`, whose presence depends on how the parameter's default is written.
       return { isOptional, type: isOptional ? checker.getNonNullableType(type) : type };
     });
