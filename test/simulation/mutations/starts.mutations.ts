@@ -128,7 +128,7 @@ export const startMutations: readonly Mutation[] = [
     name: "sends a worker's row only after the worker has started",
     promise: /^P1/,
     history: crowded,
-    firstSeed: 36,
+    firstSeed: 128,
     withinSeeds: 5,
     plant() {
       replaceMethod<OwnRows, Parameters<OwnRows['track']>, Row>(
