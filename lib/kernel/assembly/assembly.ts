@@ -621,6 +621,7 @@ export function assemble(
     isDurable,
     isStored,
     isContested,
+    isReachable: (node) => node === members.self.info.id || members.get(node)?.linked === true,
     hasOlderHosts: () =>
       [...members.peers()].some(
         (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Records.hashedKeys'),

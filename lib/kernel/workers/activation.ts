@@ -397,7 +397,11 @@ export class Activation
         timer.cancel();
         settle();
       };
-      const [send, fail] = [ended(() => resolve(queriesUpdated)), ended(failed('the worker has stopped'))];
+      const send = ended(() => {
+        durable.lineage?.changeConfirmed();
+        resolve(queriesUpdated);
+      });
+      const fail = ended(failed('the worker has stopped'));
       if (!isDeferred) return durable.whenSaved(send, fail);
       this.fields?.checkpoint?.addWaitingSave(reject);
       return durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });

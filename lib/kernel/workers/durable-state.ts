@@ -67,6 +67,8 @@ export interface Outgoing {
    * caused the error.
    */
   rolledBack?(error: unknown, batchSize: number): void;
+  /** Called before `send` if a replicated state changed in the capture that staged this message. */
+  followsChange?(lineage: OwnLineage): void;
 }
 
 /** A worker's state as seen by the code that replicates or persists it. */
@@ -255,7 +257,7 @@ export class DurableState implements SavedStateSource {
     if (this.afterHandler) this.staged.push(...this.afterHandler.splice(0));
     this.isCapturePending = false;
     try {
-      const { records } = this.owner;
+      const { records, lineage } = this.owner;
       const fields = this.owner.encodeFields();
       const isChange = !areSameBytes(this.fields, fields) || records?.addsKey === true;
       const isNew = isChange || (isExposed && this.revision === 0) || records?.mustSave;
@@ -264,6 +266,7 @@ export class DurableState implements SavedStateSource {
         this.bytes = records ? records.addTo(fields) : fields;
       }
       records?.captured();
+      if (isChange && lineage) for (const message of this.staged) message.followsChange?.(lineage);
       if (isNew) this.addRevision(isChange && !isStart);
     } catch (error) {
       this.owner.restoreFields(bytesOf(this.fields));

@@ -3,10 +3,14 @@ import { NodeUnavailableError, SwarmError, UnserializableError } from '../../com
 import type { FieldsOwner } from './activation-fields.js';
 import type { Outgoing } from './durable-state.js';
 import { handlerFailure } from './handler-failure.js';
+import type { OwnLineage } from './lineage.js';
 import type { Body, Message } from './message.js';
 import type { ActivationParts } from './hosted-type.js';
 
 export class EndedMessage implements Outgoing {
+  /** Set if the message may have changed a replicated state. */
+  private changed: OwnLineage | undefined;
+
   constructor(
     private readonly owner: FieldsOwner,
     private readonly message: Message,
@@ -14,11 +18,18 @@ export class EndedMessage implements Outgoing {
     private answer: Body | undefined,
   ) {}
 
+  followsChange(lineage: OwnLineage): void {
+    this.changed = lineage;
+  }
+
   send(): void {
-    if (this.message.kind === 'call') this.owner.reply(this.message, this.error, this.answer);
+    const { changed, message, owner } = this;
+    if (changed && owner.hosted.parts.services.isReachable(message.from)) changed.changeConfirmed();
+    if (message.kind === 'call') owner.reply(message, this.error, this.answer);
   }
 
   fail(): void {
+    this.changed = undefined;
     this.error = unsavedOutcome(this.owner, this.message, this.error);
     this.answer = undefined;
     this.send();

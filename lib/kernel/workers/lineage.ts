@@ -83,6 +83,7 @@ export class OwnLineage {
   /** The last revision that this activation changed, or 0 if there is none. */
   private lastChange = 0;
   private lastSavedChange = 0;
+  private lastConfirmedChange = 0;
   /** Maps each unsaved revision that changed nothing to the last change before it. */
   private unchanged: Map<number, number> | undefined;
   /** The saved form up to `lastChange`. It's cached, because every replica needs it. */
@@ -120,8 +121,22 @@ export class OwnLineage {
     if (unchanged.size === 0) this.unchanged = undefined;
   }
 
+  /** Called when the author of a change learns that it's saved, from a reply or from `save()`. */
+  changeConfirmed(): void {
+    this.lastConfirmedChange = this.lastSavedChange;
+  }
+
+  /**
+   * Like `compareLineages`, but gives up changes that nobody is relying on, such as a reminder's, or those of a call
+   * whose caller was cut off. A reader may have seen them, so that's still a loss.
+   */
   compare(other: Lineage): Verdict {
-    return compareLineages(this.current, other, this.acknowledged);
+    const verdict = compareLineages(this.current, other, this.acknowledged);
+    const yields =
+      verdict.isLoss &&
+      other.createdAt === this.createdAt &&
+      includes(other, this.upTo(this.lastConfirmedChange));
+    return yields ? { keeps: 'other', isLoss: true } : verdict;
   }
 
   /**

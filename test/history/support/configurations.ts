@@ -50,12 +50,12 @@ export const CONFIGURATIONS = {
   'ring, partitions with one writing side': {
     worker,
     guarantee: 'durable',
-    faults: times(3, 'partition with one writing side'),
+    faults: times(2, 'partition with one writing side', 'partition that starts in one direction'),
   },
   'ring, partitions': {
     worker,
     guarantee: 'losses are reported',
-    faults: times(2, 'partition', 'borderline partition', 'partition that starts in one direction'),
+    faults: times(2, 'partition', 'borderline partition'),
   },
   // The lone node serves empty workers.
   'ring, late discovery': { worker, guarantee: 'durable', faults: times(3, 'late discovery') },

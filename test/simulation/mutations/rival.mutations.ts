@@ -46,6 +46,28 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () => replaceGetter<OwnLineage, unknown>(OwnLineage, 'acknowledged', ({ current }) => current),
   },
   {
+    name: 'defends changes whose callers were cut off',
+    promise: LOSS,
+    history: under('writesInFlight'),
+    withinSeeds: 100,
+    plant: () =>
+      replaceMethod<OwnLineage, [number, number], void>(
+        OwnLineage,
+        'revisionSaved',
+        (lineage, save, ...saved) => {
+          save(...saved);
+          lineage.changeConfirmed();
+        },
+      ),
+  },
+  {
+    name: 'gives up changes that it has acknowledged',
+    promise: LOSS,
+    history: under('writesBesideReminder'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(OwnLineage, 'changeConfirmed', () => undefined),
+  },
+  {
     name: 'resumes after a stall as soon as its peers have responded to a ping',
     promise: /^P(9|10): at/,
     history: under('pauseDuringDeploy'),

@@ -35,6 +35,8 @@ export const RIVAL_SCHEDULES = [
   'loneWriter',
   'slowPeerAtMerge',
   'oneSideWrites',
+  'writesInFlight',
+  'writesBesideReminder',
   'bothSidesWrite',
   'crashAtHeal',
   'twoCrashes',
@@ -64,8 +66,12 @@ export function rivals(seed: number, schedule: RivalSchedule, hasHook = false): 
         {
           ...(hasHook && MERGING),
           ...(hasQuorum && { strategy: staticQuorumRing({ size: 2 }) }),
-          start: () =>
-            run.startMs > 0 ? new Promise<void>((done) => runtime.after(run.startMs, done)) : undefined,
+          start(_, worker) {
+            if (schedule === 'writesBesideReminder') worker.remind('peek', { everyMs: 400 });
+            return run.startMs > 0
+              ? new Promise<void>((done) => runtime.after(run.startMs, done))
+              : undefined;
+          },
         },
       ),
   });
@@ -226,6 +232,30 @@ class Rivals {
     this.writeOnlyOn(this.partition()[0]!);
     await this.heal();
     await this.recover();
+  }
+
+  /** A node handles some calls whose replicas and replies never get out, and is then cut off entirely. */
+  async writesInFlight(): Promise<void> {
+    const { swarm, ledgers } = this;
+    await this.form(2 + Math.floor(3 * swarm.random()));
+    swarm.losses.tolerate('alarms');
+    await this.stopCalling();
+    const mute = this.anyNode();
+    const others = swarm.alive.filter((node) => node !== mute);
+    for (const { key } of others) swarm.network.cutOneWay(mute.key, key);
+    const caller = this.anyOf(others);
+    for (const name of this.names)
+      ledgers.write(caller, ledgers.newChange(caller, name, 'add', false), TIMEOUT_MS);
+    await swarm.advance(100);
+    for (const { key } of others) swarm.network.cut(mute.key, key);
+    this.callers = others;
+    await this.heal();
+    await this.recover();
+  }
+
+  /** A repeating reminder changes each worker on both sides. */
+  writesBesideReminder(): Promise<void> {
+    return this.oneSideWrites();
   }
 
   async bothSidesWrite(): Promise<void> {

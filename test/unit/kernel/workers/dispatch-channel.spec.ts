@@ -80,6 +80,7 @@ describe('the dispatch channel', () => {
       workerIdle: () => undefined,
       isDurable: () => false,
       hasOlderHosts: () => false,
+      isReachable: () => true,
       isStored: () => false,
       isContested: () => false,
       stateChanged: () => undefined,

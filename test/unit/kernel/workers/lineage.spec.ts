@@ -7,6 +7,7 @@ function activation(fence: number, from: OwnLineage | undefined, changes: number
   for (const revision of changes) {
     lineage.revisionAdded(revision, true);
     lineage.revisionSaved(revision, 0);
+    lineage.changeConfirmed();
   }
   return lineage;
 }
@@ -44,7 +45,18 @@ describe('comparing lineages', () => {
     paused.revisionSaved(2, 0);
     expect(paused.compare(successor.current)).toEqual({ keeps: 'other', isLoss: false });
     paused.revisionSaved(3, 0);
-    expect(paused.compare(successor.current)).toEqual({ keeps: 'own', isLoss: true });
+    expect(paused.compare(successor.current).isLoss).toBe(true);
+  });
+
+  it('gives up a saved change until its author is told, but never for an empty state', () => {
+    const isolated = activation(10, undefined, [1]);
+    const others = [activation(20, isolated, [3]).current, activation(20, undefined, [1]).current];
+    const verdicts = () => others.map((other) => isolated.compare(other).keeps);
+    isolated.revisionAdded(2, true);
+    isolated.revisionSaved(2, 0);
+    expect(verdicts()).toEqual(['other', 'own']);
+    isolated.changeConfirmed();
+    expect(verdicts()).toEqual(['own', 'own']);
   });
 
   it('prefers a state that has outgrown its lineage, but reports a possible loss', () => {

@@ -210,6 +210,7 @@ describe('a lease', () => {
       workerIdle: () => undefined,
       isDurable: () => false,
       hasOlderHosts: () => false,
+      isReachable: () => true,
       isStored: () => false,
       isContested: () => false,
       stateChanged: () => undefined,

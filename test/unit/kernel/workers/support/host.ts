@@ -89,6 +89,7 @@ export function hostOf(
     workerIdle: () => undefined,
     isDurable: () => false,
     hasOlderHosts: () => false,
+    isReachable: () => true,
     isStored: () => false,
     isContested: () => false,
     stateChanged: () => undefined,
