@@ -139,10 +139,10 @@ export class MessageContext extends SwarmContext {
       message.reply(new CallTimeoutError(call, message.timeoutMs));
       stop();
     };
-    const timer =
-      deadline === Infinity
-        ? undefined
-        : runtime.after(Math.max(0, deadline + STOP_DELAY_MS - runtime.now()), expire);
+    const leftMs = deadline + STOP_DELAY_MS - runtime.now();
+    // A handler that first reads its signal after the deadline must find it aborted.
+    if (leftMs <= 0) expire();
+    const timer = leftMs > 0 && leftMs < Infinity ? runtime.after(leftMs, expire) : undefined;
     return () => {
       stopListening?.();
       timer?.cancel();

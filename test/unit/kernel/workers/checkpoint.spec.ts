@@ -156,6 +156,13 @@ describe('a call with a key that times out', () => {
     ]);
   });
 
+  it('is rolled back if the handler first reads its signal after the timeout', async () => {
+    const repeat = await paying((_, __, ctx) =>
+      account.wait(ABORT_MS + 100).then(() => ctx.signal.throwIfAborted()),
+    );
+    expect([await repeat(), account.saved().checking]).toEqual(['run 2', 90]);
+  });
+
   it('preserves the object identity of unchanged fields', async () => {
     let log: unknown;
     await paying((own, _, { signal }) => (({ log } = own), once(signal, 'abort')));
