@@ -34,6 +34,7 @@ export class JoinBarrier {
   private since: number;
   /** Stays true, so that an outage can't keep a node from rejoining. */
   private hasSeenMinNodes = false;
+  private hasSeenRunningPeer = false;
 
   constructor(private readonly parts: JoinBarrierParts) {
     this.since = parts.listeningSince;
@@ -47,13 +48,20 @@ export class JoinBarrier {
   /** Returns true if this node may change from `joining` to `up`. */
   isOpen(): boolean {
     const { members, dialer, aloneAfterMs, memberLists, unlinkable } = this.parts;
-    this.hasSeenMinNodes ||= members.peerCount + 1 >= this.parts.minNodes;
+    this.hasSeenMinNodes ||= members.peerCount + 1 >= this.parts.minNodes || this.mustTakeOver();
     if (!this.hasSeenMinNodes) return false;
     if (this.isAwaitingAcceptance || memberLists().isAnyUnread || unlinkable.isAny) return false;
     if (dialer.isIdle) return true;
     const isSearchOver = members.peerCount > 0 || (this.parts.isDiscoveryExact && dialer.wasLastRoundEmpty);
     const from = this.since + (isSearchOver ? 0 : aloneAfterMs);
     return dialer.lastRoundStartedAt !== undefined && dialer.lastRoundStartedAt >= from;
+  }
+
+  /** Returns true if a node that was running is leaving. Its state would be lost if this node kept waiting. */
+  private mustTakeOver(): boolean {
+    const statuses = Array.from(this.parts.members.peers(), ({ status }) => status);
+    this.hasSeenRunningPeer ||= statuses.includes('up');
+    return this.hasSeenRunningPeer && statuses.includes('leaving');
   }
 
   /** True if a linked or expected member hasn't added this node to its hash ring yet. */

@@ -156,6 +156,18 @@ describe('minNodes', () => {
     expect(await call(late, 'add', 0)).toBe(1);
   });
 
+  it('stops waiting to take over the workers of a node that shuts down', async () => {
+    const kernel = { minNodes: 2 };
+    const { swarm, host, other, call } = await twoNodes({}, { kernel });
+    await swarm.settle(swarm.stop(other));
+    kernel.minNodes = 3;
+    const { node: waiting } = swarm.boot();
+    await swarm.advance(FAILOVER_MS);
+    expect(statusOf(waiting)).toBe('joining');
+    expect(await swarm.settle(swarm.stop(host))).toMatchObject({ left: [] });
+    expect(await call(waiting, 'add', 0)).toBe(1);
+  });
+
   it('keeps the last node up', async () => {
     const { swarm, host, other, call } = await twoNodes({}, { kernel: { minNodes: 2 } });
     swarm.crash(host);
