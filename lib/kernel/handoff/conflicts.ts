@@ -164,8 +164,9 @@ export class Conflicts {
     this.awaitingSync.delete(name);
     const holder = index.rowsOf(name).find((row) => this.isRival(row));
     if (holder && index.rowsOf(name).some((row) => row.orphaned)) {
-      if (membership.members.isSynced(holder.node)) orphans.dropSuperseded(name, holder);
-      else this.awaitingSync.add(name);
+      if (!membership.members.isSynced(holder.node)) this.awaitingSync.add(name);
+      else
+        for (const orphan of orphans.dropSuperseded(name, holder)) void this.rivalStates.reportIfLost(orphan);
     }
     let own = rows.get(name);
     const before = own;

@@ -25,6 +25,7 @@ type RivalStatesParts = Pick<
   | 'clock'
   | 'codec'
   | 'rows'
+  | 'tombstones'
   | 'host'
   | 'states'
   | 'recovery'
@@ -98,6 +99,16 @@ export class RivalStates {
     states.retain(row, { ...replica, fence: clock.next() });
     rowSettled(row);
     return false;
+  }
+
+  /**
+   * Called for an orphan whose name was registered again by a node that never knew it. Its replicas are offered to the
+   * new worker, but no other node may know that there should be any.
+   */
+  async reportIfLost(orphan: Row): Promise<void> {
+    const { recovery, tombstones } = this.parts;
+    const found = await recovery.find(orphan.name, orphan.registration);
+    if (!tombstones.has(orphan.registration) && found.mayLackChangesOf(orphan)) this.reportLoss(orphan);
   }
 
   private stays(row: Row): boolean {

@@ -132,7 +132,8 @@ export class OrphanRows {
   }
 
   /** See `Orphans.dropSuperseded`. */
-  dropSuperseded(name: string, holder: Row): void {
+  dropSuperseded(name: string, holder: Row): Row[] {
+    const displaced: Row[] = [];
     const living = new Set(
       this.parts.index.rowsOf(name).flatMap((row) => (row.orphaned ? [] : [row.registration])),
     );
@@ -141,10 +142,13 @@ export class OrphanRows {
       if (isNewer(row, holder) || this.parts.isNewerRegistration(row, holder)) continue;
       // Don't tombstone a registration that is still running elsewhere. It ends once its worker has yielded
       // to the holder. A tombstone would also release the replicas that the holder has yet to compare.
-      if (row.fence > holder.fence && !living.has(row.registration) && row.replicaNodes.length === 0)
-        this.parts.tombstones.add(row.name, row.registration);
+      if (!living.has(row.registration)) {
+        if (row.replicaNodes.length > 0) displaced.push(row);
+        else if (row.fence > holder.fence) this.parts.tombstones.add(row.name, row.registration);
+      }
       this.remove(row);
     }
+    return displaced;
   }
 
   /** See `Orphans.registrationEnded`. */

@@ -88,6 +88,13 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () => replaceMethod(ReplicaSaver, 'isHeld', () => false),
   },
   {
+    name: "says nothing if an orphan's name was registered again",
+    promise: SILENT_LOSS,
+    history: under('restartDuringPause'),
+    withinSeeds: 100,
+    plant: () => replaceMethod(RivalStates, 'reportIfLost', () => Promise.resolve()),
+  },
+  {
     name: 'says nothing if no peer outlived its stall',
     promise: SILENT_LOSS,
     history: under('crashDuringPause'),

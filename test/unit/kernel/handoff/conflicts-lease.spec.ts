@@ -31,8 +31,10 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
     rows: { get: () => own, replace: (_: Row, content: RowContent) => (own = new Row(content, 'a')) },
     peerRows: { rowContested: ignore, isReleased: () => false },
     orphans: {
-      dropSuperseded: (_: string, holder: Row) =>
-        (orphans = orphans.filter(({ fence }) => fence > holder.fence)),
+      dropSuperseded: (_: string, holder: Row) => {
+        orphans = orphans.filter(({ fence }) => fence > holder.fence);
+        return [];
+      },
     },
     tombstones: { has: () => false },
     host: { resume: ignore },
