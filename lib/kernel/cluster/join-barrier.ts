@@ -59,9 +59,9 @@ export class JoinBarrier {
 
   /** Returns true if a node that was running is leaving. Its state would be lost if this node kept waiting. */
   private mustTakeOver(): boolean {
-    const statuses = Array.from(this.parts.members.peers(), ({ status }) => status);
-    this.hasSeenRunningPeer ||= statuses.includes('up');
-    return this.hasSeenRunningPeer && statuses.includes('leaving');
+    const statuses = new Set(Array.from(this.parts.members.peers(), ({ status }) => status));
+    this.hasSeenRunningPeer ||= statuses.has('up');
+    return this.hasSeenRunningPeer && statuses.has('leaving');
   }
 
   /** True if a linked or expected member hasn't added this node to its hash ring yet. */

@@ -36,8 +36,8 @@ it("doesn't wait for replicas when all nodes leave at once", async () => {
 it('keeps existing replicas, rejects new ones, and still replies when maxBackupBytes is reached', async () => {
   const roomy = await swarmOf(3);
   await addToAll(roomy, 'one');
-  const { bytes: total, held: count } = roomy.nodes[0]!.kernel.inspect().copies;
-  const maxBackupBytes = 2 * (total / count);
+  const { bytes: allBytes, held: count } = roomy.nodes[0]!.kernel.inspect().copies;
+  const maxBackupBytes = 2 * (allBytes / count);
   const swarm = await swarmOf(3, maxBackupBytes);
   await addToAll(swarm, 'one');
   // Full nodes are retried periodically.
