@@ -13,6 +13,8 @@ const SLOW = [
   'test/network/',
   'test/history/history.spec.ts',
   'test/fuzz/',
+  'test/behavior/quorum-cluster.spec.ts',
+  'test/unit/transport/outgoing-queue.spec.ts',
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
   'test/released/api.spec.ts',
