@@ -54,6 +54,11 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
       ['SwarmWorkersWait'],
     ],
     ['unsaved state', withProblem({ unsaved_states: '1x10' }), ['SwarmStateUnsaved']],
+    [
+      'an evicted key',
+      withProblem({ 'idempotency_evictions_total{type="Cart",kind="key"}': '0 0 1x8' }),
+      ['SwarmKeysEvicted'],
+    ],
     ['a crash', withProblem({ lost_nodes: '0 1x9' }), ['SwarmNodeDied']],
   ];
 
