@@ -39,8 +39,8 @@ export const rivalMutations: readonly Mutation[] = [
       ),
   },
   {
-    name: 'defends changes that it never acknowledged',
-    promise: LOSS,
+    name: 'counts changes that it never acknowledged',
+    promise: FALSE_ALARM,
     history: under('pause'),
     withinSeeds: 100,
     plant: () => replaceGetter<OwnLineage, unknown>(OwnLineage, 'acknowledged', ({ current }) => current),
