@@ -58,7 +58,8 @@ describe.skipIf(!hasBrowser())("the quick start's application", () => {
       );
       const exit = server.end('SIGINT').then(() => 'exited');
       expect(await Promise.race([exit, sleep(PROMPT_EXIT_MS, 'still running')])).toBe('exited');
-      expect(server.problems).toEqual([]);
+      // The second node may have warned, correctly, that it's the last one.
+      expect(server.problems.filter((line) => !line.includes('left to hold replicas'))).toEqual([]);
     }
   });
 });
