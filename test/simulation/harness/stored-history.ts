@@ -6,7 +6,7 @@ import type { DistributionStrategy } from '../../../lib/kernel/distribution/inde
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
 import { changingOnMove } from './changing-on-move.js';
 import { durableWorkers } from './durable-worker.js';
-import { outcomeOf, type Outcome } from '../mutations/outcome.js';
+import { outcomeOf, type Outcome } from '../runs/outcome.js';
 import { isUp, SimulatedSwarm, type SimulatedNode, type SimulationOptions } from './simulated-swarm.js';
 import type { ShownState } from './state-histories.js';
 

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
-import { retriedCalls } from '../mutations/retries.history.js';
+import { retriedCalls } from '../runs/retried-calls.run.js';
 import { gentle, lossy, mixed, narrow, rough, roughMixed } from './models.js';
 import { planOf, type Model } from './promises.js';
 

@@ -1,9 +1,9 @@
 // The kinds of run in `npm run simulate`, and the mapping from seeds to kinds.
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
-import { REPLICA_CHANGES, replicaNodeChange } from '../mutations/holders.history.js';
-import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../mutations/quorum-states.history.js';
-import { retriedCalls } from '../mutations/retries.history.js';
+import { REPLICA_CHANGES, replicaNodeChange } from '../runs/replica-changes.run.js';
+import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../runs/quorum-state.run.js';
+import { retriedCalls } from '../runs/retried-calls.run.js';
 import { LATEST_RELEASE } from '../harness/builds.js';
 import { DISRUPTIONS, storedStates } from '../harness/stored-history.js';
 import {
@@ -20,7 +20,7 @@ import {
   upgrading,
 } from './models.js';
 import { reportIfViolated, type Model, type Outcome } from './promises.js';
-import { RIVAL_SCHEDULES, rivals } from '../mutations/rivals.history.js';
+import { RIVAL_SCHEDULES, rivals } from '../runs/rival-activations.run.js';
 
 export interface RunKind {
   readonly name: string;

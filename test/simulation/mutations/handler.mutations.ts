@@ -14,10 +14,14 @@ export const handlerMutations: readonly Mutation[] = [
     history: dying,
     withinSeeds: 20,
     plant() {
-      replaceGetter(ActivationFields, 'isMidHandler', () => false);
+      replaceGetter(
+        ActivationFields,
+        (self) => self['isMidHandler'],
+        () => false,
+      );
       replaceMethod<Activation, [Message, number], unknown>(
         Activation,
-        'handle',
+        Activation.prototype['handle'],
         (self, handle, message, now) => {
           self.hosted.isSynchronous.set(message.pattern, true);
           return handle(message, now);
@@ -30,6 +34,7 @@ export const handlerMutations: readonly Mutation[] = [
     promise: /^P9: .* counted a message twice/,
     history: stored,
     withinSeeds: 5,
-    plant: () => replaceMethod(FieldSerializer, 'restoreSnapshot', () => undefined),
+    plant: () =>
+      replaceMethod(FieldSerializer, FieldSerializer.prototype['restoreSnapshot'], () => undefined),
   },
 ];

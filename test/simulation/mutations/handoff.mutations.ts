@@ -32,7 +32,7 @@ export function activateWithoutDecision(): () => void {
     { activate(move: unknown, isCommitted: boolean): void },
     [{ phase: string }, number],
     void
-  >(IncomingMoves, 'workerReady', (moves, workerReady, move, deadline) => {
+  >(IncomingMoves, IncomingMoves.prototype['workerReady'], (moves, workerReady, move, deadline) => {
     workerReady(move, deadline);
     if (move.phase === 'prepared') moves.activate(move, false);
   });
@@ -49,7 +49,7 @@ export const handoffMutations: readonly Mutation[] = [
         { commit(move: unknown): void; isOpen(move: unknown): boolean },
         [unknown, unknown],
         void
-      >(OutgoingMoves, 'prepare', (moves, prepare, move, state) => {
+      >(OutgoingMoves, OutgoingMoves.prototype['prepare'], (moves, prepare, move, state) => {
         prepare(move, state);
         if (moves.isOpen(move)) moves.commit(move);
       }),
@@ -60,8 +60,10 @@ export const handoffMutations: readonly Mutation[] = [
     history: unwilling,
     withinSeeds: 5,
     plant: () =>
-      replaceMethod<Drain, [number], Promise<void>>(Drain, 'stopRemaining', (_, endRest, end) =>
-        endRest(end + 1_000),
+      replaceMethod<Drain, [number], Promise<void>>(
+        Drain,
+        Drain.prototype['stopRemaining'],
+        (_, endRest, end) => endRest(end + 1_000),
       ),
   },
   {
@@ -79,7 +81,7 @@ export const handoffMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<LocalWorkerHost, [string, DieReason, boolean | undefined], StoppedWorker>(
         LocalWorkerHost,
-        'stop',
+        LocalWorkerHost.prototype['stop'],
         (host, end, name, reason, endsName) => {
           if (reason !== 'moved' && reason !== 'drained') return end(name, reason, endsName);
           host.resume(name);
@@ -92,7 +94,7 @@ export const handoffMutations: readonly Mutation[] = [
     promise: /^P5/,
     history: interrupted,
     withinSeeds: 10,
-    plant: () => replaceMethod(IncomingMoves, 'requestDecision', () => undefined),
+    plant: () => replaceMethod(IncomingMoves, IncomingMoves.prototype['requestDecision'], () => undefined),
   },
   {
     name: 'keeps the old fencing token for a worker whose move was aborted',
@@ -102,7 +104,7 @@ export const handoffMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ readonly parts: unknown }, [{ fence: number | undefined }, unknown], void>(
         OutgoingMoves,
-        'abort',
+        OutgoingMoves.prototype['abort'],
         (_, goOn, move, outcome) => {
           const { fence } = move;
           move.fence = undefined;
@@ -116,7 +118,7 @@ export const handoffMutations: readonly Mutation[] = [
     promise: /^P1/,
     history: movedTwice,
     withinSeeds: 3,
-    plant: () => replaceMethod(IncomingMoves, 'isSuperseded', () => false),
+    plant: () => replaceMethod(IncomingMoves, IncomingMoves.prototype['isSuperseded'], () => false),
   },
   {
     name: "lists a prepared row before it has read the source's row",
@@ -124,7 +126,11 @@ export const handoffMutations: readonly Mutation[] = [
     history: seenEarly,
     withinSeeds: 5,
     plant: () =>
-      replaceGetter<Row, boolean>(Row, 'isListed', ({ isRunningOrPrepared }) => isRunningOrPrepared),
+      replaceGetter<Row, boolean>(
+        Row,
+        (self) => self['isListed'],
+        ({ isRunningOrPrepared }) => isRunningOrPrepared,
+      ),
   },
   {
     name: 'resolves a conflict by row arrival order instead of by fencing token',
@@ -136,7 +142,7 @@ export const handoffMutations: readonly Mutation[] = [
       let rows = 0;
       replaceMethod<registryIndex.RegistryIndex, [Row], void>(
         registryIndex.RegistryIndex,
-        'add',
+        registryIndex.RegistryIndex.prototype['add'],
         (_, add, row) => {
           order.set(row, ++rows);
           add(row);
@@ -144,7 +150,7 @@ export const handoffMutations: readonly Mutation[] = [
       );
       replaceFunction<[Row, Row], boolean>(
         registryIndex,
-        'winsConflict',
+        registryIndex.winsConflict,
         (_, a, b) => (order.get(a) ?? 0) > (order.get(b) ?? 0),
       );
     },
@@ -154,28 +160,33 @@ export const handoffMutations: readonly Mutation[] = [
     promise: /^P3/,
     history: split,
     withinSeeds: 10,
-    plant: () => replaceMethod(Conflicts, 'offerState', () => Promise.resolve(true)),
+    plant: () => replaceMethod(Conflicts, Conflicts.prototype['offerState'], () => Promise.resolve(true)),
   },
   {
     name: "leaves before its peers have read its workers' new locations and acknowledged its departure",
     promise: /^P5/,
     history: rolling,
     withinSeeds: 10,
-    plant: () => replaceMethod(Drain, 'leaveGracefully', () => Promise.resolve()),
+    plant: () => replaceMethod(Drain, Drain.prototype['leaveGracefully'], () => Promise.resolve()),
   },
   {
     name: 'leaves as soon as its workers have moved, even though it is still receiving calls',
     promise: /^P5: a call failed/,
     history: rolling,
     withinSeeds: 10,
-    plant: () => replaceGetter<LastCallers, boolean>(LastCallers, 'areExpected', () => false),
+    plant: () =>
+      replaceGetter<LastCallers, boolean>(
+        LastCallers,
+        (self) => self['areExpected'],
+        () => false,
+      ),
   },
   {
     name: 'moves a worker without its state fields',
     promise: /^P5: ".*" counts/,
     history: keeping,
     withinSeeds: 3,
-    plant: () => replaceMethod(LocalWorkerHost, 'packFields', () => undefined),
+    plant: () => replaceMethod(LocalWorkerHost, LocalWorkerHost.prototype['packFields'], () => undefined),
   },
   {
     name: 'leaves a worker behind if its new owner fails to start it, even though other nodes could',
@@ -183,27 +194,31 @@ export const handoffMutations: readonly Mutation[] = [
     history: keeping,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<Rebalancer, [Row, string], string>(Rebalancer, 'hostFor', (_, __, ___, owner) => owner),
+      replaceMethod<Rebalancer, [Row, string], string>(
+        Rebalancer,
+        Rebalancer.prototype['hostFor'],
+        (_, __, ___, owner) => owner,
+      ),
   },
   {
     name: 'never retries a failed move',
     promise: /misplaced/,
     history: dependent,
     withinSeeds: 10,
-    plant: () => replaceMethod(FailedMoves, 'backOff', () => 1_000),
+    plant: () => replaceMethod(FailedMoves, FailedMoves.prototype['backOff'], () => 1_000),
   },
   {
     name: 'skips the stay hook after a canceled move',
     promise: /^P5/,
     history: dependent,
     withinSeeds: 10,
-    plant: () => replaceMethod(StateReturn, 'workerStays', () => undefined),
+    plant: () => replaceMethod(StateReturn, StateReturn.prototype['workerStays'], () => undefined),
   },
   {
     name: "doesn't rebalance after a membership change",
     promise: /misplaced|belongs to/,
     history: gentle,
     withinSeeds: 3,
-    plant: () => replaceMethod(Rebalancer, 'scan', () => undefined),
+    plant: () => replaceMethod(Rebalancer, Rebalancer.prototype['scan'], () => undefined),
   },
 ];

@@ -4,36 +4,36 @@ import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
 import * as models from '../model/models.js';
 import { planOf, type Model } from '../model/promises.js';
-import { forgetfulQuorum } from './amnesia.history.js';
-import { secondAttempts } from './attempts.history.js';
-import { casts } from './casts.history.js';
-import { claims } from './claims.history.js';
-import { durableStates } from './copies.history.js';
-import { clocksThatDiffer } from './clocks.history.js';
-import { deploys } from './deploys.history.js';
-import { endsOfFew } from './ends.history.js';
-import { shortCuts } from './cuts.history.js';
-import { stateFields } from './fields.history.js';
-import { floods } from './floods.history.js';
-import { hiddenNode } from './hidden.history.js';
-import { replicaNodeChange, type ReplicaChange } from './holders.history.js';
-import { halves } from './halves.history.js';
-import { lateHandlers } from './handlers.history.js';
-import { interruptedMoves } from './interrupted.history.js';
-import { unwillingWorkers } from './leaving.history.js';
-import { lookups } from './lookups.history.js';
+import { forgetfulQuorum } from '../runs/forgetful-voters.run.js';
+import { secondAttempts } from '../runs/aborted-moves.run.js';
+import { casts } from '../runs/casts.run.js';
+import { claims } from '../runs/contended-registrations.run.js';
+import { durableStates } from '../runs/replicated-state.run.js';
+import { clocksThatDiffer } from '../runs/clock-drift.run.js';
+import { deploys } from '../runs/rolling-deploys.run.js';
+import { endsOfFew } from '../runs/minority-unregistration.run.js';
+import { shortCuts } from '../runs/short-partitions.run.js';
+import { stateFields } from '../runs/state-field-handoff.run.js';
+import { floods } from '../runs/full-mailboxes.run.js';
+import { hiddenNode } from '../runs/undialable-node.run.js';
+import { replicaNodeChange, type ReplicaChange } from '../runs/replica-changes.run.js';
+import { splitBrain } from '../runs/split-brain.run.js';
+import { lateHandlers } from '../runs/late-replies.run.js';
+import { interruptedMoves } from '../runs/interrupted-moves.run.js';
+import { unwillingWorkers } from '../runs/shutdown-deadline.run.js';
+import { lookups } from '../runs/lookups.run.js';
 import { replaceMethod } from './mutation.interface.js';
-import { slowJoin } from './joining.history.js';
-import { brokenLinks } from './order.history.js';
-import type { Outcome } from './outcome.js';
-import { poison } from './poison.history.js';
-import { queries } from './queries.history.js';
-import { sessions } from './sessions.history.js';
-import { quitters } from './quitting.history.js';
-import { sightings } from './sightings.history.js';
-import { strangers } from './strangers.history.js';
-import { movesUnderWay } from './travelling.history.js';
-import { zoneLoss, type ZonePrelude } from './zones.history.js';
+import { slowJoin } from '../runs/slow-join.run.js';
+import { brokenLinks } from '../runs/message-order.run.js';
+import type { Outcome } from '../runs/outcome.js';
+import { poison } from '../runs/poison-workers.run.js';
+import { queries } from '../runs/node-queries.run.js';
+import { sessions } from '../runs/reconnecting-clients.run.js';
+import { quitters } from '../runs/self-stopping-workers.run.js';
+import { sightings } from '../runs/early-target-rows.run.js';
+import { strangers } from '../runs/unacquainted-nodes.run.js';
+import { movesUnderWay } from '../runs/order-across-moves.run.js';
+import { zoneLoss, type ZonePrelude } from '../runs/zone-loss.run.js';
 import { storedStates } from '../harness/stored-history.js';
 
 export interface SimulatedHistory {
@@ -167,7 +167,7 @@ export const gentleWithFlawedReplicas: SimulatedHistory = {
     const random = seededRandom(seed);
     const restore = replaceMethod<PeerRows, [unknown, unknown], void>(
       PeerRows,
-      'apply',
+      PeerRows.prototype['apply'],
       (_, apply, replica, op) => {
         if (random() >= 0.05) apply(replica, op);
       },
@@ -285,7 +285,7 @@ export const quitting: SimulatedHistory = {
 /** The cluster splits in half, runs every name twice, and merges again. */
 export const split: SimulatedHistory = {
   name: 'a partition that heals',
-  run: halves,
+  run: splitBrain,
 };
 
 /** Two of three nodes restart with no memory while the third is partitioned. */

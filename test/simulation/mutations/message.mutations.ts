@@ -37,7 +37,7 @@ export const messageMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Queries, [string, string, unknown, number], Promise<unknown>>(
         Queries,
-        'ask',
+        Queries.prototype['ask'],
         (_, ask, node, topic, data) => ask(node, topic, data, 3_600_000),
       ),
   },
@@ -46,7 +46,7 @@ export const messageMutations: readonly Mutation[] = [
     promise: /protocol version \d+ has no frame/,
     history: asked,
     withinSeeds: 5,
-    plant: () => replaceMethod(Queries, 'canAsk', () => true),
+    plant: () => replaceMethod(Queries, Queries.prototype['canAsk'], () => true),
   },
   {
     name: "closes a responsive node's link while delayed messages may still arrive",
@@ -54,8 +54,10 @@ export const messageMutations: readonly Mutation[] = [
     history: shortlyCut,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<FailureDetector, [Member], boolean>(FailureDetector, 'isCutOff', (detector, _, member) =>
-        detector.isQuiet(member),
+      replaceMethod<FailureDetector, [Member], boolean>(
+        FailureDetector,
+        FailureDetector.prototype['isCutOff'],
+        (detector, _, member) => detector.isQuiet(member),
       ),
   },
   {
@@ -67,7 +69,7 @@ export const messageMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Router, [string, Message, boolean], void>(
         Router,
-        'forward',
+        Router.prototype['forward'],
         (_, forward, to, message, hasWaited) => {
           if (message.hops === 0) forward(to, message, hasWaited);
         },
@@ -78,7 +80,7 @@ export const messageMutations: readonly Mutation[] = [
     promise: /^P5/,
     history: rolling,
     withinSeeds: 10,
-    plant: () => replaceMethod(Router, 'reroute', () => undefined),
+    plant: () => replaceMethod(Router, Router.prototype['reroute'], () => undefined),
   },
   {
     name: 'retries a call whose link broke after it was sent',
@@ -88,7 +90,7 @@ export const messageMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ send(message: Message): void }, [string, Message, boolean], void>(
         Router,
-        'forward',
+        Router.prototype['forward'],
         (router, forward, to, message, hasWaited) => {
           const { hops, deadline, timeoutMs } = message;
           const replied: ReplyTarget['replied'] = (_, error, answer, goodUntil) => {
@@ -105,8 +107,11 @@ export const messageMutations: readonly Mutation[] = [
     history: interrupted,
     withinSeeds: 10,
     plant: () =>
-      replaceMethod<RemoteMessages, [string], void>(RemoteMessages, 'nodeUnlinked', ({ sent }, _, node) =>
-        sent.nodeUnlinked(node, (message) => message.reply(new NotHandledError(node, 'the link was lost'))),
+      replaceMethod<RemoteMessages, [string], void>(
+        RemoteMessages,
+        RemoteMessages.prototype['nodeUnlinked'],
+        ({ sent }, _, node) =>
+          sent.nodeUnlinked(node, (message) => message.reply(new NotHandledError(node, 'the link was lost'))),
       ),
   },
   {
@@ -115,7 +120,7 @@ export const messageMutations: readonly Mutation[] = [
     history: rough,
     firstSeed: 3,
     withinSeeds: 4,
-    plant: () => replaceMethod(RemoteMessages, 'messageDue', () => undefined),
+    plant: () => replaceMethod(RemoteMessages, RemoteMessages.prototype['messageDue'], () => undefined),
   },
   {
     name: 'parks a message for as long as its worker is unreachable',
@@ -123,7 +128,7 @@ export const messageMutations: readonly Mutation[] = [
     history: rough,
     firstSeed: 5,
     withinSeeds: 12,
-    plant: () => replaceMethod(ParkedMessages, 'expire', () => undefined),
+    plant: () => replaceMethod(ParkedMessages, ParkedMessages.prototype['expire'], () => undefined),
   },
   {
     name: 'waits for a handler without a deadline',
@@ -132,8 +137,10 @@ export const messageMutations: readonly Mutation[] = [
     firstSeed: 10,
     withinSeeds: 6,
     plant: () =>
-      replaceMethod<LocalMessages, [Message], void>(LocalMessages, 'deliver', (_, deliver, message) =>
-        deliver(withoutDeadline(message)),
+      replaceMethod<LocalMessages, [Message], void>(
+        LocalMessages,
+        LocalMessages.prototype['deliver'],
+        (_, deliver, message) => deliver(withoutDeadline(message)),
       ),
   },
   {
@@ -143,8 +150,10 @@ export const messageMutations: readonly Mutation[] = [
     firstSeed: 24,
     withinSeeds: 10,
     plant: () =>
-      replaceMethod<Activation, [Message], void>(Activation, 'deliver', (_, deliver, message) =>
-        deliver(withoutDeadline(message)),
+      replaceMethod<Activation, [Message], void>(
+        Activation,
+        Activation.prototype['deliver'],
+        (_, deliver, message) => deliver(withoutDeadline(message)),
       ),
   },
   {
@@ -157,7 +166,7 @@ export const messageMutations: readonly Mutation[] = [
         { readonly byName: Map<string, Set<unknown>> },
         [readonly string[]],
         IterableIterator<void>
-      >(ParkedMessages, 'retryNames', ({ byName }, tries, names) => {
+      >(ParkedMessages, ParkedMessages.prototype['retryNames'], ({ byName }, tries, names) => {
         for (const name of names) byName.set(name, new Set([...(byName.get(name) ?? [])].toReversed()));
         return tries(names);
       }),
@@ -167,7 +176,7 @@ export const messageMutations: readonly Mutation[] = [
     promise: /^order/,
     history: travelling,
     withinSeeds: 3,
-    plant: () => replaceMethod(MessageOrder, 'workerMoved', () => undefined),
+    plant: () => replaceMethod(MessageOrder, MessageOrder.prototype['workerMoved'], () => undefined),
   },
   {
     name: "queues messages forwarded from a worker's old host behind newer messages",
@@ -177,7 +186,7 @@ export const messageMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<MessageOrder, [string, string | undefined], boolean | undefined>(
         MessageOrder,
-        'mustWait',
+        MessageOrder.prototype['mustWait'],
         (_, holds, name) => holds(name, undefined),
       ),
   },
@@ -189,7 +198,7 @@ export const messageMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ readonly parts: RouterParts }, [string, string, unknown], void>(
         Router,
-        'cast',
+        Router.prototype['cast'],
         ({ parts }, cast, name, pattern, data) => {
           if (!parts.index.get(name)) throw new WorkerNotFoundError(name);
           cast(name, pattern, data);
@@ -202,7 +211,7 @@ export const messageMutations: readonly Mutation[] = [
     history: unanswered,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<Mailbox, [], Message[]>(Mailbox, 'close', (_, close) =>
+      replaceMethod<Mailbox, [], Message[]>(Mailbox, Mailbox.prototype['close'], (_, close) =>
         close().filter(({ kind }) => kind === 'call'),
       ),
   },
@@ -211,14 +220,19 @@ export const messageMutations: readonly Mutation[] = [
     promise: /^bounds: \d+ messages wait/,
     history: flooded,
     withinSeeds: 1,
-    plant: () => replaceGetter(Activation, 'limit', () => Infinity),
+    plant: () =>
+      replaceGetter(
+        Activation,
+        (self) => self['limit'],
+        () => Infinity,
+      ),
   },
   {
     name: 'never decrements its count of parked messages',
     promise: /^bounds: at rest .* parkedMessages/,
     history: flooded,
     withinSeeds: 5,
-    plant: () => replaceMethod(ParkedMessages, 'uncount', () => undefined),
+    plant: () => replaceMethod(ParkedMessages, ParkedMessages.prototype['uncount'], () => undefined),
   },
 ];
 

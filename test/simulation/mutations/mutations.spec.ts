@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { SimulatedHistory } from './histories.js';
 import type { Mutation } from './mutation.interface.js';
 import { mutations } from './mutations.js';
-import type { Outcome } from './outcome.js';
+import type { Outcome } from '../runs/outcome.js';
 
 /** Generous, because after a code change, all of a mutation's seeds may have to be tried. */
 const TIMEOUT_MS = 300_000;

@@ -17,7 +17,8 @@ export const poisonMutations: readonly Mutation[] = [
     promise: TOO_MANY,
     history: poisoned,
     withinSeeds: 1,
-    plant: () => replaceMethod(ProcessCrashes, 'recordUncaughtError', () => undefined),
+    plant: () =>
+      replaceMethod(ProcessCrashes, ProcessCrashes.prototype['recordUncaughtError'], () => undefined),
   },
   {
     name: "forgets a worker's crash count when it takes the worker over",
@@ -25,7 +26,7 @@ export const poisonMutations: readonly Mutation[] = [
     history: poisoned,
     withinSeeds: 1,
     plant: () =>
-      replaceMethod<OwnRows, [RowContent], Row>(OwnRows, 'track', (_, track, content) =>
+      replaceMethod<OwnRows, [RowContent], Row>(OwnRows, OwnRows.prototype['track'], (_, track, content) =>
         track({ ...content, crashes: undefined }),
       ),
   },
@@ -37,7 +38,7 @@ export const poisonMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<ProcessCrashes, [Row], boolean>(
         ProcessCrashes,
-        'delaysStart',
+        ProcessCrashes.prototype['delaysStart'],
         (_, holdsBack, row) => row.crashes?.count !== 1 && holdsBack(row),
       ),
   },
@@ -50,7 +51,7 @@ export const poisonMutations: readonly Mutation[] = [
       let isMoving = false;
       replaceMethod<{ readonly parts: HandoffParts }, [Row], void>(
         Rebalancer,
-        'checkPlacement',
+        Rebalancer.prototype['checkPlacement'],
         ({ parts }, consider, row) => {
           isMoving = parts.placements.ownerOf(row.name, row.type) !== parts.self;
           consider(row);
@@ -59,7 +60,7 @@ export const poisonMutations: readonly Mutation[] = [
       );
       replaceMethod<ProcessCrashes, [Row], boolean>(
         ProcessCrashes,
-        'delaysStart',
+        ProcessCrashes.prototype['delaysStart'],
         (_, holdsBack, row) => !isMoving && holdsBack(row),
       );
     },

@@ -6,7 +6,7 @@ import { QuorumReplicas } from '../../../lib/kernel/durability/quorum-replicas.j
 import { ReplicaRecovery } from '../../../lib/kernel/durability/replica-recovery.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceMethod, type Mutation } from './mutation.interface.js';
-import { quorumStates, type QuorumFailure } from './quorum-states.history.js';
+import { quorumStates, type QuorumFailure } from '../runs/quorum-state.run.js';
 
 const SILENT_LOSS = /^P9: .* no state-lost event said so/;
 const REPORTED_LOSS = /^P9: .* was reported as lost/;
@@ -21,55 +21,55 @@ export const quorumStateMutations: readonly Mutation[] = [
     promise: REPORTED_LOSS,
     history: under('crash'),
     withinSeeds: 40,
-    plant: () => replaceMethod(QuorumReplicas, 'countFor', () => 1),
+    plant: () => replaceMethod(QuorumReplicas, QuorumReplicas.prototype['countFor'], () => 1),
   },
   {
     name: "doesn't replicate a quorum worker's state",
     promise: SILENT_LOSS,
     history: under('partition'),
     withinSeeds: 10,
-    plant: () => replaceMethod(QuorumReplicas, 'countFor', () => 0),
+    plant: () => replaceMethod(QuorumReplicas, QuorumReplicas.prototype['countFor'], () => 0),
   },
   {
     name: "doesn't update the in-sync nodes after a quorum worker's replica nodes change",
     promise: REPORTED_LOSS,
     history: under('crash'),
     withinSeeds: 20,
-    plant: () => replaceMethod(InSyncList, 'invalidate', () => undefined),
+    plant: () => replaceMethod(InSyncList, InSyncList.prototype['invalidate'], () => undefined),
   },
   {
     name: 'continues from whatever replica it finds under a quorum',
     promise: SILENT_LOSS,
     history: under('crashMajority'),
     withinSeeds: 10,
-    plant: () => replaceMethod(ReplicaRecovery, 'isSure', () => true),
+    plant: () => replaceMethod(ReplicaRecovery, ReplicaRecovery.prototype['isSure'], () => true),
   },
   {
     name: 'trusts its replicas after the majority has continued without it and crashed',
     promise: SILENT_LOSS,
     history: under('crashBehindPartition'),
     withinSeeds: 10,
-    plant: () => replaceMethod(MissedQuorums, 'doubts', () => false),
+    plant: () => replaceMethod(MissedQuorums, MissedQuorums.prototype['doubts'], () => false),
   },
   {
     name: 'doubts its replicas after every loss of its lease',
     promise: REPORTED_LOSS,
     history: under('crashAfterPartition'),
     withinSeeds: 20,
-    plant: () => replaceMethod(MissedQuorums, 'mayHaveMissedQuorum', () => true),
+    plant: () => replaceMethod(MissedQuorums, MissedQuorums.prototype['mayHaveMissedQuorum'], () => true),
   },
   {
     name: "replicates a quorum worker's state without a lease",
     promise: SILENT_LOSS,
     history: under('crashBehindPartition'),
     withinSeeds: 30,
-    plant: () => replaceMethod(QuorumReplicas, 'maySend', () => true),
+    plant: () => replaceMethod(QuorumReplicas, QuorumReplicas.prototype['maySend'], () => true),
   },
   {
     name: 'takes the in-sync nodes from its own outdated row after it was fenced',
     promise: SILENT_LOSS,
     history: under('crashAfterNewSeat'),
     withinSeeds: 20,
-    plant: () => replaceMethod(DurabilityRouter, 'newestRowOf', () => undefined),
+    plant: () => replaceMethod(DurabilityRouter, DurabilityRouter.prototype['newestRowOf'], () => undefined),
   },
 ];

@@ -21,21 +21,21 @@ export const quorumMutations: readonly Mutation[] = [
     promise: /^P2: .* began a message/,
     history: rough,
     withinSeeds: 4,
-    plant: () => replaceMethod(Gate, 'admits', () => true),
+    plant: () => replaceMethod(Gate, Gate.prototype['admits'], () => true),
   },
   {
     name: "doesn't check its lease after a handler has finished",
     promise: /^P2: .* accepted an answer/,
     history: overtaken,
     withinSeeds: 3,
-    plant: () => replaceFunction(standing, 'whyStale', () => undefined),
+    plant: () => replaceFunction(standing, standing.whyStale, () => undefined),
   },
   {
     name: 'lets a stale activation send messages',
     promise: /^P2: .* acted under/,
     history: rough,
     withinSeeds: 68,
-    plant: () => replaceMethod(Activation, 'assertMayAct', () => undefined),
+    plant: () => replaceMethod(Activation, Activation.prototype['assertMayAct'], () => undefined),
   },
   {
     name: 'counts acknowledgments from non-voters when unregistering a worker with a quorum',
@@ -45,7 +45,7 @@ export const quorumMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<OwnStream, [number, string | undefined, () => void, number], () => void>(
         OwnStream,
-        'whenAcknowledged',
+        OwnStream.prototype['whenAcknowledged'],
         (_, whenSaved, acks, except, done, least) => whenSaved(acks, except, done, least),
       ),
   },
@@ -59,8 +59,11 @@ export const quorumMutations: readonly Mutation[] = [
         { readonly parts: { readonly leaseMs: number } },
         [string, number, Member, number, number],
         void
-      >(Fencing, 'recordVote', ({ parts: { leaseMs } }, vote, id, incarnation, voter, ackedAgoMs, seq) =>
-        vote(id, incarnation, voter, ackedAgoMs + 0.02 * leaseMs, seq),
+      >(
+        Fencing,
+        Fencing.prototype['recordVote'],
+        ({ parts: { leaseMs } }, vote, id, incarnation, voter, ackedAgoMs, seq) =>
+          vote(id, incarnation, voter, ackedAgoMs + 0.02 * leaseMs, seq),
       ),
   },
   {
@@ -71,7 +74,7 @@ export const quorumMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Fencing, [string, number, Member, number, number], void>(
         Fencing,
-        'recordVote',
+        Fencing.prototype['recordVote'],
         (_, vote, id, incarnation, voter, _ackedAgoMs, seq) => vote(id, incarnation, voter, Infinity, seq),
       ),
   },
@@ -80,7 +83,7 @@ export const quorumMutations: readonly Mutation[] = [
     promise: /^P2: .* began a message/,
     history: rough,
     withinSeeds: 3,
-    plant: () => replaceMethod(Fencing, 'isSurelyStopped', () => true),
+    plant: () => replaceMethod(Fencing, Fencing.prototype['isSurelyStopped'], () => true),
   },
   {
     name: 'takes over workers before a quorum has fenced their node',
@@ -98,14 +101,14 @@ export const quorumMutations: readonly Mutation[] = [
     plant() {
       replaceMethod<Membership, [unknown], Omit<Refusal, 'about'> | undefined>(
         Membership,
-        'refusalOf',
+        Membership.prototype['refusalOf'],
         (_, refusalOf, node) => {
           const refusal = refusalOf(node);
           return refusal?.code === 'fenced' ? undefined : refusal;
         },
       );
-      replaceMethod(Membership, 'nodeFenced', () => undefined);
-      replaceMethod(Fencing, 'fencedList', () => []);
+      replaceMethod(Membership, Membership.prototype['nodeFenced'], () => undefined);
+      replaceMethod(Fencing, Fencing.prototype['fencedList'], () => []);
     },
   },
   {
@@ -113,14 +116,19 @@ export const quorumMutations: readonly Mutation[] = [
     promise: /^P2/,
     history: forgetful,
     withinSeeds: 15,
-    plant: () => replaceGetter(VoterStatus, 'isVoter', () => true),
+    plant: () =>
+      replaceGetter(
+        VoterStatus,
+        (self) => self['isVoter'],
+        () => true,
+      ),
   },
   {
     name: "accepts a lease from a peer whose view doesn't include it",
     promise: /^P2/,
     history: unacquainted,
     withinSeeds: 3,
-    plant: () => replaceMethod(QuorumViews, 'isIn', () => true),
+    plant: () => replaceMethod(QuorumViews, QuorumViews.prototype['isIn'], () => true),
   },
   {
     name: "doesn't tell a peer that a row it still shows was unregistered",
@@ -128,7 +136,7 @@ export const quorumMutations: readonly Mutation[] = [
     history: rough,
     firstSeed: 71_008_344,
     withinSeeds: 1,
-    plant: () => replaceMethod(PeerRows, 'reportEnded', () => undefined),
+    plant: () => replaceMethod(PeerRows, PeerRows.prototype['reportEnded'], () => undefined),
   },
   {
     name: 'allows more voters than the quorum has seats',
@@ -139,7 +147,7 @@ export const quorumMutations: readonly Mutation[] = [
     plant: () =>
       replaceFunction<Parameters<typeof quorum.assignSeats>, quorum.Seats>(
         quorum,
-        'assignSeats',
+        quorum.assignSeats,
         (quorumBound, ...args) => {
           const bound = quorumBound(...args);
           return { ...bound, members: [...bound.members, ...bound.surplus], surplus: [] };
@@ -155,7 +163,7 @@ function plantSmallerQuorum(): void {
   let releasing = false;
   replaceMethod<Fencing, [unknown, string], boolean>(
     Fencing,
-    'isSurelyStopped',
+    Fencing.prototype['isSurelyStopped'],
     (_, mayRelease, missing, type) => {
       releasing = true;
       try {
@@ -167,11 +175,11 @@ function plantSmallerQuorum(): void {
   );
   replaceMethod<{ readonly parts: { readonly members: { readonly self: Member } } }, [string], quorum.Seats>(
     Fencing,
-    'seatsOf',
+    Fencing.prototype['seatsOf'],
     ({ parts }, boundOf, type) =>
       releasing
         ? { ...boundOf(type), quorumSize: 1, members: [parts.members.self], surplus: [] }
         : boundOf(type),
   );
-  replaceMethod(Fencing, 'isQuorum', () => true);
+  replaceMethod(Fencing, Fencing.prototype['isQuorum'], () => true);
 }

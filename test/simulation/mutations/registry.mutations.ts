@@ -42,14 +42,18 @@ export const registryMutations: readonly Mutation[] = [
     history: quitting,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<Endings, [() => void], void>(Endings, 'whenReplicated', (_, _whenKnown, task) => task()),
+      replaceMethod<Endings, [() => void], void>(
+        Endings,
+        Endings.prototype['whenReplicated'],
+        (_, _whenKnown, task) => task(),
+      ),
   },
   {
     name: "doesn't tell its peers that a worker stopped itself",
     promise: /^ends: .* a message to/,
     history: quitting,
     withinSeeds: 3,
-    plant: () => replaceMethod(Tombstones, 'hasStopped', () => false),
+    plant: () => replaceMethod(Tombstones, Tombstones.prototype['hasStopped'], () => false),
   },
   {
     name: "sends a message to a stopped worker's successor only once",
@@ -59,7 +63,7 @@ export const registryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ starts: number }, [unknown, unknown], Promise<void>>(
         RevivingCaller,
-        'revive',
+        RevivingCaller.prototype['revive'],
         (caller, revive, ...args) => {
           caller.starts = Infinity;
           return revive(...args);
@@ -74,7 +78,7 @@ export const registryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<PeerRows, [unknown, unknown, string], void>(
         PeerRows,
-        'repair',
+        PeerRows.prototype['repair'],
         (_, repair, replica, from, why) => {
           if (why !== 'gaps') repair(replica, from, why);
         },
@@ -88,7 +92,7 @@ export const registryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<PeerRows, [NodeId, PingFrame], void>(
         PeerRows,
-        'compareDigest',
+        PeerRows.prototype['compareDigest'],
         (peerRows, compare, from, ping) =>
           compare(from, { ...ping, digest: peerRows.tableOf(from)?.digest ?? ping.digest }),
       ),
@@ -104,10 +108,14 @@ export const registryMutations: readonly Mutation[] = [
         { readonly parts: { readonly runtime: Runtime; readonly transport: Transport } },
         [NodeId, LogBatchFrame],
         void
-      >(PeerRows, 'batchReceived', ({ parts: { runtime, transport } }, batch, from, frame) => {
-        transport.send(from, { kind: FrameKind.LogAck, seq: frame.firstSeq + frame.entries.length - 1 });
-        runtime.after(SLOW_TO_APPLY_MS, () => batch(from, frame));
-      }),
+      >(
+        PeerRows,
+        PeerRows.prototype['batchReceived'],
+        ({ parts: { runtime, transport } }, batch, from, frame) => {
+          transport.send(from, { kind: FrameKind.LogAck, seq: frame.firstSeq + frame.entries.length - 1 });
+          runtime.after(SLOW_TO_APPLY_MS, () => batch(from, frame));
+        },
+      ),
   },
   {
     name: "doesn't send its existing rows to a joining node",
@@ -118,7 +126,7 @@ export const registryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<OwnStream, [NodeId, LogRequestFrame, boolean], void>(
         OwnStream,
-        'logRequested',
+        OwnStream.prototype['logRequested'],
         ({ log }, have, peer, frame, first) => {
           const { incarnation, seq } = log.table;
           have(peer, first ? { ...frame, incarnation, seq } : frame, first);
@@ -131,7 +139,7 @@ export const registryMutations: readonly Mutation[] = [
     history: gentle,
     firstSeed: 9,
     withinSeeds: 6,
-    plant: () => replaceMethod(OrphanRows, 'survivesNode', () => false),
+    plant: () => replaceMethod(OrphanRows, OrphanRows.prototype['survivesNode'], () => false),
   },
   {
     name: "grants names before the survivors agree on a crashed node's rows",
@@ -139,7 +147,12 @@ export const registryMutations: readonly Mutation[] = [
     history: contended,
     firstSeed: 4,
     withinSeeds: 20,
-    plant: () => replaceGetter(Orphans, 'isSettled', () => true),
+    plant: () =>
+      replaceGetter(
+        Orphans,
+        (self) => self['isSettled'],
+        () => true,
+      ),
   },
   {
     name: "restarts a crashed node's temporary workers",
@@ -149,7 +162,7 @@ export const registryMutations: readonly Mutation[] = [
     plant: () =>
       replaceGetter<Row, boolean>(
         Row,
-        'outlivesNode',
+        (self) => self['outlivesNode'],
         ({ isPinned, status }) => !isPinned && status !== RowStatus.claiming,
       ),
   },
@@ -158,7 +171,7 @@ export const registryMutations: readonly Mutation[] = [
     promise: /was unregistered and is back/,
     history: split,
     withinSeeds: 10,
-    plant: () => replaceMethod(Tombstones, 'has', () => false),
+    plant: () => replaceMethod(Tombstones, Tombstones.prototype['has'], () => false),
   },
   {
     name: 'requests missing log entries late',
@@ -168,7 +181,7 @@ export const registryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ readonly parts: { readonly runtime: Runtime } }, [unknown, unknown, string], void>(
         PeerRows,
-        'repair',
+        PeerRows.prototype['repair'],
         ({ parts: { runtime } }, repair, replica, from, why) =>
           void runtime.after(SLOW_TO_REPAIR_MS, () => repair(replica, from, why)),
       ),
@@ -178,6 +191,6 @@ export const registryMutations: readonly Mutation[] = [
     promise: /is no member since/,
     history: gentle,
     withinSeeds: 60,
-    plant: () => replaceMethod(PeerRows, 'rowContested', () => undefined),
+    plant: () => replaceMethod(PeerRows, PeerRows.prototype['rowContested'], () => undefined),
   },
 ];

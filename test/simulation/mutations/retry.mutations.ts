@@ -9,9 +9,9 @@ import { DurableState, type Outgoing } from '../../../lib/kernel/workers/durable
 import { type KeyRecord, KeyRecords } from '../../../lib/kernel/workers/key-records.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
-import { repeatedKeys } from './repeated-keys.history.js';
-import { retriedCalls, type RetryFailure, type RetrySetup } from './retries.history.js';
-import { keyAcrossRollback } from './stored-keys.history.js';
+import { repeatedKeys } from '../runs/repeated-keys.run.js';
+import { retriedCalls, type RetryFailure, type RetrySetup } from '../runs/retried-calls.run.js';
+import { keyAcrossRollback } from '../runs/key-across-rollback.run.js';
 import type { PackedFields } from '../../../lib/kernel/workers/worker-host.interface.js';
 
 const APPLIED_TWICE = /^P12: .* was applied twice/;
@@ -36,21 +36,21 @@ export const retryMutations: readonly Mutation[] = [
     promise: NOT_RETRIED,
     history: under({}, 'crash'),
     withinSeeds: 10,
-    plant: () => replaceMethod(RetriedCall, 'retry', () => false),
+    plant: () => replaceMethod(RetriedCall, RetriedCall.prototype['retry'], () => false),
   },
   {
     name: "doesn't look for a retry's record",
     promise: APPLIED_TWICE,
     history: under({}, 'breakLinks'),
     withinSeeds: 10,
-    plant: () => replaceMethod(CallerRecords, 'find', () => undefined),
+    plant: () => replaceMethod(CallerRecords, CallerRecords.prototype['find'], () => undefined),
   },
   {
     name: "doesn't look for an idempotency key's record",
     promise: APPLIED_TWICE,
     history: under({}, 'breakLinks'),
     withinSeeds: 10,
-    plant: () => replaceMethod(KeyRecords, 'find', () => undefined),
+    plant: () => replaceMethod(KeyRecords, KeyRecords.prototype['find'], () => undefined),
   },
   {
     name: "records an aborted handler's result as its key's reply",
@@ -60,7 +60,7 @@ export const retryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod(
         ActivationFields,
-        'methodEnded',
+        ActivationFields.prototype['methodEnded'],
         (_self, original: (message: unknown, isCutOff: boolean) => void, message) => original(message, false),
       ),
   },
@@ -69,7 +69,7 @@ export const retryMutations: readonly Mutation[] = [
     promise: APPLIED_TWICE,
     history: REPEATED_KEYS,
     withinSeeds: 2,
-    plant: () => replaceMethod(Checkpoint, 'rollBack', () => undefined),
+    plant: () => replaceMethod(Checkpoint, Checkpoint.prototype['rollBack'], () => undefined),
   },
   {
     name: "doesn't renew a repeated key",
@@ -77,23 +77,28 @@ export const retryMutations: readonly Mutation[] = [
     history: REPEATED_KEYS,
     withinSeeds: 2,
     plant: () =>
-      replaceMethod<KeyRecords, [KeyRecord], void>(KeyRecords, 'add', (keys, original, record) => {
-        if (!keys.find(record.key, record.at)) original(record);
-      }),
+      replaceMethod<KeyRecords, [KeyRecord], void>(
+        KeyRecords,
+        KeyRecords.prototype['add'],
+        (keys, original, record) => {
+          if (!keys.find(record.key, record.at)) original(record);
+        },
+      ),
   },
   {
     name: 'keeps the records of retries only in memory',
     promise: APPLIED_TWICE,
     history: under({ hasQuorum: true }, 'crash'),
     withinSeeds: 20,
-    plant: () => replaceMethod(CallerRecords, 'save', () => undefined),
+    plant: () => replaceMethod(CallerRecords, CallerRecords.prototype['save'], () => undefined),
   },
   {
     name: 'persists a state without its records',
     promise: APPLIED_TWICE,
     history: under({ hasStore: true }, 'crashHosts'),
     withinSeeds: 10,
-    plant: () => replaceMethod(CallRecords, 'addTo', (_self, _original: AddTo, fields) => fields),
+    plant: () =>
+      replaceMethod(CallRecords, CallRecords.prototype['addTo'], (_self, _original: AddTo, fields) => fields),
   },
   {
     name: 'moves a worker without its records',
@@ -103,7 +108,7 @@ export const retryMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<ActivationFields, [boolean], PackedFields>(
         ActivationFields,
-        'pack',
+        ActivationFields.prototype['pack'],
         (self, pack, ...args) => ({
           ...pack(...args),
           fields: bytesOf(self.durable!.fields),
@@ -115,7 +120,12 @@ export const retryMutations: readonly Mutation[] = [
     promise: APPLIED_TWICE,
     history: under({}, 'crash'),
     withinSeeds: 20,
-    plant: () => replaceGetter(CallRecords, 'isOutsideHandler', () => false),
+    plant: () =>
+      replaceGetter(
+        CallRecords,
+        (self) => self['isOutsideHandler'],
+        () => false,
+      ),
   },
   {
     name: "replies to a repeated call from a record that isn't saved yet",
@@ -124,13 +134,16 @@ export const retryMutations: readonly Mutation[] = [
     withinSeeds: 20,
     plant() {
       let isReplay = false;
-      replaceMethod(CallRecords, 'takeReplay', (_self, original: () => unknown) => {
+      replaceMethod(CallRecords, CallRecords.prototype['takeReplay'], (_self, original: () => unknown) => {
         const replay = original();
         isReplay = replay !== undefined;
         return replay;
       });
-      replaceMethod(DurableState, 'handlerEnded', (_self, original: HandlerEnded, reply, captureNow) =>
-        isReplay && captureNow ? reply.send() : original(reply, captureNow),
+      replaceMethod(
+        DurableState,
+        DurableState.prototype['handlerEnded'],
+        (_self, original: HandlerEnded, reply, captureNow) =>
+          isReplay && captureNow ? reply.send() : original(reply, captureNow),
       );
     },
   },
@@ -140,7 +153,7 @@ export const retryMutations: readonly Mutation[] = [
     history: under({ release: '0.2.0' }, 'crash'),
     firstSeed: 7,
     withinSeeds: 40,
-    plant: () => replaceMethod(RetriedCall, 'mayRetryAt', () => true),
+    plant: () => replaceMethod(RetriedCall, RetriedCall.prototype['mayRetryAt'], () => true),
   },
   {
     name: "doesn't read the stored records of a worker that moves from an older node",
@@ -148,8 +161,10 @@ export const retryMutations: readonly Mutation[] = [
     history: { name: 'a key across a rollback', run: keyAcrossRollback },
     withinSeeds: 1,
     plant: () =>
-      replaceMethod(ActivationFields, 'adoptRecords', (_self, original: (stored: null) => boolean) =>
-        original(null),
+      replaceMethod(
+        ActivationFields,
+        ActivationFields.prototype['adoptRecords'],
+        (_self, original: (stored: null) => boolean) => original(null),
       ),
   },
 ];

@@ -14,7 +14,7 @@ import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.
 import { OwnLineage } from '../../../lib/kernel/workers/lineage.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
-import { rivals, type RivalSchedule } from './rivals.history.js';
+import { rivals, type RivalSchedule } from '../runs/rival-activations.run.js';
 
 const SILENT_LOSS = /^P9: .* no state-lost event said so/;
 const LOSS = /^P9: .* was acknowledged at/;
@@ -34,8 +34,10 @@ export const rivalMutations: readonly Mutation[] = [
     history: under('loneReader'),
     withinSeeds: 100,
     plant: () =>
-      replaceMethod<OwnLineage, [number, boolean], void>(OwnLineage, 'revisionAdded', (_, add, revision) =>
-        add(revision, true),
+      replaceMethod<OwnLineage, [number, boolean], void>(
+        OwnLineage,
+        OwnLineage.prototype['revisionAdded'],
+        (_, add, revision) => add(revision, true),
       ),
   },
   {
@@ -43,7 +45,12 @@ export const rivalMutations: readonly Mutation[] = [
     promise: FALSE_ALARM,
     history: under('pause'),
     withinSeeds: 100,
-    plant: () => replaceGetter<OwnLineage, unknown>(OwnLineage, 'acknowledged', ({ current }) => current),
+    plant: () =>
+      replaceGetter<OwnLineage, unknown>(
+        OwnLineage,
+        (self) => self['acknowledged'],
+        ({ current }) => current,
+      ),
   },
   {
     name: 'defends changes whose callers were cut off',
@@ -53,7 +60,7 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<OwnLineage, [number, number], void>(
         OwnLineage,
-        'revisionSaved',
+        OwnLineage.prototype['revisionSaved'],
         (lineage, save, ...saved) => {
           save(...saved);
           lineage.changeConfirmed();
@@ -65,7 +72,7 @@ export const rivalMutations: readonly Mutation[] = [
     promise: LOSS,
     history: under('writesBesideReminder'),
     withinSeeds: 100,
-    plant: () => replaceMethod(OwnLineage, 'changeConfirmed', () => undefined),
+    plant: () => replaceMethod(OwnLineage, OwnLineage.prototype['changeConfirmed'], () => undefined),
   },
   {
     name: 'resumes after a stall as soon as its peers have responded to a ping',
@@ -76,7 +83,7 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Stall, [{ awaited: Set<string> }], boolean>(
         Stall,
-        'hasCaughtUp',
+        Stall.prototype['hasCaughtUp'],
         (_, hasCaughtUp, resync) => hasCaughtUp(resync) || resync.awaited.size === 0,
       ),
   },
@@ -85,21 +92,21 @@ export const rivalMutations: readonly Mutation[] = [
     promise: /^P9: at/,
     history: under('pause'),
     withinSeeds: 100,
-    plant: () => replaceMethod(ReplicaSaver, 'isHeld', () => false),
+    plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['isHeld'], () => false),
   },
   {
     name: "says nothing if an orphan's name was registered again",
     promise: SILENT_LOSS,
     history: under('restartDuringPause'),
     withinSeeds: 100,
-    plant: () => replaceMethod(RivalStates, 'reportIfLost', () => Promise.resolve()),
+    plant: () => replaceMethod(RivalStates, RivalStates.prototype['reportIfLost'], () => Promise.resolve()),
   },
   {
     name: 'says nothing if no peer outlived its stall',
     promise: SILENT_LOSS,
     history: under('crashDuringPause'),
     withinSeeds: 100,
-    plant: () => replaceMethod(Rivals, 'reportUnwitnessed', () => undefined),
+    plant: () => replaceMethod(Rivals, Rivals.prototype['reportUnwitnessed'], () => undefined),
   },
   {
     name: 'handles messages while its worker has a rival',
@@ -107,63 +114,70 @@ export const rivalMutations: readonly Mutation[] = [
     history: under('pauseOneOfTwo'),
     firstSeed: 41,
     withinSeeds: 100,
-    plant: () => replaceGetter(ActivationFields, 'blocksMessages', () => false),
+    plant: () =>
+      replaceGetter(
+        ActivationFields,
+        (self) => self['blocksMessages'],
+        () => false,
+      ),
   },
   {
     name: "sends messages to a conflict's winner before the conflict is resolved",
     promise: LOSS,
     history: under('oneSideWrites'),
     withinSeeds: 100,
-    plant: () => replaceMethod(Router, 'isContested', () => false),
+    plant: () => replaceMethod(Router, Router.prototype['isContested'], () => false),
   },
   {
     name: 'lets an outdated activation win a conflict',
     promise: SILENT_LOSS,
     history: under('pause'),
     withinSeeds: 100,
-    plant: () => replaceMethod(OwnLineage, 'compare', () => ({ keeps: 'own', isLoss: false })),
+    plant: () =>
+      replaceMethod(OwnLineage, OwnLineage.prototype['compare'], () => ({ keeps: 'own', isLoss: false })),
   },
   {
     name: "doesn't report that two states have diverged",
     promise: SILENT_LOSS,
     history: under('bothSidesWrite'),
     withinSeeds: 100,
-    plant: () => replaceMethod(RivalStates, 'reportLoss', () => undefined),
+    plant: () => replaceMethod(RivalStates, RivalStates.prototype['reportLoss'], () => undefined),
   },
   {
     name: 'drops the keys of a state that its hook has merged',
     promise: /^P12: .* applied twice/,
     history: under('pause', true),
     withinSeeds: 100,
-    plant: () => replaceMethod(ActivationFields, 'mergeRecords', () => undefined),
+    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype['mergeRecords'], () => undefined),
   },
   {
     name: "supersedes a crashed rival's replicas without comparing them",
     promise: LOSS,
     history: under('crashAtResume'),
     withinSeeds: 100,
-    plant: () => replaceMethod(RivalStates, 'compareReplicas', () => Promise.resolve(true)),
+    plant: () =>
+      replaceMethod(RivalStates, RivalStates.prototype['compareReplicas'], () => Promise.resolve(true)),
   },
   {
     name: "releases a dead node's replica that the new host has never seen",
     promise: LOSS,
     history: under('crashAtHeal'),
     withinSeeds: 100,
-    plant: () => replaceMethod(ReplicaOffers, 'offer', () => false),
+    plant: () => replaceMethod(ReplicaOffers, ReplicaOffers.prototype['offer'], () => false),
   },
   {
     name: 'says nothing if a worker restarts without its newest replica',
     promise: SILENT_LOSS,
     history: under('twoCrashes'),
     withinSeeds: 100,
-    plant: () => replaceMethod(FoundReplicas, 'mayLackChangesOf', () => false),
+    plant: () => replaceMethod(FoundReplicas, FoundReplicas.prototype['mayLackChangesOf'], () => false),
   },
   {
     name: 'trusts the replicas that it had before a stall',
     promise: SILENT_LOSS,
     history: under('crashDuringPause'),
     withinSeeds: 100,
-    plant: () => replaceMethod(Stall, 'hasMissed', () => false),
+    plant: () => replaceMethod(Stall, Stall.prototype['hasMissed'], () => false),
   },
   {
     name: "grants names if a peer's rows are late",
@@ -173,7 +187,7 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Membership, [Member, unknown], void>(
         Membership,
-        'awaitRows',
+        Membership.prototype['awaitRows'],
         (_, awaitRows, member, hello) => awaitRows({ ...member, wasSynced: true }, hello),
       ),
   },
@@ -185,7 +199,7 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ abort(move: unknown): void }, [unknown], void>(
         IncomingMoves,
-        'restart',
+        IncomingMoves.prototype['restart'],
         (moves, _, move) => moves.abort(move),
       ),
   },

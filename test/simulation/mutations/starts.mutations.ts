@@ -14,10 +14,7 @@ import { Starts } from '../../../lib/kernel/registration/starts.js';
 import { Supervisor } from '../../../lib/kernel/registration/supervisor.js';
 import { OwnRows } from '../../../lib/kernel/tracker/own-rows.js';
 import { OwnStream } from '../../../lib/kernel/tracker/own-stream.js';
-import {
-  RegistryCompleteness,
-  type RegistryCompletenessParts,
-} from '../../../lib/kernel/tracker/registry-completeness.js';
+import { RegistryCompleteness } from '../../../lib/kernel/tracker/registry-completeness.js';
 import { RowStatus, type Row } from '../../../lib/kernel/tracker/row.js';
 import type { LogSender } from '../../../lib/kernel/tracker/log-sender.js';
 import {
@@ -40,14 +37,19 @@ export const startMutations: readonly Mutation[] = [
     history: gentle,
     firstSeed: 4,
     withinSeeds: 16,
-    plant: () => replaceMethod(JoinBarrier, 'isOpen', () => true),
+    plant: () => replaceMethod(JoinBarrier, JoinBarrier.prototype['isOpen'], () => true),
   },
   {
     name: "starts alone even though running nodes respond but can't link to it",
     promise: /^P1/,
     history: unreachable,
     withinSeeds: 8,
-    plant: () => replaceGetter(UnlinkableNodes, 'isAny', () => false),
+    plant: () =>
+      replaceGetter(
+        UnlinkableNodes,
+        (self) => self['isAny'],
+        () => false,
+      ),
   },
   {
     name: 'stops waiting for all unlinkable nodes as soon as the first has linked',
@@ -55,14 +57,14 @@ export const startMutations: readonly Mutation[] = [
     history: unreachable,
     firstSeed: 10,
     withinSeeds: 3,
-    plant: () => replaceMethod(ExpectedMembers, 'extendDeadline', () => undefined),
+    plant: () => replaceMethod(ExpectedMembers, ExpectedMembers.prototype['extendDeadline'], () => undefined),
   },
   {
     name: 'waits for the rows of an unreachable newcomer that keeps requesting a link',
     promise: /^P8/,
     history: unreachable,
     withinSeeds: 3,
-    plant: () => replaceMethod(Membership, 'isNewcomer', () => false),
+    plant: () => replaceMethod(Membership, Membership.prototype['isNewcomer'], () => false),
   },
   {
     name: 'confirms a registration before a peer has acknowledged its row',
@@ -73,7 +75,7 @@ export const startMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Replication, Parameters<Replication['whenAcknowledged']>, void>(
         Replication,
-        'whenAcknowledged',
+        Replication.prototype['whenAcknowledged'],
         (_, __, ...[, , , done]) => done(),
       ),
   },
@@ -86,7 +88,7 @@ export const startMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Supervisor, [Row, unknown], void>(
         Supervisor,
-        'startFailed',
+        Supervisor.prototype['startFailed'],
         (supervisor, _, row, error) => supervisor.workerFailed(row, error),
       ),
   },
@@ -96,7 +98,7 @@ export const startMutations: readonly Mutation[] = [
     history: rough,
     firstSeed: 7950,
     withinSeeds: 1,
-    plant: () => replaceMethod(Starts, 'awaitAcknowledgements', () => Promise.resolve()),
+    plant: () => replaceMethod(Starts, Starts.prototype['awaitAcknowledgements'], () => Promise.resolve()),
   },
   {
     name: 'treats log entries as acknowledged as soon as they are sent',
@@ -111,7 +113,7 @@ export const startMutations: readonly Mutation[] = [
         boolean
       >(
         OwnStream,
-        'isAcknowledged',
+        OwnStream.prototype['isAcknowledged'],
         ({ senders }, isAcknowledged, waiter) =>
           isAcknowledged(waiter) ||
           [...senders.values()].filter((sender) => sender.hasSent(waiter.seq)).length >= waiter.acks,
@@ -122,7 +124,7 @@ export const startMutations: readonly Mutation[] = [
     promise: /^P1/,
     history: contended,
     withinSeeds: 5,
-    plant: () => replaceMethod(Starts, 'requestGrant', () => Promise.resolve('granted')),
+    plant: () => replaceMethod(Starts, Starts.prototype['requestGrant'], () => Promise.resolve('granted')),
   },
   {
     name: "sends a worker's row only after the worker has started",
@@ -133,15 +135,19 @@ export const startMutations: readonly Mutation[] = [
     plant() {
       replaceMethod<OwnRows, Parameters<OwnRows['track']>, Row>(
         OwnRows,
-        'track',
+        OwnRows.prototype['track'],
         (_, track, content, phase) =>
           content.status === RowStatus.starting
             ? track({ ...content, status: RowStatus.claiming }, phase ?? 'starting')
             : track(content, phase),
       );
-      replaceMethod<OwnRows, [Row, RowStatus], void>(OwnRows, 'setStatus', (_, setStatus, row, status) => {
-        if (status !== RowStatus.starting) setStatus(row, status);
-      });
+      replaceMethod<OwnRows, [Row, RowStatus], void>(
+        OwnRows,
+        OwnRows.prototype['setStatus'],
+        (_, setStatus, row, status) => {
+          if (status !== RowStatus.starting) setStatus(row, status);
+        },
+      );
     },
   },
   {
@@ -149,7 +155,7 @@ export const startMutations: readonly Mutation[] = [
     promise: /^P1/,
     history: contended,
     withinSeeds: 5,
-    plant: () => replaceMethod(NameCoordinator, 'activeGrant', () => undefined),
+    plant: () => replaceMethod(NameCoordinator, NameCoordinator.prototype['activeGrant'], () => undefined),
   },
   {
     name: 'mistakes a new process for its predecessor with the same ID',
@@ -159,15 +165,19 @@ export const startMutations: readonly Mutation[] = [
     withinSeeds: 4,
     plant() {
       const first = new Map<string, number>();
-      replaceMethod<Membership, [Hello], void>(Membership, 'linkOpened', ({ members }, linkOpened, hello) => {
-        const link = `${members.self.info.id} ${members.self.info.firstIncarnation} ${hello.node.id}`;
-        const incarnation = first.get(link) ?? hello.node.incarnation;
-        first.set(link, incarnation);
-        linkOpened({ ...hello, node: { ...hello.node, incarnation } });
-      });
+      replaceMethod<Membership, [Hello], void>(
+        Membership,
+        Membership.prototype['linkOpened'],
+        ({ members }, linkOpened, hello) => {
+          const link = `${members.self.info.id} ${members.self.info.firstIncarnation} ${hello.node.id}`;
+          const incarnation = first.get(link) ?? hello.node.incarnation;
+          first.set(link, incarnation);
+          linkOpened({ ...hello, node: { ...hello.node, incarnation } });
+        },
+      );
       replaceMethod<Membership, [NodeId, PingFrame], void>(
         Membership,
-        'onPing',
+        Membership.prototype['onPing'],
         ({ members }, ping, from, frame) =>
           ping(from, { ...frame, incarnation: members.get(from)?.info.incarnation ?? frame.incarnation }),
       );
@@ -179,11 +189,11 @@ export const startMutations: readonly Mutation[] = [
     history: slowlyJoined,
     withinSeeds: 10,
     plant: () =>
-      replaceGetter<{ readonly parts: RegistryCompletenessParts }, boolean>(
+      replaceGetter(
         RegistryCompleteness,
-        'isComplete',
-        ({ parts }, isComplete) => {
-          const isJoining = [...parts.members.peers()].some(({ status }) => status === 'joining');
+        (self) => self['isComplete'],
+        (self, isComplete) => {
+          const isJoining = [...self['parts'].members.peers()].some(({ status }) => status === 'joining');
           return !isJoining && isComplete();
         },
       ),
@@ -196,7 +206,7 @@ export const startMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Registrar, [string, number], Promise<Row | undefined>>(
         Registrar,
-        'find',
+        Registrar.prototype['find'],
         async (_, find, ...args) => {
           const row = await find(...args);
           return row?.isRunningOrPrepared ? row : undefined;
@@ -208,14 +218,16 @@ export const startMutations: readonly Mutation[] = [
     promise: /^P4: .* missed a registered name/,
     history: located,
     withinSeeds: 5,
-    plant: () => replaceMethod(RegistryCompleteness, 'whyIncomplete', () => undefined),
+    plant: () =>
+      replaceMethod(RegistryCompleteness, RegistryCompleteness.prototype['whyIncomplete'], () => undefined),
   },
   {
     name: "stops a name's current worker before its peers know which node is taking over",
     promise: /^P5/,
     history: reconnecting,
     withinSeeds: 40,
-    plant: () => replaceMethod(Replacement, 'awaitClaimReplicated', () => Promise.resolve()),
+    plant: () =>
+      replaceMethod(Replacement, Replacement.prototype['awaitClaimReplicated'], () => Promise.resolve()),
   },
   {
     name: "stops a name's current worker when asked to unregister an older registration",
@@ -225,7 +237,7 @@ export const startMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<Registrar, [string, string | undefined], Promise<boolean>>(
         Registrar,
-        'unregister',
+        Registrar.prototype['unregister'],
         (_, unregister, name) => unregister(name, undefined),
       ),
   },

@@ -23,7 +23,7 @@ import {
   zoneLossAfter,
 } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
-import { ZONE_PRELUDES } from './zones.history.js';
+import { ZONE_PRELUDES } from '../runs/zone-loss.run.js';
 
 export const stateMutations: readonly Mutation[] = [
   {
@@ -34,7 +34,7 @@ export const stateMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<DurableState, [Outgoing[]], void>(
         DurableState,
-        'sendOrEnqueue',
+        DurableState.prototype['sendOrEnqueue'],
         (_state, _hold, outgoing) => outgoing.forEach((one) => one.send()),
       ),
   },
@@ -47,7 +47,7 @@ export const stateMutations: readonly Mutation[] = [
       const revisions = new WeakMap<DurableState, number>();
       replaceMethod<DurableState, [Outgoing[]], void>(
         DurableState,
-        'sendOrEnqueue',
+        DurableState.prototype['sendOrEnqueue'],
         (state, hold, outgoing) => {
           const hasChanged = revisions.get(state) !== state.revision;
           revisions.set(state, state.revision);
@@ -63,8 +63,10 @@ export const stateMutations: readonly Mutation[] = [
     history: dyingTargets,
     withinSeeds: 10,
     plant: () =>
-      replaceMethod<ReplicaSaver, [string, boolean], void>(ReplicaSaver, 'stateEnded', (_, end, name) =>
-        end(name, true),
+      replaceMethod<ReplicaSaver, [string, boolean], void>(
+        ReplicaSaver,
+        ReplicaSaver.prototype['stateEnded'],
+        (_, end, name) => end(name, true),
       ),
   },
   {
@@ -72,14 +74,14 @@ export const stateMutations: readonly Mutation[] = [
     promise: /^P9: at/,
     history: undecidedMoves,
     withinSeeds: 20,
-    plant: () => replaceMethod(IncomingMoves, 'isStateOutdated', () => false),
+    plant: () => replaceMethod(IncomingMoves, IncomingMoves.prototype['isStateOutdated'], () => false),
   },
   {
     name: 'releases a replica node before its replacement has the state',
     promise: /^P9: at/,
     history: changingReplicas,
     withinSeeds: 20,
-    plant: () => replaceMethod(ReplicaSaver, 'mayReplace', () => true),
+    plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['mayReplace'], () => true),
   },
   {
     name: 'starts a worker from the first replica it finds',
@@ -89,7 +91,7 @@ export const stateMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<ReplicaRecovery, [string, { awaiting: Set<string> }], void>(
         ReplicaRecovery,
-        'finishIfComplete',
+        ReplicaRecovery.prototype['finishIfComplete'],
         (_, finish, registration, search) => {
           search.awaiting.clear();
           finish(registration, search);
@@ -102,7 +104,12 @@ export const stateMutations: readonly Mutation[] = [
     history: dyingHeirs,
     firstSeed: 110,
     withinSeeds: 200,
-    plant: () => replaceGetter<Row, boolean>(Row, 'lacksReplicas', () => false),
+    plant: () =>
+      replaceGetter<Row, boolean>(
+        Row,
+        (self) => self['lacksReplicas'],
+        () => false,
+      ),
   },
   {
     name: 'restarts revision numbers at 0 in each activation',
@@ -110,8 +117,10 @@ export const stateMutations: readonly Mutation[] = [
     history: replicasAfter('die'),
     withinSeeds: 5,
     plant: () =>
-      replaceMethod<LocalWorkerHost, [ActivationSpec], unknown>(LocalWorkerHost, 'start', (_, start, spec) =>
-        start({ ...spec, revision: 0 }),
+      replaceMethod<LocalWorkerHost, [ActivationSpec], unknown>(
+        LocalWorkerHost,
+        LocalWorkerHost.prototype['start'],
+        (_, start, spec) => start({ ...spec, revision: 0 }),
       ),
   },
   {
@@ -122,7 +131,7 @@ export const stateMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ parts: ReplicaSaverParts }, [{ node: string }], boolean>(
         ReplicaSaver,
-        'isAlive',
+        ReplicaSaver.prototype['isAlive'],
         ({ parts }, _, { node }) => parts.members.get(node) !== undefined,
       ),
   },
@@ -134,7 +143,7 @@ export const stateMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<ReplicaSaver, [Array<{ backup: { state: DurableState } }>, number], boolean>(
         ReplicaSaver,
-        'mayReplace',
+        ReplicaSaver.prototype['mayReplace'],
         (_, mayReplace, chosen) => mayReplace(chosen, chosen[0]?.backup.state.revision ?? 0),
       ),
   },
@@ -143,7 +152,7 @@ export const stateMutations: readonly Mutation[] = [
     promise: /^P9: at/,
     history: replicasAfter('leave'),
     withinSeeds: 5,
-    plant: () => replaceMethod(Drain, 'areReplicasNeeded', () => false),
+    plant: () => replaceMethod(Drain, Drain.prototype['areReplicasNeeded'], () => false),
   },
   {
     name: 'stops a replicated worker without merging when another activation has a higher fencing token',
@@ -153,7 +162,7 @@ export const stateMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<{ parts: HandoffParts }, [string], void>(
         Conflicts,
-        'resolveConflict',
+        Conflicts.prototype['resolveConflict'],
         ({ parts }, resolve, name) => {
           const own = parts.rows.get(name);
           if (
@@ -170,7 +179,7 @@ export const stateMutations: readonly Mutation[] = [
     promise: /^P9: at/,
     history: replicasAfter('heal'),
     withinSeeds: 5,
-    plant: () => replaceMethod(ActivationFields, 'saveChanges', () => undefined),
+    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype['saveChanges'], () => undefined),
   },
   {
     name: 'saves replicas with a higher fencing token than their row after a partition',
@@ -180,7 +189,7 @@ export const stateMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<ReplicaSaver, [string, number, () => void], void>(
         ReplicaSaver,
-        'outrankReplicas',
+        ReplicaSaver.prototype['outrankReplicas'],
         (_, outrank, name, fence, done) => outrank(name, fence + 1, done),
       ),
   },
@@ -189,27 +198,27 @@ export const stateMutations: readonly Mutation[] = [
     promise: /never became true that each worker .* has a copy/,
     history: replicasAfter('die'),
     withinSeeds: 5,
-    plant: () => replaceMethod(ReplicaWindow, 'saveEnded', () => undefined),
+    plant: () => replaceMethod(ReplicaWindow, ReplicaWindow.prototype['saveEnded'], () => undefined),
   },
   ...ZONE_PRELUDES.map((prelude) => ({
     name: `ignores zones when it chooses replica nodes: ${prelude}`,
     promise: /^P9: at/,
     history: zoneLossAfter(prelude),
     withinSeeds: 3,
-    plant: () => replaceMethod(ReplicaNodeChoice, 'ownZone', () => undefined),
+    plant: () => replaceMethod(ReplicaNodeChoice, ReplicaNodeChoice.prototype['ownZone'], () => undefined),
   })),
   {
     name: 'leaves the replicas of idle workers in its own zone when another zone appears',
     promise: /^P9: at/,
     history: zoneLossAfter('secondZone'),
     withinSeeds: 3,
-    plant: () => replaceMethod(ReplicaSaver, 'startTransfer', () => undefined),
+    plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['startTransfer'], () => undefined),
   },
   {
     name: 'keeps replicas that are no longer needed',
     promise: /^P9: .* copies/,
     history: dying,
     withinSeeds: 5,
-    plant: () => replaceMethod(HostedReplicas, 'isNeeded', () => true),
+    plant: () => replaceMethod(HostedReplicas, HostedReplicas.prototype['isNeeded'], () => true),
   },
 ];

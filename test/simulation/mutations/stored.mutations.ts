@@ -16,9 +16,9 @@ import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.j
 import type { Message } from '../../../lib/kernel/workers/message.js';
 import { Reminders } from '../../../lib/kernel/workers/reminders.js';
 import { lastNode, lostRows, sleeping, stored, storedInParts, storedMoves } from './histories.js';
-import { lateClaim } from './late-claims.history.js';
+import { lateClaim } from '../runs/late-claims.run.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
-import { staleMove } from './stale-move.history.js';
+import { staleMove } from '../runs/stale-move.run.js';
 
 interface MovedState {
   readonly name: string;
@@ -40,7 +40,7 @@ export const storedMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<DurableState, [Outgoing[]], void>(
         DurableState,
-        'sendOrEnqueue',
+        DurableState.prototype['sendOrEnqueue'],
         (_state, _hold, outgoing) => outgoing.forEach((one) => one.send()),
       ),
   },
@@ -54,7 +54,7 @@ export const storedMutations: readonly Mutation[] = [
         StoreSaver,
         [ActivationSpec, Row, StartOrigin, (spec: ActivationSpec) => Promise<void> | void],
         Promise<void>
-      >(StoreSaver, 'start', async (_, start, spec, row, origin, recover) => {
+      >(StoreSaver, StoreSaver.prototype['start'], async (_, start, spec, row, origin, recover) => {
         await start(spec, row, origin, recover).catch(() => recover(spec));
       }),
   },
@@ -66,7 +66,7 @@ export const storedMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<LocalWorkerHost, Parameters<LocalWorkerHost['startLater']>, Promise<void>>(
         LocalWorkerHost,
-        'startLater',
+        LocalWorkerHost.prototype['startLater'],
         (_, _startLater, spec, load) => load(spec),
       ),
   },
@@ -78,7 +78,7 @@ export const storedMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<StoreSaver, [{ state: SavedStateSource; savedRevision: number }], void>(
         StoreSaver,
-        'refused',
+        StoreSaver.prototype['refused'],
         (_, _refused, known) => {
           known.savedRevision = known.state.revision;
           known.state.markSaved(known.state.revision);
@@ -91,7 +91,11 @@ export const storedMutations: readonly Mutation[] = [
     history: storedInParts,
     withinSeeds: 40,
     plant: () =>
-      replaceMethod<DurableState, [boolean], void>(DurableState, 'close', (_, close) => close(true)),
+      replaceMethod<DurableState, [boolean], void>(
+        DurableState,
+        DurableState.prototype['close'],
+        (_, close) => close(true),
+      ),
   },
   {
     name: 'overrides a newer claim when claiming the state of an incoming worker',
@@ -101,7 +105,7 @@ export const storedMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<ClaimingStates, [MovedState, SavedStateSource], Promise<void>>(
         StoreSaver,
-        'claimMoved',
+        StoreSaver.prototype['claimMoved'],
         async (self, claim, moved, state) => {
           const row = self.parts.rows.get(moved.name);
           if (!row) return claim(moved, state);
@@ -118,7 +122,7 @@ export const storedMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<StoreSaver, [Row, SavedStateSource], void>(
         StoreSaver,
-        'stateChanged',
+        StoreSaver.prototype['stateChanged'],
         (_, stateChanged, row, state) => stateChanged(row, state),
       ),
   },
@@ -133,7 +137,7 @@ export const storedMutations: readonly Mutation[] = [
     plant: () =>
       replaceMethod<DurabilityRouter, Parameters<DurabilityRouter['whenMovable']>, void>(
         DurabilityRouter,
-        'whenMovable',
+        DurabilityRouter.prototype['whenMovable'],
         (_, _whenMovable, _row, _protocol, done) => done(true),
       ),
   },
@@ -143,8 +147,11 @@ export const storedMutations: readonly Mutation[] = [
     history: stored,
     withinSeeds: 20,
     plant: () =>
-      replaceGetter<Reminders, readonly SavedReminder[]>(Reminders, 'kept', (reminders, kept) =>
-        kept().filter((reminder) => reminder.failures === 0 && reminder !== reminders.peek()),
+      replaceGetter<Reminders, readonly SavedReminder[]>(
+        Reminders,
+        (self) => self['kept'],
+        (reminders, kept) =>
+          kept().filter((reminder) => reminder.failures === 0 && reminder !== reminders.peek()),
       ),
   },
   {
@@ -152,7 +159,7 @@ export const storedMutations: readonly Mutation[] = [
     promise: /^P4: /,
     history: lostRows,
     withinSeeds: 1,
-    plant: () => replaceMethod(TombstoneQuery, 'hasEnded', async () => true),
+    plant: () => replaceMethod(TombstoneQuery, TombstoneQuery.prototype['hasEnded'], async () => true),
   },
   {
     name: 'stops its workers without letting them finish when it is the last node',
@@ -160,7 +167,7 @@ export const storedMutations: readonly Mutation[] = [
     history: lastNode,
     withinSeeds: 5,
     plant() {
-      for (const method of ['finishMessages', 'save'])
+      for (const method of [RemainingWorkers.prototype['finishMessages'], RemainingWorkers.prototype['save']])
         replaceMethod(RemainingWorkers, method, async () => undefined);
     },
   },
@@ -170,7 +177,7 @@ export const storedMutations: readonly Mutation[] = [
     history: sleeping,
     withinSeeds: 10,
     plant: () =>
-      replaceMethod<Router, [Message], void>(Router, 'sendAsleep', (_, _send, message) =>
+      replaceMethod<Router, [Message], void>(Router, Router.prototype['sendAsleep'], (_, _send, message) =>
         message.reply(GONE),
       ),
   },

@@ -10,7 +10,7 @@ import {
   subscriptions,
   type SubscriptionDisruption,
   type SubscriptionSetup,
-} from './subscriptions.history.js';
+} from '../runs/subscriptions.run.js';
 
 const BEHIND = /^P11: .* entries at rest/;
 const LOST = /^P11: .* has lost .*delivered entr/;
@@ -23,7 +23,9 @@ function under(setup: SubscriptionSetup, disruption: SubscriptionDisruption): Si
 }
 
 function skipSave(): void {
-  replaceMethod<Topic, [Outgoing], void>(Topic, 'release', (_topic, _original, outgoing) => outgoing.send());
+  replaceMethod<Topic, [Outgoing], void>(Topic, Topic.prototype['release'], (_topic, _original, outgoing) =>
+    outgoing.send(),
+  );
 }
 
 export const subscriptionMutations: readonly Mutation[] = [
@@ -32,14 +34,14 @@ export const subscriptionMutations: readonly Mutation[] = [
     promise: BEHIND,
     history: under('replicas under ring()', 'breakLinks'),
     withinSeeds: 5,
-    plant: () => replaceMethod(ChannelReader, 'nodeUnlinked', () => undefined),
+    plant: () => replaceMethod(ChannelReader, ChannelReader.prototype['nodeUnlinked'], () => undefined),
   },
   {
     name: "doesn't tell subscribers that their worker has moved",
     promise: BEHIND,
     history: under('replicas under ring()', 'join'),
     withinSeeds: 10,
-    plant: () => replaceMethod(Topic, 'end', () => undefined),
+    plant: () => replaceMethod(Topic, Topic.prototype['end'], () => undefined),
   },
   {
     name: 'sends events before the state is replicated',
@@ -61,16 +63,20 @@ export const subscriptionMutations: readonly Mutation[] = [
     history: under('replicas under ring()', 'breakLinks'),
     withinSeeds: 10,
     plant: () =>
-      replaceMethod(Subscriber, 'snapshot', (subscriber: Subscriber, original, ...args: unknown[]) => {
-        original(...args);
-        subscriber.position = 0;
-      }),
+      replaceMethod(
+        Subscriber,
+        Subscriber.prototype['snapshot'],
+        (subscriber: Subscriber, original, ...args: unknown[]) => {
+          original(...args);
+          subscriber.position = 0;
+        },
+      ),
   },
   {
     name: "doesn't evaluate a live query again after a change",
     promise: /^P11: .* live query .* entries at rest/,
     history: under('replicas under ring()', 'breakLinks'),
     withinSeeds: 2,
-    plant: () => replaceMethod(LiveTopic, 'stateSettled', () => undefined),
+    plant: () => replaceMethod(LiveTopic, LiveTopic.prototype['stateSettled'], () => undefined),
   },
 ];

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
 import { durableWorkers } from '../harness/durable-worker.js';
-import { REPLICA_CHANGES, replicaNodeChange } from '../mutations/holders.history.js';
+import { REPLICA_CHANGES, replicaNodeChange } from '../runs/replica-changes.run.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 30 }, (_, index) => `name-${index}`);

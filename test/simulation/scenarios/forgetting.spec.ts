@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { forgottenFence, forgottenTakeover } from '../mutations/forgotten.history.js';
+import { forgottenFence, forgottenTakeover } from '../runs/forgotten-fences.run.js';
 
 const SEEDS = Array.from({ length: 5 }, (_, index) => index + 1);
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
-import { lookups } from '../mutations/lookups.history.js';
+import { lookups } from '../runs/lookups.run.js';
 
 /** A few round trips of up to 10 ms each. */
 const PROMPT_MS = 150;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
-import { Poison } from '../mutations/poison.history.js';
+import { Poison } from '../runs/poison-workers.run.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 import { differences } from '../harness/swarm-at-rest.js';
 

@@ -4,7 +4,7 @@ import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js'
 import { seeds } from '../../support/seeds.js';
 import { QuorumLedgers, type LedgerOptions } from '../harness/quorum-ledgers.js';
 import type { SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
-import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../mutations/quorum-states.history.js';
+import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../runs/quorum-state.run.js';
 
 const NAME = 'name-0';
 /** Long enough for a failover, and for the workers of a node without a quorum to stop. */

@@ -9,7 +9,7 @@ import {
   type SimulatedNode,
   type SimulationOptions,
 } from '../harness/simulated-swarm.js';
-import { staleMove, type StaleMove } from '../mutations/stale-move.history.js';
+import { staleMove, type StaleMove } from '../runs/stale-move.run.js';
 
 describe.each(['slow', 'down'] as const)("a stale activation's move while its store is %s", (store) => {
   const expectNoLoss = async (move: StaleMove): Promise<void> => {

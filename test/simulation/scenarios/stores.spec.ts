@@ -4,7 +4,7 @@ import { durableWorkers } from '../harness/durable-worker.js';
 import { SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import type { ShownState } from '../harness/state-histories.js';
 import { storedStates } from '../harness/stored-history.js';
-import { ABANDONMENTS, lateClaim } from '../mutations/late-claims.history.js';
+import { ABANDONMENTS, lateClaim } from '../runs/late-claims.run.js';
 
 const NAMES = Array.from({ length: 30 }, (_, index) => `name-${index}`);
 

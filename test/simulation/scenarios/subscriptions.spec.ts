@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
-import { SUBSCRIPTION_SETUPS, subscriptions } from '../mutations/subscriptions.history.js';
+import { SUBSCRIPTION_SETUPS, subscriptions } from '../runs/subscriptions.run.js';
 
 it.each(SUBSCRIPTION_SETUPS)('delivers every saved change to subscribers with %s', async (setup) => {
   for (const seed of seeds(4)) {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
-import { ZONE_PRELUDES, zoneLoss } from '../mutations/zones.history.js';
+import { ZONE_PRELUDES, zoneLoss } from '../runs/zone-loss.run.js';
 
 it.each(ZONE_PRELUDES)('keeps all state if a zone is lost after: %s', async (prelude) => {
   for (const seed of seeds(3)) expect((await zoneLoss(seed, prelude)).violations, `seed ${seed}`).toEqual([]);

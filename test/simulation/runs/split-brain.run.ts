@@ -11,7 +11,7 @@ const PARTITION_MS = 6_000;
 const ONE_AGAIN_WITHIN_MS = 4_000;
 const LOAD_EVERY_MS = 8;
 
-export function halves(seed: number): Promise<Outcome> {
+export function splitBrain(seed: number): Promise<Outcome> {
   const swarm = new SimulatedSwarm({ seed });
   return outcomeOf(swarm, new Halves(swarm));
 }
