@@ -3,13 +3,13 @@
 import {
   ROW_FORMAT,
   type StoreClaim,
-  type Row,
+  type StoreRow,
   type RowClaim,
   type RowRemoval,
   type RowSave,
 } from './store-backend.js';
 
-export function grantsClaim(row: Row, request: RowClaim): boolean {
+export function grantsClaim(row: StoreRow, request: RowClaim): boolean {
   const { ifNode = row.node } = request;
   return (
     row.format <= ROW_FORMAT &&
@@ -18,12 +18,12 @@ export function grantsClaim(row: Row, request: RowClaim): boolean {
   );
 }
 
-export function grantsSave(row: Row, request: RowSave): boolean {
+export function grantsSave(row: StoreRow, request: RowSave): boolean {
   return grantsRemoval(row, request) && row.revision <= request.revision;
 }
 
 /** The same rule applies to a `RowMark`. */
-export function grantsRemoval(row: Row, request: RowRemoval): boolean {
+export function grantsRemoval(row: StoreRow, request: RowRemoval): boolean {
   const { ifRevision = row.revision } = request;
   return row.format <= ROW_FORMAT && isSameClaim(row, request) && ifRevision === row.revision;
 }

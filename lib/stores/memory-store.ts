@@ -5,7 +5,7 @@ import {
   ROW_FORMAT,
   StoreBackend,
   type StateColumns,
-  type Row,
+  type StoreRow,
   type RowClaim,
   type RowRemoval,
   type RowResult,
@@ -24,7 +24,7 @@ export function memoryStore(): StateStore {
   return new MemoryBackend();
 }
 
-type WholeRow = Row & Omit<StateColumns, 'state'> & { readonly state: string | null };
+type WholeRow = StoreRow & Omit<StateColumns, 'state'> & { readonly state: string | null };
 
 const NO_STATE = { state: null, reminders: null, dueAt: null, answers: null };
 
@@ -70,7 +70,7 @@ class MemoryBackend extends StoreBackend {
     });
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<Row | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
     const rows = this.rowsOf(cluster);
     return names.map((name) => rows.get(name));
   }
@@ -79,11 +79,6 @@ class MemoryBackend extends StoreBackend {
     const due = [...this.rowsOf(cluster).values()].filter(({ dueAt }) => dueAt && dueAt <= at);
     due.sort((a, b) => Number(a.dueAt) - Number(b.dueAt));
     return due.slice(skip, skip + limit).map(({ name }) => name);
-  }
-
-  async reminders(cluster: string, names: readonly string[]): Promise<Array<string | null | undefined>> {
-    const rows = this.rowsOf(cluster);
-    return names.map((name) => rows.get(name)?.reminders);
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {

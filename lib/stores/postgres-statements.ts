@@ -46,7 +46,6 @@ export interface PostgresStatements {
   readonly find: BatchStatement;
   /** A variant of `find` for the single name in `$2`, which takes a third less time. */
   readonly findOne: string;
-  readonly reminders: BatchStatement;
   /** Lists names with a due reminder. The parameters are the cluster, time, offset, and limit. */
   readonly due: string;
   /** Lists names and types in order. The parameters are the cluster, the previous name, a LIKE pattern, and the limit. */
@@ -255,11 +254,6 @@ select name from inserted`,
 select ${COLUMNS} from request ${rowOf('request')}`,
     ),
     findOne: `select ${COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
-    reminders: batch(
-      { name: 'text' },
-      `
-select stored.name, stored.reminders::text as reminders from request ${rowOf('request')}`,
-    ),
     due: `select name from ${table} where cluster = $1::text and due_at <= $2::text::timestamptz
 order by due_at, name offset $3::text::integer limit $4::text::integer`,
     scan: `select name, type from ${table} where cluster = $1::text and name > $2::text and name like $3::text

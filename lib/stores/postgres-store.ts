@@ -14,7 +14,7 @@ import {
   ROW_FORMAT,
   StoreBackend,
   withNumbers,
-  type Row,
+  type StoreRow,
   type RowClaim,
   type RowRemoval,
   type RowResult,
@@ -53,7 +53,7 @@ export function postgresStore(
 }
 
 /** A row as it was before a statement tried to change it, along with the outcome. */
-interface ChangedRow extends Row {
+interface ChangedRow extends StoreRow {
   readonly outcome: 'done' | 'refused' | 'locked';
   /** The saved state. This column, `reminders`, and `answers` are only returned by a claim. */
   readonly state?: string | null;
@@ -80,7 +80,7 @@ class PostgresBackend extends StoreBackend {
     // Skip the await if there's nothing to insert, so that the claim is sent synchronously.
     const inserted = requests.some(({ insert }) => insert)
       ? await this.insert(cluster, requests)
-      : new Map<string, Row>();
+      : new Map<string, StoreRow>();
     const others = requests.filter(({ name }) => !inserted.has(name));
     const rows = await this.change(this.statements.claim, cluster, others);
     return Promise.all(
@@ -114,10 +114,10 @@ class PostgresBackend extends StoreBackend {
     return this.write(this.statements.remove, cluster, requests);
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<Row | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
     const requests = names.map((name) => ({ name }));
     const { find, findOne } = this.statements;
-    const rows = await this.run<Row>(find, cluster, requests, names.length === 1 ? findOne : undefined);
+    const rows = await this.run<StoreRow>(find, cluster, requests, names.length === 1 ? findOne : undefined);
     return names.map((name) => rows.get(name));
   }
 
@@ -127,12 +127,6 @@ class PostgresBackend extends StoreBackend {
       this.queries.run<{ readonly name: string }>(this.statements.due, values),
     );
     return rows.map(({ name }) => name);
-  }
-
-  async reminders(cluster: string, names: readonly string[]): Promise<Array<string | null | undefined>> {
-    const requests = names.map((name) => ({ name }));
-    const rows = await this.run<ChangedRow>(this.statements.reminders, cluster, requests);
-    return names.map((name) => rows.get(name)?.reminders);
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
@@ -175,7 +169,7 @@ class PostgresBackend extends StoreBackend {
   }
 
   /** Inserts rows for new names, and returns those rows. */
-  private async insert(cluster: string, requests: readonly RowClaim[]): Promise<Map<string, Row>> {
+  private async insert(cluster: string, requests: readonly RowClaim[]): Promise<Map<string, StoreRow>> {
     const rows = requests.flatMap(({ name, fence, node, insert }) =>
       insert ? [withProperties(insert, { name, fence, node, revision: 0, format: ROW_FORMAT })] : [],
     );
@@ -212,7 +206,7 @@ class PostgresBackend extends StoreBackend {
    *
    * @param quickText the single-request variant to run instead
    */
-  private async run<R extends Row>(
+  private async run<R extends StoreRow>(
     statement: BatchStatement,
     cluster: string,
     requests: readonly object[],

@@ -85,7 +85,7 @@ local requests, at = {}, 3
 for index = 2, #KEYS do
   local name = string.sub(KEYS[index], #KEYS[1] + 2)
   local row, shadowed = locate(name)
-  if row.fault and operation ~= 'reminders' then
+  if row.fault then
     -- Any other error, such as a missing permission, affects all rows.
     if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
     return reject(row, row.fault)
@@ -126,7 +126,7 @@ for _, request in ipairs(requests) do
 end
 
 local is_read = operation == 'read' or operation == 'read state'
-if operation ~= 'find' and operation ~= 'reminders' and not is_read then redis.call('HDEL', requests[1].row.key, '') end
+if operation ~= 'find' and not is_read then redis.call('HDEL', requests[1].row.key, '') end
 
 local results = {}
 for index, request in ipairs(requests) do
@@ -147,9 +147,7 @@ for index, request in ipairs(requests) do
     end
     request.done = true
   end
-  if operation == 'reminders' then
-    results[index] = not row.fault and redis.call('HGET', row.key, 'reminders')
-  elseif request.done and operation ~= 'claim' then
+  if request.done and operation ~= 'claim' then
     results[index] = {1}
   else
     local result = redis.call('HMGET', row.key, ${RETURNED_FIELDS.map((field) => `'${field}'`).join(', ')})

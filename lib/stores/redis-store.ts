@@ -15,7 +15,7 @@ import {
   ROW_FORMAT,
   StoreBackend,
   withNumbers,
-  type Row,
+  type StoreRow,
   type RowClaim,
   type RowRemoval,
   type RowResult,
@@ -73,7 +73,7 @@ const HASH_TAG = /\{[^}]+\}/;
 type Fields = Readonly<Record<string, string | number | null | undefined>>;
 
 /** `read state` is a `read` that includes the state. */
-type ScriptOperation = StoreOperation | 'reminders' | 'read' | 'read state';
+type ScriptOperation = StoreOperation | 'read' | 'read state';
 
 /** One request to `rowsScript`. */
 interface ScriptRequest extends Partial<RowRemoval> {
@@ -126,7 +126,7 @@ class RedisBackend extends StoreBackend {
     return this.run('remove', cluster, requests);
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<Row | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
     const requests = names.map((name) => ({ name }));
     return (await this.run('find', cluster, requests)).map(({ row }) => row);
   }
@@ -134,11 +134,6 @@ class RedisBackend extends StoreBackend {
   async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
     const args = [await this.readableAlternate(cluster), ...[at.getTime(), skip, limit].map(String)];
     return (await this.scripts.run(dueScript, [this.keyOf(cluster)], args)) as string[];
-  }
-
-  async reminders(cluster: string, names: readonly string[]): Promise<Array<string | null | undefined>> {
-    const requests = names.map((name) => ({ name }));
-    return (await this.runRowsScript('reminders', cluster, requests)).map(nullableColumn);
   }
 
   async scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
@@ -207,19 +202,11 @@ class RedisBackend extends StoreBackend {
     cluster: string,
     requests: readonly ScriptRequest[],
   ): Promise<RowResult[]> {
-    const results = await this.runRowsScript(operation, cluster, requests);
-    return requests.map(({ name }, index) => resultOf(results[index] as unknown[], name));
-  }
-
-  private async runRowsScript(
-    operation: ScriptOperation,
-    cluster: string,
-    requests: readonly ScriptRequest[],
-  ): Promise<unknown[]> {
     const key = this.keyOf(cluster);
     const hashes = requests.map(({ name }) => `${key}:${name}`);
     const args = [await this.readableAlternate(cluster), operation, ...requests.flatMap(argumentsOf)];
-    return (await this.scripts.run(rowsScript, [key, ...hashes], args)) as unknown[];
+    const results = (await this.scripts.run(rowsScript, [key, ...hashes], args)) as unknown[][];
+    return requests.map(({ name }, index) => resultOf(results[index]!, name));
   }
 
   /**
@@ -271,7 +258,7 @@ function resultOf([isDone, ...values]: readonly unknown[], name: string): RowRes
     // If the format field is missing, the row doesn't exist.
     row:
       typeof fields.format === 'string'
-        ? withNumbers(withProperties(fields, { name }) as unknown as Row)
+        ? withNumbers(withProperties(fields, { name }) as unknown as StoreRow)
         : undefined,
     state: nullableColumn(values[RETURNED_FIELDS.length]),
     reminders: nullableColumn(values[RETURNED_FIELDS.length + 1]),

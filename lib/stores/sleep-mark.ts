@@ -2,9 +2,9 @@
 //
 // A mark names the claim and the revision that it was written for. Waking the worker changes the claim, so the mark becomes void
 // even if the worker's host is a release that knows nothing about marks.
-import type { Row } from './store-backend.js';
+import type { StoreRow } from './store-backend.js';
 
-type Version = Pick<Row, 'fence' | 'revision'>;
+type Version = Pick<StoreRow, 'fence' | 'revision'>;
 
 interface SleepMark extends Version {
   readonly since: string;

@@ -8,7 +8,7 @@ import type { StateStore } from './state-store.js';
 import {
   ROW_FORMAT,
   StoreBackend,
-  type Row,
+  type StoreRow,
   type RowClaim,
   type RowRemoval,
   type RowResult,
@@ -146,18 +146,13 @@ class SqliteBackend extends StoreBackend {
     });
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<Row | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
     return names.map((name) => this.rowOf(cluster, name));
   }
 
   async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
     const rows = this.prepared().due.all(cluster, at.toISOString(), limit, skip);
     return (rows as Array<{ readonly name: string }>).map(({ name }) => name);
-  }
-
-  async reminders(cluster: string, names: readonly string[]): Promise<Array<string | null | undefined>> {
-    const { state } = this.prepared();
-    return names.map((name) => (state.all(cluster, name) as RowResult[])[0]?.reminders);
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
@@ -246,8 +241,8 @@ class SqliteBackend extends StoreBackend {
     }
   }
 
-  private rowOf(cluster: string, name: string): Row | undefined {
-    return this.prepared().find.all(cluster, name)[0] as Row | undefined;
+  private rowOf(cluster: string, name: string): StoreRow | undefined {
+    return this.prepared().find.all(cluster, name)[0] as StoreRow | undefined;
   }
 
   private prepared(): Statements {

@@ -24,7 +24,7 @@ export interface RegistrationColumns {
 }
 
 /** A stored row, without its state. `fence` and `node` identify the last activation to claim it. */
-export interface Row extends RegistrationColumns, StoreClaim {
+export interface StoreRow extends RegistrationColumns, StoreClaim {
   readonly name: string;
   /** The state's revision, or 0 if no state has been saved yet. */
   readonly revision: number;
@@ -62,7 +62,7 @@ export interface RowMark extends RowRemoval {
 }
 
 /** A row with the columns of its state. `state` is null unless it was requested. */
-export interface FullRow extends Row, Pick<StateColumns, 'reminders' | 'answers'> {
+export interface FullRow extends StoreRow, Pick<StateColumns, 'reminders' | 'answers'> {
   readonly state: string | null;
 }
 
@@ -77,7 +77,7 @@ export interface ScanRequest {
   readonly limit: number;
 }
 
-export type ScannedRow = Pick<Row, 'name' | 'type'>;
+export type ScannedRow = Pick<StoreRow, 'name' | 'type'>;
 
 export interface ScanPage {
   /** May be short or empty before the end. */
@@ -114,7 +114,7 @@ export interface RowResult {
    * The worker's row. After a successful claim, it's the updated row. After a refused request, it's the
    * conflicting row, if any.
    */
-  readonly row?: Row | undefined;
+  readonly row?: StoreRow | undefined;
   /** The saved state, if any. Only returned by a claim. */
   readonly state?: string | null | undefined;
   /** The saved reminders, if any. Only returned by a claim. */
@@ -147,11 +147,9 @@ export abstract class StoreBackend extends StateStore {
   abstract claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]>;
   abstract save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]>;
   abstract remove(cluster: string, requests: readonly RowRemoval[]): Promise<RowResult[]>;
-  abstract find(cluster: string, names: readonly string[]): Promise<Array<Row | undefined>>;
+  abstract find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>>;
   /** Returns a page of the names that have a reminder due at or before `at`, earliest first. */
   abstract due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]>;
-  /** Returns the raw reminders column for each name. */
-  abstract reminders(cluster: string, names: readonly string[]): Promise<Array<string | null | undefined>>;
   /** Returns a page of a scan. A complete scan includes every matching row that exists throughout it, at least once. */
   abstract scan(cluster: string, request: ScanRequest): Promise<ScanPage>;
   /** Reads rows without claiming them. */
@@ -182,7 +180,7 @@ export abstract class StoreBackend extends StateStore {
 }
 
 /** Converts a row's integer columns to numbers, because database clients return large integers as strings. */
-export function withNumbers<R extends Row>(row: R): R {
+export function withNumbers<R extends StoreRow>(row: R): R {
   const [fence, revision, format] = [Number(row.fence), Number(row.revision), Number(row.format)];
   return withProperties(row, { fence, revision, format }) as R;
 }

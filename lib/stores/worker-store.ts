@@ -3,7 +3,7 @@
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { withProperties } from '../common/collections/with-properties.js';
 import { fromReadable, toReadable } from './readable-payload.js';
-import { columnsOfState, type SavedReminder, remindersOfColumn, stateOfColumns } from './state-columns.js';
+import { columnsOfState, stateOfColumns } from './state-columns.js';
 import { asleepSinceOf, withSleepMark } from './sleep-mark.js';
 import { StatementRunner, type StatementWrapper } from './statement-runner.js';
 import type { StateStore } from './state-store.js';
@@ -11,7 +11,7 @@ import {
   StoreBackend,
   type StoreClaim,
   type RegistrationColumns,
-  type Row,
+  type StoreRow,
   type RowClaim,
   type RowRemoval,
   type RowResult,
@@ -98,11 +98,11 @@ export type ClaimResult =
        */
       readonly isCleared?: true;
     }
-  | Refusal;
-export type WriteResult = { readonly isDone: true } | Refusal;
+  | StoreRefusal;
+export type WriteResult = { readonly isDone: true } | StoreRefusal;
 
 /** The result of a request that the store refused without changing anything. */
-export interface Refusal {
+export interface StoreRefusal {
   readonly isDone: false;
   /** The worker's current row, or `undefined` if the name isn't in the store. */
   readonly worker: StoredWorker | undefined;
@@ -121,7 +121,7 @@ const ROW_LOCKED = 'another transaction has locked its row';
  * The result of one request, or a `StoreError` if that request failed while the rest of its batch went
  * through.
  */
-export type Outcome<R> = R | StoreError;
+export type StoreOutcome<R> = R | StoreError;
 
 /**
  * A node's interface to its cluster's stored workers. Batch methods return one outcome per request, in
@@ -166,7 +166,10 @@ export class WorkerStore {
   }
 
   /** Claims each name for an activation, inserting a row first if the request includes one. */
-  async claim(requests: readonly ClaimRequest[], timeoutMs: number): Promise<Array<Outcome<ClaimResult>>> {
+  async claim(
+    requests: readonly ClaimRequest[],
+    timeoutMs: number,
+  ): Promise<Array<StoreOutcome<ClaimResult>>> {
     const converted = this.convert(requests, rowClaimOf);
     const rows = converted instanceof Promise ? await converted : converted;
     const results = await this.run('claim', rows, timeoutMs, (batch) =>
@@ -176,7 +179,7 @@ export class WorkerStore {
   }
 
   /** Persists each worker's state, provided that the requester still has the claim. */
-  async save(requests: readonly SaveRequest[], timeoutMs: number): Promise<Array<Outcome<WriteResult>>> {
+  async save(requests: readonly SaveRequest[], timeoutMs: number): Promise<Array<StoreOutcome<WriteResult>>> {
     const rows = await this.convert(requests, rowSaveOf);
     const results = await this.run('save', rows, timeoutMs, (batch) =>
       this.backend.save(this.cluster, batch),
@@ -185,7 +188,10 @@ export class WorkerStore {
   }
 
   /** Deletes the rows of unregistered workers. */
-  async remove(requests: readonly RemoveRequest[], timeoutMs: number): Promise<Array<Outcome<WriteResult>>> {
+  async remove(
+    requests: readonly RemoveRequest[],
+    timeoutMs: number,
+  ): Promise<Array<StoreOutcome<WriteResult>>> {
     const results = await this.run('remove', requests, timeoutMs, (batch) =>
       this.backend.remove(this.cluster, batch),
     );
@@ -193,7 +199,10 @@ export class WorkerStore {
   }
 
   /** Returns each name's stored row, or `undefined` if it has none. */
-  async find(names: readonly string[], timeoutMs: number): Promise<Array<Outcome<StoredWorker | undefined>>> {
+  async find(
+    names: readonly string[],
+    timeoutMs: number,
+  ): Promise<Array<StoreOutcome<StoredWorker | undefined>>> {
     const requests = names.map((name) => ({ name }));
     const find = (batch: ReadonlyArray<{ readonly name: string }>) =>
       this.backend.find(
@@ -223,7 +232,7 @@ export class WorkerStore {
     names: readonly string[],
     { withState }: { readonly withState: boolean },
     timeoutMs: number,
-  ): Promise<Array<Outcome<WorkerRecord | undefined>>> {
+  ): Promise<Array<StoreOutcome<WorkerRecord | undefined>>> {
     const requests = names.map((name) => ({ name }));
     const rows = await this.run('find', requests, timeoutMs, (batch) =>
       this.backend.read(
@@ -236,7 +245,7 @@ export class WorkerStore {
   }
 
   /** Sets or clears the time at which each worker fell asleep. */
-  async mark(requests: readonly MarkRequest[], timeoutMs: number): Promise<Array<Outcome<WriteResult>>> {
+  async mark(requests: readonly MarkRequest[], timeoutMs: number): Promise<Array<StoreOutcome<WriteResult>>> {
     const marks = await this.convert(requests, ({ record, asleepSince }) => {
       const { name, fence, node, revision, answers } = record;
       return {
@@ -251,22 +260,6 @@ export class WorkerStore {
       this.backend.mark(this.cluster, batch),
     );
     return this.convert(results, unlessFailed(writeResultOf));
-  }
-
-  /** Returns each worker's reminders. A row that can't be read yields an empty array. */
-  async reminders(
-    names: readonly string[],
-    timeoutMs: number,
-  ): Promise<ReadonlyArray<readonly SavedReminder[]>> {
-    const requests = names.map((name) => ({ name }));
-    const read = (batch: ReadonlyArray<{ readonly name: string }>) =>
-      this.backend.reminders(
-        this.cluster,
-        batch.map(({ name }) => name),
-      );
-    return this.convert(await this.run('find', requests, timeoutMs, read), (column) =>
-      column instanceof StoreError ? [] : remindersOfColumn(column),
-    );
   }
 
   /**
@@ -306,7 +299,7 @@ export class WorkerStore {
     requests: readonly Q[],
     timeoutMs: number,
     send: (batch: readonly Q[]) => Promise<R[]>,
-  ): Promise<Array<Outcome<R>>> {
+  ): Promise<Array<StoreOutcome<R>>> {
     const { backend, runner } = this;
     let deadline = this.runtime.now() + timeoutMs;
     const errorOf = (batch: readonly Q[], cause: unknown, failure: StoreFailure): StoreError =>
@@ -317,7 +310,7 @@ export class WorkerStore {
         cause,
         failure,
       );
-    const outcomes: Array<Outcome<R>> = [];
+    const outcomes: Array<StoreOutcome<R>> = [];
     const batches = [...batchesOf(requests)];
     for (let batch = batches.shift(); batch; batch = batches.shift()) {
       const sent = batch;
@@ -343,7 +336,7 @@ function isLocked(result: unknown): boolean {
   return (result as Partial<RowResult> | null | undefined)?.isLocked === true;
 }
 
-function unlessFailed<A, B>(convert: (value: A) => B): (outcome: Outcome<A>) => Outcome<B> {
+function unlessFailed<A, B>(convert: (value: A) => B): (outcome: StoreOutcome<A>) => StoreOutcome<B> {
   return (outcome) => (outcome instanceof StoreError ? outcome : convert(outcome));
 }
 
@@ -407,7 +400,7 @@ function recordOf(row: FullRow | undefined): WorkerRecord | undefined {
   return { ...workerOf(row)!, state, reminders, answers, asleepSince: asleepSinceOf(row, answers) };
 }
 
-function workerOf(row: Row | undefined): StoredWorker | undefined {
+function workerOf(row: StoreRow | undefined): StoredWorker | undefined {
   if (!row) return undefined;
   const { name, registration, type, args, groups, fence, node, revision, format } = row;
   return {

@@ -5,7 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate as nextTick, setTimeout as pause } from 'node:timers/promises';
 import { describeValue } from '../common/errors/describe-value.js';
 import { PromiseQueue } from '../common/runtime/promise-queue.js';
-import { MAX_BATCH_NAMES } from '../stores/index.js';
+import { MAX_BATCH_NAMES, remindersOfColumn, StoreError } from '../stores/index.js';
 import type { TestCalendar } from './test-calendar.js';
 import { SETTLE_TIMEOUT_MS, type TestNode } from './test-node.js';
 
@@ -151,7 +151,8 @@ export class TimeTravel {
       const names = await rows.due(limit, skip, SETTLE_TIMEOUT_MS);
       for (const name of names) {
         if (nodes.some(({ parts }) => parts.host.has(name))) continue;
-        const [reminders = []] = await rows.reminders([name], SETTLE_TIMEOUT_MS);
+        const [record] = await rows.read([name], { withState: false }, SETTLE_TIMEOUT_MS);
+        const reminders = record instanceof StoreError ? [] : remindersOfColumn(record?.reminders);
         const time = reminders.reduce((first, { due }) => Math.min(first, due.getTime()), Infinity);
         times.add(time);
         if (time > now) return [...times];

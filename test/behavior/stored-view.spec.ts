@@ -31,7 +31,7 @@ async function withSleepingCarts() {
   await until(swarm, 'the carts are asleep', () =>
     CARTS.every((name) => kernel.explain(name).node === undefined),
   );
-  return { swarm, runtime, recorder, register, view: new LiveSwarmView({ kernel }, { runtime }) };
+  return { swarm, kernel, runtime, recorder, register, view: new LiveSwarmView({ kernel }, { runtime }) };
 }
 
 describe('the view of sleeping workers', () => {
@@ -46,6 +46,21 @@ describe('the view of sleeping workers', () => {
     expect(verdict(overview)).toBe('The cluster is healthy');
     expect(await swarm.settle(view.name('item-0'))).toMatchObject({ status: 'asleep' });
     expect(recorder.begun).toHaveLength(CARTS.length);
+  });
+
+  it.each(['due', 'read'] as const)("doesn't count a failed %s of reminders as an outage", async (method) => {
+    const { swarm, kernel } = await withSleepingCarts();
+    const due = vi.spyOn(WorkerStore.prototype, 'due');
+    // The node's own poll for due reminders looks only a moment ahead.
+    due.mockImplementation(async (at) => {
+      if (at < Date.UTC(9999, 0)) return [];
+      if (method === 'due') throw new Error('permission denied');
+      return ['item-0'];
+    });
+    const read = vi.spyOn(WorkerStore.prototype, 'read').mockRejectedValue(new Error('permission denied'));
+    onTestFinished(() => [due, read].forEach((spy) => spy.mockRestore()));
+    await expect(swarm.settle(kernel.pendingReminders().inStore())).rejects.toThrow('permission denied');
+    expect(kernel.vitals().store).toMatchObject({ outage: undefined });
   });
 
   it('pages through them together with the running workers, in name order', async () => {

@@ -9,7 +9,7 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import * as current from '../../lib/index.js';
 import { REMINDERS } from '../../lib/stores/index.js';
 import { sqliteStore } from '../../lib/stores/sqlite-store.js';
-import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from '../e2e/stores/support/contract.js';
+import { encoded, firstClaim, nodeStore, TIMEOUT_MS, remindersOf } from '../e2e/stores/support/contract.js';
 import { openSqlite } from '../e2e/stores/support/open-sqlite.mjs';
 import { freePort } from '../support/free-port.js';
 import { releasedModule } from './released-build.js';
@@ -117,7 +117,7 @@ it('runs reminders with every new field after a rollback to 0.2.0, and drops the
     discovery: [],
     store: releasedSqlite.sqliteStore(database),
   });
-  await vi.waitUntil(async () => (await store.reminders(['alarm'], TIMEOUT_MS))[0]!.length === 0, 30_000);
+  await vi.waitUntil(async () => (await remindersOf(store, ['alarm']))[0]!.length === 0, 30_000);
   const rung = await app.get(released.SwarmRegistry).call('alarm', 'show');
   expect([rung, errors]).toEqual([['ancient', 'interval', 'cron', 'retry', 'crash'], []]);
 });

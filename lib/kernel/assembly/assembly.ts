@@ -451,11 +451,11 @@ export function assemble(
     quorumReplicas,
     stored: storeSaver,
   });
-  const pendingReminders = new PendingReminders({ runtime, rows, host, isStored, stored: store });
   const storedWorkers =
     workerStore &&
     store &&
     new StoredWorkers({ runtime, logger: limitedLogger, index, connection: store, store: workerStore });
+  const pendingReminders = new PendingReminders({ runtime, rows, host, isStored, storedWorkers });
   const workerList = new WorkerList({ self: self.id, clock, index, nameSearch, host, storedWorkers });
   const shared: RegistrationParts = {
     self: self.id,

@@ -1,9 +1,9 @@
 // Lists upcoming reminders for monitoring. Reminders of stored workers, including sleeping ones, come from
 // the store. All others come from the worker's host.
-import type { StoreConnection } from '../durability/store-connection.js';
+import type { StoredWorkers } from '../durability/stored-workers.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
-import { type SavedReminder, MAX_BATCH_NAMES } from '../../stores/index.js';
+import { type SavedReminder, MAX_BATCH_NAMES, remindersOfColumn } from '../../stores/index.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 
@@ -35,7 +35,7 @@ export interface PendingRemindersParts {
   readonly host: WorkerHost;
   /** Returns true if the type's state is persisted to a store. */
   readonly isStored: (type: string) => boolean;
-  readonly stored: Pick<StoreConnection, 'due' | 'reminders'> | undefined;
+  readonly storedWorkers: Pick<StoredWorkers, 'due' | 'records'> | undefined;
 }
 
 export class PendingReminders {
@@ -67,29 +67,26 @@ export class PendingReminders {
   /**
    * Lists the reminders in the store. Resolves to `undefined` if there is no store.
    *
-   * @throws StoreError
+   * @throws NoNodeAvailableError if the store fails
    */
   async inStore(): Promise<PendingReminderList | undefined> {
-    const { stored } = this.parts;
-    if (!stored) return undefined;
-    const [names, soon] = await Promise.all([
-      stored.due(ANY_TIME - this.parts.runtime.calendar.wallClock(), 0),
-      stored.due(HOUR_MS, 0),
-    ]);
-    const first = names.slice(0, SHOWN);
-    const reminders = await stored.reminders(first);
-    const next = first.flatMap((name, index) => listOf(name, reminders[index] ?? []));
+    const { storedWorkers, runtime } = this.parts;
+    if (!storedWorkers) return undefined;
+    const names = await storedWorkers.due(ANY_TIME);
+    const soon = await storedWorkers.due(runtime.calendar.wallClock() + HOUR_MS);
+    const records = await storedWorkers.records(names.slice(0, SHOWN));
+    const next = records.flatMap(({ name, reminders }) => listOf(name, remindersOfColumn(reminders)));
     return { next: earliest(next), withinHour: soon.length, hasMore: soon.length >= MAX_BATCH_NAMES };
   }
 
   /**
    * Reads a sleeping worker's reminders from the store, earliest first.
    *
-   * @throws StoreError
+   * @throws NoNodeAvailableError if the store fails
    */
   async ofSleeping(name: string): Promise<readonly PendingReminder[]> {
-    const [reminders = []] = (await this.parts.stored?.reminders([name])) ?? [];
-    return listOf(name, reminders);
+    const [record] = (await this.parts.storedWorkers?.records([name])) ?? [];
+    return listOf(name, remindersOfColumn(record?.reminders));
   }
 }
 

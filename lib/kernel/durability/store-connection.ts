@@ -8,8 +8,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import {
   type ClaimRequest,
   type ClaimResult,
-  type SavedReminder,
-  type Outcome,
+  type StoreOutcome,
   type RemoveRequest,
   type SaveRequest,
   STATEMENT_TIMEOUT_MS,
@@ -135,22 +134,13 @@ export class StoreConnection implements StoreStatus {
   }
 
   /**
-   * Returns the stored reminders of each name.
-   *
-   * @throws StoreError
-   */
-  reminders(names: readonly string[]): Promise<ReadonlyArray<readonly SavedReminder[]>> {
-    return this.observed('find', this.store.reminders(names, STATEMENT_TIMEOUT_MS));
-  }
-
-  /**
    * Creates a queue that batches requests into statements.
    *
    * @param provesAvailability returns true if a successful statement shows that the store is working
    */
   private coalesced<Q extends { readonly name: string }, R>(
     operation: StatementKind,
-    send: (requests: readonly Q[]) => Promise<Array<Outcome<R>>>,
+    send: (requests: readonly Q[]) => Promise<Array<StoreOutcome<R>>>,
     provesAvailability = (): boolean => false,
   ): StoreRequests<Q, R> {
     return new StoreRequests<Q, R>(this.parts.runtime, async (requests) => {

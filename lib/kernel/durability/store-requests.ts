@@ -1,7 +1,7 @@
 // Batches many workers' store requests into a few database statements.
 import { jitteredDelay, backoffMs } from '../../common/runtime/backoff.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import { type Outcome, STATEMENT_TIMEOUT_MS, StoreError } from '../../stores/index.js';
+import { type StoreOutcome, STATEMENT_TIMEOUT_MS, StoreError } from '../../stores/index.js';
 
 /**
  * Maximum number of concurrent statements. While the database writes one statement to disk, it can process
@@ -31,7 +31,7 @@ export class StoreRequests<Q, R> {
   constructor(
     private readonly runtime: Runtime,
     /** Returns one outcome per request, in the order of the requests. */
-    private readonly send: (requests: readonly Q[]) => Promise<ReadonlyArray<Outcome<R>>>,
+    private readonly send: (requests: readonly Q[]) => Promise<ReadonlyArray<StoreOutcome<R>>>,
   ) {}
 
   /**
@@ -58,7 +58,7 @@ export class StoreRequests<Q, R> {
       try {
         const outcomes = await this.send(batch.map(({ request }) => request));
         for (const [index, waiting] of batch.entries()) {
-          const outcome = outcomes[index] as Outcome<R>;
+          const outcome = outcomes[index] as StoreOutcome<R>;
           if (outcome instanceof StoreError) void this.requestFailed(waiting, outcome);
           else waiting.resolve(outcome);
         }

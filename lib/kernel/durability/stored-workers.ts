@@ -66,7 +66,7 @@ export interface StoredWorkersParts {
   readonly logger: KernelLogger;
   readonly index: Pick<RegistryIndex, 'get'>;
   readonly connection: Pick<StoreStatus, 'outage'>;
-  readonly store: Pick<WorkerStore, 'scansInOrder' | 'scan' | 'find' | 'read' | 'mark' | 'remove'>;
+  readonly store: Pick<WorkerStore, 'scansInOrder' | 'scan' | 'due' | 'find' | 'read' | 'mark' | 'remove'>;
 }
 
 /** Every method rejects with `NoNodeAvailableError` if the store fails, and does so immediately during a known outage. */
@@ -79,6 +79,11 @@ export class StoredWorkers {
   /** Returns a page of the stored rows, whether their workers are running or asleep. */
   scan(request: ScanRequest, timeoutMs = STATEMENT_TIMEOUT_MS): Promise<ScanPage> {
     return this.run(timeoutMs, (leftMs) => this.parts.store.scan(request, leftMs));
+  }
+
+  /** Returns the first page of the names with a reminder that is due by `at`, in milliseconds since the Unix epoch. */
+  due(at: number): Promise<string[]> {
+    return this.run(MONITORING_TIMEOUT_MS, (leftMs) => this.parts.store.due(at, 0, leftMs));
   }
 
   /** Returns the type in each name's row, or `undefined` if the name has no readable row. */

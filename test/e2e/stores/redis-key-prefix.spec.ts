@@ -6,7 +6,7 @@ import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
 import { redisStore } from '../../../lib/stores/redis-store.js';
 import type { StoreBackend } from '../../../lib/stores/store-backend.js';
 import { releasedModule } from '../../released/released-build.js';
-import { encoded, type NodeStore, nodeStore, TIMEOUT_MS } from './support/contract.js';
+import { encoded, type NodeStore, nodeStore, remindersOf, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { scanned } from './support/scan-contract.js';
@@ -65,7 +65,7 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
       const node = currentNode(after, { enableAutoPipelining: true });
       expect(await due(node)).toEqual(['cart']);
       expect(await scanned(node, { limit: 1 })).toEqual(['cart']);
-      expect(await node.reminders(['cart'], TIMEOUT_MS)).toMatchObject([[{ due: new Date(5) }]]);
+      expect(await remindersOf(node, ['cart'])).toMatchObject([[{ due: new Date(5) }]]);
       expect(await stateOf(node, 'cart')).toEqual(state);
     });
 

@@ -10,7 +10,7 @@ import { redisStore } from '../../../lib/stores/redis-store.js';
 import { type StateStore } from '../../../lib/stores/index.js';
 import type { StoreBackend } from '../../../lib/stores/store-backend.js';
 import { freePort } from '../../support/free-port.js';
-import { encoded, nodeStore, TIMEOUT_MS } from './support/contract.js';
+import { encoded, nodeStore, remindersOf, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectMarks, scanned } from './support/scan-contract.js';
@@ -62,7 +62,7 @@ async function expectWorking(store: StateStore, cluster: string): Promise<void> 
   await firstSave(node, 'cart', state);
   expect(await stateOf(node, 'cart')).toEqual(state);
   expect(await node.due(5, 0, TIMEOUT_MS)).toEqual(['cart']);
-  expect(await node.reminders(['cart'], TIMEOUT_MS)).toMatchObject([[{ due: new Date(5) }]]);
+  expect(await remindersOf(node, ['cart'])).toMatchObject([[{ due: new Date(5) }]]);
   expect(await scanned(node, { prefix: 'cart' })).toContain('cart');
   await expectMarks(store, `${cluster}-${++markedClusters}`);
   await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS);

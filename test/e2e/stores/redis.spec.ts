@@ -141,7 +141,6 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
       expect(store.isRowError(error)).toBe(true);
     }
     expect(await isRowErrorOf(store, store.find('shop', [good, bad]))).toBe(true);
-    expect(await store.reminders('shop', [good, bad])).toEqual([null, null]);
     expect(await stateOf(nodeStore(store), good)).toBe('first');
   });
 

@@ -6,10 +6,7 @@ import type { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runti
 const LONGEST_WAY_MS = 3;
 const REFUSED_AFTER_MS = 1;
 
-type Rows = Pick<
-  StoreBackend,
-  'claim' | 'save' | 'remove' | 'find' | 'due' | 'reminders' | 'scan' | 'read' | 'mark'
->;
+type Rows = Pick<StoreBackend, 'claim' | 'save' | 'remove' | 'find' | 'due' | 'scan' | 'read' | 'mark'>;
 
 /** A database shared by all nodes in a simulated cluster. It survives their crashes. */
 export class SimulatedDatabase {
@@ -85,7 +82,6 @@ class CrashingRows implements Rows {
   private readonly undo: Array<() => void> = [];
   readonly find = this.rows.find.bind(this.rows);
   readonly due = this.rows.due.bind(this.rows);
-  readonly reminders = this.rows.reminders.bind(this.rows);
   readonly scan = this.rows.scan.bind(this.rows);
   readonly read = this.rows.read.bind(this.rows);
 
@@ -163,10 +159,6 @@ class SimulatedClient extends StoreBackend {
 
   due(...request: Parameters<Rows['due']>): ReturnType<Rows['due']> {
     return this.run((rows) => rows.due(...request));
-  }
-
-  reminders(...request: Parameters<Rows['reminders']>): ReturnType<Rows['reminders']> {
-    return this.run((rows) => rows.reminders(...request));
   }
 
   scan(...request: Parameters<Rows['scan']>): ReturnType<Rows['scan']> {

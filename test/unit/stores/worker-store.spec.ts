@@ -37,7 +37,6 @@ class ScriptedDatabase extends StoreBackend {
   remove = this.claim;
   find = this.claim;
   due = this.claim;
-  reminders = this.claim;
   scan = this.claim;
   read = this.claim;
   mark = this.claim;

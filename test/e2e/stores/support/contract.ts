@@ -8,7 +8,13 @@ import type {
   StateStore,
   StoredRegistration,
 } from '../../../../lib/stores/index.js';
-import { RECORDS, REMINDERS, StoreError, WorkerStore } from '../../../../lib/stores/index.js';
+import {
+  RECORDS,
+  REMINDERS,
+  remindersOfColumn,
+  StoreError,
+  WorkerStore,
+} from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/readable-payload.js';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
@@ -55,6 +61,15 @@ export function nodeStore(store: StateStore, cluster = 'shop'): NodeStore {
 
 export function registrationOf(name: string): StoredRegistration {
   return { registration: `r-${name}`, type: 'Cart', args: encoded({ of: name }), groups: [] };
+}
+
+/** Reads the stored reminders of each name. */
+export async function remindersOf(
+  store: NodeStore,
+  names: readonly string[],
+): Promise<Array<readonly unknown[]>> {
+  const records = await store.read(names, { withState: false }, TIMEOUT_MS);
+  return records.map((record) => remindersOfColumn(record?.reminders));
 }
 
 /** Returns a claim that inserts a new name. */
@@ -258,7 +273,7 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       const state = encoded({ [REMINDERS]: [reminder] });
       await own.save([{ name, fence: 1, node: 'a', revision: 1, state }], TIMEOUT_MS);
       expect(await own.due(Date.now(), 0, TIMEOUT_MS)).toEqual([name]);
-      expect(await own.reminders([name], TIMEOUT_MS)).toEqual([[reminder]]);
+      expect(await remindersOf(own, [name])).toEqual([[reminder]]);
     });
 
     it('saves reminders with the state, and lists the names that have one due', async () => {
@@ -285,7 +300,7 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
         [early, late],
         [late],
       ]);
-      expect(await own.reminders([none, late, 'nobody'], TIMEOUT_MS)).toEqual([
+      expect(await remindersOf(own, [none, late, 'nobody'])).toEqual([
         [],
         [reminder(at(9)), reminder(at(5))],
         [],
