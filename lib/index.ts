@@ -109,10 +109,14 @@ export type {
 } from './nest/options/swarm-options.js';
 export type { Address } from './protocol/node-info.js';
 export type { TransportSnapshot } from './protocol/transport.interface.js';
-export { HandoffDecision, ignore, restart, resume } from './kernel/workers/handoff-decision.js';
-export type { OnWorkerStart } from './kernel/workers/on-worker-start.interface.js';
-export type { RestartPolicy } from './kernel/workers/restart-policy.js';
-export { SwarmContext } from './kernel/workers/swarm-context.js';
-export { WorkerContext } from './kernel/workers/worker-context.js';
-export type { PendingReminder, ReminderSchedule, ReminderTime } from './kernel/workers/reminder-time.js';
-export { DieReason } from './kernel/workers/worker-definition.interface.js';
+export { HandoffDecision, ignore, restart, resume } from './kernel/workers/api/handoff-decision.js';
+export type { OnWorkerStart } from './kernel/workers/api/on-worker-start.interface.js';
+export type { RestartPolicy } from './kernel/workers/api/restart-policy.js';
+export { SwarmContext } from './kernel/workers/api/swarm-context.js';
+export { WorkerContext } from './kernel/workers/api/worker-context.js';
+export type {
+  PendingReminder,
+  ReminderSchedule,
+  ReminderTime,
+} from './kernel/workers/api/reminder-time.interface.js';
+export { DieReason } from './kernel/workers/api/worker-definition.interface.js';

@@ -8,7 +8,7 @@ import { timeOfStamp } from '../common/runtime/hybrid-logical-clock.js';
 import { NodeRuntime } from '../common/runtime/node-runtime.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import type { KernelHolder } from '../nest/services/kernel-holder.js';
-import { assertName } from '../kernel/workers/name-rules.js';
+import { assertName } from '../kernel/workers/api/name-rules.js';
 import { Activity } from './activity.js';
 import type { ActivityView } from './activity-view.interface.js';
 import { EventFeed } from './event-feed.js';

@@ -1,6 +1,6 @@
 import { defer } from 'rxjs';
 import type { Kernel, RegistryRow, RowFilter } from '../kernel/assembly/kernel.interface.js';
-import type { WorkerDefinition } from '../kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../kernel/workers/api/worker-definition.interface.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import { LastingSubscriptions } from './lasting-subscriptions.js';
 

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { type DistributionStrategy, staticQuorumRing } from '../../lib/kernel/distribution/index.js';
 import type { SwarmEvent } from '../../lib/common/events/index.js';
 import { healthOf } from '../../lib/nest/monitoring/health.js';
-import type { WorkerDefinition } from '../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../lib/kernel/workers/api/worker-definition.interface.js';
 import { SimulatedSwarm, type SimulatedNode } from '../simulation/harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 12 }, (_, index) => `name-${index}`);

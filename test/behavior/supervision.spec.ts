@@ -1,7 +1,7 @@
 // Tests what happens to workers that fail. Elixir's swarm has no supervision, so its users had to build their
 // own.
 import { describe, expect, it } from 'vitest';
-import { type Supervision } from '../../lib/kernel/workers/worker-definition.interface.js';
+import { type Supervision } from '../../lib/kernel/workers/api/worker-definition.interface.js';
 import { type SimulatedNode, SimulatedSwarm } from '../simulation/harness/simulated-swarm.js';
 import { Recorder } from './support/recorded-workers.js';
 import { seeds } from '../support/seeds.js';

@@ -106,11 +106,11 @@ it('lists every source folder in docs/architecture.md', () => {
   const foldersIn = (path: string): string[] =>
     readdirSync(`${root}lib/${path}`, { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
-      .flatMap(({ name }) =>
-        path === '' && ['common', 'kernel', 'nest'].includes(name)
-          ? foldersIn(`${name}/`)
-          : `${path}${name}/`,
-      );
+      .map(({ name }) => `${path}${name}/`)
+      .flatMap((folder) => {
+        if (['common/', 'kernel/', 'nest/'].includes(folder)) return foldersIn(folder);
+        return folder === 'kernel/workers/' ? [folder, ...foldersIn(folder)] : folder;
+      });
   const told = tableRows('docs/architecture.md', 'folder').map(([name]) => name);
   expect(told.sort()).toEqual(foldersIn('').sort());
 });

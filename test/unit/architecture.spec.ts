@@ -12,7 +12,8 @@ const LAYERS = Array.from(
 );
 
 function layerOf(path: string): string {
-  return LAYERS.find((layer) => path.startsWith(join(layer, sep))) ?? dirname(path);
+  const around = LAYERS.filter((layer) => path.startsWith(join(layer, sep)));
+  return around.toSorted((one, other) => other.length - one.length)[0] ?? dirname(path);
 }
 
 interface Source {
@@ -97,15 +98,16 @@ describe('what Nest does not document', () => {
 });
 
 describe('the kernel', () => {
-  const kernel = sources.filter(({ layer }) => layer.startsWith('kernel/') && layer !== 'kernel/workers');
+  const kernel = sources
+    .filter(({ layer }) => layer.startsWith('kernel/'))
+    .map(({ path, text }) => ({ path, text: text.replaceAll(/^ *(\/\/|\/?\*).*$/gm, '') }));
 
-  it('knows nothing of Nest, nor do workers', () => {
-    const without = sources.filter(({ layer }) => layer.startsWith('kernel/'));
-    expect(without.filter(({ text }) => text.includes("from '@nestjs/")).map(({ path }) => path)).toEqual([]);
+  it('knows nothing of Nest', () => {
+    expect(kernel.filter(({ text }) => text.includes("from '@nestjs/")).map(({ path }) => path)).toEqual([]);
   });
 
   it.each([
-    ['time', /\b(Date\.now|performance\.now|new Date|process\.hrtime)\b/],
+    ['time', /\b(Date\.now|performance\.now|new Date(?!\([^)])|process\.hrtime)\b/],
     ['timers', /\b(setTimeout|setInterval|setImmediate|nextTick|queueMicrotask)\b/],
     ['randomness', /\b(Math\.random|randomBytes|randomUUID)\b/],
     ['sockets', /from 'node:(net|tls|dgram|http)'/],

@@ -12,11 +12,16 @@ import { appendItem, type LinkedItem, removeItem, LinkedList } from '../../commo
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import { ScopedRuntime } from '../../common/runtime/scoped-runtime.js';
 import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
-import { scopeStorage } from '../workers/call-scope.js';
-import type { WorkerDefinition } from '../workers/worker-definition.interface.js';
+import { scopeStorage } from '../workers/handlers/call-scope.js';
+import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
 import { assemble, type Assembly } from './assembly.js';
 import { DeploymentWarnings } from './deployment-warnings.js';
-import { EventLog } from '../../common/events/index.js';
+import {
+  EventLog,
+  type RegistryEvent,
+  type SwarmEvent,
+  type SwarmEventContent,
+} from '../../common/events/index.js';
 import type { KernelOptions } from './kernel-options.js';
 import type { KernelParts } from './kernel-parts.js';
 import { interruptedCallError } from '../messaging/reply-codec.js';
@@ -27,7 +32,6 @@ import type { PlacementExplanation } from './placement-explanation.interface.js'
 import { eachProvider, isolatedProvider } from './each-provider.js';
 import type { QueryHandler } from './queries.js';
 import { snapshotOf, toSwarmNode, pendingWorkOf } from './snapshot.js';
-import type { RegistryEvent, SwarmEvent, SwarmEventContent } from '../../common/events/index.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
 import type { FoundNames, NameQuery } from '../tracker/name-search.js';
 import type { PendingReminders } from './pending-reminders.js';

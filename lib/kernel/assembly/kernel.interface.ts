@@ -1,6 +1,6 @@
 import type { RegistryEvent, SwarmEvent, SwarmEventContent } from '../../common/events/index.js';
 import type { OutgoingCall, WorkerStarter } from '../messaging/outgoing-call.js';
-import type { WorkerDefinition } from '../workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
 import type { StoredWorkers } from '../durability/stored-workers.js';
 import type { ListQuery, WorkerPage } from './worker-list.js';
 import type { DrainReport } from '../handoff/drain-report.js';

@@ -9,7 +9,7 @@ import { FrameKind, protocolHasFrame, type QueryAnswerFrame, type QueryFrame } f
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import { NotHandledError } from '../workers/not-handled.error.js';
+import { NotHandledError } from '../workers/api/not-handled.error.js';
 
 /**
  * The size limit for a query or reply. Replies have a bounded number of items, so only a bug could exceed it.

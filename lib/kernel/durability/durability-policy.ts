@@ -1,5 +1,5 @@
 // Decides where the state of a worker type is saved. A store takes precedence over replicas.
-import { alwaysHasState } from '../workers/worker-definition.interface.js';
+import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 import type { QuorumReplicas } from './quorum-replicas.js';
 

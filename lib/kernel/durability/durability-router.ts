@@ -7,7 +7,7 @@ import { protocolHas } from '../../protocol/versions.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
-import type { SavedStateSource } from '../workers/durable-state.js';
+import type { SavedStateSource } from '../workers/state/durable-state.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
 import type { QuorumReplicas } from './quorum-replicas.js';
 import type { ReplicaRecovery } from './replica-recovery.js';

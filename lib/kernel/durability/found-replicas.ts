@@ -5,8 +5,8 @@ import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import type { FailedNode } from '../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
-import { compareLineages, readLineage } from '../workers/lineage.js';
-import { lineageTextOf } from '../workers/record-format.js';
+import { compareLineages, readLineage } from '../workers/state/lineage.js';
+import { lineageTextOf } from '../workers/state/record-format.js';
 
 export interface FoundReplica {
   readonly fence: number;

@@ -23,7 +23,7 @@ import type { OwnRows } from '../tracker/own-rows.js';
 import type { OwnStream } from '../tracker/own-stream.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
-import type { SavedStateSource } from '../workers/durable-state.js';
+import type { SavedStateSource } from '../workers/state/durable-state.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 import { ReplicaWindow, type SaveEnd } from './replica-window.js';
 import type { ReplicaNodeChoice } from './replica-node-choice.js';

@@ -14,8 +14,8 @@ import { type ClaimRequest, type StoredWorker, StoreError } from '../../stores/i
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { Row } from '../tracker/row.js';
 import type { Tombstones } from '../tracker/tombstones.js';
-import type { SavedStateSource } from '../workers/durable-state.js';
-import { alwaysHasState } from '../workers/worker-definition.interface.js';
+import type { SavedStateSource } from '../workers/state/durable-state.js';
+import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
 import type { StoreConnection } from './store-connection.js';
 import type { Claimed, StoredNames } from './stored-names.js';

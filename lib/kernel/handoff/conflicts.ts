@@ -321,7 +321,7 @@ export class Conflicts {
     const isDiscarded = states.pausesSaving(row);
     if (isDiscarded && !state?.isSaved) state?.reject();
     const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
-    if (state?.lineage?.acknowledged.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
+    if (state?.lineage?.saved.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
       emit({ type: 'state-lost', name, workerType: type });
   }
 

@@ -3,7 +3,7 @@
 // that time out in the meantime report the cycle as the cause.
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
-import type { Message } from '../workers/message.js';
+import type { Message } from '../workers/mailbox/message.js';
 
 export interface CallCyclesParts {
   readonly runtime: Pick<Runtime, 'now'>;

@@ -1,7 +1,7 @@
 // Builds timeout errors that include any known cause, and computes how early to send them so that they arrive
 // in time.
 import { CallTimeoutError } from '../../common/errors/index.js';
-import type { Message } from '../workers/message.js';
+import type { Message } from '../workers/mailbox/message.js';
 import { describeCycle } from './call-cycles.js';
 
 /**

@@ -7,7 +7,7 @@ import type { Transport } from '../../protocol/transport.interface.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { CallObserver } from './call-observer.interface.js';
-import type { Body, Message, ReplyTarget } from '../workers/message.js';
+import type { Body, Message, ReplyTarget } from '../workers/mailbox/message.js';
 import { type ReplyCodec, NO_BODY, unsentReplyError } from './reply-codec.js';
 import { validForMs } from './reply-validity.js';
 import type { NewWorker, WorkerStarter } from './outgoing-call.js';

@@ -6,8 +6,7 @@ import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { type CancelFrame, FrameKind, protocolHasFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Transport } from '../../protocol/transport.interface.js';
-import { Cancellation } from '../workers/cancellation.js';
-import type { Message, ReplyTarget } from '../workers/message.js';
+import { Cancellation, type Message, type ReplyTarget } from '../workers/mailbox/message.js';
 
 export interface CancelableCallsParts {
   readonly runtime: Pick<Runtime, 'now'>;

@@ -2,7 +2,7 @@
 // produced under a lease is dropped if the lease could expire before it reaches the caller (guarantee P2).
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import type { Row } from '../tracker/row.js';
-import type { Body } from '../workers/message.js';
+import type { Body } from '../workers/mailbox/message.js';
 import { asSwarmError } from './wire-error.js';
 
 /** One member's result or error, as returned to the caller. */

@@ -8,7 +8,7 @@ import type { SendResult, Transport } from '../../protocol/transport.interface.j
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
-import { Message, type ReplyTarget } from '../workers/message.js';
+import { Message, type ReplyTarget } from '../workers/mailbox/message.js';
 
 /**
  * How long to wait for an ordering marker to reach a moved worker. After that, delayed messages are sent

@@ -5,8 +5,8 @@ import { MailboxFullError, type SwarmError } from '../../common/errors/index.js'
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
-import type { Message, MessageKeeper } from '../workers/message.js';
-import { WaitingBytes } from '../workers/waiting-bytes.js';
+import type { Message, MessageKeeper } from '../workers/mailbox/message.js';
+import { WaitingBytes } from '../workers/mailbox/waiting-bytes.js';
 import { earlyReplyMs, timeoutError } from './call-timeout.js';
 
 /**

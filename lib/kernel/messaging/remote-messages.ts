@@ -8,7 +8,7 @@ import { payloadSizeError } from '../../protocol/payload-limit.js';
 import type { SendResult, Transport } from '../../protocol/transport.interface.js';
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { Message, MessageKeeper } from '../workers/message.js';
+import type { Message, MessageKeeper } from '../workers/mailbox/message.js';
 import { NO_BODY } from './reply-codec.js';
 import { leaseExpiredError, validUntil } from './reply-validity.js';
 import { timeoutError } from './call-timeout.js';
@@ -17,7 +17,7 @@ import { SentRequests } from './sent-requests.js';
 import { asSwarmError, fromWireError } from './wire-error.js';
 import { protocolHas } from '../../protocol/versions.js';
 import { OutdatedHostError } from './outdated-host.error.js';
-import { NotHandledError } from '../workers/not-handled.error.js';
+import { NotHandledError } from '../workers/api/not-handled.error.js';
 
 export interface RemoteMessagesParts {
   readonly self: NodeId;

@@ -5,7 +5,7 @@ import type { WireError } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { PayloadCodec, PayloadRules } from '../../common/payload/payload.interface.js';
 import { payloadSizeError } from '../../protocol/payload-limit.js';
-import type { Body } from '../workers/message.js';
+import type { Body } from '../workers/mailbox/message.js';
 import { toWireError } from './wire-error.js';
 
 export const NO_BODY: Uint8Array = new Uint8Array(0);

@@ -7,8 +7,8 @@
 import { appendItem, type LinkedItem, LinkedList, removeItem } from '../../common/collections/linked-list.js';
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
-import type { Body, CallSender, CallTarget, Message, ReplyTarget } from '../workers/message.js';
-import { NotHandledError, wasNotHandled } from '../workers/not-handled.error.js';
+import type { Body, CallSender, CallTarget, Message, ReplyTarget } from '../workers/mailbox/message.js';
+import { NotHandledError, wasNotHandled } from '../workers/api/not-handled.error.js';
 import type { RetryableHandlers, RetryMode } from './retryable-handlers.js';
 
 /** The delay before the first retry, unless the worker's row changes sooner. It doubles with each retry. */

@@ -27,9 +27,9 @@ import {
 import { Envelope, Header } from '../../protocol/envelope.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { PayloadRules } from '../../common/payload/payload.interface.js';
-import { sendWhenSaved } from '../workers/call-scope.js';
-import { type Body, Message, type MessageContent, type ReplyTarget } from '../workers/message.js';
-import { NotHandledError } from '../workers/not-handled.error.js';
+import { sendWhenSaved } from '../workers/handlers/call-scope.js';
+import { type Body, Message, type MessageContent, type ReplyTarget } from '../workers/mailbox/message.js';
+import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 import { ReplyCodec, interruptedCallError, NO_BODY } from './reply-codec.js';
 import { CallCycles } from './call-cycles.js';

@@ -26,7 +26,7 @@ import { httpFieldsOf } from '../../common/errors/remote.error.js';
 import { isErrorLike, messageOf, errorNameOf } from '../../common/errors/thrown.js';
 import type { WireError } from '../../protocol/frame.js';
 import type { RefFactory } from '../../common/payload/payload.interface.js';
-import { NotHandledError } from '../workers/not-handled.error.js';
+import { NotHandledError } from '../workers/api/not-handled.error.js';
 
 type Details = Readonly<Record<string, unknown>>;
 

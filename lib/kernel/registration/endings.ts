@@ -6,10 +6,10 @@ import { type SwarmError, WorkerNotFoundError } from '../../common/errors/index.
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
-import { alwaysHasState, type DieReason } from '../workers/worker-definition.interface.js';
-import type { Message } from '../workers/message.js';
+import { alwaysHasState, type DieReason } from '../workers/api/worker-definition.interface.js';
+import type { Message } from '../workers/mailbox/message.js';
 import type { RegistrationParts } from './registration-parts.js';
-import { NotHandledError } from '../workers/not-handled.error.js';
+import { NotHandledError } from '../workers/api/not-handled.error.js';
 
 /**
  * The maximum time that a stopped worker's last replies are delayed while peers acknowledge that its name is

@@ -24,7 +24,7 @@ import {
 import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
 import type { StoredWorker } from '../../stores/index.js';
-import type { WorkerDefinition } from '../workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
 import type { Replication } from './replication.js';
 import type { Endings } from './endings.js';
 import {

@@ -22,7 +22,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import type { PayloadCodec, RefFactory } from '../../common/payload/payload.interface.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { IdleWaiters } from '../../common/runtime/idle-waiters.js';
-import type { Message } from '../workers/message.js';
+import type { Message } from '../workers/mailbox/message.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 
 /** The dependencies shared by the registration classes. */

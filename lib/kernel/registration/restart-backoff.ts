@@ -1,7 +1,7 @@
 // Counts the failures of local workers and computes their restart backoff. A worker that failed while running
 // is treated differently from one that failed to start, which may just be waiting for a resource to recover.
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { Supervision } from '../workers/worker-definition.interface.js';
+import type { Supervision } from '../workers/api/worker-definition.interface.js';
 
 /** The backoff before the first restart. Every backoff has ±50% jitter. */
 const FIRST_BACKOFF_MS = 100;

@@ -12,7 +12,7 @@ import {
   DEFAULT_SUPERVISION,
   type DieReason,
   type Supervision,
-} from '../workers/worker-definition.interface.js';
+} from '../workers/api/worker-definition.interface.js';
 import type { Endings } from './endings.js';
 import { RestartBackoff } from './restart-backoff.js';
 import { PendingRestarts } from './pending-restarts.js';

@@ -13,13 +13,13 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { payloadSizeError } from '../../protocol/payload-limit.js';
 import { weightOf, WINDOW_WEIGHT } from '../../protocol/stream-window.js';
 import { toWireError } from '../messaging/wire-error.js';
-import { NotHandledError } from '../workers/not-handled.error.js';
+import { NotHandledError } from '../workers/api/not-handled.error.js';
 import {
   bytesOfItem,
   type Channel,
   type ChannelListener,
   MAX_BUFFER_BYTES,
-} from '../workers/readers/channel.interface.js';
+} from '../workers/handlers/channel.interface.js';
 import { MAX_PER_NODE, type StreamParts } from './stream-parts.js';
 
 /** The maximum size of the items that are queued in all of a node's channels. */

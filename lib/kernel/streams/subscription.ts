@@ -13,7 +13,7 @@ import { runSliced } from '../../common/runtime/slices.js';
 import type { StreamEnd, StreamItem } from '../../protocol/frame.js';
 import { weightOf } from '../../protocol/stream-window.js';
 import type { WorkerStarter } from '../messaging/outgoing-call.js';
-import { MAX_BUFFER_BYTES } from '../workers/readers/channel.interface.js';
+import { MAX_BUFFER_BYTES } from '../workers/handlers/channel.interface.js';
 import type { ChannelReader, ChannelReaders } from './channel-readers.js';
 import { afterFailedRequest } from './retry-rule.js';
 import { SharedItem } from './shared-item.js';

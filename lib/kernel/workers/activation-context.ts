@@ -1,38 +1,12 @@
+import { NodeUnavailableError } from '../../common/errors/index.js';
 import { messageOf, inspectableError } from '../../common/errors/thrown.js';
-import type { EventLoopYielder } from '../../common/runtime/event-loop-yielder.js';
-import { assertName } from './name-rules.js';
-import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder-time.js';
-import { WorkerContext } from './worker-context.js';
-import type { Effect } from './stale-activation.js';
-import type { WorkerServices } from './worker-host.interface.js';
-
-/** What `ActivationContext` needs from its activation. */
-export interface ContextSource {
-  readonly name: string;
-  readonly fence: number;
-  readonly isEnded: boolean;
-  readonly isRestored: boolean;
-  /**
-   * Returns true if `fail()` and `stop()` can take effect now. Otherwise, the activation calls this context's
-   * `wake` method once the lease is regained.
-   */
-  mayEndItself(): boolean;
-  /** @throws NodeUnavailableError if the activation is stale */
-  assertMayAct(act: Effect, isDying: boolean): void;
-  save(): Promise<void>;
-  remind(pattern: string, when: ReminderTime | ReminderSchedule, data: unknown): void;
-  cancelReminder(pattern: string, key: string | undefined): void;
-  pendingReminders(): readonly PendingReminder[];
-  /**
-   * Handles `WorkerContext.fail()`. Calls `failWorker` immediately or, inside a reminder's handler, once the
-   * failed attempt is saved.
-   */
-  fail(error: Error, failWorker: () => void): void;
-  /** Returns the current time on the clock that reminders use. */
-  wallClock(): number;
-  readonly services: WorkerServices;
-  readonly eventLoopYielder: EventLoopYielder;
-}
+import { assertName } from './api/name-rules.js';
+import type { PendingReminder, ReminderSchedule, ReminderTime } from './api/reminder-time.interface.js';
+import { WorkerContext } from './api/worker-context.js';
+import type { ActivationInternals } from './activation-internals.interface.js';
+import { handlerFailure } from './handlers/handler-failure.js';
+import type { ActivationParts } from './handlers/hosted-type.js';
+import { ReadOnlyRun } from './readers/read-only-run.js';
 
 /** The `WorkerContext` of one activation. Its properties always reflect the activation's current values. */
 export class ActivationContext extends WorkerContext {
@@ -43,7 +17,7 @@ export class ActivationContext extends WorkerContext {
   /** The first `fail()` or `stop()` call made without a lease. It takes effect when the lease is regained. */
   private request: (() => void) | undefined;
 
-  constructor(private readonly source: ContextSource) {
+  constructor(private readonly source: ActivationInternals) {
     super();
   }
 
@@ -52,7 +26,7 @@ export class ActivationContext extends WorkerContext {
   }
 
   get node(): string {
-    return this.source.services.node;
+    return this.parts.services.node;
   }
 
   get fence(): number {
@@ -71,58 +45,92 @@ export class ActivationContext extends WorkerContext {
   }
 
   join(group: string): Promise<void> {
-    return this.source.eventLoopYielder.yieldIfDue(this.changeGroup(group, 'joinGroup'));
+    return this.parts.eventLoopYielder.yieldIfDue(this.changeGroup(group, 'joinGroup'));
   }
 
   leave(group: string): Promise<void> {
-    return this.source.eventLoopYielder.yieldIfDue(this.changeGroup(group, 'leaveGroup'));
+    return this.parts.eventLoopYielder.yieldIfDue(this.changeGroup(group, 'leaveGroup'));
   }
 
-  save(): Promise<void> {
-    return this.source.save();
+  async save(): Promise<void> {
+    const { source } = this;
+    this.assertWritable('save');
+    source.assertMayAct('change', false);
+    // For example, a leftover timer called save(). The next activation may be on this node and have newer
+    // state.
+    if (source.isEnded)
+      throw new NodeUnavailableError(
+        this.node,
+        `"${this.name}" has stopped on this node (${source.endReason})`,
+      );
+    const { fields } = source;
+    // During a move, the source node retains the state until this activation has saved it.
+    if (!fields?.durable || source.isArriving) return source.readers?.saved();
+    source.noteActivity();
+    return fields.save(fields.durable);
   }
 
   remind(pattern: string, when: ReminderTime | ReminderSchedule, data?: unknown): void {
-    this.source.remind(pattern, when, data);
+    this.assertWritable('remind');
+    if (!this.source.isEnded) this.source.ensureFields().remind(pattern, when, data);
   }
 
   cancelReminder(pattern: string, key?: string): void {
-    this.source.cancelReminder(pattern, key);
+    this.assertWritable('cancelReminder');
+    if (!this.source.isEnded) this.source.fields?.cancelReminder(pattern, key);
   }
 
   reminders(): readonly PendingReminder[] {
-    return this.source.pendingReminders();
+    return this.source.fields?.pendingReminders() ?? [];
   }
 
   now(): number {
-    return Math.floor(this.source.wallClock());
+    return Math.floor(this.parts.runtime.calendar.wallClock());
   }
 
   fail(error: Error): void {
     const inspectable = inspectableError(error);
     const failure =
       inspectable instanceof Error ? inspectable : new Error(messageOf(inspectable), { cause: inspectable });
-    this.source.fail(failure, () =>
-      this.requestEnd(() => this.source.services.failWorker(this.name, this.fence, failure)),
-    );
+    const { readers, fields, isEnded } = this.source;
+    if (isEnded) return;
+    const failWorker = (): void =>
+      this.requestEnd(() => this.parts.services.failWorker(this.name, this.fence, failure));
+    if (readers) readers.failure ??= handlerFailure(failure, this.parts).error;
+    if (fields) fields.fail(failure, failWorker);
+    else failWorker();
   }
 
   stop(): void {
-    this.requestEnd(() => this.source.services.stopWorker(this.name, this.fence));
+    this.requestEnd(() => this.parts.services.stopWorker(this.name, this.fence));
   }
 
   /** Runs a deferred `fail()` or `stop()` if the activation has regained its lease. */
   wake(): void {
     const { request } = this;
-    if (!request || this.source.isEnded || !this.source.mayEndItself()) return;
+    if (!request || this.source.isEnded || !this.hasLease()) return;
     this.request = undefined;
     request();
+  }
+
+  private get parts(): ActivationParts {
+    return this.source.hosted.parts;
+  }
+
+  /** If this returns false, the activation calls `wake` once the lease is regained. */
+  private hasLease(): boolean {
+    const { gate } = this.source.hosted;
+    return !gate.underLease || gate.admits(this.parts.runtime.now(), this.source);
+  }
+
+  private assertWritable(method: string): void {
+    if (this.source.readers) ReadOnlyRun.assertWritable(this.source, method);
   }
 
   private async changeGroup(group: string, how: 'joinGroup' | 'leaveGroup'): Promise<void> {
     this.source.assertMayAct('change', false);
     assertName('the group', group);
-    return this.source.services[how](group, this.name);
+    return this.parts.services[how](group, this.name);
   }
 
   private requestEnd(request: () => void): void {

@@ -1,27 +1,26 @@
 // Manages an activation's state, which consists of its state fields and reminders. Restores the state at
 // startup, and serializes it for moves, replicas, and the store.
-import type { SwarmError } from '../../common/errors/index.js';
+import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
-import { type ActingWorker, type CallScope, scopeStorage } from './call-scope.js';
-import { Checkpoint, logRollback } from './checkpoint.js';
-import { DurableState, type DurableStateOwner } from './durable-state.js';
-import { copyOfReply, EndedMessage, unsavedOutcome } from './ended-message.js';
-import { FieldSerializer, type SerializerOwner, type Snapshot } from './field-serializer.js';
-import type { Mailbox } from './mailbox.js';
-import type { Body, Message } from './message.js';
-import { ReminderAttempt } from './reminder-attempt.js';
-import { withoutMarker } from './reminder-retry.js';
-import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder-time.js';
-import { ReminderTurn } from './reminder-turn.js';
-import { Reminders, type RemindersOwner } from './reminders.js';
-import type { WorkerContext } from './worker-context.js';
-import type { ActivationReaders } from './readers/activation-readers.js';
-import { alwaysHasState, type DieReason, type HandlerEntry } from './worker-definition.interface.js';
+import { type CallScope, scopeStorage } from './handlers/call-scope.js';
+import { Checkpoint, logRollback, type RevertibleState } from './fields/checkpoint.js';
+import { DurableState, type DurableStateOwner } from './state/durable-state.js';
+import { copyOfReply, EndedMessage, unsavedOutcome } from './fields/ended-message.js';
+import { FieldSerializer, type Snapshot } from './fields/field-serializer.js';
+import type { Body, Message } from './mailbox/message.js';
+import { ReminderAttempt } from './reminders/reminder-attempt.js';
+import { withoutMarker } from './reminders/reminder-retry.js';
+import type { PendingReminder, ReminderSchedule, ReminderTime } from './api/reminder-time.interface.js';
+import { ReminderTurn } from './reminders/reminder-turn.js';
+import { Reminders } from './reminders/reminders.js';
+import { alwaysHasState, type HandlerEntry } from './api/worker-definition.interface.js';
 import type { ActivationSpec, PackedFields } from './worker-host.interface.js';
-import { CallRecords } from './call-records.js';
-import { splitRecords, withRecords } from './record-format.js';
-import { type Lineage, OwnLineage, readLineage } from './lineage.js';
+import { CallRecords } from './retries/call-records.js';
+import { splitRecords, withRecords } from './state/record-format.js';
+import { type Lineage, OwnLineage, readLineage } from './state/lineage.js';
+import type { OwningActivation } from './handlers/owning-activation.interface.js';
+import type { TurnState } from './reminders/turn-state.interface.js';
 
 /**
  * Maximum time that a `fail()` call in a reminder's handler waits for the handler to return and for the
@@ -29,25 +28,7 @@ import { type Lineage, OwnLineage, readLineage } from './lineage.js';
  */
 const FAIL_WITHIN_MS = 1_000;
 
-/** What `ActivationFields` needs from its activation. */
-export interface FieldsOwner extends RemindersOwner, SerializerOwner, ActingWorker {
-  readonly liveInstance: object | undefined;
-  readonly context: WorkerContext;
-  readonly mailbox: Pick<Mailbox, 'reminderStarts'>;
-  mayDispatch(now: number): boolean;
-  readonly fence: number;
-  readonly endReason: DieReason | undefined;
-  readonly isLastActivation: boolean;
-  readonly runsHandler: boolean;
-  isMidHandler: boolean;
-  readonly readers: Pick<ActivationReaders, 'stateSettled' | 'stateReplaced'> | undefined;
-  /** Called when the latest revision is saved and no state changes are waiting to be serialized. */
-  stateSaved(): void;
-  /** Replies to a message whose handler has finished. */
-  reply(message: Message, error: SwarmError | undefined, answer: Body | undefined): void;
-}
-
-export class ActivationFields implements DurableStateOwner {
+export class ActivationFields implements DurableStateOwner, RevertibleState, TurnState {
   /** The state's revision tracker. Set only if the state is replicated or persisted. */
   readonly durable: DurableState | undefined;
   readonly serializer: FieldSerializer;
@@ -73,7 +54,7 @@ export class ActivationFields implements DurableStateOwner {
    * serialized
    */
   constructor(
-    private readonly owner: FieldsOwner,
+    private readonly owner: OwningActivation,
     instance: object,
     spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'mayLackRecords'>,
   ) {
@@ -113,7 +94,7 @@ export class ActivationFields implements DurableStateOwner {
   }
 
   /** True if a `save()` from the calling code must wait, so that no revision holds half of a call that is retried. */
-  get defersSave(): boolean {
+  private get defersSave(): boolean {
     const { records, checkpoint } = this;
     if (!records) return false;
     return checkpoint ? !checkpoint.isInHandler : records.isOutsideHandler;
@@ -269,6 +250,44 @@ export class ActivationFields implements DurableStateOwner {
     return durable.handlerEnded(ended, owner.hosted.hasUnserializableFields || replay !== undefined);
   }
 
+  /** Saves the state for `WorkerContext.save()`. */
+  save(durable: DurableState): Promise<void> {
+    const { owner } = this;
+    const { hosted, name } = owner;
+    const isDeferred = this.defersSave;
+    if (!isDeferred) {
+      durable.capture(true);
+      this.setCheckpoint();
+    }
+    const queriesUpdated = isDeferred ? undefined : owner.readers?.saved();
+    const { runtime, saveTimeoutMs, services } = hosted.parts;
+    return new Promise((resolve, reject) => {
+      const failed = (why: string) => (): void =>
+        reject(
+          new NodeUnavailableError(
+            services.node,
+            `the state of "${name}" was not saved: ${services.storeFailureOf(name) ?? why}`,
+          ),
+        );
+      const timer = runtime.after(
+        saveTimeoutMs,
+        failed(`the save wasn't confirmed within ${saveTimeoutMs} ms`),
+      );
+      const ended = (settle: () => void) => (): void => {
+        timer.cancel();
+        settle();
+      };
+      const send = ended(() => {
+        durable.lineage?.changeConfirmed();
+        resolve(queriesUpdated);
+      });
+      const fail = ended(failed('the worker has stopped'));
+      if (!isDeferred) return durable.whenSaved(send, fail);
+      this.checkpoint?.addWaitingSave(reject);
+      return durable.afterRunningHandler({ send, fail, rolledBack: (error) => reject(error as Error) });
+    });
+  }
+
   /** See `WorkerContext.remind`. */
   remind(pattern: string, when: ReminderTime | ReminderSchedule, data: unknown): void {
     this.reminders.add(pattern, when, data);
@@ -309,14 +328,6 @@ export class ActivationFields implements DurableStateOwner {
     });
   }
 
-  async attempt(attempt: ReminderAttempt, now: number): Promise<void> {
-    const { attempts } = this.reminders;
-    this.owner.mailbox.reminderStarts(attempt.reminder);
-    attempts.add(attempt);
-    await attempt.run(now);
-    attempts.delete(attempt);
-  }
-
   /** See `WorkerHost.interruptReminders`. */
   interruptReminders(): void {
     const { durable, ownReminders } = this;
@@ -327,7 +338,6 @@ export class ActivationFields implements DurableStateOwner {
     for (const attempt of ownReminders.attempts) attempt.interrupt();
   }
 
-  /** Makes it possible to roll back the handler that runs in `scope`, until `closeCheckpoint()`. */
   openCheckpoint(scope: CallScope, fields: Snapshot | StateBytes | undefined, hasSaved = false): void {
     this.checkpoint = new Checkpoint(this.owner, this, scope, fields, hasSaved);
     this.ownReminders?.checkpoint();
@@ -335,18 +345,16 @@ export class ActivationFields implements DurableStateOwner {
   }
 
   /** Moves the running handler's checkpoint to the latest revision. Call it right after `DurableState.capture()`. */
-  setCheckpoint(hasSaved = true): void {
+  private setCheckpoint(hasSaved = true): void {
     if (this.checkpoint) this.openCheckpoint(this.checkpoint.scope, this.durable?.fields, hasSaved);
   }
 
-  /** Returns the finished handler's checkpoint. The handler's timers inherit its scope, but are never rolled back. */
   closeCheckpoint(): Checkpoint | undefined {
     const { checkpoint } = this;
     this.checkpoint = undefined;
     return checkpoint;
   }
 
-  /** Rolls the reminders back to the checkpoint. Returns the patterns of those that weren't the handler's changes. */
   rollBackReminders(): string[] {
     const patterns = [...(this.outsideReminders ?? [])];
     this.outsideReminders = undefined;

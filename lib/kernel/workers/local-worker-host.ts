@@ -15,16 +15,21 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { runSliced } from '../../common/runtime/slices.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import { Activation } from './activation.js';
-import type { ErrorListener } from './error-listener.js';
-import { FailureLog } from './failure-log.js';
-import { Gate } from './gate.js';
-import { DelayedReplies } from './delayed-replies.js';
-import type { SavedStateSource } from './durable-state.js';
-import type { ActivationParts, DispatchObserver, HandlerWrapper, HostedType } from './hosted-type.js';
-import { MailboxMemory } from './mailbox-memory.js';
-import { MailboxScheduler } from './mailbox-scheduler.js';
-import type { Message } from './message.js';
-import type { DieReason, WorkerDefinition } from './worker-definition.interface.js';
+import type { ErrorListener } from './handlers/error-listener.js';
+import { FailureLog } from './handlers/failure-log.js';
+import { LeaseGate } from './leases/lease-gate.js';
+import { LeasedReplies } from './leases/leased-replies.js';
+import type { SavedStateSource } from './state/durable-state.js';
+import type {
+  ActivationParts,
+  DispatchObserver,
+  HandlerWrapper,
+  HostedType,
+} from './handlers/hosted-type.js';
+import { MailboxMemory } from './mailbox/mailbox-memory.js';
+import { MailboxScheduler } from './mailbox/mailbox-scheduler.js';
+import type { Message } from './mailbox/message.js';
+import type { DieReason, WorkerDefinition } from './api/worker-definition.interface.js';
 import type {
   ActivationSpec,
   MailboxLength,
@@ -32,12 +37,12 @@ import type {
   PackedDecision,
   PackedFields,
   WorkerHost,
-  WorkerServices,
 } from './worker-host.interface.js';
-import { NotHandledError } from './not-handled.error.js';
+import type { WorkerServices } from './handlers/worker-services.interface.js';
+import { NotHandledError } from './api/not-handled.error.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import type { MovedState } from '../../protocol/moved-state.js';
-import type { Lineage } from './lineage.js';
+import type { Lineage } from './state/lineage.js';
 
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -74,9 +79,9 @@ export class LocalWorkerHost implements WorkerHost {
   private readonly endings = new Map<string, Promise<void>>();
   /** The starts that are still loading their worker's state, by name. */
   private readonly loading = new Map<string, ActivationSpec>();
-  private readonly gates: ReadonlyMap<string, Gate>;
+  private readonly gates: ReadonlyMap<string, LeaseGate>;
   /** The gate for `registerLocal` objects, which don't need a lease. */
-  private readonly alwaysOpen = new Gate();
+  private readonly alwaysOpen = new LeaseGate();
   private readonly hostedTypes = new Map<string, HostedType>();
   private readonly pinnedTypes = new WeakMap<WorkerDefinition, HostedType>();
   private isStopping = false;
@@ -87,7 +92,7 @@ export class LocalWorkerHost implements WorkerHost {
     const { definitions, nodeLabels = {} } = parts;
     const hosted = [...definitions].filter(([, { labels }]) => hasLabels(nodeLabels, labels));
     this.types = hosted.map(([type]) => type).sort();
-    this.gates = new Map(this.types.map((type) => [type, new Gate()]));
+    this.gates = new Map(this.types.map((type) => [type, new LeaseGate()]));
   }
 
   attach(services: WorkerServices): void {
@@ -117,7 +122,6 @@ export class LocalWorkerHost implements WorkerHost {
     };
     this.shared = parts;
     for (const [type, gate] of this.gates) {
-      const delayedReplies = new DelayedReplies(gate, runtime, services);
       this.hostedTypes.set(type, {
         definition: definitions.get(type)!,
         isPinned: false,
@@ -127,7 +131,7 @@ export class LocalWorkerHost implements WorkerHost {
         checksSharedObjects: parts.checksState,
         isSynchronous: new Map<string, boolean>(),
         gate,
-        delayedReplies,
+        replies: new LeasedReplies(gate, parts),
         parts,
       });
     }
@@ -209,14 +213,14 @@ export class LocalWorkerHost implements WorkerHost {
 
   packState(name: string, timeoutMs: number): PackedDecision | Promise<PackedDecision> {
     try {
-      return this.activationOf(name).packState(timeoutMs);
+      return this.activationOf(name).hooks.packState(timeoutMs);
     } catch (error) {
       return Promise.reject(error as Error);
     }
   }
 
   packFields(name: string, isAcknowledgedOnly = false): PackedFields | undefined {
-    return this.activationOf(name).packFields(isAcknowledgedOnly);
+    return this.activationOf(name).hooks.packFields(isAcknowledgedOnly);
   }
 
   stateOf(name: string): SavedStateSource | undefined {
@@ -231,7 +235,7 @@ export class LocalWorkerHost implements WorkerHost {
   }
 
   async mergeState(name: string, state: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void> {
-    return this.activationOf(name).mergeState(state, timeoutMs, lineage);
+    return this.activationOf(name).hooks.mergeState(state, timeoutMs, lineage);
   }
 
   stop(name: string, reason: DieReason, endsRegistration = reason === 'unregistered'): StoppedWorker {
@@ -242,7 +246,7 @@ export class LocalWorkerHost implements WorkerHost {
       return { waiting: [], completion: this.endings.get(name) };
     }
     const waiting = activation.end(reason, endsRegistration);
-    if (activation.hasInstance) {
+    if (activation.instance) {
       const sendReplies =
         reason === 'stopped' && endsRegistration ? activation.delayLastReplies() : undefined;
       return { waiting, completion: this.close(activation), sendReplies };
@@ -264,7 +268,7 @@ export class LocalWorkerHost implements WorkerHost {
     const { runtime } = this.parts;
     const gate = this.gates.get(type);
     gate?.allow(until, underLease);
-    this.hostedTypes.get(type)?.delayedReplies.leaseChanged();
+    this.hostedTypes.get(type)?.replies.leaseChanged();
     if (!gate?.hasWaiting || runtime.now() > until) return;
     // Wake the workers after the caller has returned, and in slices, because there may be thousands.
     runtime.defer(() => runSliced(runtime, gate.takeWaiting(), (waiter) => waiter.wake(true)));
@@ -296,7 +300,7 @@ export class LocalWorkerHost implements WorkerHost {
   }
 
   remindersOf(name: string): readonly SavedReminder[] {
-    return this.activations.get(name)?.reminders ?? [];
+    return this.activations.get(name)?.fields?.savedReminders ?? [];
   }
 
   waitingFor(name: string): number {
@@ -336,7 +340,6 @@ export class LocalWorkerHost implements WorkerHost {
     const known = this.pinnedTypes.get(definition);
     if (known) return known;
     const gate = this.alwaysOpen;
-    const delayedReplies = new DelayedReplies(gate, this.parts.runtime, this.shared.services);
     const hosted = {
       definition,
       isPinned: true,
@@ -346,7 +349,7 @@ export class LocalWorkerHost implements WorkerHost {
       hasUnserializableFields: false,
       isSynchronous: new Map<string, boolean>(),
       gate,
-      delayedReplies,
+      replies: new LeasedReplies(gate, this.shared),
       parts: this.shared,
     };
     this.pinnedTypes.set(definition, hosted);

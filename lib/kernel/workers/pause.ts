@@ -1,31 +1,11 @@
 // Blocks a worker's messages while it's paused for a move, or while a hook such as `@OnHandoff('conflict')`
 // has exclusive access to it. Every wait has a timeout (guarantees P5 and P7). A `Pause` exists only while
 // it's needed, to keep idle workers small.
-import { OperationTimeoutError, type SwarmError } from '../../common/errors/index.js';
+import { OperationTimeoutError } from '../../common/errors/index.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
-import { isThenable } from './is-thenable.js';
+import { isThenable } from './api/is-thenable.js';
 import { WorkerBusyError } from './worker-busy.error.js';
-
-/** What `Pause` needs from its activation. */
-export interface PauseOwner {
-  readonly name: string;
-  /** True while a message handler is running or the state has unsaved changes. */
-  readonly isHandling: boolean;
-  readonly isEnded: boolean;
-  /**
-   * Returns true if the worker has started and has a lease. Otherwise, the owner calls `grantAccess` once
-   * both conditions are met.
-   */
-  mayWork(): boolean;
-  /** Returns the error for callers that are still waiting when the worker stops. */
-  refusal(): SwarmError;
-  /** Logs an error that a method threw after its caller had stopped waiting. */
-  lateFailure(phase: string, error: unknown): void;
-  /** Called when messages, or the next method waiting for exclusive access, may be able to run. */
-  wake(): void;
-  /** Called instead of `wake` when a method with exclusive access has finished or timed out. */
-  accessEnded(): void;
-}
+import type { OwningActivation } from './handlers/owning-activation.interface.js';
 
 /**
  * What a waiter is waiting for:
@@ -59,7 +39,7 @@ export class Pause {
   private readonly waiters = new Set<Waiter>();
 
   constructor(
-    private readonly owner: PauseOwner,
+    private readonly owner: OwningActivation,
     private readonly runtime: Runtime,
   ) {}
 
@@ -147,7 +127,10 @@ export class Pause {
         if (outcome === 'reached') {
           const ended = (): void => {
             this.isAccessGranted = false;
-            this.owner.accessEnded();
+            // Save the changes right away, because another message may never arrive.
+            this.owner.fields?.saveChanges();
+            this.owner.readers?.stateReplaced();
+            this.owner.wake();
           };
           work(until - this.runtime.now())
             .finally(ended)

@@ -1,31 +1,10 @@
 // Puts a worker to sleep after `idleMs` without activity: runs its `@OnHandoff('sleep')` hook, saves its state,
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
-import type { ActivationFields } from './activation-fields.js';
-import type { DurableState } from './durable-state.js';
-import type { HostedType } from './hosted-type.js';
-import type { Pause } from './pause.js';
+import type { ActivationInternals } from './activation-internals.interface.js';
 
 /** Time limit for the `sleep` hook, during which messages wait. */
 const HOOK_TIMEOUT_MS = 5_000;
-
-/** What `Sleep` needs from its activation. */
-export interface SleepOwner {
-  readonly name: string;
-  readonly fence: number;
-  readonly hosted: HostedType;
-  readonly isEnded: boolean;
-  /** True if nothing is running, queued, or unsaved, no move is in progress, and the worker has its lease. */
-  readonly isIdle: boolean;
-  readonly liveInstance: object | undefined;
-  readonly durable: DurableState | undefined;
-  readonly fields: Pick<ActivationFields, 'records'> | undefined;
-  mayWork(): boolean;
-  ensurePause(): Pause;
-  runHook<T>(pattern: string, hook: () => T): T;
-  lateFailure(phase: string, error: unknown): void;
-  wake(): void;
-}
 
 export class Sleep {
   /**
@@ -39,7 +18,7 @@ export class Sleep {
   private timer: Timer | undefined;
 
   constructor(
-    private readonly owner: SleepOwner,
+    private readonly owner: ActivationInternals,
     private readonly idleMs: number,
   ) {
     this.noteActivity();

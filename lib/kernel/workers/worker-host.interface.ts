@@ -1,12 +1,11 @@
-import type { SwarmEventContent } from '../../common/events/index.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
-import type { SavedStateSource } from './durable-state.js';
-import type { Message } from './message.js';
-import type { DieReason, WorkerDefinition } from './worker-definition.interface.js';
-import type { Channel } from './readers/channel.interface.js';
+import type { SavedStateSource } from './state/durable-state.js';
+import type { Message } from './mailbox/message.js';
+import type { DieReason, WorkerDefinition } from './api/worker-definition.interface.js';
 import type { MovedState } from '../../protocol/moved-state.js';
-import type { Lineage } from './lineage.js';
+import type { Lineage } from './state/lineage.js';
+import type { WorkerServices } from './handlers/worker-services.interface.js';
 
 /** Describes an activation to start. */
 export interface ActivationSpec {
@@ -55,59 +54,6 @@ export interface PackedFields {
   readonly revision: number;
   /** How many bytes of `fields` are call records and lineage, which don't count toward `maxPayloadBytes`. */
   readonly recordBytes?: number;
-}
-
-type ReminderFailure = Omit<Extract<SwarmEventContent, { readonly type: 'reminder-failed' }>, 'type'>;
-
-/** The services that a node provides to its workers. */
-export interface WorkerServices {
-  readonly node: string;
-  /** How long a lease lasts, measured from the ping that renews it. */
-  readonly leaseMs: number;
-  /** Pings all peers immediately, because their acknowledgments extend this node's leases. */
-  renewLeases(): void;
-  joinGroup(group: string, name: string): Promise<void>;
-  leaveGroup(group: string, name: string): Promise<void>;
-  /** Handles a `WorkerContext.fail()` call from the activation with this fencing token. */
-  failWorker(name: string, fence: number, error: Error): void;
-  /** Handles a `WorkerContext.stop()` call from the activation with this fencing token. */
-  stopWorker(name: string, fence: number): void;
-  /** Puts an idle activation to sleep. Its state has already been saved. */
-  workerIdle(name: string, fence: number): void;
-  /** Emits the `reminder-failed` event. */
-  reminderFailed(failure: ReminderFailure): void;
-  /** True if this type's state is replicated or persisted. */
-  isDurable(type: string): boolean;
-  /** True if this type's state is persisted to a store. */
-  isStored(type: string): boolean;
-  /** True if a worker must not handle messages until `WorkerHost.wake`, because its name has another activation. */
-  isContested(name: string): boolean;
-  /** True if a node is this one, or has a link to it. */
-  isReachable(node: string): boolean;
-  /** True if a worker could move to a node that only knows the saved keys and fingerprints of release 0.3. */
-  hasOlderHosts(): boolean;
-  /** Starts saving the latest revision of a worker's state. */
-  stateChanged(name: string, state: SavedStateSource): void;
-  /** Returns the database's error if the worker is waiting for a store that is failing. */
-  storeFailureOf(name: string): string | undefined;
-  /**
-   * Checks that the store still has the worker's saved state. If the state is missing, adds a revision so
-   * that it's saved again. Never rejects.
-   */
-  verifySaved(name: string): Promise<void>;
-  /**
-   * Called when an activation with durable state stops. The state is retained for the next activation, unless
-   * the registration ends too.
-   */
-  stateEnded(name: string, endsRegistration: boolean): void;
-  /** The time limit for one evaluation of a live query. */
-  readonly callTimeoutMs: number;
-  /**
-   * Returns the channel that a stream or subscription request names, and opens it if necessary.
-   *
-   * @throws NodeUnavailableError or MailboxFullError if it can't be opened
-   */
-  openChannel(reader: string, id: number, name: string): Channel;
 }
 
 /** The decision returned by `@OnHandoff('begin')`, with its state serialized. */

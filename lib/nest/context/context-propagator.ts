@@ -4,9 +4,9 @@
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import type { RefFactory } from '../../common/payload/payload.interface.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
-import type { HandlerWrapper, WrappedActivation } from '../../kernel/workers/hosted-type.js';
-import { isThenable } from '../../kernel/workers/is-thenable.js';
-import type { Message } from '../../kernel/workers/message.js';
+import type { HandlerWrapper, WrappedActivation } from '../../kernel/workers/handlers/hosted-type.js';
+import { isThenable } from '../../kernel/workers/api/is-thenable.js';
+import type { Message } from '../../kernel/workers/mailbox/message.js';
 import { Envelope, Header } from '../../protocol/envelope.js';
 import type { ContextStorage } from './context-storage.interface.js';
 import type { Failure, HandleTrace, MessageTracer, SendTrace, SentMessage } from './message-tracer.js';

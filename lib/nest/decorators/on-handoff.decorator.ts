@@ -1,5 +1,5 @@
-import type { HandoffDecision } from '../../kernel/workers/handoff-decision.js';
-import type { DieReason } from '../../kernel/workers/worker-definition.interface.js';
+import type { HandoffDecision } from '../../kernel/workers/api/handoff-decision.js';
+import type { DieReason } from '../../kernel/workers/api/worker-definition.interface.js';
 import { HANDOFF_METADATA } from './worker-metadata.js';
 
 /** The signature of the hook for each phase. A `never` parameter lets the hook declare any state type. */

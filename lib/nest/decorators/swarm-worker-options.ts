@@ -1,5 +1,5 @@
 import type { DistributionStrategy } from '../../kernel/distribution/strategy.interface.js';
-import type { RestartPolicy } from '../../kernel/workers/restart-policy.js';
+import type { RestartPolicy } from '../../kernel/workers/api/restart-policy.js';
 
 /** Options for `@SwarmWorker`. They must be the same on every node that provides the worker class. */
 export interface SwarmWorkerOptions {

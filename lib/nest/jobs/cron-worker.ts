@@ -3,8 +3,8 @@
 // before it starts, so an unfinished record tells the next activation that the run was interrupted.
 import { messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';
-import { assertMayAct } from '../../kernel/workers/call-scope.js';
-import type { WorkerContext } from '../../kernel/workers/worker-context.js';
+import { assertMayAct } from '../../kernel/workers/handlers/call-scope.js';
+import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import { type CronRun, crashesOf, isSameRun, mergedRuns, RECORDED_RUNS, withRun } from './cron-run.js';
 import { decidedAfterChange, dueTimesBetween, nextDue, type WrittenSchedule } from './due-times.js';
 import type { CronJob } from './job.interface.js';

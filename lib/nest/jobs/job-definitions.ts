@@ -1,11 +1,11 @@
 // Worker definitions for jobs. Each job has its own worker type, so that only nodes that declare the job can
 // host it.
-import type { MessageContext } from '../../kernel/workers/message-context.js';
+import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import type {
   HandlerEntry,
   Supervision,
   WorkerDefinition,
-} from '../../kernel/workers/worker-definition.interface.js';
+} from '../../kernel/workers/api/worker-definition.interface.js';
 import type { CronRun } from './cron-run.js';
 import { type CronWaker, CronWorker } from './cron-worker.js';
 import type { CronJob, SingletonJob } from './job.interface.js';

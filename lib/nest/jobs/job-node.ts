@@ -7,10 +7,10 @@ import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import { timeOfStamp } from '../../common/runtime/hybrid-logical-clock.js';
 import type { Clock, KernelLogger, Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
-import { CallScope, scopeStorage } from '../../kernel/workers/call-scope.js';
-import { type ErrorListener, watchFailure } from '../../kernel/workers/error-listener.js';
-import { FailureLog } from '../../kernel/workers/failure-log.js';
-import type { WorkerContext } from '../../kernel/workers/worker-context.js';
+import { CallScope, scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
+import { type ErrorListener, watchFailure } from '../../kernel/workers/handlers/error-listener.js';
+import { FailureLog } from '../../kernel/workers/handlers/failure-log.js';
+import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import type { CronRun } from './cron-run.js';
 import type { CronJob } from './job.interface.js';
 

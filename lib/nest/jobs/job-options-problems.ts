@@ -1,6 +1,6 @@
 import { SINGLETON_PREFIX } from '../../protocol/hidden-types.js';
 import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
-import { nameProblem } from '../../kernel/workers/name-rules.js';
+import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { scheduleProblem } from '../../common/runtime/cron-schedule.js';
 
 /**

@@ -1,7 +1,7 @@
 // Manages a node's jobs: defines their workers, and starts waking them once the application has started.
 import type { JobLoad } from '../monitoring/index.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
-import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { JobClient } from './job-client.js';
 import { cronDefinition, singletonDefinition } from './job-definitions.js';
 import type { CronJob, SingletonJob } from './job.interface.js';

@@ -2,8 +2,8 @@
 // interrupts it.
 import { messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';
-import { type HandoffDecision, ignore, restart } from '../../kernel/workers/handoff-decision.js';
-import type { WorkerContext } from '../../kernel/workers/worker-context.js';
+import { type HandoffDecision, ignore, restart } from '../../kernel/workers/api/handoff-decision.js';
+import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import type { SingletonJob } from './job.interface.js';
 import type { SingletonStatus } from './job-messages.js';
 import { type JobNode, MAX_ERROR_LENGTH, type Tenure } from './job-node.js';

@@ -9,8 +9,8 @@ import { acceptedSecrets } from '../options/accepted-secrets.js';
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import { TcpTransport } from '../../transport/tcp/tcp-transport.js';
 import { LocalWorkerHost, type LocalWorkerHostParts } from '../../kernel/workers/local-worker-host.js';
-import type { DispatchObserver } from '../../kernel/workers/hosted-type.js';
-import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import type { DispatchObserver } from '../../kernel/workers/handlers/hosted-type.js';
+import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 
 /** How the application's tracing, request context, and error tracking take part in the node's work. */
 type NodeHooks = Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> & Pick<KernelParts, 'wrapStatement'>;

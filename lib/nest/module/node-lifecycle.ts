@@ -24,8 +24,8 @@ import { SWARM_MODULE_OPTIONS } from './module-definition.js';
 import type { SwarmModuleOptions } from '../options/swarm-options.js';
 import { NestEnhancers } from '../internals/nest-enhancers.js';
 import { type JobClient, JobExplorer, Jobs } from '../jobs/index.js';
-import { errorListenerOf } from '../../kernel/workers/error-listener.js';
-import { onUncaughtError } from '../../kernel/workers/uncaught-errors.js';
+import { errorListenerOf } from '../../kernel/workers/handlers/error-listener.js';
+import { onUncaughtError } from '../../kernel/workers/handlers/uncaught-errors.js';
 import { WorkerExplorer } from '../pipeline/index.js';
 
 /**

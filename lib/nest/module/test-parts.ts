@@ -3,7 +3,7 @@ import type { KernelOptions } from '../../kernel/assembly/kernel-options.js';
 import type { KernelParts } from '../../kernel/assembly/kernel-parts.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import type { Transport } from '../../protocol/transport.interface.js';
-import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 
 /**
  * The options key that tests use to pass `TestParts`. It's a symbol so that it survives `{ ...options }`,

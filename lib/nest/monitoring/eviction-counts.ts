@@ -1,4 +1,4 @@
-import type { Evictions } from '../../kernel/workers/key-records.js';
+import type { Evictions } from '../../kernel/workers/handlers/hosted-type.js';
 import { HourlyCounts } from './hourly-counts.js';
 
 const NONE: Evictions = { keys: 0, replies: 0 };

@@ -1,7 +1,7 @@
 // Counts calls and durations by worker type and pattern. Callers choose both strings, and handlers choose their
 // error codes, so all three are limited. Whatever exceeds a limit is counted under `OTHER`.
 import { topOf } from '../../common/collections/top-of.js';
-import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { type ActivityReport, type HandlerReport, OTHER } from './activity-report.js';
 import { countOf, Histogram, mergedLatency } from './histogram.js';

@@ -7,7 +7,7 @@ import { describeValue } from '../../common/errors/describe-value.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
 import { MAX_WEIGHT } from '../../protocol/node-info.js';
-import { nameProblem } from '../../kernel/workers/name-rules.js';
+import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { MessageTracer } from '../context/message-tracer.js';
 import { StateStore } from '../../stores/state-store.js';
 

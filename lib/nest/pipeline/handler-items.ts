@@ -2,8 +2,9 @@
 // Observable, which is what interceptors and filters expect.
 import { AsyncResource } from 'node:async_hooks';
 import { isObservable, Observable } from 'rxjs';
-import type { MessageContext } from '../../kernel/workers/message-context.js';
-import { END_OF_ITEMS, type ItemSink } from '../../kernel/workers/readers/outgoing-stream.js';
+import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
+import { END_OF_ITEMS } from '../../kernel/workers/readers/outgoing-stream.js';
+import type { ItemSink } from '../../kernel/workers/mailbox/handler-stream.interface.js';
 
 export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
   return (

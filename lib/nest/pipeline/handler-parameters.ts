@@ -6,7 +6,7 @@ import {
 } from '../internals/handler-metadata.js';
 import type { ParameterPipes } from '../internals/nest-enhancers.js';
 import { MessageExecutionContext } from './message-execution-context.js';
-import type { SwarmContext } from '../../kernel/workers/swarm-context.js';
+import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 
 interface Parameter {
   readonly index: number;

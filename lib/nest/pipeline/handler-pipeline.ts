@@ -4,12 +4,12 @@ import { isObservable } from 'rxjs';
 import type { Provider } from '../internals/dependencies.js';
 import type { NestEnhancers } from '../internals/nest-enhancers.js';
 import { compileParameters, type ParameterReader } from './handler-parameters.js';
-import { isThenable } from '../../kernel/workers/is-thenable.js';
+import { isThenable } from '../../kernel/workers/api/is-thenable.js';
 import { MessageExecutionContext } from './message-execution-context.js';
-import type { MessageContext } from '../../kernel/workers/message-context.js';
+import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { resolveReply, limitToCall } from './handler-reply.js';
-import type { SwarmContext } from '../../kernel/workers/swarm-context.js';
-import type { HandlerEntry } from '../../kernel/workers/worker-definition.interface.js';
+import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
+import type { HandlerEntry } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isAsyncIterable } from './handler-items.js';
 
 type Invoke = HandlerEntry['invoke'];

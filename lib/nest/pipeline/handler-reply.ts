@@ -1,7 +1,7 @@
 import { isObservable, lastValueFrom, Observable, takeUntil } from 'rxjs';
-import { isThenable } from '../../kernel/workers/is-thenable.js';
-import type { MessageContext } from '../../kernel/workers/message-context.js';
-import type { SwarmContext } from '../../kernel/workers/swarm-context.js';
+import { isThenable } from '../../kernel/workers/api/is-thenable.js';
+import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
+import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 import { itemsOf, sendItems } from './handler-items.js';
 
 /**

@@ -1,5 +1,5 @@
 import type { ArgumentsHost } from '@nestjs/common';
-import { SwarmContext } from '../../kernel/workers/swarm-context.js';
+import { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 
 /**
  * Returns true if a guard, interceptor, or filter is running for a worker message, as opposed to an HTTP

@@ -1,5 +1,5 @@
 import type { ExecutionContext, Type } from '@nestjs/common';
-import type { SwarmContext } from '../../kernel/workers/swarm-context.js';
+import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 
 /**
  * The `ExecutionContext` that exception filters and parameter decorators receive for a message. Nest creates

@@ -2,7 +2,7 @@
 // because some compiler settings omit fields that have no initializer.
 import type { Type } from '@nestjs/common';
 import { isForbiddenKey } from '../../common/payload/payload-tag.js';
-import type { StateField } from '../../kernel/workers/state-field.js';
+import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
 

@@ -5,12 +5,12 @@ import { moduleRefOf, pathToRequestScope, type Provider } from '../internals/dep
 import { NestEnhancers, scopedEnhancers } from '../internals/nest-enhancers.js';
 import { type HandoffPhase, workerMethodsOf, type WorkerMethods } from './worker-methods.js';
 import { compileConditionalHandler, compileHandler, type EnhancerSource } from './handler-pipeline.js';
-import type { WorkerContext } from '../../kernel/workers/worker-context.js';
+import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import {
   DEFAULT_SUPERVISION,
   type HandlerEntry,
   type WorkerDefinition,
-} from '../../kernel/workers/worker-definition.interface.js';
+} from '../../kernel/workers/api/worker-definition.interface.js';
 import { removedFieldProblems, savedNameOf, stateFieldsOf } from './state-fields.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { workerFactory } from './worker-factory.js';

@@ -2,9 +2,8 @@
 import type { Type } from '@nestjs/common';
 import { isObservable } from 'rxjs';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
-import { nameProblem } from '../../kernel/workers/name-rules.js';
-import type { StateField } from '../../kernel/workers/state-field.js';
-import type { FeedDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import { nameProblem } from '../../kernel/workers/api/name-rules.js';
+import type { StateField, FeedDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import type { SwarmFeedOptions } from '../decorators/swarm-feed.decorator.js';
 import { type DecoratedField, FEED_METADATA } from '../decorators/worker-metadata.js';
 import { keepOpen } from './open-subject.js';

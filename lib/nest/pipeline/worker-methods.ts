@@ -1,9 +1,9 @@
 import type { Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
 import { handlerPatterns } from '../internals/handler-metadata.js';
-import type { HandlerEntry } from '../../kernel/workers/worker-definition.interface.js';
+import type { HandlerEntry } from '../../kernel/workers/api/worker-definition.interface.js';
 import { unsupportedDecoratorsOfClass, unsupportedDecoratorsOfMethod } from './unsupported-features.js';
-import { nameProblem } from '../../kernel/workers/name-rules.js';
+import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { HANDOFF_METADATA, READ_ONLY_METADATA } from '../decorators/worker-metadata.js';
 
 /** A method decorated with `@MessagePattern` or `@EventPattern`. */

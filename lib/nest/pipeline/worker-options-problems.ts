@@ -1,5 +1,5 @@
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
-import { nameProblem } from '../../kernel/workers/name-rules.js';
+import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 
 /**
  * Validates an option. Returns an error message to follow the option's name, or `undefined` if the value is

@@ -7,7 +7,7 @@ import type { Provider } from '../internals/dependencies.js';
 import type { NestEnhancers } from '../internals/nest-enhancers.js';
 import { lifecycleHooksWarning } from './unsupported-features.js';
 import { type ProvidedWorker, WorkerCompiler } from './worker-compiler.js';
-import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
 
 /** An application's worker definitions, along with their configuration errors and warnings. */

@@ -5,7 +5,7 @@ import type { NodeMonitor } from '../monitoring/index.js';
 import type { Kernel, RegistryRow, RowFilter } from '../../kernel/assembly/kernel.interface.js';
 import type { SwarmEvent } from '../../common/events/index.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { WorkerDefinition } from '../../kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { GuardedLogger } from '../../common/runtime/guarded-logger.js';
 import { OptionWarnings } from './option-warnings.js';
 import { yieldIfDue } from './yield-if-due.js';

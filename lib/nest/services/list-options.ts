@@ -1,6 +1,6 @@
 import { describeValue } from '../../common/errors/describe-value.js';
 import type { ListQuery } from '../../kernel/assembly/worker-list.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
 
 const DEFAULT_LIMIT = 100;
 const MAX_LIMIT = 1_000;

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { IsUnknown } from '../../kernel/workers/handler-types.js';
+import type { IsUnknown } from '../../kernel/workers/api/handler-types.js';
 
-export type { HandlerOf, IsAny, IsUnknown, MessageArgs } from '../../kernel/workers/handler-types.js';
+export type { HandlerOf, IsAny, IsUnknown, MessageArgs } from '../../kernel/workers/api/handler-types.js';
 
 /** Options for a single call, registration, or lookup. */
 export interface CallOptions {

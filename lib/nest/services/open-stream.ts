@@ -7,9 +7,9 @@ import { onAbort } from '../../common/runtime/on-abort.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import type { WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
-import { scopeStorage } from '../../kernel/workers/call-scope.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
-import type { WorkerContext } from '../../kernel/workers/worker-context.js';
+import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
+import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import {
   messageToWorker,
   outgoingCall,

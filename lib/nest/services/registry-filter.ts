@@ -1,7 +1,7 @@
 import type { Type } from '@nestjs/common';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import type { RowFilter } from '../../kernel/assembly/kernel.interface.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
 import { workerOptionsOf, workerTypeOf } from '../pipeline/index.js';
 
 /** Selects the workers to list or watch. A worker must match every field that you set. */

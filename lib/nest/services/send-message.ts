@@ -1,8 +1,8 @@
 import type { OutgoingCall, WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
 import type { Kernel, RegistryRow } from '../../kernel/assembly/kernel.interface.js';
 import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
-import { scopeStorage, whyUnsent } from '../../kernel/workers/call-scope.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
+import { scopeStorage, whyUnsent } from '../../kernel/workers/handlers/call-scope.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
 import type { ContextPropagator } from '../context/context-propagator.js';
 import type { SentMessage } from '../context/message-tracer.js';
 import type { KernelHolder } from './kernel-holder.js';

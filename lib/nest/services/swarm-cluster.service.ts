@@ -5,7 +5,7 @@ import type { DrainReport } from '../../kernel/handoff/drain-report.js';
 import { healthOf } from '../monitoring/index.js';
 import type { PlacementExplanation } from '../../kernel/assembly/placement-explanation.interface.js';
 import type { SwarmNode, SwarmSnapshot } from '../../kernel/assembly/swarm-snapshot.interface.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
 import { KernelHolder } from './kernel-holder.js';
 import { validatedOptions } from './send-message.js';
 import { typeNameOf } from './registry-filter.js';

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { assertMayAct, whyUnsent } from '../../kernel/workers/call-scope.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
+import { assertMayAct, whyUnsent } from '../../kernel/workers/handlers/call-scope.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
 import { KernelHolder } from './kernel-holder.js';
 import type { CallOptions } from './message-types.js';
 import { messageToGroup, nameOfTarget, outgoingCall } from './send-message.js';

@@ -4,8 +4,8 @@ import { AlreadyRegisteredError, WorkerTypeMismatchError } from '../../common/er
 import type { RegistryEvent } from '../../common/events/index.js';
 import type { NewWorker, WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
 import type { RefContent } from '../../common/payload/payload.interface.js';
-import { assertMayAct } from '../../kernel/workers/call-scope.js';
-import { assertName } from '../../kernel/workers/name-rules.js';
+import { assertMayAct } from '../../kernel/workers/handlers/call-scope.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
 import type { WorkerPage } from '../../kernel/assembly/worker-list.js';
 import { workerTypeOf } from '../pipeline/index.js';
 import { KernelHolder } from './kernel-holder.js';

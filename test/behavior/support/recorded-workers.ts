@@ -2,9 +2,9 @@ import type {
   WorkerDefinition,
   DieReason,
   HandlerEntry,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
-import { ignore, restart, resume } from '../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/worker-context.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { ignore, restart, resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import type { SimulatedApp } from '../../simulation/harness/simulated-swarm.js';
 
 /** The settings in which a recorded worker type differs from the defaults. */

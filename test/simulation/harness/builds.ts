@@ -16,10 +16,10 @@ import type {
   TransportSnapshot,
 } from '../../../lib/protocol/transport.interface.js';
 import type { StoreBackend } from '../../../lib/stores/index.js';
-import { assertMayAct, scopeStorage } from '../../../lib/kernel/workers/call-scope.js';
-import { readDecision, type HandoffDecision } from '../../../lib/kernel/workers/handoff-decision.js';
+import { assertMayAct, scopeStorage } from '../../../lib/kernel/workers/handlers/call-scope.js';
+import { readDecision, type HandoffDecision } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { releasedModule, RELEASES } from '../../released/released-build.js';
 
 /** Where each release that can be simulated keeps its modules, below `dist`. */
@@ -88,7 +88,7 @@ export const CURRENT: SimulatedBuild = {
 };
 
 type Codec = typeof import('../../../lib/protocol/codec/frame-codec.js');
-type Decisions = typeof import('../../../lib/kernel/workers/handoff-decision.js');
+type Decisions = typeof import('../../../lib/kernel/workers/api/handoff-decision.js');
 
 const REFS: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
 

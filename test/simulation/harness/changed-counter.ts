@@ -1,4 +1,4 @@
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { SimulatedApp } from './simulated-swarm.js';
 import { simulatedWorkers } from './simulated-worker.js';
 

@@ -1,4 +1,4 @@
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 
 /**
  * Returns the worker types with a `Counter` that changes its state whenever it's about to move, as a timer or an

@@ -1,11 +1,11 @@
 // Counters with replicated or persisted state. Each reply lists every message that the counter has handled.
 import type { DistributionStrategy } from '../../../lib/kernel/distribution/index.js';
-import { restart } from '../../../lib/kernel/workers/handoff-decision.js';
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
+import { restart } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { changedCounter } from './changed-counter.js';
 import type { SimulatedApp, SimulatedSwarm } from './simulated-swarm.js';
 import { UNFINISHED, type ShownState } from './state-histories.js';

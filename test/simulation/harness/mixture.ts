@@ -1,11 +1,11 @@
 // Provides a mix of node options, and worker types that each differ from `Counter` in one way.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import type { RegistryRow } from '../../../lib/kernel/assembly/kernel.interface.js';
-import { readDecision, restart } from '../../../lib/kernel/workers/handoff-decision.js';
+import { readDecision, restart } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import {
   DEFAULT_SUPERVISION,
   type WorkerDefinition,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { SimulatedType } from './registrations.js';
 import { onceWorker } from './simulated-once.js';
 import type { SimulatedApp, SimulatedNode, SimulatedNodeOptions, SimulatedSwarm } from './simulated-swarm.js';

@@ -1,8 +1,8 @@
 // Simulates outages of a database that workers need in order to start. Some workers start during an outage
 // because of a restart, failover, or move.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
-import { readDecision } from '../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import { readDecision } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { changedCounter } from './changed-counter.js';
 import type { SimulatedApp } from './simulated-swarm.js';
 

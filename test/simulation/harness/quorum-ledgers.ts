@@ -3,7 +3,7 @@
 import { SwarmError } from '../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { RowStatus } from '../../../lib/kernel/tracker/row.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { advanceUntil, haveRecovered } from './recovery.js';
 import { SimulatedSwarm, type SimulatedNode, type SimulationOptions } from './simulated-swarm.js';

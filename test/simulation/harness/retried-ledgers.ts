@@ -2,11 +2,11 @@
 // appends to the worker's ledger. The reply is the entry's position, so a repeated run can't give the same reply.
 import { IdempotencyError, RemoteError, type SwarmError } from '../../../lib/common/errors/index.js';
 import type { OutgoingCall } from '../../../lib/kernel/messaging/outgoing-call.js';
-import { wasNotHandled } from '../../../lib/kernel/workers/not-handled.error.js';
+import { wasNotHandled } from '../../../lib/kernel/workers/api/not-handled.error.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import type { SimulatedBuild } from './builds.js';
 import { Operations } from './operations.js';

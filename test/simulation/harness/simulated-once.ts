@@ -1,12 +1,12 @@
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { SwarmError } from '../../../lib/common/errors/index.js';
-import { type HandoffDecision, resume } from '../../../lib/kernel/workers/handoff-decision.js';
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/worker-context.js';
+import { type HandoffDecision, resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { FencedAnswer } from './fence-log.js';
 import type { SimulatedApp, SimulatedSwarm } from './simulated-swarm.js';
 

@@ -15,7 +15,7 @@ import type { Frame } from '../../../lib/protocol/frame.js';
 import { MemoryNetwork } from '../../../lib/transport/memory/memory-network.js';
 import type { Hello, Address } from '../../../lib/protocol/node-info.js';
 import type { RefFactory } from '../../../lib/common/payload/payload.interface.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { QuietLogger } from '../../support/quiet.logger.js';
 import { CURRENT, LATEST_RELEASE, RELEASED, type SimulatedBuild, type SimulatedRelease } from './builds.js';
 import { FenceLog } from './fence-log.js';

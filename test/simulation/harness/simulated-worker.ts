@@ -3,17 +3,17 @@ import {
   ignore,
   restart,
   resume,
-} from '../../../lib/kernel/workers/handoff-decision.js';
-import { wasNotHandled } from '../../../lib/kernel/workers/not-handled.error.js';
+} from '../../../lib/kernel/workers/api/handoff-decision.js';
+import { wasNotHandled } from '../../../lib/kernel/workers/api/not-handled.error.js';
 import type { Runtime } from '../../../lib/common/runtime/runtime.interface.js';
 import { RowStatus } from '../../../lib/kernel/tracker/row.js';
 import type {
   DieReason,
   HandlerEntry,
   WorkerDefinition,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/worker-context.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 
 /** Controls how a simulated worker starts and how it responds to a move. */
 export interface StartPlan {

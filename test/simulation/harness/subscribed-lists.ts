@@ -5,7 +5,7 @@ import { ShuttingDownError } from '../../../lib/common/errors/index.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
-} from '../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import type { SimulatedApp, SimulatedNode, SimulatedSwarm } from './simulated-swarm.js';
 

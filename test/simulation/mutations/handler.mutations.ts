@@ -2,8 +2,8 @@
 // (guarantee P9).
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
-import { FieldSerializer } from '../../../lib/kernel/workers/field-serializer.js';
-import type { Message } from '../../../lib/kernel/workers/message.js';
+import { FieldSerializer } from '../../../lib/kernel/workers/fields/field-serializer.js';
+import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
 import { dying, stored } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 

@@ -10,8 +10,8 @@ import { Rebalancer } from '../../../lib/kernel/handoff/rebalancer.js';
 import * as registryIndex from '../../../lib/kernel/tracker/registry-index.js';
 import { Row } from '../../../lib/kernel/tracker/row.js';
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
-import { StateReturn } from '../../../lib/kernel/workers/state-return.js';
-import type { DieReason } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import { StayHook } from '../../../lib/kernel/workers/stay-hook.js';
+import type { DieReason } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { StoppedWorker } from '../../../lib/kernel/workers/worker-host.interface.js';
 import {
   dependent,
@@ -212,7 +212,7 @@ export const handoffMutations: readonly Mutation[] = [
     promise: /^P5/,
     history: dependent,
     withinSeeds: 10,
-    plant: () => replaceMethod(StateReturn, StateReturn.prototype['workerStays'], () => undefined),
+    plant: () => replaceMethod(StayHook, StayHook.prototype['workerStays'], () => undefined),
   },
   {
     name: "doesn't rebalance after a membership change",

@@ -10,9 +10,9 @@ import { RemoteMessages } from '../../../lib/kernel/messaging/remote-messages.js
 import { Router, type RouterParts } from '../../../lib/kernel/messaging/router.js';
 import { Queries } from '../../../lib/kernel/assembly/queries.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
-import { NotHandledError } from '../../../lib/kernel/workers/not-handled.error.js';
-import { Mailbox } from '../../../lib/kernel/workers/mailbox.js';
-import type { Message, ReplyTarget } from '../../../lib/kernel/workers/message.js';
+import { NotHandledError } from '../../../lib/kernel/workers/api/not-handled.error.js';
+import { Mailbox } from '../../../lib/kernel/workers/mailbox/mailbox.js';
+import type { Message, ReplyTarget } from '../../../lib/kernel/workers/mailbox/message.js';
 import {
   asked,
   crossing,

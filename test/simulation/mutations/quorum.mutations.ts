@@ -10,8 +10,8 @@ import { OwnStream } from '../../../lib/kernel/tracker/own-stream.js';
 import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
 import type { Refusal } from '../../../lib/protocol/node-info.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
-import { Gate } from '../../../lib/kernel/workers/gate.js';
-import * as standing from '../../../lib/kernel/workers/stale-activation.js';
+import { LeaseGate } from '../../../lib/kernel/workers/leases/lease-gate.js';
+import * as standing from '../../../lib/kernel/workers/leases/stale-activation.js';
 import { drifting, endedApart, forgetful, overtaken, rough, unacquainted } from './histories.js';
 import { replaceFunction, replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 
@@ -21,7 +21,7 @@ export const quorumMutations: readonly Mutation[] = [
     promise: /^P2: .* began a message/,
     history: rough,
     withinSeeds: 4,
-    plant: () => replaceMethod(Gate, Gate.prototype['admits'], () => true),
+    plant: () => replaceMethod(LeaseGate, LeaseGate.prototype['admits'], () => true),
   },
   {
     name: "doesn't check its lease after a handler has finished",

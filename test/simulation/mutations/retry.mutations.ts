@@ -2,11 +2,11 @@
 import { bytesOf, type StateBytes } from '../../../lib/common/payload/state-bytes.js';
 import { RetriedCall } from '../../../lib/kernel/messaging/retried-call.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
-import { CallRecords } from '../../../lib/kernel/workers/call-records.js';
-import { CallerRecords } from '../../../lib/kernel/workers/caller-records.js';
-import { Checkpoint } from '../../../lib/kernel/workers/checkpoint.js';
-import { DurableState, type Outgoing } from '../../../lib/kernel/workers/durable-state.js';
-import { type KeyRecord, KeyRecords } from '../../../lib/kernel/workers/key-records.js';
+import { CallRecords } from '../../../lib/kernel/workers/retries/call-records.js';
+import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';
+import { Checkpoint } from '../../../lib/kernel/workers/fields/checkpoint.js';
+import { DurableState, type Outgoing } from '../../../lib/kernel/workers/state/durable-state.js';
+import { type KeyRecord, KeyRecords } from '../../../lib/kernel/workers/retries/key-records.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 import { repeatedKeys } from '../runs/repeated-keys.run.js';

@@ -11,7 +11,7 @@ import { RivalStates } from '../../../lib/kernel/handoff/rival-states.js';
 import { Rivals } from '../../../lib/kernel/handoff/rivals.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
-import { OwnLineage } from '../../../lib/kernel/workers/lineage.js';
+import { OwnLineage } from '../../../lib/kernel/workers/state/lineage.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 import { rivals, type RivalSchedule } from '../runs/rival-activations.run.js';
@@ -48,7 +48,7 @@ export const rivalMutations: readonly Mutation[] = [
     plant: () =>
       replaceGetter<OwnLineage, unknown>(
         OwnLineage,
-        (self) => self['acknowledged'],
+        (self) => self['saved'],
         ({ current }) => current,
       ),
   },

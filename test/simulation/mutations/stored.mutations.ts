@@ -4,7 +4,7 @@ import {
   DurableState,
   type Outgoing,
   type SavedStateSource,
-} from '../../../lib/kernel/workers/durable-state.js';
+} from '../../../lib/kernel/workers/state/durable-state.js';
 import type { ActivationSpec } from '../../../lib/kernel/workers/worker-host.interface.js';
 import { WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import { RemainingWorkers } from '../../../lib/kernel/handoff/remaining-workers.js';
@@ -13,8 +13,8 @@ import { Router } from '../../../lib/kernel/messaging/router.js';
 import type { SavedReminder } from '../../../lib/stores/index.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
-import type { Message } from '../../../lib/kernel/workers/message.js';
-import { Reminders } from '../../../lib/kernel/workers/reminders.js';
+import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
+import { Reminders } from '../../../lib/kernel/workers/reminders/reminders.js';
 import { lastNode, lostRows, sleeping, stored, storedInParts, storedMoves } from './histories.js';
 import { lateClaim } from '../runs/late-claims.run.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';

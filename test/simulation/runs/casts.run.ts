@@ -2,7 +2,7 @@
 // each must be either handled or reported as dropped exactly once. No links break, because messages lost with
 // a link can't be reported.
 import type { Assembly } from '../../../lib/kernel/assembly/assembly.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { outcomeOf, type Outcome } from './outcome.js';
 

@@ -2,9 +2,9 @@
 // have one activation with all its counts (guarantees P1 and P5), and no message may have been handled twice.
 import { FrameKind, type Frame } from '../../../lib/protocol/frame.js';
 import type { Address } from '../../../lib/protocol/node-info.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/worker-context.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { Load } from '../harness/load.js';
 import { SimulatedSwarm, type SimulatedApp } from '../harness/simulated-swarm.js';

@@ -1,7 +1,7 @@
 // Clients keep reconnecting to different nodes. Each new node takes over the client's name from the previous
 // node, which cleans up late. No name may have two activations (guarantee P1), no call may fail (P5), and the
 // last registration must survive.
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { RowStatus } from '../../../lib/kernel/tracker/row.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { outcomeOf, type Outcome } from './outcome.js';

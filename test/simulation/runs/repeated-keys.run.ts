@@ -1,8 +1,8 @@
 // Callers repeat idempotency keys while their calls time out, for longer than a key lasts, and across a crash.
 // Each key must change the state once, and every reply must describe that change (guarantee P12).
 import { once } from 'node:events';
-import { DEFAULT_KEY_LIMITS } from '../../../lib/kernel/workers/key-records.js';
-import type { HandlerEntry } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import { DEFAULT_KEY_LIMITS } from '../../../lib/kernel/workers/retries/key-records.js';
+import type { HandlerEntry } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { advanceUntil } from '../harness/recovery.js';
 import { RetriedLedgers } from '../harness/retried-ledgers.js';
 import { type SimulatedApp, SimulatedSwarm } from '../harness/simulated-swarm.js';

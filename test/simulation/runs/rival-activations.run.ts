@@ -3,7 +3,7 @@
 import { AlreadyRegisteredError, SwarmError } from '../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { RowStatus } from '../../../lib/kernel/tracker/row.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { advanceUntil, haveRecovered } from '../harness/recovery.js';
 import { RetriedLedgers, type LedgerType } from '../harness/retried-ledgers.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';

@@ -1,7 +1,7 @@
 // Workers stop themselves in response to a message, while nodes join and leave. Once a caller has the last
 // reply, the name must be free on every node, and a message that can restart the worker must do so.
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { outcomeOf, type Outcome } from './outcome.js';
 

@@ -1,8 +1,8 @@
 // Runs workers under load during a rolling deploy. Their state is in `@SwarmState` fields, and their `begin`
 // hook hands off nothing. One new node can't unpack the fields, as after a bad deploy. No state may be lost
 // (guarantee P5).
-import { ignore, restart } from '../../../lib/kernel/workers/handoff-decision.js';
-import type { StateField } from '../../../lib/kernel/workers/state-field.js';
+import { ignore, restart } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { StateField } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { Load } from '../harness/load.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
 import { FrameKind, type Frame } from '../../../lib/protocol/frame.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/worker-context.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { seeds } from '../../support/seeds.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { Load } from '../harness/load.js';

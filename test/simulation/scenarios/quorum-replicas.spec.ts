@@ -1,6 +1,6 @@
 // Replicas under `staticQuorumRing()` (guarantee P9). `QuorumLedgers` checks every reply and every `state-lost` event.
 import { afterEach, describe, expect, it } from 'vitest';
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import { seeds } from '../../support/seeds.js';
 import { QuorumLedgers, type LedgerOptions } from '../harness/quorum-ledgers.js';
 import type { SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';

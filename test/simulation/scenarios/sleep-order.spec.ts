@@ -1,8 +1,8 @@
 // A worker falls asleep while one node keeps sending to it, and wakes on another node.
 import { describe, expect, it } from 'vitest';
 import type { DistributionStrategy } from '../../../lib/kernel/distribution/index.js';
-import { ignore } from '../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import { ignore } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 

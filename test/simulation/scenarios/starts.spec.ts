@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { FrameKind } from '../../../lib/protocol/frame.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/worker-context.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { type SimulatedApp, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 

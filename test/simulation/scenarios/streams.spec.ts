@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { NodeUnavailableError, NoNodeAvailableError } from '../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import type { StreamObserver } from '../../../lib/kernel/streams/stream-observer.interface.js';
-import type { MessageContext } from '../../../lib/kernel/workers/message-context.js';
+import type { MessageContext } from '../../../lib/kernel/workers/handlers/message-context.js';
 import { END_OF_ITEMS } from '../../../lib/kernel/workers/readers/outgoing-stream.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';

@@ -1,9 +1,11 @@
 // The source of a move disappears before its target knows the decision.
 import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/worker-definition.interface.js';
-import { DEFAULT_SUPERVISION } from '../../../lib/kernel/workers/worker-definition.interface.js';
-import type { SwarmContext } from '../../../lib/kernel/workers/swarm-context.js';
+import {
+  type WorkerDefinition,
+  DEFAULT_SUPERVISION,
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import { FrameKind, type Frame } from '../../../lib/protocol/frame.js';
 import { SIMULATED_RELEASES, type SimulatedRelease } from '../harness/builds.js';
 import { changedCounter } from '../harness/changed-counter.js';

@@ -2,14 +2,14 @@
 // and feeds. Most workers use none of these, so an activation creates this object on first use.
 import { NodeUnavailableError, type SwarmError } from '../../../common/errors/index.js';
 import type { StreamEnd } from '../../../protocol/frame.js';
-import { scopeStorage } from '../call-scope.js';
-import type { Message } from '../message.js';
-import { NotHandledError } from '../not-handled.error.js';
+import { scopeStorage } from '../handlers/call-scope.js';
+import type { Message } from '../mailbox/message.js';
+import { NotHandledError } from '../api/not-handled.error.js';
 import { OutgoingStream } from './outgoing-stream.js';
 import { ReadMailbox, type ReadMailboxParts } from './read-mailbox.js';
-import type { ReadersOwner } from './readers-owner.interface.js';
 import { ReleaseBarrier } from './release-barrier.js';
 import { Topics } from './topics.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 export class ActivationReaders implements ReadMailboxParts {
   readonly barrier: ReleaseBarrier;
@@ -21,7 +21,7 @@ export class ActivationReaders implements ReadMailboxParts {
   failure: SwarmError | undefined;
   private readonly streams = new Set<OutgoingStream>();
 
-  constructor(readonly owner: ReadersOwner) {
+  constructor(readonly owner: OwningActivation) {
     this.barrier = new ReleaseBarrier(owner);
     this.topics = new Topics(this, () => this.stateSettled());
     this.reads = new ReadMailbox(this);

@@ -2,9 +2,9 @@
 // snapshot gets its position when the handler's method returns.
 import { type SwarmError, SwarmConfigurationError } from '../../../common/errors/index.js';
 import { areSameBytes } from '../../../common/payload/state-bytes.js';
-import type { Outgoing } from '../durable-state.js';
-import type { MessageContext } from '../message-context.js';
-import { NotHandledError } from '../not-handled.error.js';
+import type { Outgoing } from '../state/durable-state.js';
+import type { MessageContext } from '../handlers/message-context.js';
+import { NotHandledError } from '../api/not-handled.error.js';
 import { encodeItem } from './item-codec.js';
 import type { ReadParts } from './read-only-run.js';
 import { type SnapshotEncoder, Topic } from './topic.js';

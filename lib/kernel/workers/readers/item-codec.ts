@@ -1,4 +1,4 @@
-import type { ActivationParts } from '../hosted-type.js';
+import type { ActivationParts } from '../handlers/hosted-type.js';
 
 /**
  * Serializes a stream item, an event, or a snapshot.

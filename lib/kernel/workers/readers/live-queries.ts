@@ -149,11 +149,11 @@ export class LiveQueries implements LiveTopicOwner {
     const { runtime } = this.parts.owner.hosted.parts;
     const beganAt = runtime.now();
     const batch: Array<Promise<void>> = [];
-    let nextTick: Promise<boolean> | undefined;
+    let tickEnded: Promise<boolean> | undefined;
     /** Resolves to false if the batch is waiting for I/O. */
     const finishBatch = (): Promise<boolean> => {
-      nextTick ??= new Promise((resolve) => runtime.defer(() => resolve(false)));
-      return Promise.race([Promise.all(batch.splice(0)).then(() => true), nextTick]);
+      tickEnded ??= new Promise((resolve) => runtime.defer(() => resolve(false)));
+      return Promise.race([Promise.all(batch.splice(0)).then(() => true), tickEnded]);
     };
     let count = 0;
     this.holds++;

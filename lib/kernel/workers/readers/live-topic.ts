@@ -2,10 +2,10 @@
 // A result gets its position when its evaluation starts.
 import { CallTimeoutError, type SwarmError } from '../../../common/errors/index.js';
 import { areSameBytes } from '../../../common/payload/state-bytes.js';
-import type { Outgoing } from '../durable-state.js';
-import { Message } from '../message.js';
-import type { HandlerEntry } from '../worker-definition.interface.js';
-import type { Channel } from './channel.interface.js';
+import type { Outgoing } from '../state/durable-state.js';
+import { Message } from '../mailbox/message.js';
+import type { HandlerEntry } from '../api/worker-definition.interface.js';
+import type { Channel } from '../handlers/channel.interface.js';
 import { encodeItem } from './item-codec.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import { type SnapshotEncoder, Topic } from './topic.js';

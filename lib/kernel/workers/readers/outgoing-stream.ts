@@ -3,15 +3,14 @@
 // the save like any other reply.
 import { MailboxFullError, NodeUnavailableError, type SwarmError } from '../../../common/errors/index.js';
 import type { StreamItem } from '../../../protocol/frame.js';
-import type { CallScope } from '../call-scope.js';
-import { Cancellation } from '../cancellation.js';
-import type { Outgoing } from '../durable-state.js';
-import { type Body, Message, type ReplyTarget } from '../message.js';
-import { type Channel, type ChannelListener, MAX_BUFFER_BYTES } from './channel.interface.js';
+import { Cancellation, type Body, Message, type ReplyTarget } from '../mailbox/message.js';
+import type { Outgoing } from '../state/durable-state.js';
+import { type Channel, type ChannelListener, MAX_BUFFER_BYTES } from '../handlers/channel.interface.js';
 import { HeldItems, type HeldItemsOwner } from './held-items.js';
 import { encodeItem } from './item-codec.js';
-import type { ReadersOwner } from './readers-owner.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
+import type { HandlerStream, StreamScope } from '../mailbox/handler-stream.interface.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 /**
  * What a handler returns after it has pushed its own items. Any other return value becomes the stream's last
@@ -19,26 +18,14 @@ import type { ReleaseBarrier } from './release-barrier.js';
  */
 export const END_OF_ITEMS = Symbol('end of items');
 
-/** A handler's view of its stream. */
-export interface ItemSink {
-  /** Sends an item. If it can't be serialized or buffered, the stream is canceled and fails. */
-  push(value: unknown): void;
-  /** Returns a promise if the handler should wait before it produces the next item. */
-  whenReady(): Promise<void> | undefined;
-  /** Calls `stop` if the handler must stop producing items. Returns a function that removes the listener. */
-  onCancel(stop: () => void): () => void;
-  /** Ends the iterators that the handler has open, because nothing will use their items. */
-  endSources(): void;
-}
-
 /** The maximum number of items that a generator produces while earlier ones wait for a save or a lease. */
 const MAX_HELD_ITEMS = 16;
 
-export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, HeldItemsOwner {
+export class OutgoingStream implements HandlerStream, ReplyTarget, ChannelListener, HeldItemsOwner {
   /** The message that the handler runs with. */
   readonly message: Message;
   /** The handler's scope, once it has started. */
-  scope: CallScope | undefined;
+  scope: StreamScope | undefined;
   private readonly cancellation: Cancellation;
   private readonly held = new HeldItems(this);
   /** Why the stream was cut short. It takes precedence over the handler's outcome. */
@@ -46,12 +33,11 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
   private resume: (() => void) | undefined;
   /** The functions that end the streams and subscriptions that the handler is iterating over. */
   private readonly sources = new Set<() => void>();
-  /** True once a source has been ended early, which the handler may see as an `AbortError`. */
   hasEndedSource = false;
 
   /** @param ended called when the handler's reply has ended the stream */
   constructor(
-    private readonly owner: ReadersOwner,
+    private readonly owner: OwningActivation,
     private readonly barrier: ReleaseBarrier,
     private readonly channel: Channel,
     request: Message,
@@ -64,7 +50,7 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
     channel.listener = this;
   }
 
-  handlerStarts(scope: CallScope): void {
+  handlerStarts(scope: StreamScope): void {
     this.scope = scope;
     scope.stream = this;
   }
@@ -73,7 +59,6 @@ export class OutgoingStream implements ItemSink, ReplyTarget, ChannelListener, H
     return this.cancellation.isCanceled;
   }
 
-  /** Calls `end` when this stream ends, or immediately if it has been canceled. Returns a function that removes it. */
   addSource(end: () => void): () => void {
     this.sources.add(end);
     if (this.isCanceled) this.endSources();

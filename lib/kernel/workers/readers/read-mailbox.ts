@@ -2,10 +2,10 @@
 // They can safely run twice, so one that is interrupted by a move or a rollback simply runs again.
 import type { SwarmError } from '../../../common/errors/index.js';
 import { type StreamRequest, streamRequestOf } from '../../../protocol/stream-request.js';
-import { copyOfReply } from '../ended-message.js';
-import { Mailbox, type MailboxOwner } from '../mailbox.js';
-import type { Body, Message } from '../message.js';
-import type { Channel } from './channel.interface.js';
+import { copyOfReply } from '../fields/ended-message.js';
+import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
+import type { Body, Message } from '../mailbox/message.js';
+import type { Channel } from '../handlers/channel.interface.js';
 import { LiveTopic } from './live-topic.js';
 import { END_OF_ITEMS } from './outgoing-stream.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';

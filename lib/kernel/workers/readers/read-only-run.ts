@@ -2,19 +2,19 @@
 // `save()` and `remind()` know that they must throw.
 import type { SwarmError } from '../../../common/errors/index.js';
 import { areSameBytes, type StateBytes } from '../../../common/payload/state-bytes.js';
-import { type ActingWorker, CallScope, scopeStorage } from '../call-scope.js';
-import { isThenable } from '../is-thenable.js';
-import type { Message } from '../message.js';
-import { MessageContext } from '../message-context.js';
-import type { Effect } from '../stale-activation.js';
-import type { WorkerContext } from '../worker-context.js';
-import type { HandlerEntry } from '../worker-definition.interface.js';
-import type { ReadersOwner } from './readers-owner.interface.js';
+import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-scope.js';
+import { isThenable } from '../api/is-thenable.js';
+import type { Message } from '../mailbox/message.js';
+import { MessageContext } from '../handlers/message-context.js';
+import type { Effect } from '../leases/stale-activation.js';
+import type { WorkerContext } from '../api/worker-context.js';
+import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 /** What all readers of one activation share. */
 export interface ReadParts {
-  readonly owner: ReadersOwner;
+  readonly owner: OwningActivation;
   readonly barrier: ReleaseBarrier;
   /** A counter that increases whenever other code than a read-only handler may have changed the state. */
   readonly changes: number;
@@ -41,7 +41,7 @@ export class ReadOnlyRun implements ActingWorker {
   }
 
   /** @throws TypeError if the running code is one of this activation's read-only handlers */
-  static assertWritable(owner: ReadersOwner, method: string): void {
+  static assertWritable(owner: OwningActivation, method: string): void {
     const scope = scopeStorage.getStore();
     const run = scope?.isRunning ? scope.actor : undefined;
     if (!(run instanceof ReadOnlyRun) || run.parts.owner !== owner) return;

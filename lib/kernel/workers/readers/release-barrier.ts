@@ -1,15 +1,15 @@
 // Delays read-only replies, stream items, and feed events until they're safe to expose: the changes of all
 // finished handlers are saved (guarantee P9), and under a quorum, the node has a lease (guarantee P2).
-import type { Outgoing } from '../durable-state.js';
-import { whyStale } from '../stale-activation.js';
-import type { ReadersOwner } from './readers-owner.interface.js';
+import type { Outgoing } from '../state/durable-state.js';
+import { whyStale } from '../leases/stale-activation.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 export class ReleaseBarrier {
   private awaitingLease: Outgoing[] = [];
   /** True if the activation has stopped, and no other activation can contradict its last state. */
   private isFinal = false;
 
-  constructor(private readonly owner: ReadersOwner) {}
+  constructor(private readonly owner: OwningActivation) {}
 
   /** Sends once the state is saved and the lease is valid. Fails if the activation stops first. */
   afterSave(outgoing: Outgoing): void {

@@ -1,9 +1,9 @@
 // Validates a request to subscribe, and finds the topic that it's for.
 import { SwarmConfigurationError, UnknownPatternError } from '../../../common/errors/index.js';
 import type { StreamRequest } from '../../../protocol/stream-request.js';
-import type { HostedType } from '../hosted-type.js';
-import type { Message } from '../message.js';
-import type { HandlerEntry } from '../worker-definition.interface.js';
+import type { HostedType } from '../handlers/hosted-type.js';
+import type { Message } from '../mailbox/message.js';
+import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import { encodeItem } from './item-codec.js';
 import type { Topic } from './topic.js';
 import type { Topics } from './topics.js';

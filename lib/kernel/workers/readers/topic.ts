@@ -6,9 +6,9 @@
 // request new snapshots.
 import { MailboxFullError, type SwarmError } from '../../../common/errors/index.js';
 import type { StreamEnd, StreamItem } from '../../../protocol/frame.js';
-import type { Outgoing } from '../durable-state.js';
-import type { MessageContext } from '../message-context.js';
-import { type Channel, type ChannelListener, MAX_BUFFER_BYTES } from './channel.interface.js';
+import type { Outgoing } from '../state/durable-state.js';
+import type { MessageContext } from '../handlers/message-context.js';
+import { type Channel, type ChannelListener, MAX_BUFFER_BYTES } from '../handlers/channel.interface.js';
 import { HeldItems, type HeldItemsOwner } from './held-items.js';
 import type { ReadParts } from './read-only-run.js';
 

@@ -1,8 +1,8 @@
 // An activation's feeds and live queries. Decides when held events are committed.
 import type { SwarmError } from '../../../common/errors/index.js';
 import type { StreamEnd } from '../../../protocol/frame.js';
-import { scopeStorage } from '../call-scope.js';
-import type { FeedDefinition } from '../worker-definition.interface.js';
+import { scopeStorage } from '../handlers/call-scope.js';
+import type { FeedDefinition } from '../api/worker-definition.interface.js';
 import { FeedTopic } from './feed-topic.js';
 import { LiveQueries } from './live-queries.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';

@@ -12,7 +12,7 @@ import { MemoryNetwork } from '../../../../lib/transport/memory/memory-network.j
 import type { Address } from '../../../../lib/protocol/node-info.js';
 import type { RefFactory } from '../../../../lib/common/payload/payload.interface.js';
 import { LocalWorkerHost } from '../../../../lib/kernel/workers/local-worker-host.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { MeteredTransport } from './metered.transport.js';
 import { OutOfBudgetError, type TimeBudget } from './time-budget.js';
 import { TrafficMeter } from './traffic.meter.js';

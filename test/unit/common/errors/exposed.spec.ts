@@ -4,8 +4,8 @@ import { Test } from '@nestjs/testing';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as errors from '../../../../lib/common/errors/index.js';
 import { SwarmModule } from '../../../../lib/index.js';
-import type * as failures from '../../../../lib/kernel/workers/remote-failure.js';
-import { toRemoteFailure } from '../../../../lib/kernel/workers/remote-failure.js';
+import type * as failures from '../../../../lib/kernel/workers/handlers/remote-failure.js';
+import { toRemoteFailure } from '../../../../lib/kernel/workers/handlers/remote-failure.js';
 import { releasedModule } from '../../../released/released-build.js';
 
 const NODE = 'api-1@10.0.3.4:7946';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from './support/kernel-swarm.js';
 
 const ADD = { pattern: 'add', data: undefined, timeoutMs: 2_000, chain: [] };

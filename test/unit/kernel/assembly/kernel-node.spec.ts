@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import type { DiscoveryProvider } from '../../../../lib/discovery/discovery-provider.interface.js';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import { surplusNodesMessage, quorumWarnings } from '../../../../lib/kernel/distribution/quorum-warnings.js';
-import { ignore } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { ignore } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from './support/kernel-swarm.js';
 
 const CALL = { pattern: 'slow', data: 1, timeoutMs: undefined, chain: [] };

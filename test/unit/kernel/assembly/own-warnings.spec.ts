@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from './support/kernel-swarm.js';
 
 /** About half of these names belong to the other node, which is enough to exceed the warning rate limit. */

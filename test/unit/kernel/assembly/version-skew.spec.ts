@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from './support/kernel-swarm.js';
 
 const OLD = { min: 4, max: 4 };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { durabilityPolicy } from '../../../../lib/kernel/durability/durability-policy.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../assembly/support/kernel-swarm.js';
 
 const FIELDS = [{ key: 'count', name: 'count' }];

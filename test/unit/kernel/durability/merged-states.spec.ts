@@ -2,8 +2,8 @@
 // side's state.
 import { expect, it, vi } from 'vitest';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
-import { sendWhenSaved } from '../../../../lib/kernel/workers/call-scope.js';
-import type { SwarmContext } from '../../../../lib/kernel/workers/swarm-context.js';
+import { sendWhenSaved } from '../../../../lib/kernel/workers/handlers/call-scope.js';
+import type { SwarmContext } from '../../../../lib/kernel/workers/api/swarm-context.js';
 import { KernelSwarm, workerType } from '../assembly/support/kernel-swarm.js';
 
 const REMIND_IN_MS = 20_000;

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { patternHashes, isDifferentClass } from '../../../../lib/kernel/handoff/class-identity.js';
 import type { NodeInfo } from '../../../../lib/protocol/node-info.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from '../assembly/support/kernel-swarm.js';
 
 const CALL = { data: undefined, timeoutMs: 2_000, chain: [] };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import type { DrainReport } from '../../../../lib/kernel/handoff/drain-report.js';
-import type { DieReason } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { DieReason } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 const NAMES = 30;

@@ -1,7 +1,7 @@
 // Tests retries of moves that fail in the worker's own code.
 import { describe, expect, it } from 'vitest';
 import type { SwarmEvent } from '../../../../lib/common/events/index.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType } from '../assembly/support/kernel-swarm.js';
 
 type Failure = Extract<SwarmEvent, { type: 'handoff-failed' }>;

@@ -1,7 +1,7 @@
 // Tests workers that fail to start on another node because a resource is unavailable.
 import { describe, expect, it } from 'vitest';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 interface Scene {

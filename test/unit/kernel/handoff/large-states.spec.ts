@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType } from '../assembly/support/kernel-swarm.js';
 
 const LARGE_BYTES = 300 * 1024;

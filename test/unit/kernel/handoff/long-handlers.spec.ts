@@ -1,7 +1,7 @@
 // Handlers and reminders that outlast a caller's timeout or a drain, with whole kernels in virtual time.
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import type { SwarmContext } from '../../../../lib/kernel/workers/swarm-context.js';
+import type { SwarmContext } from '../../../../lib/kernel/workers/api/swarm-context.js';
 import type { StateStore } from '../../../../lib/stores/index.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from '../assembly/support/kernel-swarm.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { resume, type HandoffDecision } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume, type HandoffDecision } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 const LIMIT_BYTES = 100 * 1024;

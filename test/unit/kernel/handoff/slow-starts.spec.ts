@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { DrainReport } from '../../../../lib/kernel/handoff/drain-report.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType } from '../assembly/support/kernel-swarm.js';
 
 /** Drains one of two nodes whose workers are slow to serialize and to start. */

@@ -1,8 +1,10 @@
 // Tests that `@SwarmState` fields move with their workers.
 import { describe, expect, it } from 'vitest';
-import { ignore, restart, resume } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { StateField } from '../../../../lib/kernel/workers/state-field.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { ignore, restart, resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type {
+  StateField,
+  WorkerDefinition,
+} from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 interface Counter {

@@ -5,7 +5,7 @@ import {
   type DistributionStrategy,
   type PlaceableNode,
 } from '../../../../lib/kernel/distribution/index.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType } from '../assembly/support/kernel-swarm.js';
 
 const NAMES = Array.from({ length: 60 }, (_, index) => `name-${index}`);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { HandlerEntry } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type { HandlerEntry } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from '../assembly/support/kernel-swarm.js';
 
 interface Room {

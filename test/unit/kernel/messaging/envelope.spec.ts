@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { WorkerNotFoundError } from '../../../../lib/common/errors/index.js';
 import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
-import { MailboxMemory } from '../../../../lib/kernel/workers/mailbox-memory.js';
-import { WaitingBytes } from '../../../../lib/kernel/workers/waiting-bytes.js';
+import { MailboxMemory } from '../../../../lib/kernel/workers/mailbox/mailbox-memory.js';
+import { WaitingBytes } from '../../../../lib/kernel/workers/mailbox/waiting-bytes.js';
 import { Envelope } from '../../../../lib/protocol/envelope.js';
 import { messageOf } from '../workers/support/message.js';
 import { type MessagingNode, swarm } from './support/messaging-node.js';

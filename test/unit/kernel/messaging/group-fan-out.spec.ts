@@ -4,8 +4,8 @@ import { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';
 import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
 import { FrameEncoder } from '../../../../lib/protocol/codec/frame-codec.js';
 import { type Frame, FrameKind } from '../../../../lib/protocol/frame.js';
-import { wasNotHandled } from '../../../../lib/kernel/workers/not-handled.error.js';
-import { WaitingBytes } from '../../../../lib/kernel/workers/waiting-bytes.js';
+import { wasNotHandled } from '../../../../lib/kernel/workers/api/not-handled.error.js';
+import { WaitingBytes } from '../../../../lib/kernel/workers/mailbox/waiting-bytes.js';
 import { MAX_BYTES, MessagingNode, stateOf, value, leftOf } from './support/messaging-node.js';
 
 const TIMEOUT_MS = 1_000;

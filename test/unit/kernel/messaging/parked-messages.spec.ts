@@ -6,7 +6,7 @@ import {
 } from '../../../../lib/common/errors/index.js';
 import { timeoutError } from '../../../../lib/kernel/messaging/call-timeout.js';
 import { ParkedMessages } from '../../../../lib/kernel/messaging/parked-messages.js';
-import type { Message } from '../../../../lib/kernel/workers/message.js';
+import type { Message } from '../../../../lib/kernel/workers/mailbox/message.js';
 import { Envelope } from '../../../../lib/protocol/envelope.js';
 import { messageOf, type MessageFields } from '../workers/support/message.js';
 import { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';

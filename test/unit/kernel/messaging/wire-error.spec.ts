@@ -2,7 +2,7 @@ import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import * as errors from '../../../../lib/common/errors/index.js';
 import { fromWireError, toWireError } from '../../../../lib/kernel/messaging/wire-error.js';
-import { NotHandledError, wasNotHandled } from '../../../../lib/kernel/workers/not-handled.error.js';
+import { NotHandledError, wasNotHandled } from '../../../../lib/kernel/workers/api/not-handled.error.js';
 import { FrameDecoder, FrameEncoder } from '../../../../lib/protocol/codec/frame-codec.js';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
 import type { RefFactory } from '../../../../lib/common/payload/payload.interface.js';

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import type { Assembly } from '../../../../lib/kernel/assembly/assembly.js';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
-import type { WorkerContext } from '../../../../lib/kernel/workers/worker-context.js';
+import type { WorkerContext } from '../../../../lib/kernel/workers/api/worker-context.js';
 import {
   DEFAULT_SUPERVISION,
   type Supervision,
   type WorkerDefinition,
-} from '../../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 const DRAIN_MS = 100;

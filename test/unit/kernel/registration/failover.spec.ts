@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 function hostOf(at: KernelSwarmNode, name: string): string | undefined {

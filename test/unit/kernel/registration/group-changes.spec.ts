@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { ring, staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
-import { resume } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 
 const CALL = { pattern: 'echo', data: 7, timeoutMs: undefined, chain: [] };

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Assembly } from '../../../../lib/kernel/assembly/assembly.js';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
-import type { WorkerContext } from '../../../../lib/kernel/workers/worker-context.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerContext } from '../../../../lib/kernel/workers/api/worker-context.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from '../assembly/support/kernel-swarm.js';
 

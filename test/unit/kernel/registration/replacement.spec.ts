@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from '../assembly/support/kernel-swarm.js';
 
 /** Returns an object that replies with its ID. */

@@ -3,7 +3,7 @@ import { InvalidNameError } from '../../../../lib/common/errors/index.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
-} from '../../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import { indescribable } from '../../../support/indescribable.js';
 import { gate, hostOf, never } from './support/host.js';

@@ -1,7 +1,7 @@
 // Tests a worker whose move fails after its state was packed.
 import { describe, expect, it } from 'vitest';
-import { ignore, resume } from '../../../../lib/kernel/workers/handoff-decision.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import { ignore, resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { gate, hostOf, never } from './support/host.js';
 
 const MS = 1_000;

@@ -11,7 +11,7 @@ import {
   WorkerNotFoundError,
   WorkerStartError,
 } from '../../../../lib/common/errors/index.js';
-import type { HandlerEntry } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { HandlerEntry } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { MAX_CODES, MAX_HANDLERS, MAX_UNCONFIRMED } from '../../../../lib/nest/monitoring/handler-meters.js';
 import { countOf, Histogram } from '../../../../lib/nest/monitoring/histogram.js';
 import { meanMs, mergedLatency, OTHER, quantileMs } from '../../../../lib/nest/monitoring/index.js';

@@ -3,10 +3,10 @@ import { Module, type ModuleMetadata, type Type } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService, ModuleRef } from '@nestjs/core';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { NestEnhancers } from '../../../../lib/nest/internals/nest-enhancers.js';
-import type { SwarmContext } from '../../../../lib/kernel/workers/swarm-context.js';
-import type { WorkerDefinition } from '../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { SwarmContext } from '../../../../lib/kernel/workers/api/swarm-context.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { type ExploredWorkers, WorkerExplorer } from '../../../../lib/nest/pipeline/worker.explorer.js';
-import { MessageContext } from '../../../../lib/kernel/workers/message-context.js';
+import { MessageContext } from '../../../../lib/kernel/workers/handlers/message-context.js';
 
 /** Creates an application without a node, and discovers its workers the way `SwarmModule` does. */
 export async function explore(

@@ -37,7 +37,7 @@ import {
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SwarmWorker } from '../../../../lib/nest/pipeline/index.js';
 import { isSwarmContext } from '../../../../lib/nest/pipeline/is-swarm-context.js';
-import type { SwarmContext } from '../../../../lib/kernel/workers/swarm-context.js';
+import type { SwarmContext } from '../../../../lib/kernel/workers/api/swarm-context.js';
 import { define, message, send } from './explore.js';
 import { gate, hostOf } from '../../kernel/workers/support/host.js';
 import { eventually } from '../../../support/eventually.js';

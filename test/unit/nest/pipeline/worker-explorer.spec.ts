@@ -21,11 +21,11 @@ import {
   type HandoffDecision,
   readDecision,
   resume,
-} from '../../../../lib/kernel/workers/handoff-decision.js';
+} from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import {
   DEFAULT_SUPERVISION,
   type DieReason,
-} from '../../../../lib/kernel/workers/worker-definition.interface.js';
+} from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { NestEnhancers } from '../../../../lib/nest/internals/nest-enhancers.js';
 import { WorkerExplorer } from '../../../../lib/nest/pipeline/worker.explorer.js';
 import { define, explore, problemsOf, send } from './explore.js';

@@ -1,8 +1,12 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { SwarmWorker } from '../../../../lib/nest/pipeline/index.js';
 import { NodeUnavailableError, NotStartedError } from '../../../../lib/common/errors/index.js';
-import { type ActingWorker, scopeStorage, CallScope } from '../../../../lib/kernel/workers/call-scope.js';
-import type { Effect } from '../../../../lib/kernel/workers/stale-activation.js';
+import {
+  type ActingWorker,
+  scopeStorage,
+  CallScope,
+} from '../../../../lib/kernel/workers/handlers/call-scope.js';
+import type { Effect } from '../../../../lib/kernel/workers/leases/stale-activation.js';
 import { row, servicesOver } from './fake-kernel.js';
 
 @SwarmWorker()

@@ -8,7 +8,7 @@ import {
   WorkerTypeMismatchError,
 } from '../../../../lib/common/errors/index.js';
 import type { RegistryEvent } from '../../../../lib/common/events/index.js';
-import { scopeStorage, CallScope } from '../../../../lib/kernel/workers/call-scope.js';
+import { scopeStorage, CallScope } from '../../../../lib/kernel/workers/handlers/call-scope.js';
 import { row, servicesOver } from './fake-kernel.js';
 
 @SwarmWorker()

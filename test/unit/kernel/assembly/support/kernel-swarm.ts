@@ -15,7 +15,7 @@ import { MemoryNetwork } from '../../../../../lib/transport/memory/memory-networ
 import type { Transport } from '../../../../../lib/protocol/transport.interface.js';
 import type { StateStore } from '../../../../../lib/stores/index.js';
 import { LocalWorkerHost } from '../../../../../lib/kernel/workers/local-worker-host.js';
-import type { WorkerDefinition } from '../../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { QuietLogger } from '../../../../support/quiet.logger.js';
 
 const HOST = '10.0.0.1';

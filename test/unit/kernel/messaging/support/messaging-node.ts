@@ -8,7 +8,7 @@ import { FrameKind, type Frame } from '../../../../../lib/protocol/frame.js';
 import type { NodeId } from '../../../../../lib/protocol/node-info.js';
 import type { RowContent } from '../../../../../lib/protocol/row-content.js';
 import type { SendResult } from '../../../../../lib/protocol/transport.interface.js';
-import type { Body, Message } from '../../../../../lib/kernel/workers/message.js';
+import type { Body, Message } from '../../../../../lib/kernel/workers/mailbox/message.js';
 import type { WorkerHost } from '../../../../../lib/kernel/workers/worker-host.interface.js';
 import { ManualRuntime } from '../../../common/runtime/support/manual-runtime.js';
 import { FakeTransport } from '../../tracker/support/fake-transport.js';

@@ -1,8 +1,8 @@
 // A cluster in virtual time with one counter, and a client-only node that calls it.
 import { bytesOf } from '../../../../../lib/common/payload/state-bytes.js';
 import type { OutgoingCall } from '../../../../../lib/kernel/messaging/outgoing-call.js';
-import type { SwarmContext } from '../../../../../lib/kernel/workers/swarm-context.js';
-import type { WorkerDefinition } from '../../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { SwarmContext } from '../../../../../lib/kernel/workers/api/swarm-context.js';
+import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { type Frame, FrameKind } from '../../../../../lib/protocol/frame.js';
 import type { StateStore } from '../../../../../lib/stores/index.js';
 import { KernelSwarm, type KernelSwarmNode, workerType } from '../../assembly/support/kernel-swarm.js';

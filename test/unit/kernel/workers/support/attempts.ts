@@ -1,7 +1,7 @@
 // Delivers attempts of retried calls directly to one worker, in virtual time.
 import { expect } from 'vitest';
 import { createPayloadCodec } from '../../../../../lib/common/payload/payload-codec.js';
-import { Message } from '../../../../../lib/kernel/workers/message.js';
+import { Message } from '../../../../../lib/kernel/workers/mailbox/message.js';
 import type { CallAttempt } from '../../../../../lib/protocol/call-attempt.js';
 import { type AccountHandlers, type DurableAccount, durableAccount } from './durable-worker.js';
 

@@ -1,11 +1,11 @@
 import { bytesOf } from '../../../../../lib/common/payload/state-bytes.js';
 import type { SavedReminder } from '../../../../../lib/stores/index.js';
-import { sendWhenSaved } from '../../../../../lib/kernel/workers/call-scope.js';
-import type { SavedStateSource } from '../../../../../lib/kernel/workers/durable-state.js';
+import { sendWhenSaved } from '../../../../../lib/kernel/workers/handlers/call-scope.js';
+import type { SavedStateSource } from '../../../../../lib/kernel/workers/state/durable-state.js';
 import type { LocalWorkerHostParts } from '../../../../../lib/kernel/workers/local-worker-host.js';
-import type { SwarmContext } from '../../../../../lib/kernel/workers/swarm-context.js';
-import type { WorkerContext } from '../../../../../lib/kernel/workers/worker-context.js';
-import type { WorkerDefinition } from '../../../../../lib/kernel/workers/worker-definition.interface.js';
+import type { SwarmContext } from '../../../../../lib/kernel/workers/api/swarm-context.js';
+import type { WorkerContext } from '../../../../../lib/kernel/workers/api/worker-context.js';
+import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { hostOf } from './host.js';
 import type { MessageFields } from './message.js';
 

@@ -8,11 +8,9 @@ import {
 import type {
   HandlerEntry,
   WorkerDefinition,
-} from '../../../../../lib/kernel/workers/worker-definition.interface.js';
-import type {
-  ActivationSpec,
-  WorkerServices,
-} from '../../../../../lib/kernel/workers/worker-host.interface.js';
+} from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
+import type { ActivationSpec } from '../../../../../lib/kernel/workers/worker-host.interface.js';
+import type { WorkerServices } from '../../../../../lib/kernel/workers/handlers/worker-services.interface.js';
 import { messageOf, type MessageFields } from './message.js';
 import { QuietLogger } from '../../../../support/quiet.logger.js';
 

@@ -1,4 +1,4 @@
-import { type Body, Message, type ReplyTarget } from '../../../../../lib/kernel/workers/message.js';
+import { type Body, Message, type ReplyTarget } from '../../../../../lib/kernel/workers/mailbox/message.js';
 import type { Envelope } from '../../../../../lib/protocol/envelope.js';
 
 type Replied = ReplyTarget['replied'];

@@ -1,0 +1,26 @@
+import type { ActivationFields } from './activation-fields.js';
+import type { OwningActivation } from './handlers/owning-activation.interface.js';
+import type { Pause } from './pause.js';
+import type { ActivationReaders } from './readers/activation-readers.js';
+
+/** Adds the parts that an activation creates on first use, which the folders below this one can't name. */
+export interface ActivationInternals extends OwningActivation {
+  /**
+   * The worker's state. Set only if the worker has reminders or state fields, including fields saved by
+   * another version of its class.
+   */
+  readonly fields: ActivationFields | undefined;
+  /** The read-only calls, streams, and subscriptions. Set once the worker has a feed or gets one of them. */
+  readonly readers: ActivationReaders | undefined;
+  /** True if this activation started with an earlier activation's state. */
+  readonly isRestored: boolean;
+  /** True while a worker that is moving here is starting. */
+  readonly isArriving: boolean;
+  /** True if nothing is running, queued, or unsaved, no move is in progress, and the worker has its lease. */
+  readonly isIdle: boolean;
+  ensureFields(): ActivationFields;
+  ensureReaders(): ActivationReaders;
+  ensurePause(): Pause;
+  /** Postpones the worker's sleep. */
+  noteActivity(): void;
+}

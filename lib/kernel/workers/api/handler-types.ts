@@ -1,0 +1,72 @@
+// Derives the patterns and payloads of a worker's messages from its class.
+
+// With `void`, the compiler doesn't need a method's return type, which may depend on these types.
+type AnyFn = (...args: never[]) => void;
+/** True if `T` is `any`. */
+export type IsAny<T> = 0 extends 1 & T ? true : false;
+/** True if `T` is `any` or `unknown`. */
+export type IsUnknown<T> = IsAny<T> extends true ? true : unknown extends T ? true : false;
+
+/**
+ * The method names that can be used as patterns for worker class `W`: all public methods except
+ * `onWorkerStart`. If `W` is unknown, any string is allowed.
+ */
+export type HandlerOf<W> =
+  IsUnknown<W> extends true
+    ? string
+    : { [K in keyof W]: K extends 'onWorkerStart' ? never : W[K] extends AnyFn ? K : never }[keyof W] &
+        string;
+
+/** Matches a `SwarmContext` without looking at its type argument, which would be circular. */
+interface AnyContext {
+  readonly kind: string;
+  readonly pattern: string;
+  readonly from: string;
+  readonly deadline: number | undefined;
+  readonly signal: AbortSignal;
+  readonly messageId: string;
+}
+
+/** A handler's parameter list without its `SwarmContext` parameter, which the caller doesn't send. */
+type Sent<P extends readonly unknown[]> = P extends readonly [infer H, ...infer T]
+  ? IsAny<H> extends true
+    ? [H, ...Sent<T>]
+    : H extends AnyContext
+      ? Sent<T>
+      : [H, ...Sent<T>]
+  : P['length'] extends 0
+    ? []
+    : P extends readonly [(infer H)?, ...infer T]
+      ? number extends P['length']
+        ? []
+        : [NonNullable<H>] extends [AnyContext]
+          ? Sent<T>
+          : [H?, ...Sent<T>]
+      : [];
+
+type DataArgs<P extends readonly unknown[]> = P['length'] extends 0
+  ? [data?: undefined]
+  : P extends readonly [infer D, ...unknown[]]
+    ? IsUnknown<D> extends true
+      ? [data?: D]
+      : undefined extends D
+        ? [data?: D]
+        : [D] extends [void]
+          ? [data?: undefined]
+          : [data: D]
+    : P extends readonly [(infer D)?, ...unknown[]]
+      ? [data?: D]
+      : [data?: unknown];
+
+/**
+ * The payload argument for handler `K` of worker class `W`, as a tuple. It's optional if the handler doesn't
+ * require a payload.
+ */
+export type MessageArgs<W, K> =
+  IsUnknown<W> extends true
+    ? [data?: unknown]
+    : K extends keyof W
+      ? W[K] extends (...args: infer P) => void
+        ? DataArgs<Sent<P>>
+        : never
+      : never;

@@ -1,0 +1,141 @@
+import type { HandlerOf, MessageArgs } from './handler-types.js';
+import type { PendingReminder, ReminderSchedule, ReminderTime } from './reminder-time.interface.js';
+
+/**
+ * A worker's handle to its own activation. Use it to save state, set reminders, join groups, or stop the
+ * worker. It's passed to `onWorkerStart`, and handlers can access it as `ctx.worker`.
+ *
+ * Only the library creates instances. This is a class so that it can appear in the signatures of decorated
+ * methods.
+ *
+ * @typeParam W the worker's class. With it, the patterns and data of reminders are type-checked.
+ */
+export abstract class WorkerContext<W = unknown> {
+  /** The name under which the worker is registered. */
+  abstract readonly name: string;
+  /** The ID of the node that is running the worker. */
+  abstract readonly node: string;
+  /**
+   * The fencing token, which increases each time the worker is activated. Include it in database writes so
+   * that the database can reject writes from a stale activation.
+   *
+   * The token also increases after a failed move, so read it each time instead of caching it.
+   */
+  abstract readonly fence: number;
+  /**
+   * True if an earlier activation's state was restored, and false on the worker's first start. Even when it's
+   * true, a field added since that state was saved has its initial value.
+   */
+  abstract readonly restored: boolean;
+  /** A signal that is aborted when this activation stops for any reason, including a move to another node. */
+  abstract readonly signal: AbortSignal;
+  /**
+   * Adds the worker to a group. Once the promise resolves, a `publish()` to the group from this node reaches
+   * the worker.
+   *
+   * @throws InvalidNameError if the group name is invalid
+   * @throws NodeUnavailableError if another activation of this worker may be running
+   */
+  abstract join(group: string): Promise<void>;
+  /**
+   * Removes the worker from a group.
+   *
+   * @throws InvalidNameError if the group name is invalid
+   * @throws NodeUnavailableError if another activation of this worker may be running
+   */
+  abstract leave(group: string): Promise<void>;
+  /**
+   * Saves the `@SwarmState()` fields now, and resolves once they're replicated or persisted.
+   *
+   * State is saved automatically before each reply. Call this method after changing state outside a handler,
+   * such as in a timer or socket callback, or before an external side effect that the worker must remember.
+   *
+   * Resolves immediately with `durability: 'moves'`, or with `'backup'` if there is no other node. Counts as
+   * activity for `idleMs`.
+   *
+   * @throws NodeUnavailableError if this activation has stopped, another activation may be running, the save
+   * isn't confirmed within the module's `callTimeoutMs`, or it was waiting for a handler that was then rolled back
+   */
+  abstract save(): Promise<void>;
+  /**
+   * Schedules a message to this worker, either once or repeatedly. The reminder is part of the worker's
+   * state, so it moves with the worker and is as durable as its state fields. Does nothing once this
+   * activation has stopped.
+   *
+   * A reminder replaces any existing reminder with the same pattern and key. To avoid postponing a one-time
+   * reminder on every activation, check `reminders()` before setting it in `onWorkerStart`. Repeating
+   * reminders don't need that check: in `onWorkerStart`, an unchanged schedule keeps its next occurrence.
+   *
+   * The handler runs at least once. If it throws, it's retried with exponential backoff, from one second up
+   * to five minutes. With `concurrency: 1`, a failed attempt's state changes, reminders, and unsent casts are
+   * rolled back, except for those it saved with `save()`.
+   *
+   * @example
+   * ```ts
+   * ctx.worker.remind('expire', { inMs: 60_000 });
+   * ctx.worker.remind('report', { cron: '0 9 * * *' }, { format: 'pdf' });
+   * ```
+   *
+   * @param pattern the pattern or method name of one of this worker's handlers
+   * @param when `{ inMs }` or `{ at }` for a one-time reminder, or `{ everyMs }` or `{ cron }` for a
+   * repeating one
+   * @param data the payload that the handler receives
+   * @throws UnknownPatternError if the worker has no such handler
+   * @throws UnserializableError or PayloadTooLargeError if `data` can't be serialized or is too large
+   * @throws RangeError if `when` is invalid
+   */
+  abstract remind<K extends HandlerOf<W>>(
+    pattern: K,
+    when: ReminderTime | ReminderSchedule,
+    ...data: MessageArgs<W, K>
+  ): void;
+  /**
+   * Cancels the reminder with the given pattern and key. A reminder that is already due can be canceled until
+   * its handler starts. Does nothing if there's no such reminder.
+   */
+  abstract cancelReminder(pattern: HandlerOf<W>, key?: string): void;
+  /**
+   * Returns this worker's pending reminders, earliest first. Inside a reminder's handler, that reminder is
+   * listed only if it repeats, with the time of its next occurrence.
+   */
+  abstract reminders(): readonly PendingReminder[];
+  /**
+   * Returns the current time on the clock that reminders use, in milliseconds since the Unix epoch. It equals
+   * `Date.now()`, except in tests that move the clock with `advance()`.
+   */
+  abstract now(): number;
+  /**
+   * Stops this activation because it can't continue, for example after losing a connection. This is the
+   * equivalent of an abnormal exit in Erlang. Throwing from a handler is different: the caller gets the
+   * error, and the worker keeps running.
+   *
+   * The worker stops handling messages, and `@OnHandoff('die')` is called with `'failed'`. The class's
+   * `restart` option decides what happens next. By default, the worker restarts with backoff while its
+   * messages wait. Its `@SwarmState()` fields are restored from the last save, which excludes the running
+   * handler's changes. All other state is lost.
+   *
+   * In some cases, the failure doesn't take effect immediately:
+   *
+   * - In `onWorkerStart`, it waits until the worker has started, so throw an error instead.
+   * - In a reminder's handler, the attempt counts as failed. The worker stops once the handler has returned
+   *   and the retry is saved, or after one second.
+   * - With a quorum strategy, it waits until the node has a lease. A worker that permanently loses its lease
+   *   restarts on another node anyway.
+   *
+   * Never throws, and does nothing if this activation has already stopped.
+   *
+   * @param error the cause, for the log and the `worker-failed` event. Other values are wrapped in an
+   * `Error`.
+   */
+  abstract fail(error: Error): void;
+  /**
+   * Stops the worker permanently and unregisters its name, like `SwarmRegistry.unregister()`. The worker
+   * isn't restarted, regardless of its `restart` option.
+   *
+   * The running handler finishes first, and then `@OnHandoff('die')` is called with `'stopped'`. Queued calls
+   * fail with `WorkerNotFoundError`. With a quorum strategy, the worker stops only once the node has a lease.
+   *
+   * Never throws, and does nothing if this activation has already stopped.
+   */
+  abstract stop(): void;
+}

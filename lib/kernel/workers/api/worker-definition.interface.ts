@@ -1,0 +1,179 @@
+import type { DistributionStrategy } from '../../distribution/strategy.interface.js';
+import type { HandoffDecision } from './handoff-decision.js';
+import type { RestartPolicy } from './restart-policy.js';
+import type { SwarmContext } from './swarm-context.js';
+import type { WorkerContext } from './worker-context.js';
+import type { RetryablePatterns } from '../../../protocol/call-attempt.js';
+
+/** The reason why an activation stopped, as passed to `@OnHandoff('die')`. */
+export const DieReason = {
+  /** The worker moved to another node. */
+  moved: 'moved',
+  /**
+   * The worker called `WorkerContext.stop()` or went to sleep, or it couldn't be moved when its node shut
+   * down.
+   */
+  stopped: 'stopped',
+  /** The worker's name was removed with `unregister()`. */
+  unregistered: 'unregistered',
+  /**
+   * This activation lost a name conflict to an older activation of the same worker on another node. The older
+   * activation was offered this activation's state.
+   */
+  conflict: 'conflict',
+  /**
+   * Fewer nodes are available than the worker's quorum strategy requires. The worker restarts once there is a
+   * quorum.
+   */
+  'no-quorum': 'no-quorum',
+  /** The worker moved to another node because its own node is leaving the cluster. */
+  drained: 'drained',
+  /** The worker called `WorkerContext.fail()`. Its `restart` option decides whether it restarts. */
+  failed: 'failed',
+} as const;
+export type DieReason = keyof typeof DieReason;
+
+/**
+ * True if every worker of this type has state. Workers of other types have state only once they set a
+ * reminder.
+ */
+export function alwaysHasState({ fields, idleMs }: Pick<WorkerDefinition, 'fields' | 'idleMs'>): boolean {
+  return (fields !== undefined && fields.length > 0) || idleMs !== undefined;
+}
+
+/**
+ * A message handler with its guards, pipes, interceptors, filters, and parameters. Compiled once per class
+ * and method.
+ */
+export interface HandlerEntry {
+  /**
+   * The kinds of messages that the handler accepts: `message` accepts all, and `event` accepts only casts and
+   * publishes.
+   */
+  readonly accepts: 'message' | 'event';
+  /** The name that all of the handler's patterns stand for. Defaults to the message's pattern. */
+  readonly name?: string | undefined;
+  /** True if the handler has `@ReadOnly()`, so it bypasses the mailbox. */
+  readonly isReadOnly?: boolean | undefined;
+  /**
+   * Runs the handler on an instance, and throws or rejects with the handler's error. If the handler returns
+   * an Observable, its last value is the reply. To stream, push items into `MessageContext.stream` and return
+   * `END_OF_ITEMS`.
+   */
+  invoke(instance: object, payload: unknown, context: SwarmContext): unknown;
+  /**
+   * Like `invoke`, but calls `proceeds` once the guards have passed, and skips the rest if it returns false. Absent if
+   * the handler has no guards.
+   */
+  invokeIf?:
+    | ((proceeds: () => boolean, instance: object, payload: unknown, context: SwarmContext) => unknown)
+    | undefined;
+}
+
+/** A field marked with `@SwarmState()`. */
+export interface StateField {
+  /** The field's property key on the instance. */
+  readonly key: string | symbol;
+  /** The field's name in the saved state. Unique within the class. */
+  readonly name: string;
+  /** Converts the value to plain data. Not called for `undefined` or `null`. */
+  readonly pack?: ((value: unknown) => unknown) | undefined;
+  /** Converts saved data to the value. Not called for `undefined` or `null`. */
+  readonly unpack?: ((saved: unknown) => unknown) | undefined;
+}
+
+/** How long a worker remembers idempotency keys, and how many. */
+export interface KeyLimits {
+  readonly ttlMs: number;
+  readonly maxKeys: number;
+  readonly maxBytes: number;
+  /** Defaults to `evict`. */
+  readonly whenFull?: 'evict' | 'reject' | undefined;
+  /** Returns the scope of the running call's key. */
+  readonly scope?: (() => unknown) | undefined;
+}
+
+/** A `@SwarmFeed()` property. */
+export interface FeedDefinition {
+  /** True if events don't wait for the state to be saved. */
+  readonly isImmediate: boolean;
+  /**
+   * Calls `emit` for each new event of the instance, and `failed` for each error of a source that feeds it. Returns a
+   * function that stops listening.
+   */
+  listen(instance: object, emit: (event: unknown) => void, failed: (error: unknown) => void): () => void;
+}
+
+/** Controls whether and how often a worker restarts after a failure. */
+export interface Supervision {
+  readonly restart: RestartPolicy;
+  /**
+   * Maximum number of failures within `withinMs`. After more failures, a `transient` worker stops
+   * permanently.
+   */
+  readonly maxRestarts: number;
+  /** The time window in which failures count toward `maxRestarts`. */
+  readonly withinMs: number;
+}
+export const DEFAULT_SUPERVISION: Supervision = { restart: 'transient', maxRestarts: 5, withinMs: 60_000 };
+
+/** Describes a worker class to the worker host. The explorer builds it from the class's decorators. */
+export interface WorkerDefinition {
+  readonly type: string;
+  /** The number of messages that one worker can handle concurrently. Default: 1. */
+  readonly concurrency: number;
+  /** Maximum number of queued messages per worker. Defaults to the node's limit. */
+  readonly mailboxLimit: number | undefined;
+  /** The labels that a node must have to host this type. By default, any node can host it. */
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  /** Assigns workers of this type to nodes. Defaults to the node's strategy. */
+  readonly strategy?: DistributionStrategy | undefined;
+  /** The restart behavior after a failure. Defaults to `DEFAULT_SUPERVISION`. */
+  readonly supervision?: Supervision | undefined;
+  /**
+   * The message patterns that the class handles. Set only if the type is a class name generated by a bundler.
+   * Another node could use the same name for a different class, and comparing patterns detects that.
+   */
+  readonly patterns?: readonly string[] | undefined;
+  /** The class's state fields, if any. */
+  readonly fields?: readonly StateField[] | undefined;
+  /** The saved names of former state fields, whose values are deleted. */
+  readonly removedFields?: readonly string[] | undefined;
+  /** The class's feeds by property name, if it has any. */
+  readonly feeds?: ReadonlyMap<string, FeedDefinition> | undefined;
+  /** True to replicate the state to other nodes. */
+  readonly isBackedUp?: boolean | undefined;
+  /** True to persist the state to the application's store, if there is one. */
+  readonly isStored?: boolean | undefined;
+  /** How long a worker can be idle before it sleeps. By default, it never sleeps. */
+  readonly idleMs?: number | undefined;
+  /** How long a worker can sleep before it's unregistered. By default, it never is. */
+  readonly expireAfterMs?: number | undefined;
+  /** True if the class has the `retryCalls` option. */
+  readonly retryCalls?: boolean | undefined;
+  /** The patterns whose calls may be retried without an idempotency key. */
+  readonly retryable?: RetryablePatterns | undefined;
+  /** Defaults to `DEFAULT_KEY_LIMITS`. */
+  readonly idempotency?: KeyLimits | undefined;
+  /** Creates an instance with its dependencies. Not called for `registerLocal` objects. */
+  create(): object | Promise<object>;
+  /** Calls `onWorkerStart`. Absent if the class doesn't implement it. */
+  start?(instance: object, context: WorkerContext, args: unknown): unknown;
+  /** Calls the `@OnHandoff('begin')` hook before a move, while the worker is paused. */
+  begin?(instance: object): HandoffDecision<unknown> | void | Promise<HandoffDecision<unknown> | void>;
+  /**
+   * Calls the `@OnHandoff('end')` hook with the state from `begin`, after `start` and before the first
+   * message.
+   */
+  end?(instance: object, state: unknown): unknown;
+  /** Calls the `@OnHandoff('stay')` hook with the state from `begin` after a failed move. */
+  stay?(instance: object, state: unknown): unknown;
+  /** Calls the `@OnHandoff('conflict')` hook with the state of the activation that lost the conflict. */
+  conflict?(instance: object, state: unknown): unknown;
+  /** Calls the `@OnHandoff('sleep')` hook before an idle worker's final save. */
+  sleep?(instance: object): unknown;
+  /** Calls the `@OnHandoff('die')` hook when the activation stops. */
+  die?(instance: object, reason: DieReason, details?: { readonly sleeping: boolean }): unknown;
+  /** Finds a handler by its pattern or its method name. */
+  handler(pattern: string): HandlerEntry | undefined;
+}

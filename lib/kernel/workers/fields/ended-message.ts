@@ -1,0 +1,99 @@
+// A message whose handler has finished. Its reply waits until the state it could expose is saved.
+import { NodeUnavailableError, SwarmError, UnserializableError } from '../../../common/errors/index.js';
+import type { Outgoing } from '../state/durable-state.js';
+import { handlerFailure } from '../handlers/handler-failure.js';
+import type { OwnLineage } from '../state/lineage.js';
+import type { Body, Message } from '../mailbox/message.js';
+import type { ActivationParts } from '../handlers/hosted-type.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+
+export class EndedMessage implements Outgoing {
+  /** Set if the message may have changed a replicated state. */
+  private changed: OwnLineage | undefined;
+
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly message: Message,
+    private error: SwarmError | undefined,
+    private answer: Body | undefined,
+  ) {}
+
+  followsChange(lineage: OwnLineage): void {
+    this.changed = lineage;
+  }
+
+  send(): void {
+    const { changed, message, owner } = this;
+    if (changed && owner.hosted.parts.services.isReachable(message.from)) changed.changeConfirmed();
+    if (message.kind === 'call') owner.reply(message, this.error, this.answer);
+  }
+
+  fail(): void {
+    this.changed = undefined;
+    this.error = unsavedOutcome(this.owner, this.message, this.error);
+    this.answer = undefined;
+    this.send();
+  }
+
+  rolledBack(reason: unknown, batchSize: number): void {
+    const { hosted, name } = this.owner;
+    const { definition, parts } = hosted;
+    hosted.hasUnserializableFields = true;
+    const error = batchSize > 1 ? amongOthers(reason, batchSize) : reason;
+    parts.handlerFailed(definition.type, name, this.message.pattern, error);
+    this.error = error instanceof SwarmError ? error : handlerFailure(error, parts).error;
+    this.answer = undefined;
+  }
+}
+
+/**
+ * Copies a reply that must wait for a save, because the worker could mutate the object in the meantime.
+ *
+ * @param caller the caller's node, or `undefined` to always get bytes
+ * @throws UnserializableError, PayloadTooLargeError
+ */
+export function copyOfReply(
+  parts: ActivationParts,
+  answer: Body | undefined,
+  caller: string | undefined,
+): Body | undefined {
+  if (!answer || 'bytes' in answer) return answer;
+  const { codec, maxPayloadBytes, services } = parts;
+  const rules = { root: 'answer', instances: 'flatten', maxBytes: maxPayloadBytes } as const;
+  if (caller === services.node) return { value: codec.copy(answer.value, rules) };
+  return { bytes: codec.encode(answer.value, rules, true) };
+}
+
+/** Adds a note to a serialization error, saying that any message in the batch may have caused the error. */
+function amongOthers(error: unknown, messages: number): unknown {
+  if (!(error instanceof UnserializableError)) return error;
+  const { path, reason } = error;
+  return new UnserializableError(
+    path,
+    `${reason}; it was set by one of ${messages} handlers that finished in the same tick`,
+  );
+}
+
+/**
+ * Returns the error for a call that was handled, but whose activation stopped before saving the changes.
+ *
+ * @param error the handler's own error, if it threw
+ */
+export function unsavedOutcome(
+  owner: OwningActivation,
+  message: Message,
+  error: SwarmError | undefined,
+): SwarmError {
+  // The error may be a result of losing the activation, so a call that can be retried gets another attempt. That
+  // won't help if the worker has failed, or has ended.
+  const { endReason } = owner;
+  const isReplaced = endReason !== 'failed' && endReason !== 'stopped' && endReason !== 'unregistered';
+  return error && !(message.attempt && isReplaced) ? error : unknownOutcome(owner);
+}
+
+function unknownOutcome({ name, hosted, endReason }: OwningActivation): NodeUnavailableError {
+  const reason = `"${name}" stopped on this node (${endReason}) before its state changes were saved: the message may or may not have been handled`;
+  const { services } = hosted.parts;
+  const storeFailure = services.storeFailureOf(name);
+  return new NodeUnavailableError(services.node, storeFailure ? `${reason}. ${storeFailure}` : reason);
+}

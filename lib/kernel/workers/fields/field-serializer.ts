@@ -1,0 +1,135 @@
+// Serializes the state fields of one instance and restores them: all together for a revision, or one by one to
+// roll back a handler.
+import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
+import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/index.js';
+import { encodeFields, placeOf, setFields, type StateValues, unpackedFields } from './state-field.js';
+import type { StateField } from '../api/worker-definition.interface.js';
+import { fieldsSharingObject } from './shared-objects.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+
+/** The rules for values that come from a revision, and have therefore passed the checks. */
+const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
+
+/** The serialized value of each state field. */
+export type Snapshot = ReadonlyMap<StateField, StateBytes>;
+
+export class FieldSerializer {
+  /**
+   * Saved fields that this version of the class doesn't declare. They're preserved in case the worker later
+   * runs on a version that declares them.
+   */
+  private unknownFields: StateValues | undefined;
+
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly instance: object,
+  ) {}
+
+  /** Sets the fields, and returns the reminders that were serialized with them. */
+  setFields(bytes: Uint8Array): readonly SavedReminder[] | undefined {
+    const { definition, parts } = this.owner.hosted;
+    const { type, fields = [], removedFields = [] } = definition;
+    const { [REMINDERS]: reminders, ...values } = asStateObject(parts.codec.decode(bytes));
+    for (const name of removedFields) Reflect.deleteProperty(values, name);
+    this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, fields, values));
+    return reminders as readonly SavedReminder[] | undefined;
+  }
+
+  /** @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function */
+  encodeFields(reminders: readonly SavedReminder[] | undefined): StateBytes {
+    const bytes = this.encode(this.stateFields, this.unknownFields, reminders);
+    if (this.owner.hosted.checksSharedObjects) this.warnAboutSharedObject();
+    return bytes;
+  }
+
+  private warnAboutSharedObject(): void {
+    const { hosted, name } = this.owner;
+    const { type, fields = [] } = hosted.definition;
+    const sharing = fieldsSharingObject(this.instance, fields);
+    if (!sharing) return;
+    hosted.checksSharedObjects = false;
+    const places = sharing.map((field) => placeOf(type, field)).join(' and ');
+    hosted.parts.logger.warn(
+      `${places} refer to the same object in "${name}". After a move or a restart, each has its own copy: keep the object in one field, and its ID in the other`,
+    );
+  }
+
+  private get stateFields(): readonly StateField[] {
+    return this.owner.hosted.definition.fields ?? [];
+  }
+
+  /** Serializes each state field separately. Throws the same errors as `encodeFields`. */
+  snapshot(): Snapshot {
+    return new Map(this.stateFields.map((field) => [field, this.encode([field])]));
+  }
+
+  /**
+   * Rolls the state fields back to a snapshot or a revision, and returns those that had changed. Unchanged fields are
+   * left alone, because restoring a field replaces its value with a copy, which would break references to the original.
+   *
+   * @throws any error from a field's `unpack` function
+   */
+  restoreSnapshot(earlier: Snapshot | StateBytes): StateField[] {
+    const { definition, parts } = this.owner.hosted;
+    const snapshot =
+      typeof earlier === 'string' || earlier instanceof Uint8Array ? this.split(earlier) : earlier;
+    const changed = [...snapshot].filter(([field, bytes]) => !this.hasValue(field, bytes));
+    for (const [field, bytes] of changed) {
+      const values = parts.codec.decode(bytesOf(bytes)) as StateValues;
+      const restored = this.owner.runMethod(() => unpackedFields(definition.type, [field], values));
+      Object.assign(this.instance, Object.fromEntries(restored));
+    }
+    return changed.map(([field]) => field);
+  }
+
+  /** Returns a revision in which each reminder is replaced by the result of `change`. */
+  mapReminders(revision: StateBytes, change: (reminder: SavedReminder) => SavedReminder): StateBytes {
+    const { codec } = this.owner.hosted.parts;
+    const values = asStateObject(codec.decode(bytesOf(revision)));
+    const reminders = values[REMINDERS] as readonly SavedReminder[] | undefined;
+    return reminders
+      ? codec.encodeState({ ...values, [REMINDERS]: reminders.map(change) }, DECODED)
+      : revision;
+  }
+
+  private split(revision: StateBytes): Snapshot {
+    const { codec } = this.owner.hosted.parts;
+    const values = asStateObject(codec.decode(bytesOf(revision)));
+    return new Map(
+      this.stateFields.map((field) => [
+        field,
+        codec.encodeState({ [field.name]: values[field.name] }, DECODED),
+      ]),
+    );
+  }
+
+  private hasValue(field: StateField, bytes: StateBytes): boolean {
+    try {
+      return areSameBytes(bytes, this.encode([field]));
+    } catch {
+      // It could be serialized before, so it has changed.
+      return false;
+    }
+  }
+
+  private encode(
+    fields: readonly StateField[],
+    unknown?: StateValues,
+    reminders?: readonly SavedReminder[],
+  ): StateBytes {
+    const { definition, parts } = this.owner.hosted;
+    const encode = (): StateBytes =>
+      encodeFields(
+        definition.type,
+        this.instance,
+        fields,
+        unknown,
+        reminders,
+        parts.codec,
+        parts.maxPayloadBytes,
+      );
+    // Entering a scope costs as much as serializing a small state, so only do it if a `pack` function will
+    // run.
+    return fields.some(({ pack }) => pack) ? this.owner.runMethod(encode) : encode();
+  }
+}

@@ -1,0 +1,113 @@
+// Reads a worker's `@SwarmState()` fields from its instance, and restores them into the next instance.
+import { UnserializableError } from '../../../common/errors/index.js';
+import { messageOf } from '../../../common/errors/thrown.js';
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
+import { isThenable } from '../api/is-thenable.js';
+import type { StateField } from '../api/worker-definition.interface.js';
+
+/** State as plain data, keyed by each field's saved name. */
+export type StateValues = Readonly<Record<string, unknown>>;
+
+type Instance = Record<PropertyKey, unknown>;
+
+/**
+ * Serializes an instance's state fields together with its reminders.
+ *
+ * @param unknown saved values of fields that this version of the class doesn't declare, which are preserved
+ * @throws UnserializableError with the field's path, PayloadTooLargeError, or an error from a `pack` function
+ */
+export function encodeFields(
+  type: string,
+  instance: object,
+  fields: readonly StateField[],
+  unknown: StateValues | undefined,
+  reminders: readonly SavedReminder[] | undefined,
+  codec: PayloadCodec,
+  maxBytes: number,
+): StateBytes {
+  const values: Record<string, unknown> = { ...unknown };
+  for (const field of fields) values[field.name] = packed(type, field, (instance as Instance)[field.key]);
+  if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
+  const rules = { instances: 'refuse', maxBytes } as const;
+  try {
+    return codec.encodeState(values, { root: `the state of ${type}`, ...rules });
+  } catch (error) {
+    if (!(error instanceof UnserializableError)) throw error;
+    // Serialize each field separately, so that the error's path starts with the field's name in the class.
+    for (const field of fields) {
+      try {
+        codec.encode(values[field.name], { root: placeOf(type, field), ...rules });
+      } catch (fieldError) {
+        if (!(fieldError instanceof UnserializableError) || field.pack) throw fieldError;
+        throw new UnserializableError(
+          fieldError.path,
+          `${fieldError.reason}; use the pack and unpack options of @SwarmState() to convert it`,
+        );
+      }
+    }
+    throw error;
+  }
+}
+
+/**
+ * Restores saved values into an instance. Fields without a saved value are left unchanged. Returns the values
+ * that the class has no field for, if any.
+ *
+ * @throws any error from an `unpack` function
+ */
+export function setFields(
+  type: string,
+  instance: object,
+  fields: readonly StateField[],
+  values: StateValues,
+): StateValues | undefined {
+  for (const [key, value] of unpackedFields(type, fields, values)) (instance as Instance)[key] = value;
+  const names = new Set(fields.map(({ name }) => name));
+  const unknown = Object.entries(values).filter(([name]) => !names.has(name));
+  return unknown.length > 0 ? Object.fromEntries(unknown) : undefined;
+}
+
+/** Unpacks saved values into `[property key, value]` pairs. Omits fields that have no saved value. */
+export function unpackedFields(
+  type: string,
+  fields: readonly StateField[],
+  values: StateValues,
+): Array<readonly [key: string | symbol, value: unknown]> {
+  return fields
+    .filter(({ name }) => Object.hasOwn(values, name))
+    .map((field) => [field.key, unpacked(type, field, values[field.name])] as const);
+}
+
+function packed(type: string, field: StateField, value: unknown): unknown {
+  return field.pack ? converted(type, field, 'pack', field.pack, value) : value;
+}
+
+function unpacked(type: string, field: StateField, saved: unknown): unknown {
+  return field.unpack ? converted(type, field, 'unpack', field.unpack, saved) : saved;
+}
+
+function converted(
+  type: string,
+  field: StateField,
+  what: string,
+  convert: (value: unknown) => unknown,
+  value: unknown,
+): unknown {
+  if (value === undefined || value === null) return value;
+  let result: unknown;
+  try {
+    result = convert(value);
+  } catch (error) {
+    throw new Error(`${placeOf(type, field)}: ${what}() threw: ${messageOf(error)}`, { cause: error });
+  }
+  if (isThenable(result))
+    throw new TypeError(`${placeOf(type, field)}: ${what}() returned a promise, but must be synchronous`);
+  return result;
+}
+
+/** Formats a field for error messages, such as `Counter.total` or `Counter[Symbol(total)]`. */
+export function placeOf(type: string, { key }: StateField): string {
+  return typeof key === 'symbol' ? `${type}[${String(key)}]` : `${type}.${key}`;
+}

@@ -1,0 +1,131 @@
+// Runs the handler of a message that the mailbox has dispatched, and passes its outcome on to be saved and sent.
+import { type SwarmError, UnknownPatternError } from '../../common/errors/index.js';
+import { streamRequestOf } from '../../protocol/stream-request.js';
+import type { ActivationInternals } from './activation-internals.interface.js';
+import { isThenable } from './api/is-thenable.js';
+import type { HandlerEntry } from './api/worker-definition.interface.js';
+import { CallScope } from './handlers/call-scope.js';
+import { MessageContext } from './handlers/message-context.js';
+import type { Message } from './mailbox/message.js';
+import { END_OF_ITEMS } from './readers/outgoing-stream.js';
+import { attemptRefusal } from './retries/attempt-refusal.js';
+
+/** Implements `MailboxOwner.handle`. */
+export function handleMessage(
+  activation: ActivationInternals,
+  message: Message,
+  now: number,
+): Promise<void> | void {
+  if (activation.fields?.isPlaceholder(message)) return activation.fields.runReminders();
+  const { definition } = activation.hosted;
+  const handler = definition.handler(message.pattern);
+  if (!activation.instance || !handler || (message.kind === 'call' && handler.accepts === 'event')) {
+    const hint = handler
+      ? "it's an event handler, which can't reply to a call; use cast() instead"
+      : undefined;
+    return message.reply(new UnknownPatternError(definition.type, message.pattern, hint), undefined);
+  }
+  if (message.attempt) {
+    const refusal = attemptRefusal(activation, message.attempt);
+    if (refusal) return message.reply(refusal);
+    activation.ensureFields().keepRecords();
+  }
+  const request = streamRequestOf(message.envelope);
+  const toRun = request ? activation.ensureReaders().openStream(message, request.channel) : message;
+  return toRun && runHandler(activation, activation.instance, handler, toRun, now);
+}
+
+function runHandler(
+  activation: ActivationInternals,
+  instance: object,
+  handler: HandlerEntry,
+  message: Message,
+  now: number,
+): Promise<void> | void {
+  const { definition, parts, isSynchronous } = activation.hosted;
+  const { body, chain, stream } = message;
+  const scope = new CallScope(chain, activation);
+  const context = new MessageContext(message, activation);
+  const wasSynchronous = isSynchronous.get(message.pattern);
+  stream?.handlerStarts(scope);
+  let { invoke } = handler;
+  if (definition.concurrency === 1) {
+    if (!wasSynchronous || stream) activation.durable?.captureIfDue();
+    invoke = activation.fields?.handlerStarts(message, handler, scope) ?? invoke;
+    activation.enterHandler();
+  }
+  let result: unknown;
+  try {
+    parts.observer?.dispatching(activation.name, definition.type, activation.fence, now);
+    const payload = 'bytes' in body ? parts.codec.decode(body.bytes, body.isOwn) : body.value;
+    result = context.run(scope, invoke, instance, payload);
+    if (isThenable(result)) {
+      if (wasSynchronous !== false) isSynchronous.set(message.pattern, false);
+      return Promise.resolve(result).then(
+        (value) => endHandler(activation, message, scope, context, now, undefined, value),
+        (error: unknown) =>
+          endHandler(activation, message, scope, context, now, context.failure(error), undefined),
+      );
+    }
+  } catch (error) {
+    return endHandler(activation, message, scope, context, now, context.failure(error), undefined);
+  }
+  if (wasSynchronous === undefined) isSynchronous.set(message.pattern, true);
+  return endHandler(activation, message, scope, context, now, undefined, result);
+}
+
+/**
+ * Closes a handler's scope and replies, after saving any state changes. If an interceptor may have replied early,
+ * returns a promise that resolves when the method finishes.
+ */
+function endHandler(
+  activation: ActivationInternals,
+  message: Message,
+  scope: CallScope,
+  context: MessageContext,
+  startedAt: number,
+  failure: SwarmError | undefined,
+  value: unknown,
+): Promise<void> | undefined {
+  scope.end();
+  context.finish();
+  activation.hosted.parts.observer?.handlerEnded?.(
+    activation.hosted.definition.type,
+    message,
+    startedAt,
+    failure,
+  );
+  const isFinished = !context.unsettledCalls;
+  if (isFinished) methodEnded(activation, message, context);
+  // A cast's error has been logged. Replying with it would report the cast as dropped.
+  const error = message.kind === 'call' ? failure : undefined;
+  const answer = failure || value === END_OF_ITEMS ? undefined : { value };
+  if (activation.fields) activation.fields.handlerEnded(message, error, answer);
+  else activation.reply(message, error, answer);
+  if (isFinished) {
+    activation.readers?.stateSettled();
+    return context.running;
+  }
+  return context.running?.then(() => {
+    methodEnded(activation, message, context);
+    activation.fields?.saveSoon();
+    activation.readers?.stateSettled();
+  });
+}
+
+function methodEnded(activation: ActivationInternals, message: Message, context: MessageContext): void {
+  activation.leaveHandler();
+  activation.fields?.methodEnded(message, context.isCutOff === true);
+}
+
+/** True for a message to a read-only handler, and for a request to subscribe. */
+export function isRead(
+  activation: ActivationInternals,
+  { kind, pattern, envelope, attempt }: Message,
+): boolean {
+  // Recording a key is a write.
+  if (attempt?.key !== undefined) return false;
+  const handler = activation.hosted.definition.handler(pattern);
+  if (handler?.isReadOnly && (kind === 'cast' || handler.accepts === 'message')) return true;
+  return envelope !== undefined && (streamRequestOf(envelope)?.mode ?? 'items') !== 'items';
+}

@@ -1,0 +1,109 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { messageOf } from '../../../common/errors/thrown.js';
+import type { Effect } from '../leases/stale-activation.js';
+import type { WorkerContext } from '../api/worker-context.js';
+import type { HandlerStream } from '../mailbox/handler-stream.interface.js';
+
+/**
+ * Maximum length of the call chain sent with a call. We can't tell whether a caller awaits its reply, so
+ * workers that call each other without awaiting would grow the chain forever. Longer call cycles are rare.
+ */
+const MAX_CALLERS = 64;
+
+const NO_CALLERS: readonly string[] = [];
+
+/** The activation whose code is running, as seen by a `CallScope`. */
+export interface ActingWorker {
+  readonly name: string;
+  /** The activation's context. A job's method has none, because it can outlive its worker's activation. */
+  readonly context?: WorkerContext;
+  /** @throws NodeUnavailableError if the activation is stale (see `whyStale`) */
+  assertMayAct(effect: Effect, isDying: boolean): void;
+  /** Calls `send` once the worker's state is saved, so that a cast or publish can't expose unsaved state. */
+  sendWhenSaved(send: () => void): void;
+}
+
+/**
+ * Identifies the worker whose code is running and the workers waiting on it. A scope is allocated for every
+ * message, so it only references existing objects.
+ */
+export class CallScope {
+  /** True once the method has returned. No caller is waiting on code that runs later, such as a timer. */
+  private hasEnded = false;
+  /** Set if the method is a handler that was called with `ref.stream()`. */
+  declare stream: HandlerStream | undefined;
+
+  constructor(
+    private readonly callers: readonly string[],
+    readonly actor: ActingWorker,
+    /** True if the running code is the `@OnHandoff('die')` hook. */
+    private readonly isDying = false,
+  ) {}
+
+  /**
+   * The workers that would wait on a call made from this scope, outermost first. Limited to the last
+   * `MAX_CALLERS` names.
+   */
+  get chain(): readonly string[] {
+    if (this.hasEnded) return NO_CALLERS;
+    return [...this.callers.slice(1 - MAX_CALLERS), this.actor.name];
+  }
+
+  /** True until the scope's method has returned. */
+  get isRunning(): boolean {
+    return !this.hasEnded;
+  }
+
+  get worker(): string {
+    return this.actor.name;
+  }
+
+  end(): void {
+    this.hasEnded = true;
+  }
+
+  assertMayAct(effect: Effect): void {
+    this.actor.assertMayAct(effect, this.isDying);
+  }
+
+  sendWhenSaved(send: () => void): void {
+    this.actor.sendWhenSaved(send);
+  }
+}
+
+/**
+ * Holds the current `CallScope`, or `undefined` outside of workers. Every worker method runs in a scope,
+ * which its timers and streams inherit. The services use it to attach the call chain to each call, which
+ * detects cycles (A -> B -> A), and to reject messages from stale activations.
+ */
+export const scopeStorage = new AsyncLocalStorage<CallScope | undefined>();
+
+/**
+ * Checks that the current worker may cause the given effect. Does nothing outside of workers.
+ *
+ * @throws NodeUnavailableError if the running code belongs to a stale activation
+ */
+export function assertMayAct(effect: Effect): void {
+  scopeStorage.getStore()?.assertMayAct(effect);
+}
+
+/** Calls `send` once the current worker's state is saved, or immediately outside of workers. */
+export function sendWhenSaved(send: () => void): void {
+  const scope = scopeStorage.getStore();
+  if (scope) scope.sendWhenSaved(send);
+  else send();
+}
+
+/**
+ * Returns why the current worker can't send casts, or `undefined` if it can. A cast from a stale activation
+ * is reported as dropped. It doesn't throw, because callers rarely catch errors from casts, especially in
+ * timers.
+ */
+export function whyUnsent(): string | undefined {
+  try {
+    assertMayAct('cast');
+  } catch (error) {
+    return messageOf(error);
+  }
+  return undefined;
+}

@@ -1,0 +1,129 @@
+import type { EventLoopYielder } from '../../../common/runtime/event-loop-yielder.js';
+import type { IsolatedContexts } from '../../../common/runtime/node-async-context.js';
+import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import type { ErrorListener } from './error-listener.js';
+import type { LeaseGate } from '../leases/lease-gate.js';
+import type { LeasedReplies } from '../leases/leased-replies.js';
+import type { MailboxMemory } from '../mailbox/mailbox-memory.js';
+import type { MailboxScheduler } from '../mailbox/mailbox-scheduler.js';
+import type { Message } from '../mailbox/message.js';
+import type { WorkerDefinition } from '../api/worker-definition.interface.js';
+import type { WorkerServices } from './worker-services.interface.js';
+import type { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
+
+/** Dependencies and settings that all activations on a node share. */
+export interface ActivationParts {
+  readonly runtime: Runtime;
+  readonly codec: PayloadCodec;
+  readonly logger: KernelLogger;
+  readonly services: WorkerServices;
+  readonly mailboxScheduler: MailboxScheduler;
+  /**
+   * Creates the async contexts in which worker code runs. Without them, a worker would inherit the context of its
+   * message's sender, or of the handler before it.
+   */
+  readonly context: IsolatedContexts;
+  readonly mailboxMemory: MailboxMemory;
+  /** Yields to the event loop between workers' `join()` and `leave()` calls. */
+  readonly eventLoopYielder: EventLoopYielder;
+  readonly mailboxLimit: number;
+  readonly maxPayloadBytes: number;
+  /** How long a worker keeps handling messages while a save is unconfirmed. */
+  readonly saveTimeoutMs: number;
+  /** True to send stack traces to callers along with errors. */
+  readonly debug: boolean;
+  /** True to check that read-only handlers don't change the state. Enabled in debug mode and in tests. */
+  readonly checksState: boolean;
+  readonly observer: DispatchObserver | undefined;
+  readonly wrapper: HandlerWrapper | undefined;
+  readonly onError: ErrorListener | undefined;
+  /** Limits the warnings about evicted idempotency keys, by worker type. */
+  readonly evictionWarnings: WarningThrottle;
+  /** Limits the warnings about what rollbacks have undone. */
+  readonly rollbackWarnings: WarningThrottle;
+  /** Returns a number that it hasn't returned before. */
+  nextNumber(): number;
+  /** False once a draining node has interrupted its streams. */
+  mayStream(): boolean;
+  /** True once a draining node has interrupted its reminders. */
+  isStopping(): boolean;
+  /** Logs a worker error that has no caller to receive it. */
+  handlerFailed(type: string, name: string, pattern: string, error: unknown): void;
+}
+
+/** What the limits on idempotency keys have cost before `ttlMs`. */
+export interface Evictions {
+  readonly keys: number;
+  /** Replies whose keys remain. */
+  readonly replies: number;
+}
+
+/** Observes every message that a worker handles. Used for metrics and tracing, and in tests. */
+export interface DispatchObserver {
+  /** Called once the node's ID is known, before any call to `dispatching`. */
+  attached?(node: string): void;
+  /**
+   * Called before a handler starts. `checkedAt` is the monotonic time that was compared with
+   * `LeaseGate.openUntil`.
+   */
+  dispatching(name: string, type: string, fence: number, checkedAt: number): void;
+  /**
+   * Called when a handler has returned or thrown, before its state changes are saved.
+   *
+   * @param startedAt the `checkedAt` that was passed to `dispatching`
+   */
+  handlerEnded?(type: string, message: Message, startedAt: number, error: Error | undefined): void;
+  /** Called when a worker has evicted idempotency keys, or their replies, before they expired. */
+  keysEvicted?(type: string, evictions: Evictions): void;
+}
+
+/** What a `HandlerWrapper` can read from the handler's activation. */
+export interface WrappedActivation {
+  readonly hosted: HostedType;
+  /** Set if the worker has state that is replicated or persisted. */
+  readonly durable?: object | undefined;
+}
+
+/** Sets up the async context of each handler, for the request context and tracing. */
+export interface HandlerWrapper {
+  /**
+   * Calls `handler` synchronously, and passes on its result or error. The call starts in an empty async context.
+   *
+   * @param handler runs the message's guards, interceptors, pipes, method, and filters
+   */
+  runHandler(message: Message, activation: WrappedActivation, handler: () => unknown): unknown;
+}
+
+/**
+ * Data that all activations of one type share. It's a single object, so it costs each activation only one
+ * field.
+ */
+export interface HostedType {
+  readonly definition: WorkerDefinition;
+  /** True for objects passed to `registerLocal`, whose lifecycle methods are never called. */
+  readonly isPinned: boolean;
+  /** True if the state is replicated or persisted. */
+  readonly isDurable: boolean;
+  /** True if the state is persisted to a store. */
+  readonly isStored: boolean;
+  /**
+   * True once a worker of this type has had a serialization error. From then on, the state is serialized
+   * after every handler, so that only the offending message fails.
+   */
+  hasUnserializableFields: boolean;
+  /**
+   * True if each save checks whether two state fields share an object. Enabled in debug mode and in tests,
+   * until the first warning.
+   */
+  checksSharedObjects: boolean;
+  /**
+   * Maps each pattern to whether its handler has always returned synchronously on this node. Before any other
+   * handler starts, pending state changes are serialized. Once that handler is suspended at an `await`,
+   * earlier changes can't be saved without including its partial changes.
+   */
+  readonly isSynchronous: Map<string, boolean>;
+  readonly gate: LeaseGate;
+  readonly replies: LeasedReplies;
+  readonly parts: ActivationParts;
+}

@@ -1,0 +1,79 @@
+import type { SwarmError } from '../../../common/errors/index.js';
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+import type { WorkerContext } from '../api/worker-context.js';
+import type { GateWaiter } from '../leases/lease-gate.js';
+import type { ActivationStatus } from '../leases/stale-activation.js';
+import type { Mailbox } from '../mailbox/mailbox.js';
+import type { Body, Message } from '../mailbox/message.js';
+import type { DurableState } from '../state/durable-state.js';
+import type { ActingWorker } from './call-scope.js';
+import type { HostedType } from './hosted-type.js';
+
+/** An activation as seen by the objects that it owns. Implemented by `Activation`. */
+export interface OwningActivation extends ActingWorker, ActivationStatus, GateWaiter {
+  readonly hosted: HostedType;
+  readonly fence: number;
+  readonly context: WorkerContext;
+  readonly mailbox: Mailbox;
+  readonly concurrency: number;
+  /** The mailbox's capacity: the configured limit minus the number of messages in the outbox. */
+  readonly limit: number;
+  /** The worker instance. Set from when `onWorkerStart` returns until the `die` hook finishes. */
+  readonly instance: object | undefined;
+  /** The worker instance, unless the activation has stopped. */
+  readonly liveInstance: object | undefined;
+  /** The worker's durable state, or `undefined` if it's neither replicated nor persisted. */
+  readonly durable: DurableState | undefined;
+  /** See `ActivationFields`. */
+  readonly fields: { encodeFields(): StateBytes; saveSoon(): void; saveChanges(): void } | undefined;
+  /** See `ActivationReaders`. */
+  readonly readers:
+    { stateSettled(): void; stateReplaced(): void; saved(): Promise<void> | undefined } | undefined;
+
+  /** True from a successful start until the activation stops. */
+  readonly hasStarted: boolean;
+  readonly isEnded: boolean;
+  /**
+   * True if the activation has stopped, and no other one can contradict its unsaved state. That's never certain with
+   * a store, which another node may have written to.
+   */
+  readonly isLastActivation: boolean;
+  /** True while the worker is paused for a move. */
+  readonly isPaused: boolean;
+  /** True while a handler is running or the state has unsaved changes. */
+  readonly isHandling: boolean;
+  /** See `DurableStateOwner.runsHandler`. */
+  readonly runsHandler: boolean;
+  /** See `DurableStateOwner.isMidHandler`. */
+  readonly isMidHandler: boolean;
+
+  /** Sets `isMidHandler` if the worker handles one message at a time. */
+  enterHandler(): void;
+  leaveHandler(): void;
+  /** True if a handler may start. If it isn't, the activation schedules its mailbox when that changes. */
+  mayDispatch(now: number): boolean;
+  /** True if a read-only handler may start. If it isn't, the activation wakes its readers when that changes. */
+  mayRead(now: number): boolean;
+  /** True if the worker has started and has a lease. If it isn't, `wake` is called when that changes. */
+  mayWork(): boolean;
+  /**
+   * Resumes work that was waiting for startup, a lease, or the end of a pause.
+   *
+   * @param immediately true to allow handlers to run before this method returns
+   */
+  wake(immediately?: boolean): void;
+  /** Called when the latest revision is saved and no state changes are waiting to be serialized. */
+  stateSaved(): void;
+  /** Replies to a message whose handler has finished. */
+  reply(message: Message, error: SwarmError | undefined, answer: Body | undefined): void;
+  /** Replies to a message whose caller timed out before it was handled. */
+  expired(message: Message): void;
+  /** Returns the error for callers that are still waiting when the worker stops. */
+  refusal(): SwarmError;
+  /** Runs worker code in an async context of its own, and in a scope with an empty call chain. */
+  runMethod<T>(method: () => T): T;
+  /** Like `runMethod`, but also passes the hook's error to `onError`. */
+  runHook<T>(pattern: string, hook: () => T): T;
+  /** Logs an error that a handoff hook threw when no caller was waiting for it. */
+  lateFailure(phase: string, error: unknown): void;
+}

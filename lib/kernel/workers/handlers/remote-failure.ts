@@ -1,0 +1,49 @@
+import { RemoteError, type RemoteFailure } from '../../../common/errors/index.js';
+import { httpFieldsOf } from '../../../common/errors/remote.error.js';
+import { isErrorLike, messageOf, errorNameOf } from '../../../common/errors/thrown.js';
+
+/**
+ * Converts any value thrown by a handler into a description that can be sent to the caller. Never throws.
+ *
+ * Nest exceptions are recognized by their methods instead of their class, because a handler may use a
+ * different copy of Nest.
+ *
+ * @param withStack true to include the stack trace (the `debug` option)
+ */
+export function toRemoteFailure(error: unknown, withStack: boolean): RemoteFailure {
+  try {
+    return describe(error, withStack);
+  } catch {
+    return { name: 'Error', message: 'the handler threw something that cannot be described' };
+  }
+}
+
+function describe(error: unknown, withStack: boolean): RemoteFailure {
+  // The handler rethrew an error from a call to another worker, so pass it on unchanged.
+  if (error instanceof RemoteError) return error.remote;
+  if (error === null || (typeof error !== 'object' && typeof error !== 'function')) {
+    return { name: 'Error', message: messageOf(error), payload: error };
+  }
+  if (!isErrorLike(error)) {
+    return { name: errorNameOf(error), message: messageOf(error), payload: error, ...codeOf(error) };
+  }
+  return {
+    name: errorNameOf(error),
+    message: String(error.message),
+    ...codeOf(error),
+    ...nestFieldsOf(error),
+    ...(withStack && typeof error.stack === 'string' ? { stack: error.stack } : {}),
+  };
+}
+
+function codeOf(error: object): { code?: string | number } {
+  const code: unknown = (error as { code?: unknown }).code;
+  return typeof code === 'string' || typeof code === 'number' ? { code } : {};
+}
+
+function nestFieldsOf(error: object): Partial<RemoteFailure> {
+  const fields = httpFieldsOf(error);
+  if (fields) return fields;
+  const { getError } = error as Readonly<Record<string, unknown>>;
+  return typeof getError === 'function' ? { payload: getError.call(error) as unknown } : {};
+}

@@ -1,0 +1,120 @@
+// Runs the hooks with which a worker hands over its state: `begin`, `end`, and `stay` for a move, and `conflict` for a
+// name conflict. Most activations never need them, so this object is created on first use.
+import { Buffer } from 'node:buffer';
+import { WorkerStartError } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
+import type { MovedState } from '../../protocol/moved-state.js';
+import { RECORDS, REMINDERS, type SavedReminder } from '../../stores/index.js';
+import type { ActivationInternals } from './activation-internals.interface.js';
+import { readDecision, restart } from './api/handoff-decision.js';
+import { type StateValues, unpackedFields } from './fields/state-field.js';
+import type { Lineage } from './state/lineage.js';
+import { StayHook } from './stay-hook.js';
+import type { PackedDecision, PackedFields } from './worker-host.interface.js';
+
+export class HandoffHooks {
+  /** Set on the first move attempt, if the class has a `stay` hook. */
+  private stayHook: StayHook | undefined;
+
+  constructor(private readonly owner: ActivationInternals) {}
+
+  /**
+   * Implements `WorkerHost.packState`. If the `begin` hook throws synchronously, this method throws too
+   * instead of rejecting.
+   */
+  packState(timeoutMs: number): PackedDecision | Promise<PackedDecision> {
+    const { instance } = this.owner;
+    const { definition, isPinned } = this.owner.hosted;
+    if (!this.owner.hasStarted || !instance) throw this.owner.refusal();
+    if (isPinned) return { kind: 'ignore' };
+    if (!definition.begin) return { kind: 'restart' };
+    if (definition.stay) this.stayHook ??= new StayHook(this.owner, timeoutMs);
+    let isLate = false;
+    const result: unknown = this.owner.ensurePause().runMethod('begin', timeoutMs, () => {
+      const decision: unknown = this.owner.runHook('begin', () => definition.begin?.(instance));
+      return this.stayHook ? this.stayHook.watch(decision, () => isLate) : decision;
+    });
+    if (!(result instanceof Promise)) return this.encodeDecision(result);
+    return result.then(
+      (decision) => this.encodeDecision(decision),
+      (error: unknown) => {
+        isLate = true;
+        throw error;
+      },
+    );
+  }
+
+  private encodeDecision(result: unknown): PackedDecision {
+    const { definition, parts } = this.owner.hosted;
+    const decision = readDecision(result === undefined ? restart() : result);
+    if (!decision) throw new TypeError(noDecisionText(definition.type, result));
+    if (decision.kind !== 'resume') return { kind: decision.kind };
+    // Record the state first, so that the `stay` hook receives it even if serialization fails.
+    this.stayHook?.statePacked(decision.state);
+    const rules = { root: 'state', instances: 'refuse', maxBytes: parts.maxPayloadBytes } as const;
+    return { kind: 'resume', state: parts.codec.encode(decision.state, rules) };
+  }
+
+  /** See `WorkerHost.packFields`. */
+  packFields(isAcknowledgedOnly: boolean): PackedFields | undefined {
+    if (!this.owner.hasStarted) throw this.owner.refusal();
+    if (this.owner.hosted.isPinned) return undefined;
+    return this.owner.fields?.pack(isAcknowledgedOnly);
+  }
+
+  /** See `WorkerHost.mergeState`. */
+  async mergeState({ state, fields }: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void> {
+    const { instance } = this.owner;
+    const { definition, parts, isPinned } = this.owner.hosted;
+    const { type, begin, conflict } = definition;
+    if (!this.owner.hasStarted || !instance) throw this.owner.refusal();
+    const saved = (fields ? parts.codec.decode(fields) : {}) as StateValues;
+    const { [REMINDERS]: reminders, [RECORDS]: records } = saved;
+    const mergeReminders = (): void => {
+      if (reminders === undefined && !lineage) return;
+      this.owner.ensureFields().mergeReminders((reminders ?? []) as readonly SavedReminder[], lineage);
+    };
+    if (isPinned || !conflict || (!state && begin)) {
+      mergeReminders();
+      return this.owner.fields?.saveChanges();
+    }
+    const other = (): unknown =>
+      state
+        ? parts.codec.decode(state)
+        : Object.fromEntries(unpackedFields(type, definition.fields ?? [], saved));
+    const hook = async (): Promise<void> => {
+      await this.owner.runHook('conflict', () => conflict(instance, other()));
+    };
+    // Everything is saved in one revision when the exclusive access ends. The other activation stops even if the
+    // hook fails, so its reminders come first.
+    return this.owner.ensurePause().runExclusively(timeoutMs, async (leftMs) => {
+      mergeReminders();
+      await this.owner.ensurePause().runMethod('conflict', leftMs, hook);
+      if (lineage && Buffer.isBuffer(records)) this.owner.fields?.mergeRecords(records.toString('latin1'));
+    });
+  }
+
+  /** Passes the handoff state of a worker that is moving here to its `end` hook. */
+  unpackState(instance: object, state: Uint8Array): unknown {
+    const { definition, parts } = this.owner.hosted;
+    if (!definition.end) {
+      const reason = `${definition.type} has no @OnHandoff('end') hook to receive its handoff state; add one`;
+      throw new WorkerStartError(this.owner.name, reason);
+    }
+    // The bytes belong to this move alone, so the decoded values can share their memory.
+    return this.owner.runHook('end', () => definition.end?.(instance, parts.codec.decode(state, true)));
+  }
+
+  /** See `StayHook.workerStays`. */
+  workerStays(): void {
+    this.stayHook?.workerStays();
+  }
+
+  activationEnded(): void {
+    this.stayHook = undefined;
+  }
+}
+
+function noDecisionText(type: string, result: unknown): string {
+  return `${type}: @OnHandoff('begin') returned "${messageOf(result)}"; return resume(state), restart(), or ignore()`;
+}

@@ -1,0 +1,66 @@
+// Decides when to retry a reminder whose handler threw or was interrupted by a crash.
+//
+// A process that crashes can't count the attempt, so the attempt is recorded beforehand: the reminder is
+// saved with `isRunning`, and the next activation that finds this marker counts a crash. Saving the marker
+// costs an extra write, so only reminders that may already have caused a crash get one.
+import { backoffMs } from '../../../common/runtime/backoff.js';
+import type { SavedReminder } from '../../../stores/index.js';
+
+/** Backoff after the first failure. It doubles with each additional failure. */
+const RETRY_MS = 1_000;
+const RETRY_MAX_MS = 5 * 60_000;
+/**
+ * Average backoff before retrying a reminder after a crash. The backoff has jitter, so that the reminder that
+ * caused the crash is retried at a different time than the others in its process.
+ */
+const CRASH_RETRY_MS = 5_000;
+/**
+ * The number of consecutive crashes after which a reminder is quarantined: it's then retried only every
+ * `QUARANTINE_MS`.
+ */
+const MAX_CRASHES = 3;
+const QUARANTINE_MS = 60 * 60_000;
+
+/** Returns the number of unsuccessful attempts to run the reminder's current occurrence. */
+export function attemptsOf({ failures, crashes = 0 }: SavedReminder): number {
+  return failures + crashes;
+}
+
+export function isQuarantined({ crashes = 0 }: SavedReminder): boolean {
+  return crashes >= MAX_CRASHES;
+}
+
+/** Returns the reminder rescheduled with backoff after its handler threw. */
+export function afterFailure(reminder: SavedReminder, now: number): SavedReminder {
+  const { crashes: _, ...rest } = reminder;
+  const attempts = attemptsOf(reminder);
+  return postponed({ ...rest, failures: attempts + 1 }, now + backoffMs(RETRY_MS, attempts, RETRY_MAX_MS));
+}
+
+/**
+ * Returns the reminder rescheduled after a crash. A crash is detected by a leftover `isRunning` marker.
+ *
+ * @param random a number from 0 to 1, used for jitter
+ */
+export function afterCrash(reminder: SavedReminder, now: number, random: number): SavedReminder {
+  const crashed = { ...withoutMarker(reminder), crashes: (reminder.crashes ?? 0) + 1 };
+  return postponed(crashed, now + (isQuarantined(crashed) ? QUARANTINE_MS : CRASH_RETRY_MS * (0.5 + random)));
+}
+
+/**
+ * Returns a copy of the reminder with the `isRunning` marker. A reminder's first attempt has no marker, so
+ * when a reminder is first marked, it's assumed to have crashed once already.
+ */
+export function withMarker(reminder: SavedReminder): SavedReminder {
+  return { ...reminder, crashes: reminder.crashes ?? 1, isRunning: true };
+}
+
+export function withoutMarker(reminder: SavedReminder): SavedReminder {
+  const { isRunning, ...rest } = reminder;
+  return isRunning ? rest : reminder;
+}
+
+function postponed(reminder: SavedReminder, until: number): SavedReminder {
+  const { occurrence = reminder.due } = reminder;
+  return { ...reminder, occurrence, due: new Date(Math.ceil(until)) };
+}

@@ -1,0 +1,102 @@
+import { types } from 'node:util';
+import { describeValue } from '../../../common/errors/describe-value.js';
+import { Schedule, scheduleProblem } from '../../../common/runtime/cron-schedule.js';
+import type { SavedReminder } from '../../../stores/index.js';
+import type { ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
+
+/** The latest allowed due time. Databases and ISO dates don't support years after 9999. */
+const LATEST_MS = Date.UTC(9999, 11, 31);
+const INTERVAL_OPTIONS = ['everyMs', 'inMs', 'at', 'key'];
+const CRON_OPTIONS = ['cron', 'timeZone', 'key'];
+
+type Repetition = Pick<SavedReminder, 'everyMs' | 'cron' | 'timeZone'>;
+/** The second argument of `remind`, before validation. */
+type Options = Readonly<Partial<Record<string, unknown>>>;
+
+/**
+ * Validates the second argument of `remind`, and returns when the reminder is first due and how it repeats.
+ *
+ * @param now milliseconds since the Unix epoch
+ * @throws RangeError
+ */
+export function timingOf(
+  when: ReminderTime | ReminderSchedule,
+  now: number,
+): Repetition & { readonly due: Date } {
+  const options: Options = when ?? {};
+  const { inMs, at, key, everyMs, cron, timeZone } = options;
+  if (key !== undefined && typeof key !== 'string')
+    throw new RangeError(`a reminder's key must be a string, not ${String(key)}`);
+  if (cron !== undefined) {
+    assertOnly(CRON_OPTIONS, options);
+    return cronTiming(cron, timeZone, now);
+  }
+  if (everyMs === undefined) return { due: dueTimeOf(inMs, at, now) };
+  assertOnly(INTERVAL_OPTIONS, options);
+  if (typeof everyMs !== 'number' || !(everyMs >= 1 && now + everyMs <= LATEST_MS))
+    throw new RangeError(
+      `everyMs must be at least 1, and small enough to be due before the year 10000, not ${describeValue(everyMs)}`,
+    );
+  const firstInMs = inMs === undefined && at === undefined ? everyMs : inMs;
+  return { due: dueTimeOf(firstInMs, at, now), everyMs: Math.ceil(everyMs) };
+}
+
+export function isRepeating({ everyMs, cron }: Repetition): boolean {
+  return everyMs !== undefined || cron !== undefined;
+}
+
+/** True if the reminder repeats on the schedule that `when` describes. `when` must already be validated. */
+export function hasSameSchedule(reminder: SavedReminder, when: ReminderTime | ReminderSchedule): boolean {
+  const { everyMs, cron, timeZone, at } = when as Repetition & { readonly at?: Date };
+  if (cron !== undefined) return cron === reminder.cron && timeZone === reminder.timeZone;
+  if (everyMs === undefined || Math.ceil(everyMs) !== reminder.everyMs) return false;
+  const { occurrence = reminder.due } = reminder;
+  return at === undefined || (occurrence.getTime() - at.getTime()) % reminder.everyMs === 0;
+}
+
+/** Returns the first occurrence after `now`, skipping any that were missed, or `undefined` if there is none. */
+export function nextOccurrence(reminder: SavedReminder, now: number): SavedReminder | undefined {
+  const { occurrence = reminder.due, crashes: _, ...rest } = reminder;
+  const { everyMs, cron, timeZone } = reminder;
+  const last = occurrence.getTime();
+  const after = Math.max(last, Math.floor(now));
+  let next: number | undefined;
+  if (cron !== undefined) next = new Schedule(cron, timeZone).after(after);
+  else if (everyMs !== undefined) next = after + everyMs - ((after - last) % everyMs);
+  return next === undefined || next > LATEST_MS ? undefined : { ...rest, due: new Date(next), failures: 0 };
+}
+
+function dueTimeOf(inMs: unknown, at: unknown, now: number): Date {
+  if ((inMs === undefined) === (at === undefined))
+    throw new RangeError(
+      'a reminder needs either inMs or at, such as { inMs: 60_000 } or { at: new Date(…) }',
+    );
+  if (at !== undefined) {
+    if (types.isDate(at) && at.getTime() <= LATEST_MS) return new Date(at.getTime());
+    throw new RangeError(`at must be a valid Date before the year 10000, not ${String(at)}`);
+  }
+  if (typeof inMs === 'number' && inMs >= 0 && now + inMs <= LATEST_MS)
+    return new Date(Math.ceil(now + inMs));
+  throw new RangeError(
+    `inMs must be a non-negative number of milliseconds that ends before the year 10000, not ${String(inMs)}`,
+  );
+}
+
+function cronTiming(expression: unknown, zone: unknown, now: number): Repetition & { readonly due: Date } {
+  const problem = scheduleProblem(expression, zone, now);
+  if (problem !== undefined) throw new RangeError(problem);
+  const [cron, timeZone] = [expression as string, zone as string | undefined];
+  const due = new Schedule(cron, timeZone).after(now);
+  if (due === undefined || due > LATEST_MS)
+    throw new RangeError(`the cron expression "${cron}" has no future occurrence`);
+  return { due: new Date(due), cron, ...(timeZone !== undefined && { timeZone }) };
+}
+
+/** Rejects unknown options, because a misspelled one would silently change every occurrence. */
+function assertOnly(known: readonly string[], options: Options): void {
+  const unknown = Object.keys(options).find((name) => options[name] !== undefined && !known.includes(name));
+  if (unknown !== undefined)
+    throw new RangeError(
+      `a reminder with ${known[0]} has no option "${unknown}"; it accepts ${known.slice(1).join(', ')}`,
+    );
+}

@@ -1,0 +1,357 @@
+// A worker's pending reminders. They're part of the worker's state, so they move with the worker. A reminder
+// is saved in the same revision as the change that set it, and removed in the same revision as its handler's
+// changes.
+//
+// Due reminders wait here, not in the mailbox, so that they can be canceled until their handler starts and
+// can't overflow the mailbox. A single placeholder message holds their place in line. When the mailbox
+// dispatches the placeholder, a `ReminderTurn` runs the due reminders.
+import { UnknownPatternError } from '../../../common/errors/index.js';
+import { messageOf } from '../../../common/errors/thrown.js';
+import { truncate } from '../../../common/errors/truncate.js';
+import type { Clock, Timer } from '../../../common/runtime/runtime.interface.js';
+import type { SavedReminder } from '../../../stores/index.js';
+import { Message } from '../mailbox/message.js';
+import {
+  afterCrash,
+  afterFailure,
+  attemptsOf,
+  isQuarantined,
+  withMarker,
+  withoutMarker,
+} from './reminder-retry.js';
+import { hasSameSchedule, nextOccurrence, timingOf } from './reminder-time.js';
+import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
+import { uniqueIdOf } from '../handlers/message-id.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+
+/** Maximum timer duration, because the system clock can be adjusted while a timer is running. */
+const LONGEST_TIMER_MS = 60 * 60_000;
+const MAX_REASON_CHARS = 300;
+
+type ReminderName = Pick<SavedReminder, 'pattern' | 'key'>;
+
+/**
+ * One worker's reminders. Reminder objects are immutable, so `===` tells whether a reminder has been
+ * replaced.
+ */
+export class Reminders {
+  /** The message that holds the due reminders' place in the mailbox. Set only while it's queued. */
+  placeholder: Message | undefined;
+  /** True while a `ReminderTurn` runs with `concurrency: 1`. The next one lines up behind the messages that arrive. */
+  hasExclusiveTurn = false;
+  /** The attempts in progress. */
+  readonly attempts = new Set<{ interrupt(): void }>();
+  private readonly byId = new Map<string, SavedReminder>();
+  /** Due reminders, latest first. Some may have been canceled or replaced since. */
+  private due: SavedReminder[] = [];
+  /** Reminders reserved by a `ReminderTurn`, mapped to whether they're saved with the `isRunning` marker. */
+  private readonly taken = new Map<SavedReminder, boolean>();
+  /**
+   * Reminders that were overdue when this activation started. They may have crashed the previous activation's
+   * process.
+   */
+  private overdueAtStart: WeakSet<SavedReminder> | undefined;
+  /** The previous value of each reminder that has changed since `checkpoint()`. */
+  private undoLog: Map<string, SavedReminder | undefined> | undefined;
+  private timer: Timer | undefined;
+  private timerAt = Infinity;
+
+  constructor(private readonly owner: OwningActivation) {}
+
+  get size(): number {
+    return this.byId.size;
+  }
+
+  /** The reminders in the form in which they're saved, including `isRunning` markers. */
+  get kept(): readonly SavedReminder[] {
+    return [...this.byId.values()].map((one) => (this.taken.get(one) ? withMarker(one) : one));
+  }
+
+  private get clock(): Clock {
+    return this.owner.hosted.parts.runtime.calendar;
+  }
+
+  /**
+   * See `WorkerContext.reminders`.
+   *
+   * @param running the reminder whose handler is calling, if any. Only its next occurrence is returned.
+   */
+  pending(running: SavedReminder | undefined): PendingReminder[] {
+    return [...this.byId.values()]
+      .flatMap((one) => (one === running ? (nextOccurrence(one, this.clock.wallClock()) ?? []) : one))
+      .map(({ pattern, key, due }) => ({ pattern, key: key === '' ? undefined : key, at: new Date(due) }))
+      .sort((one, other) => one.at.getTime() - other.at.getTime());
+  }
+
+  get(name: ReminderName): SavedReminder | undefined {
+    return this.byId.get(idOf(name));
+  }
+
+  /** See `WorkerContext.remind`. */
+  add(pattern: string, when: ReminderTime | ReminderSchedule, data: unknown): void {
+    const { definition, parts } = this.owner.hosted;
+    if (!definition.handler(pattern)) throw new UnknownPatternError(definition.type, pattern);
+    const timing = timingOf(when, this.clock.wallClock());
+    const { key = '' } = when;
+    const rules = { root: 'data', instances: 'flatten', maxBytes: parts.maxPayloadBytes } as const;
+    const existing = this.get({ pattern, key });
+    const added = {
+      pattern,
+      key,
+      id: this.idFor(timing.due, existing),
+      ...timing,
+      data: parts.codec.copy(data, rules),
+      failures: 0,
+    };
+    // `onWorkerStart` runs whenever the worker wakes, even if this reminder woke it. Keep the existing
+    // schedule in that case, or the reminder would be postponed on every wake-up and never run.
+    if (this.owner.hasStarted || !existing || !hasSameSchedule(existing, when)) return this.put(added);
+    const updated = { ...existing, data: added.data };
+    if (this.overdueAtStart?.has(existing)) this.overdueAtStart.add(updated);
+    return this.put(updated);
+  }
+
+  /** Removes a reminder. Returns false if it doesn't exist. */
+  remove(name: ReminderName): boolean {
+    const id = idOf(name);
+    this.logChange(id);
+    return this.byId.delete(id);
+  }
+
+  /** Takes over an earlier activation's reminders, and counts a crash for each one that was running. */
+  adopt(saved: readonly SavedReminder[]): void {
+    const now = this.clock.wallClock();
+    for (const found of saved) {
+      const { isRunning } = found;
+      const reminder = isRunning ? afterCrash(found, now, this.owner.hosted.parts.runtime.random()) : found;
+      if (reminder.due.getTime() <= now) (this.overdueAtStart ??= new WeakSet()).add(reminder);
+      this.put(reminder);
+      if (isRunning && isQuarantined(reminder)) {
+        const reason = `it was interrupted by ${reminder.crashes} crashes in a row, and is now retried once an hour`;
+        const { name, hosted } = this.owner;
+        hosted.parts.logger.error(`the reminder "${reminder.pattern}" of "${name}" failed: ${reason}`);
+        this.report(reminder, reason);
+      }
+    }
+  }
+
+  /** Rolls back to the reminders of an earlier revision of this activation. */
+  restore(saved: readonly SavedReminder[]): void {
+    this.byId.clear();
+    for (const reminder of saved) this.byId.set(idOf(reminder), withoutMarker(reminder));
+    // Keep a running reminder's object identity. Otherwise, it would look like a new reminder and run again.
+    for (const reminder of this.taken.keys())
+      if (this.isOccurrencePending(reminder)) this.byId.set(idOf(reminder), reminder);
+    this.due = [];
+    this.findDueAt(-Infinity);
+  }
+
+  /**
+   * Adds the reminders of an activation that lost a name conflict. Existing reminders with the same pattern
+   * and key are kept.
+   */
+  merge(others: readonly SavedReminder[]): void {
+    const { undoLog } = this;
+    // Merged reminders aren't the running handler's changes, so they must survive a rollback of that handler.
+    this.undoLog = undefined;
+    for (const reminder of others) if (!this.get(reminder)) this.put(withoutMarker(reminder));
+    this.undoLog = undoLog;
+  }
+
+  /**
+   * True if this occurrence of the reminder is still pending. Also true if a rollback has reset the reminder
+   * to an earlier due time.
+   */
+  isOccurrencePending(reminder: SavedReminder): boolean {
+    return (this.get(reminder)?.due.getTime() ?? Infinity) <= reminder.due.getTime();
+  }
+
+  /** Starts recording changes for `rollBack()`, and forgets those recorded so far. */
+  checkpoint(): void {
+    this.undoLog = new Map();
+  }
+
+  /** Stops recording changes. */
+  commit(): void {
+    this.undoLog = undefined;
+  }
+
+  /** Undoes all changes since `checkpoint()`. */
+  rollBack(): void {
+    const { undoLog = [] } = this;
+    this.commit();
+    for (const [id, reminder] of undoLog) {
+      if (reminder) this.put(reminder);
+      else this.byId.delete(id);
+    }
+  }
+
+  /** Returns the earliest due reminder that hasn't been reserved with `take()`. */
+  peek(): SavedReminder | undefined {
+    for (let next = this.due.at(-1); next; next = this.due.at(-1)) {
+      if (this.get(next) === next) return next;
+      this.due.pop();
+    }
+    return undefined;
+  }
+
+  /** Reserves the reminder returned by `peek()`. The caller must `release()` it later. */
+  take(reminder: SavedReminder): void {
+    this.taken.set(reminder, this.needsMarker(reminder));
+    this.due.pop();
+  }
+
+  /**
+   * True if the reminder may have caused a crash, so it must be saved with the `isRunning` marker before its
+   * next attempt.
+   */
+  needsMarker(reminder: SavedReminder): boolean {
+    const isSuspect = reminder.crashes !== undefined || this.overdueAtStart?.has(reminder) === true;
+    const { isDurable, parts } = this.owner.hosted;
+    return isSuspect && isDurable && !parts.isStopping();
+  }
+
+  /** Removes all `isRunning` markers, because a graceful shutdown isn't a crash. Returns false if there were none. */
+  removeMarkers(): boolean {
+    const marked = [...this.taken].filter(([, isMarked]) => isMarked);
+    for (const [reminder] of marked) this.taken.set(reminder, false);
+    return marked.length > 0;
+  }
+
+  /**
+   * Releases a reminder reserved by `take()`. If the reminder is still pending, it goes to the front of the
+   * queue.
+   */
+  release(reminder: SavedReminder): void {
+    this.taken.delete(reminder);
+    if (this.get(reminder) !== reminder) return;
+    this.due.push(reminder);
+    this.requestTurn();
+  }
+
+  /**
+   * Called when a reminder's handler has succeeded. If there's a `next` occurrence, schedules it. Otherwise,
+   * removes the reminder.
+   */
+  succeeded(reminder: SavedReminder, next: SavedReminder | undefined): void {
+    if (this.get(reminder) !== reminder) return;
+    if (next) this.put(next);
+    else this.remove(reminder);
+  }
+
+  /**
+   * Reports a failed attempt and schedules the retry.
+   *
+   * @param isRetried false if another handler has canceled or replaced the reminder in the meantime
+   */
+  failed(reminder: SavedReminder, error: unknown, isRetried: boolean): void {
+    const { name, hosted } = this.owner;
+    const retry = afterFailure(reminder, this.clock.wallClock());
+    if (isRetried) this.put(retry);
+    hosted.parts.handlerFailed(hosted.definition.type, name, reminder.pattern, error);
+    this.report(retry, truncate(messageOf(error), MAX_REASON_CHARS));
+  }
+
+  /**
+   * Reports an attempt that a drain has cut off. The reminder stays reserved, so that only the next activation runs it.
+   *
+   * @param isRetried see `failed`
+   */
+  interrupted(reminder: SavedReminder, isRetried: boolean): void {
+    const { name, hosted } = this.owner;
+    if (isRetried) this.put(reminder);
+    if (hosted.parts.rollbackWarnings.allows(name, hosted.parts.runtime.now()))
+      hosted.parts.logger.warn(
+        `The shutdown interrupted the reminder "${reminder.pattern}" of "${name}". It runs again when the worker next starts`,
+      );
+  }
+
+  /** Adds the placeholder message to the mailbox if reminders are due. */
+  requestTurn(): void {
+    const { owner } = this;
+    if (this.placeholder || this.hasExclusiveTurn || owner.isEnded || !this.peek()) return;
+    this.placeholder = this.messageFor('');
+    owner.mailbox.push(this.placeholder, true);
+  }
+
+  /** Returns a cast from the worker to itself. */
+  messageFor(pattern: string): Message {
+    const { name, hosted } = this.owner;
+    const { node } = hosted.parts.services;
+    return Message.cast(
+      { name, pattern, body: { value: undefined }, envelope: undefined, from: node },
+      { hops: 0, deadline: Infinity, timeoutMs: 0, replyTo: undefined },
+    );
+  }
+
+  /**
+   * Called when the activation stops. Returns the waiting messages without the reminders' placeholder
+   * message.
+   */
+  end(waiting: Message[]): Message[] {
+    this.timer?.cancel();
+    return waiting.filter((message) => message !== this.placeholder);
+  }
+
+  /**
+   * Returns the ID for a new reminder. Setting a pending reminder to the same time again doesn't make it another one,
+   * unless a handler does that after the reminder may have run.
+   */
+  private idFor(due: Date, existing: SavedReminder | undefined): string {
+    const mayHaveRun = this.owner.hasStarted && due.getTime() <= this.clock.wallClock();
+    const isSame = (existing?.occurrence ?? existing?.due)?.getTime() === due.getTime() && !mayHaveRun;
+    return (isSame ? existing?.id : undefined) ?? uniqueIdOf(this.owner);
+  }
+
+  private put(reminder: SavedReminder): void {
+    const id = idOf(reminder);
+    this.logChange(id);
+    this.byId.set(id, reminder);
+    this.findDueAt(reminder.due.getTime());
+  }
+
+  private logChange(id: string): void {
+    if (this.undoLog?.has(id) === false) this.undoLog.set(id, this.byId.get(id));
+  }
+
+  private findDueAt(time: number): void {
+    if (time >= this.timerAt || this.owner.isEnded) return;
+    const longestMs = this.clock.isSteady ? Infinity : LONGEST_TIMER_MS;
+    const waitMs = Math.max(0, Math.min(time - this.clock.wallClock(), longestMs));
+    this.timer?.cancel();
+    this.timerAt = time;
+    this.timer = this.clock.after(waitMs, () => this.findDue());
+  }
+
+  private findDue(): void {
+    const now = Math.ceil(this.clock.wallClock());
+    const due: SavedReminder[] = [];
+    let next = Infinity;
+    for (const reminder of this.byId.values()) {
+      const time = reminder.due.getTime();
+      if (time > now) next = Math.min(next, time);
+      else if (!this.taken.has(reminder)) due.push(reminder);
+    }
+    // Sorted first and then reversed, so that reminders with the same time run in the order they were set.
+    due.sort((one, other) => one.due.getTime() - other.due.getTime());
+    this.due = due.toReversed();
+    this.timerAt = Infinity;
+    this.findDueAt(next);
+    this.requestTurn();
+  }
+
+  private report(retry: SavedReminder, reason: string): void {
+    const { name, hosted } = this.owner;
+    hosted.parts.services.reminderFailed({
+      name,
+      pattern: retry.pattern,
+      attempt: attemptsOf(retry),
+      reason,
+    });
+  }
+}
+
+/** Returns a reminder's map key. The separator is safe because patterns can't contain control characters. */
+function idOf({ pattern, key }: ReminderName): string {
+  return `${pattern}\n${key}`;
+}

@@ -1,0 +1,21 @@
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+import type { Checkpoint } from '../fields/checkpoint.js';
+import type { FieldSerializer, Snapshot } from '../fields/field-serializer.js';
+import type { CallScope } from '../handlers/call-scope.js';
+import type { CallRecords } from '../retries/call-records.js';
+import type { DurableState } from '../state/durable-state.js';
+import type { Reminders } from './reminders.js';
+
+/** A worker's state as seen by the code that runs its reminders. Implemented by `ActivationFields`. */
+export interface TurnState {
+  readonly reminders: Reminders;
+  readonly serializer: FieldSerializer;
+  readonly durable: DurableState | undefined;
+  readonly records: CallRecords | undefined;
+  readonly checkpoint: Checkpoint | undefined;
+  now(): number;
+  /** Makes it possible to roll back the handler that runs in `scope`, until `closeCheckpoint()`. */
+  openCheckpoint(scope: CallScope, fields: Snapshot | StateBytes | undefined): void;
+  /** Returns the finished handler's checkpoint. The handler's timers inherit its scope, but are never rolled back. */
+  closeCheckpoint(): Checkpoint | undefined;
+}

@@ -1,0 +1,376 @@
+// Remembers the outcomes of one worker's calls, so that a retry or a repeated idempotency key gets the first
+// reply instead of changing the state again (guarantee P12).
+//
+// A record is saved in the same revision as its call's changes, so a crash keeps both or neither. A worker with
+// records handles one message at a time. A retry therefore needs no special place in the mailbox: when its
+// turn comes, the first attempt has either left a record or never run.
+//
+// A call that changed nothing is only remembered in memory, because running it again is harmless. That ends
+// when a later message from the same node changes the state, because the call would then run out of order. So
+// a revision includes all records of the nodes whose messages it covers.
+import {
+  IdempotencyError,
+  NodeUnavailableError,
+  PayloadTooLargeError,
+  RemoteError,
+  type SwarmError,
+} from '../../../common/errors/index.js';
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+import type { Timer } from '../../../common/runtime/runtime.interface.js';
+import type { CallAttempt } from '../../../protocol/call-attempt.js';
+import { fingerprintsOf } from './call-fingerprint.js';
+import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
+import { CallerRecords } from './caller-records.js';
+import type { DurableState, RevisionRecords } from '../state/durable-state.js';
+import { evictedReplyError, keyScopeOf, keysFullError, savedKeysOf } from './idempotency-key.js';
+import { DEFAULT_KEY_LIMITS, type KeyRecord, KeyRecords } from './key-records.js';
+import type { Message } from '../mailbox/message.js';
+import {
+  corruptRecords,
+  decodeOutcome,
+  encodeOutcome,
+  EVICTED_OUTCOME,
+  type CallOutcome,
+  RecordReader,
+  RECORDS_VERSION,
+  withRecords,
+} from '../state/record-format.js';
+import type { HandlerEntry } from '../api/worker-definition.interface.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+
+/**
+ * The space for the outcomes of pending calls, and again for keys, in addition to half of `maxPayloadBytes`.
+ * A frame has room for both beside the largest state.
+ */
+const RESERVED_BYTES = 3 * 1024 * 1024;
+/** An outcome of up to this length is always kept, because the error that would replace it isn't shorter. */
+const SMALL_OUTCOME_BYTES = 64;
+/** The shortest time between two searches for expired records. */
+const EXPIRY_INTERVAL_MS = 30_000;
+const LONGEST_TIMER_MS = 24 * 60 * 60_000;
+/** How long expired records wait for the next revision, so that deleting them costs an active worker no write. */
+const QUIET_MS = 10 * 60_000;
+
+const SKIP_HANDLER: HandlerEntry['invoke'] = () => undefined;
+
+export class CallRecords implements RevisionRecords {
+  mustSave = false;
+  private callers: CallerRecords[] = [];
+  private keys: KeyRecords | undefined;
+  /** The key of the last call, until a revision includes it. */
+  private newKey: KeyRecord | undefined;
+  /** Like `newKey`, if the last call was a repeat. */
+  private renewedKey: KeyRecord | undefined;
+  /** The length of the latest revision's records, and when that revision was made or restored. */
+  private savedLength = 0;
+  private savedAt = 0;
+  private expiryTimer: Timer | undefined;
+  private sweepAt = Infinity;
+
+  // The remaining fields describe the running handler.
+  private scope: CallScope | undefined;
+  private caller: CallerRecords | undefined;
+  private fieldsAtStart: StateBytes | undefined;
+  /** The outcome of an earlier attempt or call, which replaces the handler's. */
+  private replay: CallOutcome | undefined;
+  /** Set once a call with an unused key has passed the guards. */
+  private unusedKey: Pick<KeyRecord, 'key' | 'fingerprint'> | undefined;
+
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly durable: DurableState,
+  ) {}
+
+  /**
+   * Takes over the records of an earlier activation.
+   *
+   * @throws TypeError if they're corrupt
+   */
+  restore(saved: string): void {
+    const reader = new RecordReader(saved);
+    if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
+    for (let count = reader.number(); count > 0; count--) this.callers.push(CallerRecords.read(reader));
+    if (!reader.isDone) this.ownKeys().read(reader);
+    this.noteSaved(saved);
+    this.sweep();
+  }
+
+  /** Adds the records of another activation, whose changes a `conflict` hook has merged into this one's. */
+  merge(saved: string): void {
+    const reader = new RecordReader(saved);
+    if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
+    for (let count = reader.number(); count > 0; count--) {
+      const other = CallerRecords.read(reader);
+      this.callerOf(other.node, other.process).merge(other);
+    }
+    const now = this.owner.hosted.parts.runtime.calendar.wallClock();
+    if (!reader.isDone) this.ownKeys().merge(reader, now);
+    this.mustSave = true;
+    this.sweepBy(now, now);
+  }
+
+  get addsKey(): boolean {
+    return this.newKey !== undefined;
+  }
+
+  /** True if a handler is running, and the calling code isn't part of it. */
+  get isOutsideHandler(): boolean {
+    return this.owner.isMidHandler && (!this.scope || scopeStorage.getStore() !== this.scope);
+  }
+
+  /**
+   * Called before any message's handler runs. Returns the function to run, which skips the handler if the call
+   * already has an outcome.
+   */
+  handlerStarts(message: Message, handler: HandlerEntry, scope: CallScope): HandlerEntry['invoke'] {
+    const { attempt } = message;
+    this.scope = scope;
+    this.caller = this.replay = this.unusedKey = undefined;
+    const invoke = attempt ? this.callStarts(message, attempt, handler) : handler.invoke;
+    for (const caller of this.callers) if (caller.node === message.from) caller.isTouched = true;
+    return invoke;
+  }
+
+  /** Returns the outcome to send in place of the finished handler's, if the handler was skipped. */
+  takeReplay(): CallOutcome | undefined {
+    const { replay } = this;
+    this.replay = undefined;
+    return replay;
+  }
+
+  /** Records the outcome of the finished handler, if its call can be retried. */
+  handlerEnded({ attempt, timeoutMs }: Message, error: SwarmError | undefined, reply?: Uint8Array): void {
+    const { caller, durable, unusedKey } = this;
+    if (!caller || !attempt) return;
+    const { codec, runtime } = this.owner.hosted.parts;
+    const outcome = encodeOutcome(codec, error, reply);
+    caller.add(attempt.sequence, this.fitted(outcome));
+    const now = Math.floor(runtime.calendar.wallClock());
+    caller.keepUntil(now + timeoutMs);
+    this.sweepBy(caller.nextExpiry, now);
+    // A handler that has called `save()` needs a record even if it changed nothing afterward.
+    const hasSaved = durable.fields !== this.fieldsAtStart;
+    this.mustSave ||= hasSaved;
+    if (!unusedKey) return;
+    // A failure without changes leaves the key unused. A method that an interceptor has given up on may still
+    // make some.
+    if (error && !hasSaved && !this.owner.isMidHandler && durable.isUnchanged()) return;
+    this.newKey = { ...unusedKey, at: now, outcome };
+    this.mustSave = true;
+  }
+
+  /**
+   * Called after a call with a key was aborted and rolled back. Its key stays unused, unless the handler has saved
+   * changes that a repeat would apply again.
+   */
+  handlerAborted(message: Message, hasSaved: boolean): void {
+    // An interceptor may have replied for the handler.
+    this.rollBack();
+    if (hasSaved) {
+      const reason = `the call "${message.pattern}" to "${this.owner.name}" was aborted after it had saved part of its changes, so its idempotency key can't be used again`;
+      this.fieldsAtStart = undefined;
+      this.handlerEnded(message, new RemoteError({ name: 'AbortError', message: reason }));
+    }
+    this.caller = undefined;
+  }
+
+  addTo(fields: StateBytes): StateBytes {
+    for (const caller of this.callers) if (caller.isTouched) caller.save();
+    if (this.keys || this.newKey) this.saveKeys();
+    this.mustSave = false;
+    const records = this.savedForm();
+    this.noteSaved(records);
+    return records === '' ? fields : withRecords(fields, records);
+  }
+
+  /** Makes the next capture delete expired records from the store, even if the state hasn't changed. */
+  dropExpired(): void {
+    if (this.expire()) this.mustSave = true;
+  }
+
+  captured(): void {
+    for (const caller of this.callers) {
+      caller.captured();
+      caller.isTouched &&= this.owner.isMidHandler;
+    }
+  }
+
+  rollBack(): void {
+    for (const caller of this.callers) caller.rollBack();
+    this.newKey = this.renewedKey = undefined;
+    this.mustSave = false;
+  }
+
+  /** Called when the activation stops. */
+  end(): void {
+    this.expiryTimer?.cancel();
+  }
+
+  private callStarts(message: Message, attempt: CallAttempt, handler: HandlerEntry): HandlerEntry['invoke'] {
+    const { sequence, key } = attempt;
+    const { name, hosted } = this.owner;
+    const caller = this.callerOf(message.from, attempt.process);
+    caller.acknowledge(attempt.oldestPending);
+    // A call with a key needs to know which changes are its own.
+    if (key !== undefined)
+      this.durable.captureChanges((error) =>
+        hosted.parts.handlerFailed(hosted.definition.type, name, 'save()', error),
+      );
+    // Only a captured record is final, because a serialization error would roll its call back.
+    if (caller.find(sequence) !== undefined) this.durable.captureIfDue();
+    const outcome = caller.find(sequence);
+    if (outcome !== undefined) this.replay = decodeOutcome(hosted.parts.codec, outcome);
+    else if (caller.hasSettled(sequence)) {
+      const reason = `"${name}" no longer has a record of this call: the message may or may not have been handled`;
+      this.replay = { error: new NodeUnavailableError(hosted.parts.services.node, reason) };
+    }
+    if (this.replay) return SKIP_HANDLER;
+    this.caller = caller;
+    this.fieldsAtStart = this.durable.fields;
+    return key === undefined ? handler.invoke : this.unlessRepeated(message, key, handler);
+  }
+
+  /** Returns a function that runs the handler's guards, and then the handler unless the key has a record. */
+  private unlessRepeated(message: Message, key: string, handler: HandlerEntry): HandlerEntry['invoke'] {
+    const { definition, parts } = this.owner.hosted;
+    return (instance, payload, context) => {
+      // Guards and pipes may change the payload.
+      const fingerprints = fingerprintsOf(parts.codec, handler.name ?? message.pattern, payload);
+      const isNew = (): boolean => {
+        message.keyScope = keyScopeOf(definition);
+        this.replay = this.useKey(key, savedKeysOf(key, message.keyScope), fingerprints);
+        return this.replay === undefined;
+      };
+      if (handler.invokeIf) return handler.invokeIf(isNew, instance, payload, context);
+      return isNew() ? handler.invoke(instance, payload, context) : undefined;
+    };
+  }
+
+  /** Looks up the running call's key. Returns the call's outcome, or `undefined` if its handler must run. */
+  private useKey(key: string, savedKeys: string[], fingerprints: string[]): CallOutcome | undefined {
+    const { name, hosted } = this.owner;
+    const { codec, runtime, services } = hosted.parts;
+    const now = Math.floor(runtime.calendar.wallClock());
+    const record = savedKeys.map((saved) => this.keys?.find(saved, now)).find(Boolean);
+    if (!record) {
+      if (this.keys?.rejectsNewKey(now)) return { error: keysFullError(name) };
+      const form = savedKeys.length + fingerprints.length > 2 && services.hasOlderHosts() ? -1 : 0;
+      this.unusedKey = { key: savedKeys.at(form)!, fingerprint: fingerprints.at(form)! };
+      return undefined;
+    }
+    if (!fingerprints.includes(record.fingerprint)) return { error: new IdempotencyError(name, key) };
+    // The reply waits until the renewal is saved, because its sender will count on it.
+    if (now > record.at) {
+      this.renewedKey = { ...record, at: now };
+      this.mustSave = true;
+    }
+    if (record.outcome === EVICTED_OUTCOME) return { error: evictedReplyError(name, key) };
+    return decodeOutcome(codec, record.outcome);
+  }
+
+  private callerOf(node: string, process: number): CallerRecords {
+    for (const caller of this.callers) if (caller.process === process && caller.node === node) return caller;
+    const caller = new CallerRecords(node, process);
+    this.callers.push(caller);
+    return caller;
+  }
+
+  private get maxBytes(): number {
+    return RESERVED_BYTES + Math.floor(this.owner.hosted.parts.maxPayloadBytes / 2);
+  }
+
+  /**
+   * Returns the outcome if there is room for it, and otherwise an error that says that the reply was too large.
+   * The call is recorded either way.
+   */
+  private fitted(outcome: string): string {
+    if (outcome.length <= SMALL_OUTCOME_BYTES) return outcome;
+    const left = this.maxBytes - this.callers.reduce((sum, { size }) => sum + size, 0);
+    if (outcome.length <= left) return outcome;
+    const error = new PayloadTooLargeError('the recorded reply', outcome.length, Math.max(left, 0));
+    return encodeOutcome(this.owner.hosted.parts.codec, error, undefined);
+  }
+
+  private ownKeys(): KeyRecords {
+    const { idempotency: limits = DEFAULT_KEY_LIMITS } = this.owner.hosted.definition;
+    return (this.keys ??= new KeyRecords(limits, this.maxBytes));
+  }
+
+  /** Adds the last call's key, and applies the limits. */
+  private saveKeys(): void {
+    const { name, hosted } = this.owner;
+    const { runtime, logger, evictionWarnings, observer } = hosted.parts;
+    const { type } = hosted.definition;
+    const keys = this.ownKeys();
+    const used = this.newKey ?? this.renewedKey;
+    if (used) keys.add(used);
+    this.newKey = this.renewedKey = undefined;
+    const evictions = keys.prune(runtime.calendar.wallClock());
+    if (evictions.keys + evictions.replies === 0) return;
+    observer?.keysEvicted?.(type, evictions);
+    const loss =
+      evictions.keys > 0
+        ? 'idempotency keys before they expired, so a repeated call may be applied twice. Raise idempotency.maxKeys and idempotency.maxBytes'
+        : 'the replies of idempotency keys before they expired, so a repeated call may fail with IdempotencyError. Raise idempotency.maxBytes';
+    if (evictionWarnings.allows(type + loss, runtime.now()))
+      logger.warn(`${type} "${name}" evicted ${loss} in @SwarmWorker, or lower idempotency.ttlMs`);
+  }
+
+  /** Returns the saved form of all records, or an empty string if there are none. */
+  private savedForm(): string {
+    let count = 0;
+    let callers = '';
+    for (const caller of this.callers) {
+      if (!caller.isSaved) continue;
+      count++;
+      callers += caller.text;
+    }
+    const keys = this.keys?.text ?? '';
+    return count === 0 && keys === '' ? '' : `${RECORDS_VERSION},${count},${callers}${keys}`;
+  }
+
+  private noteSaved(records: string): void {
+    this.savedLength = records.length;
+    this.savedAt = this.owner.hosted.parts.runtime.calendar.wallClock();
+  }
+
+  /** Frees expired records. Returns true if the store still has some that are gone here. */
+  private expire(): boolean {
+    const { isStored, parts } = this.owner.hosted;
+    const now = parts.runtime.calendar.wallClock();
+    // A touched caller has a call that is still running, or that no revision includes yet.
+    this.callers = this.callers.filter((caller) => caller.isTouched || !caller.expire(now));
+    this.keys?.expire(now);
+    return isStored && this.savedForm().length < this.savedLength;
+  }
+
+  /** Frees expired records, and deletes them from the store if no other revision has done so for a while. */
+  private sweep(): void {
+    const { owner } = this;
+    const { definition, parts } = owner.hosted;
+    const { ttlMs } = definition.idempotency ?? DEFAULT_KEY_LIMITS;
+    const now = parts.runtime.calendar.wallClock();
+    const saveAt = this.expire() ? this.savedAt + Math.min(ttlMs, QUIET_MS) : Infinity;
+    if (saveAt <= now && !owner.runsHandler && owner.mayDispatch(parts.runtime.now())) {
+      this.mustSave = true;
+      this.durable.captureSoon((error) => parts.handlerFailed(definition.type, owner.name, 'save()', error));
+    }
+    const next = Math.min(saveAt, this.keys?.nextExpiry ?? Infinity);
+    this.sweepBy(
+      this.callers.reduce((first, { nextExpiry }) => Math.min(first, nextExpiry), next),
+      now,
+    );
+  }
+
+  /** Schedules a sweep for `time`, unless one comes earlier. */
+  private sweepBy(time: number, now: number): void {
+    const delayMs = Math.min(Math.max(time - now, EXPIRY_INTERVAL_MS), LONGEST_TIMER_MS);
+    if (time === Infinity || now + delayMs >= this.sweepAt) return;
+    this.expiryTimer?.cancel();
+    this.sweepAt = now + delayMs;
+    this.expiryTimer = this.owner.hosted.parts.runtime.calendar.after(delayMs, () => {
+      this.sweepAt = Infinity;
+      this.sweep();
+    });
+  }
+}

@@ -1,0 +1,156 @@
+// The outcomes of the calls from one process to one worker, for as long as that process may retry them. Every
+// attempt names the oldest call that its sender still waits for, so a busy caller has about as many records as
+// it has calls in flight.
+import type { NodeId } from '../../../protocol/node-info.js';
+import { RecordReader, sized, sizedName } from '../state/record-format.js';
+
+/** How long an outcome is kept after its call's deadline. It covers differences between the nodes' clocks. */
+const KEEP_OUTCOMES_S = 5;
+/**
+ * How long the worker then still rejects the caller's old attempts. One can arrive that late if it was waiting
+ * in a suspended process.
+ */
+const REJECT_ATTEMPTS_S = 10 * 60;
+
+interface CallRecord {
+  readonly sequence: number;
+  /** The saved form of the sequence number and the outcome. */
+  readonly entry: string;
+}
+
+export class CallerRecords {
+  /** True if a message from the caller's node has been handled since the state was last captured. */
+  isTouched = false;
+  /** True once a revision has included this caller. A caller that only reads is never saved. */
+  isSaved = false;
+  /** The total length of all entries. */
+  size = 0;
+  /** The records in the order in which their calls were handled. */
+  private records: CallRecord[] = [];
+  /** The number of leading records that are part of the worker's revisions. */
+  private savedCount = 0;
+  /** The entries of those records. */
+  private savedEntries = '';
+  /** The number of leading records that a rollback of the state doesn't affect. */
+  private capturedCount = 0;
+  /** Calls with a lower sequence number have settled, so none of their attempts may run. */
+  private oldestPending = 0;
+  private highest = -1;
+  /** When the outcomes expire, in seconds since the Unix epoch. */
+  private expiresAt = 0;
+  private readonly head: string;
+
+  constructor(
+    readonly node: NodeId,
+    readonly process: number,
+  ) {
+    this.head = `${sizedName(node)}${process},`;
+  }
+
+  static read(reader: RecordReader): CallerRecords {
+    const caller = new CallerRecords(reader.name(), reader.number());
+    caller.oldestPending = reader.number();
+    caller.expiresAt = reader.number();
+    for (const calls = new RecordReader(reader.text()); !calls.isDone;)
+      caller.add(calls.number(), calls.text());
+    caller.save();
+    caller.captured();
+    // Even without records, the caller's `oldestPending` rejects attempts that waited in a paused node.
+    caller.isSaved = true;
+    return caller;
+  }
+
+  /** Adds the same caller's records from another activation, whose changes were merged into this one's. */
+  merge(other: CallerRecords): void {
+    for (const { sequence } of other.records)
+      if (this.find(sequence) === undefined) this.add(sequence, other.find(sequence)!);
+    this.acknowledge(other.oldestPending);
+    this.expiresAt = Math.max(this.expiresAt, other.expiresAt);
+    this.save();
+    this.isSaved = true;
+  }
+
+  /** The saved form of this caller. */
+  get text(): string {
+    return `${this.head}${this.oldestPending},${this.expiresAt},${sized(this.savedEntries)}`;
+  }
+
+  /** When `expire` next has something to do, in milliseconds since the Unix epoch. */
+  get nextExpiry(): number {
+    return (this.expiresAt + (this.records.length > 0 ? 0 : REJECT_ATTEMPTS_S)) * 1_000;
+  }
+
+  /** True if the caller no longer waits for this call, whose record may be gone. */
+  hasSettled(sequence: number): boolean {
+    return sequence < this.oldestPending;
+  }
+
+  /** Returns a call's encoded outcome, or `undefined` if the call has no record. */
+  find(sequence: number): string | undefined {
+    if (sequence > this.highest) return undefined;
+    const record = this.records.find((one) => one.sequence === sequence);
+    if (!record) return undefined;
+    const reader = new RecordReader(record.entry);
+    reader.number();
+    return reader.text();
+  }
+
+  /** Adds a record in memory. It becomes part of the revisions with the next `save()`. */
+  add(sequence: number, outcome: string): void {
+    const entry = `${sequence},${sized(outcome)}`;
+    this.records.push({ sequence, entry });
+    this.size += entry.length;
+    this.highest = Math.max(this.highest, sequence);
+  }
+
+  /** Keeps the outcomes at least until `deadline`, in milliseconds since the Unix epoch. */
+  keepUntil(deadline: number): void {
+    this.expiresAt = Math.max(this.expiresAt, Math.ceil(deadline / 1_000) + KEEP_OUTCOMES_S);
+  }
+
+  /** Drops the records of the calls before `oldestPending`, because the caller no longer waits for them. */
+  acknowledge(oldestPending: number): void {
+    if (oldestPending <= this.oldestPending) return;
+    this.oldestPending = oldestPending;
+    const { records } = this;
+    let count = 0;
+    let savedLength = 0;
+    // A record that is out of order stays until those before it are dropped.
+    for (; count < records.length && records[count]!.sequence < oldestPending; count++) {
+      const { length } = records[count]!.entry;
+      this.size -= length;
+      if (count < this.savedCount) savedLength += length;
+    }
+    if (count === 1) records.shift();
+    else if (count > 0) records.splice(0, count);
+    this.savedEntries = this.savedEntries.slice(savedLength);
+    this.savedCount = Math.max(0, this.savedCount - count);
+    this.capturedCount = Math.max(0, this.capturedCount - count);
+  }
+
+  /** Makes all records part of the worker's revisions. */
+  save(): void {
+    const { records } = this;
+    this.isSaved ||= records.length > 0;
+    for (; this.savedCount < records.length; this.savedCount++)
+      this.savedEntries += records[this.savedCount]!.entry;
+  }
+
+  captured(): void {
+    this.capturedCount = this.records.length;
+  }
+
+  /** Drops the records of the calls whose changes were rolled back. */
+  rollBack(): void {
+    for (const { entry } of this.records.splice(this.capturedCount)) this.size -= entry.length;
+  }
+
+  /**
+   * Drops the outcomes once all of their deadlines have passed. Their calls then count as settled, so a wrong
+   * clock can fail a retry, but can't run it twice. Returns true if the caller can be forgotten.
+   */
+  expire(now: number): boolean {
+    if (now >= this.expiresAt * 1_000) this.acknowledge(this.highest + 1);
+    return now >= (this.expiresAt + REJECT_ATTEMPTS_S) * 1_000;
+  }
+}

@@ -1,0 +1,42 @@
+// How a call's idempotency key is saved, and the errors that a key can cause.
+import { Buffer } from 'node:buffer';
+import { IdempotencyError, RemoteError } from '../../../common/errors/index.js';
+import { hashOf } from '../handlers/message-id.js';
+import type { WorkerDefinition } from '../api/worker-definition.interface.js';
+
+/** A key of up to this length is saved as it is, so that release 0.3 still finds it after a rollback. */
+const MAX_PLAIN_BYTES = 64;
+/** Starts a hashed key. A caller's key can't contain a control character. */
+const HASHED = '\x01';
+
+/**
+ * Returns the forms in which a key may have been saved. The first is the shortest, and the last is the one for clusters
+ * with release 0.3, which knows no scopes.
+ */
+export function savedKeysOf(key: string, scope: string | undefined): string[] {
+  if (scope !== undefined) return [HASHED + hashOf(key, scope)];
+  return Buffer.byteLength(key) > MAX_PLAIN_BYTES ? [HASHED + hashOf(key), key] : [key];
+}
+
+/**
+ * Calls a class's `idempotency.scope` function.
+ *
+ * @throws TypeError if the result isn't a string or `undefined`, or any error from the function
+ */
+export function keyScopeOf({ type, idempotency }: WorkerDefinition): string | undefined {
+  const scope = idempotency?.scope?.();
+  if (scope === undefined || typeof scope === 'string') return scope;
+  throw new TypeError(`${type}: idempotency.scope must return a string or undefined, and can't be async`);
+}
+
+export function evictedReplyError(name: string, key: string): IdempotencyError {
+  const reason = `the call to "${name}" with the idempotency key ${JSON.stringify(key)} was already applied, but its reply is no longer available; don't send it again with a new key`;
+  return new IdempotencyError(name, key, reason);
+}
+
+/** Returns the error of `whenFull: 'reject'`. It's an `HttpException` from the worker, which every release understands. */
+export function keysFullError(name: string): RemoteError {
+  const message = `"${name}" has reached its limit of idempotency keys, so the call wasn't handled; try again later`;
+  const payload = { message, error: 'Service Unavailable', statusCode: 503 };
+  return new RemoteError({ name: 'ServiceUnavailableException', message, statusCode: 503, payload });
+}

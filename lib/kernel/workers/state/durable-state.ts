@@ -1,0 +1,400 @@
+// Tracks revisions of a worker's state and delays outgoing messages until the state behind them is saved, so
+// that a crash can't erase a change that has been acknowledged (guarantee P9 in docs/partitions.md).
+//
+// A reply, cast, or publish goes through up to three steps:
+//
+//   1. It is staged until the next capture, which serializes the state and adds a revision if it changed.
+//   2. It waits in the outbox until that revision is saved.
+//   3. It is sent, in the order in which it was staged.
+//
+// With `concurrency: 1`, only an explicit `save()` captures while a handler is running, so that a crash can't
+// preserve half of its changes.
+//
+// This class does no I/O. ReplicaSaver (replicas) or StoreSaver (a store) does the saving and reports back
+// through `markSaved()`.
+import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
+import type { OwnLineage } from './lineage.js';
+import { withLineage } from './record-format.js';
+
+/** Data that is saved with each revision, but doesn't count as a state change. See `CallRecords`. */
+export interface RevisionRecords {
+  /** True if a revision is needed even if the state hasn't changed. */
+  readonly mustSave: boolean;
+  /** True if the next revision adds an idempotency key, which counts as a change in the state's lineage. */
+  readonly addsKey: boolean;
+  /** Returns the bytes of a new revision. */
+  addTo(fields: StateBytes): StateBytes;
+  /** Called after each successful capture. */
+  captured(): void;
+}
+
+/** What `DurableState` needs from its activation. Implemented by `ActivationFields`. */
+export interface DurableStateOwner {
+  /**
+   * True while a message handler, or a `conflict` or `stay` hook, is running. The state is serialized when
+   * that method finishes, so its changes need no separate save.
+   */
+  readonly runsHandler: boolean;
+  /** True if the worker handles one message at a time, and a handler has started but not finished. */
+  readonly isMidHandler: boolean;
+  readonly records?: RevisionRecords | undefined;
+  readonly lineage?: OwnLineage | undefined;
+  /** Takes over the records of a stored state, if this activation lacks them. Returns true if it did. */
+  adoptRecords?(stored: Uint8Array | null): boolean;
+  /** Returns monotonic time in milliseconds. */
+  now(): number;
+  /** @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function */
+  encodeFields(): StateBytes;
+  /** Rolls the state fields back to an earlier revision. */
+  restoreFields(bytes: Uint8Array): void;
+  /** Called when a new revision needs to be saved. */
+  stateChanged(): void;
+  /** Called when the latest revision is saved and no state changes are waiting to be serialized. */
+  stateSaved(): void;
+  /** Schedules `capture` for the end of the current tick. */
+  afterHandlers(capture: () => void): void;
+}
+
+/** A reply, cast, or publish that could expose unsaved state. */
+export interface Outgoing {
+  send(): void;
+  /** Called instead of `send` if the activation stops before the state is saved. */
+  fail(): void;
+  /**
+   * Called before `send` if serialization failed and the state was rolled back.
+   *
+   * @param batchSize the number of handlers whose changes were serialized together. Any of them may have
+   * caused the error.
+   */
+  rolledBack?(error: unknown, batchSize: number): void;
+  /** Called before `send` if a replicated state changed in the capture that staged this message. */
+  followsChange?(lineage: OwnLineage): void;
+}
+
+/** A worker's state as seen by the code that replicates or persists it. */
+export interface SavedStateSource {
+  /**
+   * The latest revision. It keeps increasing across all activations of a registration. Zero means that the
+   * worker still has its initial state and hasn't exposed it.
+   */
+  readonly revision: number;
+  /** The revision this activation started from. */
+  readonly foundRevision: number;
+  /** The latest revision without its lineage. */
+  readonly bytes: StateBytes;
+  /** Set if the class has state fields, and they're replicated. */
+  readonly lineage: OwnLineage | undefined;
+  /** True from `reject()` until a revision is saved. */
+  readonly isRejected: boolean;
+  /**
+   * Returns the latest revision with its lineage, as it's sent to other nodes.
+   *
+   * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
+   */
+  replicaBytes(isAcknowledgedOnly?: boolean): StateBytes;
+  /** True if the latest revision is saved and no state changes are waiting to be serialized. */
+  readonly isSaved: boolean;
+  /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
+  readonly lastSavedAt: number | undefined;
+  /** Marks every revision up to and including `revision` as saved, and sends the messages waiting on them. */
+  markSaved(revision: number): void;
+  /** Forces a new revision, even if the state is unchanged, so that it supersedes all existing replicas. */
+  renew(): void;
+  /** Called with the state in the store once a moved worker's row has been claimed, before the row is written. */
+  rowClaimed(stored: Uint8Array | null): void;
+  /**
+   * Records that the unsaved revisions are discarded, because the store won't accept them or a conflict was lost.
+   * Casts and publishes that would expose those revisions are dropped.
+   */
+  reject(): void;
+  /**
+   * Calls `send` once the latest revision is saved. If the activation stops first, calls `fail`, which
+   * defaults to `send`.
+   */
+  whenSaved(send: () => void, fail?: () => void): void;
+}
+
+/** Messages to send once `revision` is saved. */
+interface OutboxBatch {
+  readonly revision: number;
+  readonly messages: Outgoing[];
+}
+
+export class DurableState implements SavedStateSource {
+  readonly foundRevision: number;
+  private savedRevision: number;
+  lastSavedAt: number | undefined;
+  isRejected = false;
+  /** Monotonic time when the wait for the next save began, or `Infinity` if every revision is saved. */
+  private waitingSince = Infinity;
+  /** Messages that are waiting for a save, oldest revision first. */
+  private outbox: OutboxBatch[] = [];
+  private outboxMessageCount = 0;
+  /**
+   * Messages that may depend on changes that haven't been serialized yet, so they can't be assigned a
+   * revision.
+   */
+  private staged: Outgoing[] = [];
+  /** True if a handler has finished since the state was last captured (serialized). */
+  private isCapturePending = false;
+  private isTickEndScheduled = false;
+  /** What waits for the running handler's changes. The next capture stages it. */
+  private afterHandler: Outgoing[] | undefined;
+
+  /**
+   * @param isSaved false if the state came from an earlier activation and must be saved again under this
+   * activation's fencing token
+   * @param fields the latest revision without its records
+   */
+  constructor(
+    private readonly owner: DurableStateOwner,
+    public bytes: StateBytes,
+    public revision: number,
+    isSaved: boolean,
+    public fields = bytes,
+  ) {
+    this.foundRevision = revision;
+    this.savedRevision = isSaved ? revision : revision - 1;
+    if (!isSaved) this.waitingSince = owner.now();
+  }
+
+  get lineage(): OwnLineage | undefined {
+    return this.owner.lineage;
+  }
+
+  replicaBytes(isAcknowledgedOnly = false): StateBytes {
+    const { bytes, lineage, revision } = this;
+    return lineage ? withLineage(bytes, lineage.textAt(revision, isAcknowledgedOnly)) : bytes;
+  }
+
+  get isSaved(): boolean {
+    return this.isLatestRevisionSaved && !this.isCapturePending;
+  }
+
+  /** Like `isSaved`, but ignores changes that haven't been serialized yet. */
+  private get isLatestRevisionSaved(): boolean {
+    return this.savedRevision === this.revision;
+  }
+
+  /** The number of messages in the outbox. These count toward the mailbox limit; staged messages don't. */
+  get waitingCount(): number {
+    return this.outboxMessageCount;
+  }
+
+  /**
+   * Returns true if saving has stalled for more than `limitMs`. The worker then stops handling messages until
+   * a save completes.
+   */
+  isOverdue(now: number, limitMs: number): boolean {
+    return now - this.waitingSince > limitMs;
+  }
+
+  /**
+   * Stages a finished handler's reply and schedules a state capture (see `capture`). Serialization costs more
+   * than a typical handler, so all handlers that finish in the same tick share one capture.
+   *
+   * @param captureNow skips batching, so that a serialization error fails only this message
+   */
+  handlerEnded(reply: Outgoing, captureNow: boolean): void {
+    // An interceptor, such as a timeout, has replied in place of a method that is still running.
+    if (this.owner.isMidHandler) return this.sendOrEnqueue([reply]);
+    this.staged.push(reply);
+    this.isCapturePending = true;
+    if (!this.isTickEndScheduled) {
+      this.isTickEndScheduled = true;
+      this.owner.afterHandlers(() => this.onTickEnd());
+    }
+    return captureNow ? this.captureIfDue() : undefined;
+  }
+
+  /** Schedules a state capture for changes that no message is waiting for, such as a timer's changes. */
+  captureSoon(rolledBack: (error: unknown) => void): void {
+    if (!this.isCapturePending) this.handlerEnded({ send() {}, fail() {}, rolledBack }, false);
+  }
+
+  /** Captures all changes now, including those of timers. Call it between handlers. */
+  captureChanges(rolledBack: (error: unknown) => void): void {
+    if (!this.isCapturePending && !this.isUnchanged()) this.captureSoon(rolledBack);
+    this.captureIfDue();
+  }
+
+  /** Sends something once the running handler has finished or called `save()`, and its changes are saved. */
+  afterRunningHandler(outgoing: Outgoing): void {
+    (this.afterHandler ??= []).push(outgoing);
+  }
+
+  private onTickEnd(): void {
+    this.isTickEndScheduled = false;
+    this.captureIfDue();
+    if (this.isSaved) this.owner.stateSaved();
+  }
+
+  /**
+   * Runs the pending state capture, if any, without throwing serialization errors. If a running handler may
+   * have changed the state, the capture stays pending until that handler finishes.
+   */
+  captureIfDue(): void {
+    if (!this.isCapturePending || (this.owner.isMidHandler && !this.isUnchanged())) return;
+    try {
+      this.capture();
+    } catch {
+      // Already reported to each affected message through rolledBack().
+    }
+  }
+
+  /**
+   * Serializes the state and adds a revision if it changed. If serialization fails, rolls back to the latest
+   * revision and rethrows. Either way, staged messages are sent or moved to the outbox.
+   *
+   * @param isExposed true if the state is about to become visible outside the worker. Even an unchanged
+   * initial state must then be saved, because the next activation might initialize differently (for example,
+   * with a random ID).
+   * @param isStart true after `onWorkerStart`. Its changes don't count in the lineage, because every activation
+   * makes its own.
+   * @throws any error from `encodeFields`
+   */
+  capture(isExposed = this.staged.length > 0, isStart = false): void {
+    if (this.afterHandler) this.staged.push(...this.afterHandler.splice(0));
+    this.isCapturePending = false;
+    try {
+      const { records, lineage } = this.owner;
+      const fields = this.owner.encodeFields();
+      const isChange = !areSameBytes(this.fields, fields) || records?.addsKey === true;
+      const isNew = isChange || (isExposed && this.revision === 0) || records?.mustSave;
+      if (isNew) {
+        this.fields = fields;
+        this.bytes = records ? records.addTo(fields) : fields;
+      }
+      records?.captured();
+      if (isChange && lineage) for (const message of this.staged) message.followsChange?.(lineage);
+      if (isNew) this.addRevision(isChange && !isStart);
+    } catch (error) {
+      this.owner.restoreFields(bytesOf(this.fields));
+      const replies = this.staged.filter((message) => message.rolledBack);
+      for (const reply of replies) reply.rolledBack?.(error, replies.length);
+      throw error;
+    } finally {
+      this.flushStaged();
+    }
+  }
+
+  /** True if the state equals the latest revision. Serializes the state to find out. */
+  isUnchanged(): boolean {
+    try {
+      return areSameBytes(this.fields, this.owner.encodeFields());
+    } catch {
+      // The next capture reports the error.
+      return false;
+    }
+  }
+
+  renew(): void {
+    this.addRevision();
+  }
+
+  /** Adds a revision that is derived from the latest one, so it has none of a running handler's changes. */
+  revise(fields: StateBytes): void {
+    this.fields = fields;
+    this.bytes = this.owner.records?.addTo(fields) ?? fields;
+    this.addRevision();
+  }
+
+  rowClaimed(stored: Uint8Array | null): void {
+    if (this.owner.adoptRecords?.(stored)) this.revise(this.fields);
+  }
+
+  reject(): void {
+    this.isRejected = true;
+  }
+
+  markSaved(revision: number): void {
+    if (revision <= this.savedRevision) return;
+    this.isRejected = false;
+    this.savedRevision = revision;
+    this.lineage?.revisionSaved(revision, this.foundRevision);
+    this.lastSavedAt = this.owner.now();
+    // Revisions have no timestamps, so restart the clock. This can only underestimate the wait.
+    this.waitingSince = this.isLatestRevisionSaved ? Infinity : this.lastSavedAt;
+    for (let batch = this.outbox[0]; batch && batch.revision <= revision; batch = this.outbox[0]) {
+      this.outbox.shift();
+      this.outboxMessageCount -= batch.messages.length;
+      for (const message of batch.messages) message.send();
+    }
+    if (this.isSaved) this.owner.stateSaved();
+  }
+
+  whenSaved(send: () => void, fail = send): void {
+    // The running handler may itself be waiting for `send`, for example in `join()`. Waiting for the capture
+    // after that handler would deadlock.
+    if (this.isCapturePending && !this.owner.isMidHandler) this.staged.push({ send, fail });
+    else this.sendOrEnqueue([{ send, fail }]);
+  }
+
+  /**
+   * Sends something that exposes the state once the changes of all finished handlers are saved. It doesn't wait
+   * for a running handler, and doesn't serialize the state.
+   */
+  afterFinishedHandlers(outgoing: Outgoing): void {
+    if (this.isCapturePending) return void this.staged.push(outgoing);
+    // The next activation might initialize differently, so even the initial state must be saved. See `capture`.
+    if (this.revision === 0) this.addRevision();
+    return this.sendOrEnqueue([outgoing]);
+  }
+
+  /**
+   * Sends a cast or publish once the state behind it is saved, or when the activation stops. While a handler
+   * is running, the message is always staged, because a state change can only be detected by serializing the
+   * state.
+   */
+  sendWhenSaved(send: () => void): void {
+    const unlessRejected = (): void => (this.isRejected ? undefined : send());
+    if (this.owner.runsHandler) this.staged.push({ send: unlessRejected, fail: unlessRejected });
+    else this.whenSaved(unlessRejected);
+  }
+
+  /**
+   * Drains the outbox when the activation stops.
+   *
+   * @param isFinal true if no other activation can contradict the unsaved state, which makes the queued
+   * messages safe to send. Otherwise, each message's `fail` is called.
+   */
+  close(isFinal: boolean): void {
+    for (const waiting of this.afterHandler?.splice(0) ?? []) waiting.fail();
+    const { outbox } = this;
+    // A handler was interrupted, so the changes of the handlers before it were never captured.
+    if (this.isCapturePending) outbox.push({ revision: this.revision, messages: this.staged.splice(0) });
+    this.isCapturePending = false;
+    this.outbox = [];
+    this.outboxMessageCount = 0;
+    this.savedRevision = this.revision;
+    for (const { messages } of outbox)
+      for (const message of messages) {
+        if (isFinal) message.send();
+        else message.fail();
+      }
+    this.flushStaged();
+  }
+
+  private addRevision(isChange = false): void {
+    if (this.isLatestRevisionSaved) this.waitingSince = this.owner.now();
+    this.revision++;
+    this.lineage?.revisionAdded(this.revision, isChange);
+    this.owner.stateChanged();
+  }
+
+  private flushStaged(): void {
+    const { staged } = this;
+    if (staged.length === 0) return;
+    this.staged = [];
+    this.sendOrEnqueue(staged);
+  }
+
+  private sendOrEnqueue(messages: Outgoing[]): void {
+    if (this.isLatestRevisionSaved) {
+      for (const message of messages) message.send();
+      return;
+    }
+    this.outbox.push({ revision: this.revision, messages });
+    this.outboxMessageCount += messages.length;
+  }
+}

@@ -1,0 +1,182 @@
+// A replicated state carries its lineage: when it was created, and which activations changed it. If a pause or a
+// partition leaves two states for one name, their lineages show whether one includes the other's changes
+// (guarantee P10). It's a version vector that keeps only its latest entries.
+//
+// The saved form uses the numbers and texts of record-format.ts:
+//
+//   lineage = creation time, number of entries, (text(activation), revision)*, the state's revision
+import type { NodeId } from '../../../protocol/node-info.js';
+import { RecordReader, sizedName } from './record-format.js';
+
+const MAX_ENTRIES = 8;
+
+/** The last revision that an activation changed. */
+interface Entry {
+  /** The activation's first fencing token and its node. Two nodes can issue the same token. */
+  readonly activation: string;
+  readonly revision: number;
+}
+
+export interface Lineage {
+  /** The fencing token of the activation that created the state, or 0 if it's unknown. */
+  readonly createdAt: number;
+  /** The last activations that changed the state, oldest first. */
+  readonly entries: readonly Entry[];
+}
+
+/** Which of two states survives a conflict. */
+export interface Verdict {
+  readonly keeps: 'own' | 'other';
+  /** True if the surviving state may lack changes that the other state has. */
+  readonly isLoss: boolean;
+}
+
+const NO_ENTRIES: readonly Entry[] = [];
+
+/**
+ * Parses a state's lineage. An older release preserves a lineage without updating it, so if the state has a
+ * different revision, its changes get an entry of their own.
+ *
+ * @param text the saved form, or `undefined` if only older releases have had the state
+ * @param createdAt the creation time to assume in that case
+ */
+export function readLineage(text: string | undefined, revision: number, createdAt = 0): Lineage {
+  const reader = new RecordReader(text ?? `${createdAt},0,0,`);
+  const created = reader.number();
+  const entries = Array.from({ length: reader.number() }, () => ({
+    activation: reader.name(),
+    revision: reader.number(),
+  }));
+  const known = reader.number();
+  if (revision !== known) entries.push({ activation: `${created}+${known}`, revision });
+  return { createdAt: created, entries: entries.slice(-MAX_ENTRIES) };
+}
+
+/**
+ * Decides which state survives. A state that includes the other wins. Otherwise, the state that was created first
+ * wins, and `own` breaks a tie.
+ *
+ * @param saved the part of `own` that must not be lost
+ */
+export function compareLineages(own: Lineage, other: Lineage, saved = own): Verdict {
+  if (includes(own, other)) return { keeps: 'own', isLoss: false };
+  if (includes(other, saved)) return { keeps: 'other', isLoss: false };
+  const keepsOther =
+    own.createdAt === other.createdAt ? hasOutgrown(other, saved) : other.createdAt < own.createdAt;
+  return { keeps: keepsOther ? 'other' : 'own', isLoss: true };
+}
+
+function includes({ entries }: Lineage, other: Lineage): boolean {
+  const last = other.entries.at(-1);
+  return !last || entries.some((one) => one.activation === last.activation && one.revision >= last.revision);
+}
+
+/** True if a lineage no longer reaches back to the other's last change, which it then probably includes. */
+function hasOutgrown({ entries }: Lineage, other: Lineage): boolean {
+  return entries.length === MAX_ENTRIES && (other.entries.at(-1)?.revision ?? 0) < entries[0]!.revision;
+}
+
+/** The lineage of one activation's state, which grows with each change. */
+export class OwnLineage {
+  private readonly createdAt: number;
+  private inherited: readonly Entry[];
+  /** The last revision that this activation changed, or 0 if there is none. */
+  private lastChange = 0;
+  private lastSavedChange = 0;
+  private lastConfirmedChange = 0;
+  /** Maps each unsaved revision that changed nothing to the last change before it. */
+  private unchanged: Map<number, number> | undefined;
+  /** The saved form up to `lastChange`. It's cached, because every replica needs it. */
+  private head: string | undefined;
+
+  constructor(
+    private readonly fence: number,
+    private readonly node: NodeId,
+    inherited: Lineage | undefined,
+  ) {
+    this.createdAt = inherited?.createdAt ?? fence;
+    this.inherited = inherited?.entries ?? NO_ENTRIES;
+  }
+
+  get current(): Lineage {
+    return this.upTo(this.lastChange);
+  }
+
+  /** The lineage without this activation's unsaved changes, which no caller has seen. */
+  get saved(): Lineage {
+    return this.upTo(this.lastSavedChange);
+  }
+
+  revisionAdded(revision: number, isChange: boolean): void {
+    if (isChange) this.lastChange = revision;
+    else (this.unchanged ??= new Map()).set(revision, this.lastChange);
+  }
+
+  /** @param foundRevision the revision that the activation started from */
+  revisionSaved(revision: number, foundRevision: number): void {
+    const { unchanged } = this;
+    if (revision > foundRevision) this.lastSavedChange = unchanged?.get(revision) ?? revision;
+    if (!unchanged) return;
+    for (const earlier of unchanged.keys()) if (earlier <= revision) unchanged.delete(earlier);
+    if (unchanged.size === 0) this.unchanged = undefined;
+  }
+
+  /** Called when the author of a change learns that it's saved, from a reply or from `save()`. */
+  changeConfirmed(): void {
+    this.lastConfirmedChange = this.lastSavedChange;
+  }
+
+  /**
+   * Like `compareLineages`, but gives up changes that nobody is relying on, such as a reminder's, or those of a call
+   * whose caller was cut off. A reader may have seen them, so that's still a loss.
+   */
+  compare(other: Lineage): Verdict {
+    const verdict = compareLineages(this.current, other, this.saved);
+    const yields =
+      verdict.isLoss &&
+      other.createdAt === this.createdAt &&
+      includes(other, this.upTo(this.lastConfirmedChange));
+    return yields ? { keeps: 'other', isLoss: true } : verdict;
+  }
+
+  /**
+   * Records that another state's changes were merged or reported as lost, so that a leftover replica of that
+   * state isn't considered again.
+   */
+  absorb(other: Lineage): void {
+    const entries = [...this.inherited];
+    for (const entry of other.entries) {
+      const index = entries.findIndex(({ activation }) => activation === entry.activation);
+      // The last entry stays last, because it stands for the whole state in a comparison.
+      if (index >= 0 && entry.revision > entries[index]!.revision) entries[index] = entry;
+      else if (index < 0 && entry.activation !== this.activation) entries.splice(-1, 0, entry);
+    }
+    this.inherited = entries.slice(-MAX_ENTRIES);
+    this.head = undefined;
+  }
+
+  /** Returns the saved form for a state with this revision. */
+  textAt(revision: number, isAcknowledgedOnly: boolean): string {
+    const change = isAcknowledgedOnly ? this.lastSavedChange : this.lastChange;
+    if (change === 0) return `${textOf(this.createdAt, this.inherited, 0)}${revision},`;
+    this.head ??=
+      textOf(this.createdAt, this.inherited.slice(1 - MAX_ENTRIES), 1) + sizedName(this.activation);
+    return `${this.head}${change},${revision},`;
+  }
+
+  private get activation(): string {
+    return `${this.fence.toString(36)} ${this.node}`;
+  }
+
+  private upTo(revision: number): Lineage {
+    const { createdAt, inherited, activation } = this;
+    if (revision === 0) return { createdAt, entries: inherited };
+    return { createdAt, entries: [...inherited.slice(1 - MAX_ENTRIES), { activation, revision }] };
+  }
+}
+
+/** @param following the number of entries that the caller appends */
+function textOf(createdAt: number, entries: readonly Entry[], following: number): string {
+  const texts = entries.map(({ activation, revision }) => `${sizedName(activation)}${revision},`);
+  return `${createdAt},${entries.length + following},${texts.join('')}`;
+}

@@ -1,0 +1,232 @@
+// The saved form of call records. It's Latin-1 text, so that each record is encoded once, and a revision only
+// concatenates strings. Stores keep this format, so it can only be extended by a new version number.
+//
+//   records = version, number of callers, caller*, key*
+//   caller  = text(node), process, oldest pending sequence, expiration in seconds, text(call*)
+//   call    = sequence, text(outcome)
+//   key     = text(key), time in milliseconds, text(fingerprint), text(outcome)
+//
+// A number is decimal and ends with a comma. A text is preceded by its length.
+import { Buffer } from 'node:buffer';
+import {
+  IdempotencyError,
+  PayloadTooLargeError,
+  RemoteError,
+  type RemoteFailure,
+  type SwarmError,
+  UnserializableError,
+} from '../../../common/errors/index.js';
+import { PayloadTag } from '../../../common/payload/payload-tag.js';
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import {
+  bytesOf,
+  MAX_STRING_BYTES,
+  type StateBytes,
+  toStateBytes,
+} from '../../../common/payload/state-bytes.js';
+import { asStateObject, LINEAGE, RECORDS } from '../../../stores/index.js';
+import type { Body } from '../mailbox/message.js';
+
+export const RECORDS_VERSION = 1;
+
+/** How a call ended: with an error, or with the handler's reply. */
+export interface CallOutcome {
+  readonly error?: SwarmError | undefined;
+  readonly answer?: Body | undefined;
+}
+
+/** The errors that a call can have after its handler ran. */
+type SavedError =
+  | { readonly remote: RemoteFailure; readonly repeated?: readonly [workerName: string, key: string] }
+  | { readonly what: string; readonly bytes: number; readonly maxBytes: number }
+  | { readonly path: string; readonly reason: string };
+
+const REPLY = 'r';
+const ERROR = 'e';
+const RULES = { root: 'the call records', instances: 'flatten', maxBytes: Infinity } as const;
+
+const RECORDS_HEAD = headOf(RECORDS);
+const LINEAGE_HEAD = headOf(LINEAGE);
+const MAX_SHORT_OBJECT = PayloadTag.ShortObject | 0x0f;
+
+const ONE_PROPERTY = String.fromCharCode(PayloadTag.ShortObject | 1);
+/** Stands in for a key's evicted reply. It's a saved error, so that release 0.3 fails the repeat too. */
+export const EVICTED_OUTCOME = `${ERROR}${ONE_PROPERTY}${shortString('remote')}${ONE_PROPERTY}${shortString('message')}${shortString('already applied')}`;
+
+function shortString(text: string): string {
+  return String.fromCharCode(PayloadTag.ShortString | text.length) + text;
+}
+
+/** Returns a reserved key of a state object in its encoded form, followed by the tag of its value. */
+function headOf(key: string): string {
+  return shortString(key) + String.fromCharCode(PayloadTag.Buffer);
+}
+
+/** Encodes a Latin-1 string with its length. */
+export function sized(text: string): string {
+  return `${text.length},${text}`;
+}
+
+/** Like `sized`, but for any well-formed string. */
+export function sizedName(name: string): string {
+  return sized(Buffer.from(name).toString('latin1'));
+}
+
+/** Reads the numbers and texts of saved records. Its methods throw `TypeError` if the records are corrupt. */
+export class RecordReader {
+  private at = 0;
+
+  constructor(private readonly source: string) {}
+
+  get isDone(): boolean {
+    return this.at >= this.source.length;
+  }
+
+  number(): number {
+    const end = this.source.indexOf(',', this.at);
+    const value = end > this.at ? Number(this.source.slice(this.at, end)) : NaN;
+    if (!Number.isSafeInteger(value) || value < 0) throw corruptRecords();
+    this.at = end + 1;
+    return value;
+  }
+
+  text(): string {
+    const length = this.number();
+    if (this.at + length > this.source.length) throw corruptRecords();
+    this.at += length;
+    return this.source.slice(this.at - length, this.at);
+  }
+
+  name(): string {
+    return Buffer.from(this.text(), 'latin1').toString();
+  }
+}
+
+export function corruptRecords(): TypeError {
+  return new TypeError(
+    "its saved call records are corrupt or come from a newer release. To discard them, set the row's answers column to null",
+  );
+}
+
+/** Encodes a call's outcome. `reply` holds the handler's serialized return value. */
+export function encodeOutcome(
+  codec: PayloadCodec,
+  error: SwarmError | undefined,
+  reply: Uint8Array | undefined,
+): string {
+  if (error) return ERROR + latin1Of(codec.encode(savedErrorOf(error), RULES));
+  return reply ? REPLY + latin1Of(reply) : REPLY;
+}
+
+export function decodeOutcome(codec: PayloadCodec, outcome: string): CallOutcome {
+  const bytes = Buffer.from(outcome.slice(1), 'latin1');
+  if (outcome.startsWith(REPLY)) return { answer: { bytes } };
+  const saved = codec.decode(bytes) as SavedError;
+  if ('remote' in saved) {
+    const { remote, repeated } = saved;
+    return { error: repeated ? new IdempotencyError(...repeated, remote.message) : new RemoteError(remote) };
+  }
+  if ('path' in saved) return { error: new UnserializableError(saved.path, saved.reason) };
+  return { error: new PayloadTooLargeError(saved.what, saved.bytes, saved.maxBytes) };
+}
+
+function savedErrorOf(error: SwarmError): SavedError {
+  if (error instanceof RemoteError) return { remote: error.remote };
+  if (error instanceof UnserializableError) return { path: error.path, reason: error.reason };
+  if (error instanceof PayloadTooLargeError)
+    return { what: error.what, bytes: error.bytes, maxBytes: error.maxBytes };
+  const remote = { name: error.name, message: error.message };
+  return error instanceof IdempotencyError
+    ? { remote, repeated: [error.workerName, error.idempotencyKey] }
+    : { remote };
+}
+
+/** Adds call records to an encoded state. */
+export function withRecords(fields: StateBytes, records: string): StateBytes {
+  return withKey(fields, RECORDS_HEAD, records);
+}
+
+/** Adds a lineage to an encoded state. */
+export function withLineage(state: StateBytes, lineage: string): StateBytes {
+  return withKey(state, LINEAGE_HEAD, lineage);
+}
+
+/**
+ * Appends a key to an encoded state object, without decoding it. A node that doesn't know the key preserves it like
+ * any field that its class doesn't declare.
+ */
+function withKey(fields: StateBytes, keyHead: string, text: string): StateBytes {
+  const start = typeof fields === 'string' ? fields : latin1Of(fields.subarray(0, 8));
+  let count = start.charCodeAt(0) - PayloadTag.ShortObject;
+  let headLength = 1;
+  if (start.charCodeAt(0) > MAX_SHORT_OBJECT) {
+    count = 0;
+    for (let scale = 1, byte = 0x80; byte >= 0x80; scale *= 0x80) {
+      byte = start.charCodeAt(headLength++);
+      count += (byte & 0x7f) * scale;
+    }
+  }
+  const tag = PayloadTag.ShortObject + count + 1;
+  const head =
+    tag <= MAX_SHORT_OBJECT
+      ? String.fromCharCode(tag)
+      : String.fromCharCode(PayloadTag.Object) + varint(count + 1);
+  const tail = keyHead + varint(text.length) + text;
+  if (typeof fields !== 'string')
+    return Buffer.concat([bytesOf(head), fields.subarray(headLength), bytesOf(tail)]);
+  const state = head + fields.slice(headLength) + tail;
+  return state.length > MAX_STRING_BYTES ? bytesOf(state) : state;
+}
+
+/** An encoded state's fields and reminders, and the saved forms of its records and lineage, if it has them. */
+export interface SplitState {
+  readonly fields: StateBytes;
+  readonly records?: string | undefined;
+  readonly lineage?: string | undefined;
+}
+
+/**
+ * Separates an encoded state's records and lineage from its fields and reminders.
+ *
+ * @throws UnserializableError or TypeError if the state is corrupt
+ */
+export function splitRecords(codec: PayloadCodec, state: Uint8Array): SplitState {
+  if (!hasKey(state, RECORDS_HEAD) && !hasKey(state, LINEAGE_HEAD)) return { fields: toStateBytes(state) };
+  const { [RECORDS]: records, [LINEAGE]: lineage, ...fields } = asStateObject(codec.decode(state));
+  return {
+    fields: toStateBytes(codec.encode(fields, RULES)),
+    records: textOf(records),
+    lineage: textOf(lineage),
+  };
+}
+
+/** Like `splitRecords`, but returns only the lineage. */
+export function lineageTextOf(codec: PayloadCodec, state: Uint8Array): string | undefined {
+  return hasKey(state, LINEAGE_HEAD) ? textOf(asStateObject(codec.decode(state))[LINEAGE]) : undefined;
+}
+
+function hasKey(state: Uint8Array, keyHead: string): boolean {
+  return bufferOf(state).includes(keyHead, 0, 'latin1');
+}
+
+function textOf(value: unknown): string | undefined {
+  return Buffer.isBuffer(value) ? value.toString('latin1') : undefined;
+}
+
+function varint(value: number): string {
+  return value < 0x80
+    ? String.fromCharCode(value)
+    : String.fromCharCode((value & 0x7f) | 0x80) + varint(value >>> 7);
+}
+
+function latin1Of(bytes: Uint8Array): string {
+  // A native call costs as much as a dozen iterations, and many replies are that small.
+  if (bytes.length > 8) return bufferOf(bytes).toString('latin1');
+  let text = '';
+  for (const byte of bytes) text += String.fromCharCode(byte);
+  return text;
+}
+
+function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}

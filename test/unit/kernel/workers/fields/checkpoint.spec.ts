@@ -1,0 +1,199 @@
+import { once } from 'node:events';
+import { describe, expect, it } from 'vitest';
+import { attempt, retrying } from '../support/attempts.js';
+import {
+  type Account,
+  type AccountHandlers,
+  type DurableAccount,
+  durableAccount,
+} from '../support/durable-worker.js';
+
+const HOUR = 3_600_000;
+/** Long enough for an attempt to time out, and for its handler to be aborted. */
+const ABORT_MS = 5_200;
+
+let account: DurableAccount;
+const instance = () => account.host.instanceOf('lamp') as Account;
+const warnings = () => account.logger.lines.filter((line) => line.includes('WARN'));
+
+describe('the rollback of a reminder', () => {
+  /** Starts a reminder that fails after 100 ms, and returns in the middle of it. */
+  async function duringFailure(): Promise<void> {
+    account = await retrying({
+      async ring() {
+        await account.wait(100);
+        throw new Error('down');
+      },
+    });
+    account.context().remind('ring', { inMs: 0 });
+    await account.advance(50);
+  }
+
+  it('rejects the save() of background work whose change it undoes', async () => {
+    await duringFailure();
+    instance().savings = 5;
+    const saving = account.context().save();
+    await Promise.all([expect(saving).rejects.toThrow('it was rolled back'), account.advance(100)]);
+    expect(account.saved().savings).toBe(0);
+    expect(warnings()).toEqual([
+      expect.stringMatching(
+        /"lamp" rolled back the field savings, because the reminder "ring" failed.*was rejected/,
+      ),
+    ]);
+  });
+
+  it('resolves a waiting save() if it undoes nothing', async () => {
+    await duringFailure();
+    await Promise.all([account.context().save(), account.advance(100)]);
+    expect(warnings()).toEqual([]);
+  });
+
+  it('logs a reminder that background work has set', async () => {
+    await duringFailure();
+    account.context().remind('spend', { inMs: HOUR });
+    await account.advance(100);
+    expect(warnings()).toEqual([expect.stringMatching(/rolled back the reminder "spend".*from outside/)]);
+  });
+
+  it('logs a field that a timer may have changed', async () => {
+    await duringFailure();
+    instance().savings = 5;
+    await account.advance(100);
+    expect(warnings()).toEqual([expect.stringMatching(/rolled back the field savings.*If a timer/)]);
+  });
+
+  it('logs nothing after a synchronous handler', async () => {
+    account = await retrying({
+      ring(own) {
+        own.savings++;
+        throw new Error('down');
+      },
+    });
+    account.context().remind('ring', { inMs: 0 });
+    await account.advance(100);
+    expect([account.failures.length, warnings()]).toEqual([1, []]);
+  });
+
+  it('keeps the change of a save() that waited for an earlier reminder of the same turn', async () => {
+    account = await retrying({
+      first: () => account.wait(20),
+      async second(own) {
+        own.checking--;
+        throw new Error('down');
+      },
+    });
+    // A turn runs several reminders only if the worker has many.
+    for (let key = 0; key < 40; key++) account.context().remind('spend', { inMs: HOUR, key: `${key}` });
+    for (const pattern of ['first', 'second']) account.context().remind(pattern, { inMs: 10 });
+    await account.advance(20);
+    instance().savings = 5;
+    await Promise.all([account.context().save(), account.advance(100)]);
+    expect([account.saved(), account.failures.length]).toMatchObject([{ checking: 100, savings: 5 }, 1]);
+  });
+
+  it("isn't cut short by a save() from work that an earlier call has started", async () => {
+    let saving: Promise<void> | undefined;
+    account = await retrying({
+      begin(_, __, { worker }) {
+        saving = account.wait(50).then(() => worker.save());
+        worker.remind('ring', { inMs: 0 });
+      },
+      async ring(own) {
+        own.checking -= 40;
+        await account.wait(100);
+        throw new Error('down');
+      },
+    });
+    attempt(account, 'begin', {});
+    await account.advance(10);
+    await Promise.all([expect(saving).rejects.toThrow('it was rolled back'), account.advance(200)]);
+    expect(account.saved().checking).toBe(100);
+  });
+});
+
+it("logs another sender's reminder that a serialization error undoes", async () => {
+  account = await retrying({ spoil: (own) => ((own.notes = () => undefined), account.wait(100)) });
+  attempt(account, 'spoil', {});
+  await account.advance(50);
+  account.context().remind('spend', { inMs: HOUR });
+  await account.advance(100);
+  expect(warnings()).toEqual([expect.stringMatching(/the reminder "spend", because its state couldn't/)]);
+});
+
+describe('a call with a key that times out', () => {
+  /** Starts an account whose `pay` handler hangs in its first run. Returns a function that repeats the call. */
+  async function paying(hang: AccountHandlers[string]) {
+    let runs = 0;
+    account = await durableAccount({
+      ring: () => undefined,
+      async pay(own, data, ctx) {
+        own.checking -= 10;
+        account.cast(++runs);
+        ctx.worker.remind('ring', { inMs: HOUR, key: `${runs}` });
+        if (runs === 1) await hang(own, data, ctx);
+        return `run ${runs}`;
+      },
+    });
+    attempt(account, 'pay', { key: 'k' });
+    await account.advance(ABORT_MS);
+    return async () => {
+      const repeat = attempt(account, 'pay', { key: 'k', sequence: 1 });
+      await account.advance(2_000);
+      return repeat.outcome;
+    };
+  }
+
+  it.each<[string, AccountHandlers[string]]>([
+    ['returns', (_, __, { signal }) => once(signal, 'abort')],
+    ['throws', (_, __, { signal }) => once(signal, 'abort').then(() => signal.throwIfAborted())],
+  ])('is rolled back and leaves its key unused if the aborted handler %s', async (_, hang) => {
+    const repeat = await paying(hang);
+    expect([instance().checking, account.casts, account.context().reminders()]).toEqual([100, [], []]);
+    expect(await repeat()).toBe('run 2');
+    expect([account.saved(), account.casts]).toMatchObject([
+      { checking: 90, '@reminders': [{ key: '2' }] },
+      [2],
+    ]);
+  });
+
+  it('is rolled back if the handler first reads its signal after the timeout', async () => {
+    const repeat = await paying((_, __, ctx) =>
+      account.wait(ABORT_MS + 100).then(() => ctx.signal.throwIfAborted()),
+    );
+    expect([await repeat(), account.saved().checking]).toEqual(['run 2', 90]);
+  });
+
+  it('preserves the object identity of unchanged fields', async () => {
+    let log: unknown;
+    await paying((own, _, { signal }) => (({ log } = own), once(signal, 'abort')));
+    expect(instance().log).toBe(log);
+  });
+
+  it('is rolled back to its save(), and records an error', async () => {
+    const repeat = await paying(async (own, _, { worker, signal }) => {
+      await worker.save();
+      own.savings++;
+      await once(signal, 'abort');
+    });
+    await account.crash();
+    expect(await repeat()).toBe('ERR_SWARM_REMOTE');
+    expect([account.saved(), account.casts]).toMatchObject([{ checking: 90, savings: 0 }, [1]]);
+  });
+
+  it("finishes and is recorded if the handler hasn't read its signal", async () => {
+    const repeat = await paying(() => account.wait(6_000));
+    expect([await repeat(), account.saved().checking, account.casts]).toEqual(['run 1', 90, [1]]);
+  });
+
+  it("rejects the save() of background work, but sends that work's cast", async () => {
+    account = await durableAccount({ pay: (_, __, { signal }) => once(signal, 'abort') });
+    attempt(account, 'pay', { key: 'k' });
+    await account.advance(10);
+    instance().savings = 5;
+    account.cast('outside');
+    await account.advance(1_000);
+    const saving = account.context().save();
+    await Promise.all([expect(saving).rejects.toThrow('"pay" was aborted'), account.advance(ABORT_MS)]);
+    expect([instance().savings, account.casts]).toEqual([0, ['outside']]);
+  });
+});
