@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
+import { FrameKind } from '../../../lib/protocol/frame.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import {
   namesWhere,
@@ -175,4 +177,32 @@ describe('minNodes', () => {
     expect(statusOf(other)).toBe('up');
     expect(await call(other, 'add', 1)).toBe(2);
   });
+});
+
+it('resolves a conflict whose workers both fail after the loser has serialized its state', async () => {
+  const workers = new Set<SwarmContext['worker']>();
+  let offers = 0;
+  const { swarm, host, other, call } = await twoNodes(
+    {
+      ...KEEPS_MAXIMUM,
+      isBackedUp: false,
+      handler: () => ({
+        accepts: 'message',
+        invoke: (_counter, _data, { worker }) => workers.add(worker).size,
+      }),
+    },
+    { loses: (_random, _from, _to, { kind }) => kind === FrameKind.StateOffer && ++offers > 0 },
+  );
+  swarm.network.cut(host.key, other.key);
+  await swarm.advance(FAILOVER_MS);
+  expect(await call(other, 'add')).toBe(2);
+  swarm.network.heal();
+  expect(await swarm.scheduler.runUntil(() => offers > 0, FAILOVER_MS)).toBe(true);
+
+  for (const worker of workers) worker.fail(new Error('the connection was lost'));
+  await swarm.advance(10);
+  swarm.losesFrames = false;
+  await swarm.advance(4 * FAILOVER_MS);
+  expect(swarm.ownRows(NAME), swarm.story.join('\n')).toHaveLength(1);
+  expect(await call(other, 'add')).toBe(3);
 });

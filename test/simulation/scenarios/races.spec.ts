@@ -185,3 +185,47 @@ it('tells a caller that its registration succeeded and ended, not that the name 
   });
   await swarm.settle(stopped);
 });
+
+it("doesn't report a name as absent until a peer that is back has named the members it knows", async () => {
+  const { swarm, a, b, c } = await swarmOf(3, {
+    loses: (_random, _from, to, { kind }) => to.port === A && kind === FrameKind.MemberList,
+  });
+  for (const { key } of [b, c]) swarm.network.cut(a.key, key);
+  await swarm.advance(10_000);
+  const [name] = namesWhere(1, (home) => home(B, C) === C && home(A, B) === A) as [string];
+  await swarm.settle(b.kernel.register(name, 'Counter', undefined, {}));
+
+  swarm.losesFrames = true;
+  swarm.network.healBetween(a.key, b.key);
+  expect(await swarm.scheduler.runUntil(() => a.kernel.nodes().length === 2, 20_000)).toBe(true);
+  const located = a.kernel.locate(name, { timeoutMs: 20_000 });
+  await swarm.advance(100);
+  swarm.losesFrames = false;
+  swarm.network.heal();
+  expect(await swarm.settle(located)).toMatchObject({ name });
+});
+
+it('finishes a move whose source restarts below its previous incarnation', async () => {
+  let wallAheadMs = 3_600_000;
+  const { swarm, a } = await swarmOf(3, {
+    clocks: (port) => (port === A ? { wallAheadMs } : {}),
+    loses: (_random, _from, _to, { kind }) => kind === FrameKind.MovePrepared,
+  });
+  const D = 7003;
+  const [name] = namesWhere(1, (home) => home(A, B, C) === A && home(A, B, C, D) === D) as [string];
+  await swarm.settle(a.kernel.register(name, 'Counter', undefined, {}));
+  await swarm.settle(call(a, name, 'add', 'before'));
+  swarm.losesFrames = true;
+  const { node: target, started } = swarm.boot(D);
+  await swarm.settle(started);
+  expect(await swarm.scheduler.runUntil(() => swarm.ownRows(name).length === 2, 5_000)).toBe(true);
+
+  // The new process takes a higher incarnation once its peers have rejected the first one.
+  wallAheadMs = 0;
+  swarm.network.hide(a.key);
+  swarm.crash(a);
+  swarm.losesFrames = false;
+  await swarm.settle(swarm.boot(A).started);
+  swarm.network.heal();
+  expect(await swarm.settle(call(target, name, 'total'))).toBe(1);
+});

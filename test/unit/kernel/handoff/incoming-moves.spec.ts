@@ -29,6 +29,7 @@ class Target {
   groupsForFailover: readonly string[] | undefined;
   isConfirmedStopped = true;
   hasSeat = true;
+  quorum: number | undefined;
   readonly orphans = { isSettled: true };
   private isSourceMember = true;
   private isReleased = false;
@@ -57,7 +58,7 @@ class Target {
         leases: { isHeld: () => true },
         fencing: { isConfirmedStopped: () => this.isConfirmedStopped },
       },
-      placements: { ownerOf: () => 'target', awaitsStore: () => false, quorumOf: ignore },
+      placements: { ownerOf: () => 'target', awaitsStore: () => false, quorumOf: () => this.quorum },
       peerRows: {
         tableOf: () => new Map(this.isReleased ? [] : [[NAME, this.sourceRow]]),
         isReleased: () => false,
@@ -194,6 +195,14 @@ describe('released', () => {
 });
 
 describe('sourceStopped', () => {
+  it('when prepared under a quorum: gives the worker up to an earlier host that has recovered', async () => {
+    const target = await targetIn('prepared');
+    target.quorum = 2;
+    target.runsElsewhere(FENCE - 15);
+    target.sourceDown();
+    expect([target.row, target.adopted]).toEqual([undefined, undefined]);
+  });
+
   it('when starting: lets the worker change its groups', async () => {
     const target = await targetIn('starting');
     expect(target.moves.changeGroup(NAME, 'group', true, 'target')).toBe(false);

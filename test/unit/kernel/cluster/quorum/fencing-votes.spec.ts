@@ -135,3 +135,18 @@ it('checks only the affected node when a fencing vote arrives', async () => {
   await scheduler.advance(2 * LEASE_MS);
   expect(new Set(released.filter((line) => line.startsWith('lost')))).toHaveProperty('size', 2 * lost.length);
 });
+
+it("waits for a rejoining member's vote, because its previous incarnation may have extended the lease", async () => {
+  const { scheduler, members, fencing, released, b, x } = await scene();
+  const rejoining = members.add(info('c', 4), 'joining', 0);
+  members.remove(x.info.id);
+  fencing.nodeDown(x.info, { kind: 'unreachable', confirmedBy: [b.info.id] }, false);
+  const about = { kind: FrameKind.SuspicionVote, node: x.info.id, incarnation: 3, fence: true } as const;
+  const vote = { ...about, vote: 'fenced', ackedAgoMs: 0, seq: 0, confirmedStopped: false } as const;
+  fencing.voteReceived(b.info.id, vote);
+  await scheduler.advance(2 * LEASE_MS);
+  expect(released).toEqual([]);
+  fencing.voteReceived(rejoining.info.id, vote);
+  await scheduler.advance(2 * LEASE_MS);
+  expect(released).toEqual(['x@h:1 Once']);
+});
