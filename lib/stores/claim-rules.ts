@@ -1,7 +1,8 @@
 // The rules for whether a request may change a row. The memory and SQLite stores call these functions. The
 // PostgreSQL statements and the Redis script implement the same rules, so keep them in sync.
 import {
-  ROW_FORMAT,
+  MAX_ROW_FORMAT,
+  RowFormat,
   type StoreClaim,
   type StoreRow,
   type RowClaim,
@@ -12,20 +13,25 @@ import {
 export function grantsClaim(row: StoreRow, request: RowClaim): boolean {
   const { ifNode = row.node } = request;
   return (
-    row.format <= ROW_FORMAT &&
+    row.format <= MAX_ROW_FORMAT &&
     (request.registration === undefined || request.registration === row.registration) &&
     (isSameClaim(row, request) || (row.fence < request.fence && (row.node === ifNode || row.revision === 0)))
   );
 }
 
+/** A save without `entries` can't replace a row that has some, because it would leave them behind. */
 export function grantsSave(row: StoreRow, request: RowSave): boolean {
-  return grantsRemoval(row, request) && row.revision <= request.revision;
+  return (
+    grantsRemoval(row, request) &&
+    row.revision <= request.revision &&
+    (request.entries !== undefined || row.format === RowFormat.plain)
+  );
 }
 
-/** The same rule applies to a `RowMark`. */
+/** The same rule applies to a `RowMark` and an `EntryPageRequest`. */
 export function grantsRemoval(row: StoreRow, request: RowRemoval): boolean {
   const { ifRevision = row.revision } = request;
-  return row.format <= ROW_FORMAT && isSameClaim(row, request) && ifRevision === row.revision;
+  return row.format <= MAX_ROW_FORMAT && isSameClaim(row, request) && ifRevision === row.revision;
 }
 
 function isSameClaim(one: StoreClaim, other: StoreClaim): boolean {

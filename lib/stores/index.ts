@@ -2,15 +2,21 @@
 // only the one that it uses.
 export { StateStore } from './state-store.js';
 export {
+  MAX_ROW_FORMAT,
   MAX_SCANNED_ROWS,
-  ROW_FORMAT,
+  RowFormat,
   STATEMENT_TIMEOUT_MS,
   StoreBackend,
+  type EntryChanges,
+  type EntryPage,
+  type EntryPageRequest,
   type ScannedRow,
   type ScanPage,
   type ScanRequest,
   type StoreClaim,
+  type StoreEntry,
 } from './store-backend.js';
+export type { ColumnDigests } from './unchanged-columns.js';
 export { StoreError, type StoreOperation } from './store.error.js';
 export {
   asStateObject,
@@ -20,8 +26,8 @@ export {
   remindersOfColumn,
   type SavedReminder,
 } from './state-columns.js';
+export { isLarge, MAX_BATCH_NAMES } from './request-batches.js';
 export {
-  MAX_BATCH_NAMES,
   WorkerStore,
   type ClaimRequest,
   type ClaimResult,
@@ -29,7 +35,9 @@ export {
   type StoreOutcome,
   type StoreRefusal,
   type RemoveRequest,
+  type RowVersion,
   type SaveRequest,
+  type SaveResult,
   type StoredRegistration,
   type StoredWorker,
   type WorkerRecord,

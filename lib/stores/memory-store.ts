@@ -2,7 +2,12 @@ import { grantsClaim, grantsRemoval, grantsSave } from './claim-rules.js';
 import { scanInOrder } from './ordered-scan.js';
 import type { StateStore } from './state-store.js';
 import {
-  ROW_FORMAT,
+  orderedPageOf,
+  RowFormat,
+  type EntryChanges,
+  type EntryPage,
+  type EntryPageRequest,
+  type StoreEntry,
   StoreBackend,
   type StateColumns,
   type StoreRow,
@@ -24,7 +29,12 @@ export function memoryStore(): StateStore {
   return new MemoryBackend();
 }
 
-type WholeRow = StoreRow & Omit<StateColumns, 'state'> & { readonly state: string | null };
+type WholeRow = StoreRow &
+  Omit<StateColumns, 'state'> & {
+    readonly state: string | null;
+    /** Modified in place, because a copy would make each save as slow as the worker is large. */
+    readonly entries?: Map<number, StoreEntry> | undefined;
+  };
 
 const NO_STATE = { state: null, reminders: null, dueAt: null, answers: null };
 
@@ -40,11 +50,12 @@ class MemoryBackend extends StoreBackend {
       const { name, fence, node, insert } = request;
       const found = rows.get(name);
       if (found && !grantsClaim(found, request)) return { isDone: false, row: found };
-      const row = found ?? (insert && { ...insert, name, revision: 0, format: ROW_FORMAT, ...NO_STATE });
+      const row = found ?? (insert && { ...insert, name, revision: 0, format: RowFormat.plain, ...NO_STATE });
       if (!row) return { isDone: false };
       if (!found) this.sortedNames.delete(cluster);
-      const { state, reminders, dueAt, answers, ...claimed } = { ...row, fence, node };
-      rows.set(name, { ...claimed, state, reminders, dueAt, answers });
+      const claimed = { ...row, fence, node };
+      rows.set(name, claimed);
+      const { state, reminders, answers } = claimed;
       return { isDone: true, row: claimed, state, reminders, answers };
     });
   }
@@ -52,10 +63,18 @@ class MemoryBackend extends StoreBackend {
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
     const rows = this.rowsOf(cluster);
     return requests.map((request) => {
-      const { name, revision, state, reminders, dueAt, answers, groups } = request;
+      const { name, revision, dueAt, entries: changes } = request;
       const row = rows.get(name);
       if (!row || !grantsSave(row, request)) return { isDone: false, row };
-      rows.set(name, { ...row, revision, state, reminders, dueAt, answers, groups: groups ?? row.groups });
+      const {
+        state = row.state,
+        reminders = row.reminders,
+        answers = row.answers,
+        groups = row.groups,
+      } = request;
+      const format = changes?.format ?? row.format;
+      const entries = changes && changedEntries(row.entries, changes);
+      rows.set(name, { ...row, revision, state, reminders, dueAt, answers, groups, format, entries });
       return { isDone: true };
     });
   }
@@ -68,6 +87,15 @@ class MemoryBackend extends StoreBackend {
       rows.delete(request.name);
       return { isDone: true };
     });
+  }
+
+  async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const row = this.rowsOf(cluster).get(request.name);
+    if (!row || !grantsRemoval(row, request)) return undefined;
+    const after = Number(request.cursor ?? -1);
+    const entries: StoreEntry[] = [];
+    for (const entry of row.entries?.values() ?? []) if (entry.id > after) entries.push(entry);
+    return orderedPageOf(entries.sort((a, b) => a.id - b.id).slice(0, request.limit), request.limit);
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -123,6 +151,16 @@ class MemoryBackend extends StoreBackend {
     if (!rows) this.clusters.set(cluster, (rows = new Map()));
     return rows;
   }
+}
+
+function changedEntries(
+  stored: Map<number, StoreEntry> | undefined,
+  { replacesAll, written, deleted }: EntryChanges,
+): Map<number, StoreEntry> {
+  const entries = stored && !replacesAll ? stored : new Map<number, StoreEntry>();
+  for (const id of deleted) entries.delete(id);
+  for (const entry of written) entries.set(entry.id, entry);
+  return entries;
 }
 
 /** Binary search for the first name that passes a test, which all later names pass too. */

@@ -37,9 +37,9 @@ export class PostgresQueries {
 
   constructor(private readonly client: PostgresClient) {}
 
-  async run<R>(text: string, values: unknown[], name?: string): Promise<R[]> {
+  async run<R>(text: string, values: unknown[], limitMs = STATEMENT_TIMEOUT_MS, name?: string): Promise<R[]> {
     const { pool } = this;
-    const timeoutMs = Math.min(pool?.options?.query_timeout || Infinity, STATEMENT_TIMEOUT_MS);
+    const timeoutMs = Math.min(pool?.options?.query_timeout || Infinity, limitMs);
     const result = await (pool
       ? pool.query({ name, text, values, query_timeout: timeoutMs })
       : this.client.query(text, values));
@@ -47,14 +47,14 @@ export class PostgresQueries {
   }
 
   /** Like `run`, for one of the few statements whose text never changes. */
-  async runPrepared<R>(text: string, values: unknown[]): Promise<R[]> {
-    if (!this.mayPrepare || !this.pool) return this.run(text, values);
+  async runPrepared<R>(text: string, values: unknown[], limitMs?: number): Promise<R[]> {
+    if (!this.mayPrepare || !this.pool) return this.run(text, values, limitMs);
     try {
-      return await this.run(text, values, this.nameOf(text));
+      return await this.run(text, values, limitMs, this.nameOf(text));
     } catch (error) {
       if (!NAME_ERRORS.has(sqlStateOf(error))) throw error;
       this.mayPrepare = false;
-      return this.run(text, values);
+      return this.run(text, values, limitMs);
     }
   }
 

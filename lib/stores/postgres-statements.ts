@@ -5,7 +5,9 @@
 //
 // One statement serves many workers, so it must not block on a single row. It skips and reports rows that
 // another transaction has locked.
-import { ROW_FORMAT } from './store-backend.js';
+import { type EntrySteps, entryPageText, entryQueries, entryTableStatements } from './postgres-entries.js';
+import { tableStatusText, type TableStatements } from './postgres-table.js';
+import { MAX_ROW_FORMAT, RowFormat } from './store-backend.js';
 
 /**
  * A statement that handles a batch of requests. `$1` is the cluster name, followed by the `columns` of each
@@ -34,14 +36,13 @@ export interface ChangeStatement extends BatchStatement {
 }
 
 export interface PostgresStatements {
-  /** Returns one row whose `status` is `ready`, `locked`, `no table`, or `no schema`. */
-  readonly tableStatus: string;
-  readonly makeSchema: string;
-  /** The statements that create the table and its index, to be run in order. */
-  readonly makeTable: readonly string[];
+  readonly table: TableStatements;
+  readonly entryTable: TableStatements;
   readonly insert: BatchStatement;
   readonly claim: ChangeStatement;
   readonly save: ChangeStatement;
+  /** Returns a variant of `save` that also changes entries. */
+  saveWithEntries(steps: EntrySteps): ChangeStatement;
   readonly remove: ChangeStatement;
   readonly find: BatchStatement;
   /** A variant of `find` for the single name in `$2`, which takes a third less time. */
@@ -52,6 +53,8 @@ export interface PostgresStatements {
   readonly scan: string;
   readonly read: BatchStatement;
   readonly mark: ChangeStatement;
+  /** See `entryPageText`. */
+  readonly entryPage: string;
 }
 
 const COLUMNS = `stored.name, stored.registration, stored.type, stored.args::text as args, stored.groups::text as groups,
@@ -78,14 +81,15 @@ const CHANGE_COLUMNS = { name: 'text', fence: 'bigint', node: 'text' };
  * which halves their latency. A database crash can therefore lose a claim, but never one that precedes an
  * acknowledged save.
  */
-const GRANTS_CLAIM = `stored.format <= ${ROW_FORMAT}
+const GRANTS_CLAIM = `stored.format <= ${MAX_ROW_FORMAT}
     and (request.registration is null or request.registration = stored.registration)
     and ((stored.fence = request.fence and stored.node = request.node)
       or (stored.fence < request.fence and (stored.node = coalesce(request.ifNode, stored.node) or stored.revision = 0)))
     and set_config('synchronous_commit', 'off', true) = 'off'`;
-const HAS_CLAIM = `stored.format <= ${ROW_FORMAT} and stored.fence = request.fence and stored.node = request.node`;
+const HAS_CLAIM = `stored.format <= ${MAX_ROW_FORMAT} and stored.fence = request.fence and stored.node = request.node`;
 const GRANTS_REMOVAL = `${HAS_CLAIM} and stored.revision = coalesce(request.ifRevision, stored.revision)`;
-const GRANTS_SAVE = `${HAS_CLAIM} and stored.revision <= request.revision`;
+const GRANTS_SAVE = `${GRANTS_REMOVAL} and stored.revision <= request.revision
+    and (request.format is not null or stored.format = ${RowFormat.plain})`;
 
 /**
  * The SQL fragments for an update. It takes a weaker row lock than a delete, which doesn't conflict with
@@ -102,6 +106,7 @@ const DELETE = { join: 'using', lock: 'for update skip locked' } as const;
 export function postgresStatements(name: string): PostgresStatements {
   const parts = name.split('.').map((part) => `"${part}"`);
   const table = parts.join('.');
+  const entryTable = `${table.slice(0, -1)}_entries"`;
 
   /**
    * Joins each name to its row by index lookup. With a plain join and stale statistics, the planner scans the
@@ -119,6 +124,7 @@ export function postgresStatements(name: string): PostgresStatements {
    * @param result the batch statement's final SELECT, over `stored` and `changed`
    * @param returned the columns that `result` selects
    * @param quickColumns the columns that `quickText` selects
+   * @param more returns further WITH queries. `done` joins `changed` and `request` for the requests that are done.
    */
   const change = (
     types: Record<string, string>,
@@ -128,6 +134,7 @@ export function postgresStatements(name: string): PostgresStatements {
     result: string,
     returned = COLUMNS,
     quickColumns = 'stored.name',
+    more = (_done: string) => '',
   ): ChangeStatement => {
     const storedAndChanged = `, stored as (
   select stored.* from request ${rowOf('request', lock)}
@@ -135,7 +142,7 @@ export function postgresStatements(name: string): PostgresStatements {
   ${action(`${table} as target`)} ${join} stored join request on request.name = stored.name
   where target.cluster = $1::text and target.name = stored.name and ${granted} and ${WITH_LOCK_TIMEOUT}
   returning target.name
-)`;
+)${more('changed join request on request.name = changed.name')}`;
     return {
       ...batch(
         types,
@@ -152,26 +159,51 @@ select ${returned}, 'locked' from (select name from request except select name f
   where stored.cluster = $1::text and stored.name = request.name and ${granted} and ${WITH_LOCK_TIMEOUT}
     and exists (select from ${table} as row where row.cluster = $1::text and row.name = request.name ${lock})
   returning stored.*
-)
+)${more('changed')}
 select ${quickColumns}, 'done' as outcome from changed as stored`,
       ),
     };
   };
 
+  const save = (moreTypes: Record<string, string>, more?: (done: string) => string) =>
+    change(
+      {
+        ...CHANGE_COLUMNS,
+        ifRevision: 'bigint',
+        revision: 'bigint',
+        format: 'smallint',
+        state: 'json',
+        reminders: 'json',
+        due_at: 'timestamptz',
+        groups: 'json',
+        answers: 'json',
+        keepsReminders: 'boolean',
+        keepsAnswers: 'boolean',
+        ...moreTypes,
+      },
+      UPDATE,
+      (
+        target,
+      ) => `update ${target} set revision = request.revision, format = coalesce(request.format, stored.format),
+    state = coalesce(request.state, stored.state), due_at = request.due_at,
+    reminders = case when request.keepsReminders then stored.reminders else request.reminders end,
+    answers = case when request.keepsAnswers then stored.answers else request.answers end,
+    groups = coalesce(request.groups, stored.groups), saved_at = now()`,
+      GRANTS_SAVE,
+      REFUSING_ROWS_AND_CHANGED_NAMES,
+      COLUMNS,
+      'stored.name',
+      more,
+    );
+
+  const entrySaves: ChangeStatement[] = [];
+
   return {
-    // A statement can't time out its own wait for a table lock, so check whether any statement is already
-    // waiting before sending another.
-    tableStatus: `select case
-  when ${parts.length > 1 ? `to_regnamespace('${parts[0]}') is null` : 'false'} then 'no schema'
-  when to_regclass('${table}') is null then 'no table'
-  when exists (
-    select from pg_locks where locktype = 'relation' and relation = to_regclass('${table}') and not granted
-      and database = (select oid from pg_database where datname = current_database())
-  ) then 'locked'
-  else 'ready' end as status`,
-    makeSchema: `create schema if not exists ${parts[0]}`,
-    makeTable: [
-      `create table if not exists ${table} (
+    table: {
+      status: tableStatusText(table, parts.length > 1 ? parts[0] : undefined),
+      makeSchema: `create schema if not exists ${parts[0]}`,
+      make: [
+        `create table if not exists ${table} (
   cluster text collate "C" not null,
   name text collate "C" not null,
   type text not null,
@@ -189,8 +221,10 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
   answers json,
   primary key (name, cluster)
 )`,
-      `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at) where due_at is not null`,
-    ],
+        `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at) where due_at is not null`,
+      ],
+    },
+    entryTable: entryTableStatements(entryTable, table),
     insert: batch(
       {
         ...{ name: 'text', registration: 'text', type: 'text', args: 'json', groups: 'json' },
@@ -216,24 +250,11 @@ select name from inserted`,
       CLAIMED_COLUMNS,
       CLAIMED_COLUMNS,
     ),
-    save: change(
-      {
-        ...CHANGE_COLUMNS,
-        revision: 'bigint',
-        state: 'json',
-        reminders: 'json',
-        due_at: 'timestamptz',
-        groups: 'json',
-        answers: 'json',
-      },
-      UPDATE,
-      (
-        target,
-      ) => `update ${target} set revision = request.revision, state = request.state, reminders = request.reminders,
-    due_at = request.due_at, answers = request.answers, groups = coalesce(request.groups, stored.groups), saved_at = now()`,
-      GRANTS_SAVE,
-      REFUSING_ROWS_AND_CHANGED_NAMES,
-    ),
+    save: save({}),
+    saveWithEntries: (steps) => {
+      const key = Number(steps.deletes) + 2 * Number(steps.replacesAll);
+      return (entrySaves[key] ??= save(...entryQueries(entryTable, steps)));
+    },
     mark: change(
       { ...CHANGE_COLUMNS, ifRevision: 'bigint', answers: 'json' },
       UPDATE,
@@ -254,6 +275,7 @@ select name from inserted`,
 select ${COLUMNS} from request ${rowOf('request')}`,
     ),
     findOne: `select ${COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
+    entryPage: entryPageText(entryTable, table),
     due: `select name from ${table} where cluster = $1::text and due_at <= $2::text::timestamptz
 order by due_at, name offset $3::text::integer limit $4::text::integer`,
     scan: `select name, type from ${table} where cluster = $1::text and name > $2::text and name like $3::text

@@ -1,5 +1,6 @@
 import { SwarmConfigurationError } from '../common/errors/index.js';
 import { withProperties } from '../common/collections/with-properties.js';
+import { entryColumnsOf, entryPageOf, type EntryPageRow } from './postgres-entries.js';
 import { isConflict, isRowError } from './postgres-errors.js';
 import { type PostgresClient, PostgresQueries } from './postgres-queries.js';
 import {
@@ -8,10 +9,13 @@ import {
   type ChangeStatement,
   type PostgresStatements,
 } from './postgres-statements.js';
+import { PostgresTable } from './postgres-table.js';
 import { scanInOrder } from './ordered-scan.js';
 import type { StateStore } from './state-store.js';
 import {
-  ROW_FORMAT,
+  RowFormat,
+  type EntryPage,
+  type EntryPageRequest,
   StoreBackend,
   withNumbers,
   type StoreRow,
@@ -61,19 +65,23 @@ interface ChangedRow extends StoreRow {
   readonly answers?: string | null;
 }
 
+interface RunOptions {
+  readonly timeoutMs?: number | undefined;
+  readonly isUnprepared?: boolean;
+}
+
 class PostgresBackend extends StoreBackend {
   readonly database = 'PostgreSQL';
-  /**
-   * The result of the last table check. After a statement fails or times out, the table is checked again
-   * before the next statement.
-   */
-  private tableState: 'unchecked' | 'ready' | 'failed' = 'unchecked';
+  private readonly table: PostgresTable;
+  private readonly entryTable: PostgresTable;
 
   constructor(
     private readonly queries: PostgresQueries,
     private readonly statements: PostgresStatements,
   ) {
     super();
+    this.table = new PostgresTable(queries, statements.table);
+    this.entryTable = new PostgresTable(queries, statements.entryTable);
   }
 
   async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -97,33 +105,55 @@ class PostgresBackend extends StoreBackend {
     );
   }
 
-  async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
-    const changes = requests.map((request) =>
-      withProperties(request, { due_at: request.dueAt?.toISOString() }),
-    );
-    const { save } = this.statements;
-    if (changes.length === 1) return this.write(save, cluster, changes);
-    // Saves are rarely refused or locked, so only those that were skipped need the statement that says why.
-    const saved = await this.run<ChangedRow>(save.doneOnly, cluster, changes);
-    const skipped = changes.filter(({ name }) => !saved.has(name));
-    const explained = await this.run<ChangedRow>(save, cluster, skipped);
-    return changes.map(({ name }) => writeResultOf(saved.get(name) ?? explained.get(name)));
+  async save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
+    const changes = requests.map(saveColumnsOf);
+    if (!requests.some(({ entries }) => entries))
+      return this.saveWith(this.statements.save, cluster, changes, { timeoutMs });
+    const deletes = requests.some(({ entries }) => entries?.deleted.length);
+    const replacesAll = requests.some(({ entries }) => entries?.replacesAll);
+    const statement = this.statements.saveWithEntries({ deletes, replacesAll });
+    // A plan for a deletion that was cached while the table was small would scan all of it.
+    const options = { timeoutMs, isUnprepared: deletes || replacesAll };
+    return this.withEntryTable(() => this.saveWith(statement, cluster, changes, options));
   }
 
-  async remove(cluster: string, requests: readonly RowRemoval[]): Promise<RowResult[]> {
-    return this.write(this.statements.remove, cluster, requests);
+  async remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]> {
+    return this.write(this.statements.remove, cluster, requests, { timeoutMs });
+  }
+
+  async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const { name, fence, node, ifRevision, cursor = -1, limit } = request;
+    const values = [cluster, name, fence, node, ifRevision, cursor, limit].map(String);
+    const rows = await this.withEntryTable(() =>
+      this.queries.run<EntryPageRow>(this.statements.entryPage, values),
+    );
+    return entryPageOf(rows, limit);
+  }
+
+  /** PostgreSQL checks columns and privileges even if a statement changes nothing, and no worker has an empty name. */
+  override async prepareEntries(cluster: string): Promise<void> {
+    const entries = { format: RowFormat.entries, replacesAll: true, written: [], deleted: [] };
+    await this.save(cluster, [
+      { name: '', fence: 0, node: '', ifRevision: 0, revision: 0, dueAt: null, entries },
+    ]);
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
     const requests = names.map((name) => ({ name }));
     const { find, findOne } = this.statements;
-    const rows = await this.run<StoreRow>(find, cluster, requests, names.length === 1 ? findOne : undefined);
+    const rows = await this.run<StoreRow>(
+      find,
+      cluster,
+      requests,
+      {},
+      names.length === 1 ? findOne : undefined,
+    );
     return names.map((name) => rows.get(name));
   }
 
   async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
     const values = [cluster, at.toISOString(), skip, limit].map(String);
-    const rows = await this.withTable(() =>
+    const rows = await this.table.use(() =>
       this.queries.run<{ readonly name: string }>(this.statements.due, values),
     );
     return rows.map(({ name }) => name);
@@ -132,7 +162,7 @@ class PostgresBackend extends StoreBackend {
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
     const pattern = `${request.prefix.replaceAll(/[\\%_]/g, '\\$&')}%`;
     return scanInOrder(request, (after, count) =>
-      this.withTable(() =>
+      this.table.use(() =>
         this.queries.run<ScannedRow>(this.statements.scan, [cluster, after, pattern, String(count)]),
       ),
     );
@@ -161,7 +191,8 @@ class PostgresBackend extends StoreBackend {
   }
 
   override statementTimedOut(): void {
-    this.tableState = 'failed';
+    this.table.statementTimedOut();
+    this.entryTable.statementTimedOut();
   }
 
   override async warnings(): Promise<string[]> {
@@ -171,18 +202,37 @@ class PostgresBackend extends StoreBackend {
   /** Inserts rows for new names, and returns those rows. */
   private async insert(cluster: string, requests: readonly RowClaim[]): Promise<Map<string, StoreRow>> {
     const rows = requests.flatMap(({ name, fence, node, insert }) =>
-      insert ? [withProperties(insert, { name, fence, node, revision: 0, format: ROW_FORMAT })] : [],
+      insert ? [withProperties(insert, { name, fence, node, revision: 0, format: RowFormat.plain })] : [],
     );
     const inserted = await this.run(this.statements.insert, cluster, rows);
     return new Map(rows.filter(({ name }) => inserted.has(name)).map((row) => [row.name, row]));
+  }
+
+  private async saveWith(
+    statement: ChangeStatement,
+    cluster: string,
+    changes: readonly RowRemoval[],
+    options: RunOptions,
+  ): Promise<RowResult[]> {
+    if (changes.length === 1) return this.write(statement, cluster, changes, options);
+    // Saves are rarely refused or locked, so only those that were skipped need the statement that says why.
+    const saved = await this.run<ChangedRow>(statement.doneOnly, cluster, changes, options);
+    const skipped = changes.filter(({ name }) => !saved.has(name));
+    const explained = await this.run<ChangedRow>(statement, cluster, skipped, options);
+    return changes.map(({ name }) => writeResultOf(saved.get(name) ?? explained.get(name)));
+  }
+
+  private withEntryTable<R>(query: () => Promise<R>): Promise<R> {
+    return this.table.use(() => this.entryTable.use(query));
   }
 
   private async write(
     statement: ChangeStatement,
     cluster: string,
     requests: readonly RowRemoval[],
+    options?: RunOptions,
   ): Promise<RowResult[]> {
-    const rows = await this.change(statement, cluster, requests);
+    const rows = await this.change(statement, cluster, requests, options);
     return requests.map(({ name }) => writeResultOf(rows.get(name)));
   }
 
@@ -190,15 +240,16 @@ class PostgresBackend extends StoreBackend {
     statement: ChangeStatement,
     cluster: string,
     requests: ReadonlyArray<{ readonly name: string }>,
+    options?: RunOptions,
   ): Promise<Map<string, ChangedRow>> {
     const [first] = requests;
     if (first && requests.length === 1) {
-      const rows = await this.run<ChangedRow>(statement, cluster, requests, statement.quickText);
+      const rows = await this.run<ChangedRow>(statement, cluster, requests, options, statement.quickText);
       if (rows.size > 0) return rows;
       const [known] = await this.find(cluster, [first.name]);
       if (!known) return new Map();
     }
-    return this.run(statement, cluster, requests);
+    return this.run(statement, cluster, requests, options);
   }
 
   /**
@@ -210,6 +261,7 @@ class PostgresBackend extends StoreBackend {
     statement: BatchStatement,
     cluster: string,
     requests: readonly object[],
+    { timeoutMs, isUnprepared }: RunOptions = {},
     quickText?: string,
   ): Promise<Map<string, R>> {
     if (requests.length === 0) return new Map();
@@ -217,56 +269,28 @@ class PostgresBackend extends StoreBackend {
     const values = (requests as ReadonlyArray<Record<string, unknown>>).flatMap((request) =>
       columns.map((column) => textOrNull(request[column])),
     );
-    const rows = await this.withTable(() =>
-      quickText === undefined
-        ? this.queries.run<R>(statement.textFor(requests.length), [cluster, ...values])
-        : this.queries.runPrepared<R>(quickText, [cluster, ...values]),
+    const rows = await this.table.use(() =>
+      quickText === undefined || isUnprepared
+        ? this.queries.run<R>(
+            quickText ?? statement.textFor(requests.length),
+            [cluster, ...values],
+            timeoutMs,
+          )
+        : this.queries.runPrepared<R>(quickText, [cluster, ...values], timeoutMs),
     );
     return new Map(rows.map((row) => [row.name, withNumbers(row)]));
   }
-
-  private async withTable<R>(query: () => Promise<R>): Promise<R> {
-    if (this.tableState !== 'ready') await this.prepareTable();
-    try {
-      return await query();
-    } catch (error) {
-      if (!isRowError(error) && !isConflict(error)) this.tableState = 'failed';
-      throw error;
-    }
-  }
-
-  /** Creates the table if it's missing. Users who may not create tables can run the same SQL beforehand. */
-  private async prepareTable(): Promise<void> {
-    const { makeSchema, makeTable } = this.statements;
-    const status = await this.tableStatus();
-    // Nodes that start together briefly wait for each other's `create index`, so lock waits matter only after
-    // a statement has failed.
-    if (status === 'locked' && this.tableState === 'failed')
-      throw new Error('another transaction has locked the table');
-    try {
-      // `create schema if not exists` needs the privilege even if the schema exists.
-      if (status === 'no schema') await this.create(makeSchema);
-      if (isMissing(status)) for (const statement of makeTable) await this.create(statement);
-    } catch (error) {
-      // An administrator may have created the table in the meantime.
-      if (isMissing(await this.tableStatus())) throw error;
-    }
-    this.tableState = 'ready';
-  }
-
-  /** Despite `if not exists`, PostgreSQL fails a statement that races with another node's. The second attempt then succeeds. */
-  private async create(statement: string): Promise<void> {
-    await this.queries.run(statement, []).catch(() => this.queries.run(statement, []));
-  }
-
-  private async tableStatus(): Promise<string | undefined> {
-    const [row] = await this.queries.run<{ readonly status: string }>(this.statements.tableStatus, []);
-    return row?.status;
-  }
 }
 
-function isMissing(tableStatus: string | undefined): boolean {
-  return tableStatus !== 'ready' && tableStatus !== 'locked';
+/** Adds the request columns of a save that aren't among its properties. */
+function saveColumnsOf(request: RowSave): RowSave {
+  const { dueAt, reminders, answers, entries } = request;
+  const columns = {
+    due_at: dueAt?.toISOString(),
+    keepsReminders: reminders === undefined,
+    keepsAnswers: answers === undefined,
+  };
+  return withProperties(request, entries ? withProperties(columns, entryColumnsOf(entries)) : columns);
 }
 
 function writeResultOf(row: ChangedRow | undefined): RowResult {

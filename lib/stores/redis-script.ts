@@ -1,14 +1,14 @@
 // The Lua scripts of the Redis store. Redis runs each one atomically.
 //
 // A cluster's keys form a keyspace: a sorted set of the names with reminders, scored by the next due time, and a hash
-// `<sorted set>:<name>` for each worker. KEYS[1] is always the sorted set.
+// `<sorted set>:<name>` for each worker, which also has the worker's entries (see `redis-entries.ts`). KEYS[1] is always the sorted set.
 //
 // ioredis applies its `keyPrefix` to these commands only since 5.9, so with that option rows can be in two keyspaces: the client's own,
 // and the alternate one that the other versions of ioredis use. The scripts look in both, update a row where it is, and insert into the
 // client's own. Rows never move, so a node that reads only its own keyspace still finds them. ARGV[1] is the alternate keyspace's
 // sorted set, or empty. It can't be in KEYS, where the client would prefix it.
 import { RedisScript } from './redis-client.js';
-import { ROW_FORMAT } from './store-backend.js';
+import { MAX_ROW_FORMAT, RowFormat } from './store-backend.js';
 
 /**
  * The row fields that `rowsScript` returns, in order, after a flag that says whether the request was granted.
@@ -31,8 +31,8 @@ export const RETURNED_FIELDS = [
 export const ROW_ERROR = 'BADROW';
 
 /**
- * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request six
- * arguments, the number of fields and values to write, and those. Fencing tokens and revisions are compared as numbers but stored as
+ * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request the
+ * arguments that `argumentsOf` returns. The operation `entries` has one request, followed by a cursor and a count. Fencing tokens and revisions are compared as numbers but stored as
  * the strings that were sent, because Lua rounds large numbers when it formats them.
  *
  * Redis checks `maxmemory` only on a script's first write, and not at all if that is a deletion. So inserts and saves start with HSET,
@@ -50,7 +50,7 @@ local function read(due, name)
   elseif fields[1] then
     row.format, row.fence, row.revision = tonumber(fields[1]), tonumber(fields[3]), tonumber(fields[5])
     row.exists, row.registration, row.node = true, fields[2], fields[4]
-    row.is_known = row.format and row.format <= ${ROW_FORMAT}
+    row.is_known = row.format and row.format <= ${MAX_ROW_FORMAT}
     if not row.format or (row.is_known and not (row.fence and row.revision)) then
       row.fault = 'format, fence, and revision must be numbers'
     end
@@ -70,11 +70,28 @@ local function locate(name)
   return own, other
 end
 
-local function has_field(values, field)
-  for at = 1, #values, 2 do
-    if values[at] == field then return true end
+-- Sends a command with any number of arguments, although unpack() takes only a few thousand.
+local function in_chunks(command, key, values)
+  for first = 1, #values, 1000 do
+    redis.call(command, key, unpack(values, first, math.min(first + 999, #values)))
   end
-  return false
+end
+
+local function lines_of(text)
+  local lines, at = {}, 1
+  while at <= #text do
+    local stop = string.find(text, '\\n', at, true) or #text + 1
+    lines[#lines + 1], at = string.sub(text, at, stop - 1), stop + 1
+  end
+  return lines
+end
+
+local function entry_fields(key)
+  local fields = {}
+  for _, field in ipairs(redis.call('HKEYS', key)) do
+    if string.sub(field, 1, 1) == '#' then fields[#fields + 1] = field end
+  end
+  return fields
 end
 
 local function reject(row, reason)
@@ -90,15 +107,17 @@ for index = 2, #KEYS do
     if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
     return reject(row, row.fault)
   end
-  local fence, node, revision, registration, if_node, due_at, count = unpack(ARGV, at, at + 6)
+  local fence, node, revision, if_revision, registration, if_node, due_at, entries, deleted, written, count =
+    unpack(ARGV, at, at + 10)
   requests[index - 1] = {
     name = name, row = row, shadowed = shadowed, fence = fence, node = node, revision = revision,
-    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 7, at + 6 + count)},
+    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 11, at + 10 + count)},
+    entries = entries, deleted = deleted, written = written,
     is_own = row.is_known and row.fence == tonumber(fence) and row.node == node,
-    has_revision = revision == '' or row.revision == tonumber(revision),
+    has_revision = if_revision == '' or row.revision == tonumber(if_revision),
     has_node = if_node == '' or row.node == if_node or row.revision == 0,
   }
-  at = at + 7 + count
+  at = at + 11 + count
 end
 
 for _, request in ipairs(requests) do
@@ -110,19 +129,27 @@ for _, request in ipairs(requests) do
       return string.find(reply.err, 'OOM') and reject(row, reply.err) or reply
     end
     request.done = true
-  elseif operation == 'save' and request.is_own and row.revision <= tonumber(request.revision) then
+  elseif operation == 'save' and request.is_own and request.has_revision and row.revision <= tonumber(request.revision)
+      and (request.entries ~= '' or row.format == ${RowFormat.plain}) then
+    -- A script that fails keeps its writes, so a command that the user may lack comes first.
+    local replaced = request.entries == 'all' and entry_fields(row.key) or {}
     redis.call('HSET', row.key, unpack(request.values))
-    for _, field in ipairs({'reminders', 'answers'}) do
-      if not has_field(request.values, field) then redis.call('HDEL', row.key, field) end
-    end
+    in_chunks('HDEL', row.key, replaced)
+    in_chunks('HDEL', row.key, lines_of(request.deleted))
+    in_chunks('HSET', row.key, lines_of(request.written))
     if request.due_at == '' then
-      redis.call('HDEL', row.key, 'dueAt')
       redis.call('ZREM', row.due, request.name)
     else
       redis.call('ZADD', row.due, request.due_at, request.name)
     end
     request.done = true
   end
+end
+
+if operation == 'entries' then
+  local request = requests[1]
+  if not (request.is_own and request.has_revision) then return {} end
+  return redis.call('HSCAN', request.row.key, ARGV[at], 'MATCH', '#*', 'COUNT', ARGV[at + 1])
 end
 
 local is_read = operation == 'read' or operation == 'read state'
@@ -142,7 +169,8 @@ for index, request in ipairs(requests) do
     request.done = true
   elseif operation == 'remove' and request.is_own and request.has_revision then
     for _, removed in ipairs({row, shadowed}) do
-      redis.call('DEL', removed.key)
+      -- UNLINK frees many entries without blocking. An ACL that predates collections may allow only DEL.
+      if removed.format ~= ${RowFormat.entries} or redis.pcall('UNLINK', removed.key) ~= 1 then redis.call('DEL', removed.key) end
       redis.call('ZREM', removed.due, request.name)
     end
     request.done = true
@@ -184,6 +212,11 @@ return names`);
 export const alternateScript = new RedisScript(`
 local alternate = KEYS[1] == ARGV[1] and ARGV[2] or ARGV[1]
 return {alternate, redis.pcall('HMGET', alternate .. ':', 'format').err}`);
+
+/** Fails if the user may not run the commands that only entries need. No worker has an empty name. */
+export const entryCommandsScript = new RedisScript(`
+redis.call('HKEYS', KEYS[1] .. ':')
+redis.call('HSCAN', KEYS[1] .. ':', '0')`);
 
 /**
  * Returns the eviction policy, or nil if the user may not run INFO. Managed services disable CONFIG, but not INFO. In a Redis Cluster,

@@ -1,9 +1,11 @@
 import { messageOf } from '../common/errors/thrown.js';
 import { withProperties } from '../common/collections/with-properties.js';
 import { type RedisClient, type RoutingRedisClient, ScriptRunner } from './redis-client.js';
+import { entryLinesOf, entryPageOf, fieldOfId } from './redis-entries.js';
 import {
   alternateScript,
   dueScript,
+  entryCommandsScript,
   evictionScript,
   RETURNED_FIELDS,
   ROW_ERROR,
@@ -12,7 +14,10 @@ import {
 import { scanArgumentsOf, scanPageOf, scanScript } from './redis-scan.js';
 import type { StateStore } from './state-store.js';
 import {
-  ROW_FORMAT,
+  RowFormat,
+  type EntryChanges,
+  type EntryPage,
+  type EntryPageRequest,
   StoreBackend,
   withNumbers,
   type StoreRow,
@@ -73,7 +78,7 @@ const HASH_TAG = /\{[^}]+\}/;
 type Fields = Readonly<Record<string, string | number | null | undefined>>;
 
 /** `read state` is a `read` that includes the state. */
-type ScriptOperation = StoreOperation | 'read' | 'read state';
+type ScriptOperation = StoreOperation | 'entries' | 'read' | 'read state';
 
 /** One request to `rowsScript`. */
 interface ScriptRequest extends Partial<RowRemoval> {
@@ -82,7 +87,8 @@ interface ScriptRequest extends Partial<RowRemoval> {
   readonly registration?: string | undefined;
   readonly ifNode?: string | undefined;
   readonly dueAt?: Date | null;
-  /** The fields to write. */
+  readonly entries?: EntryChanges | undefined;
+  /** The fields to write. A save deletes those that are null. */
   readonly fields?: Fields | undefined;
 }
 
@@ -104,7 +110,8 @@ class RedisBackend extends StoreBackend {
     const claims = requests.map((request) => {
       const { name, fence, node, insert } = request;
       const fields =
-        insert && withProperties(insert, { name, fence, node, savedAt, revision: 0, format: ROW_FORMAT });
+        insert &&
+        withProperties(insert, { name, fence, node, savedAt, revision: 0, format: RowFormat.plain });
       return withProperties(request, { fields });
     });
     return this.run('claim', cluster, claims);
@@ -113,10 +120,10 @@ class RedisBackend extends StoreBackend {
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
     const savedAt = new Date().toISOString();
     const saves = requests.map((request) => {
-      const { revision, state, reminders, answers, groups } = request;
-      const dueAt = request.dueAt?.toISOString();
+      const { revision, state, reminders, answers, groups, entries } = request;
+      const dueAt = request.dueAt?.toISOString() ?? null;
       return withProperties(request, {
-        fields: { revision, state, reminders, dueAt, answers, groups, savedAt },
+        fields: { revision, state, reminders, dueAt, answers, groups, savedAt, format: entries?.format },
       });
     });
     return this.run('save', cluster, saves);
@@ -124,6 +131,15 @@ class RedisBackend extends StoreBackend {
 
   async remove(cluster: string, requests: readonly RowRemoval[]): Promise<RowResult[]> {
     return this.run('remove', cluster, requests);
+  }
+
+  async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const { cursor = '0', limit } = request;
+    return entryPageOf(await this.runRowsScript('entries', cluster, [request], [cursor, String(limit)]));
+  }
+
+  override async prepareEntries(cluster: string): Promise<void> {
+    await this.scripts.run(entryCommandsScript, [this.keyOf(cluster)], []);
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -202,11 +218,25 @@ class RedisBackend extends StoreBackend {
     cluster: string,
     requests: readonly ScriptRequest[],
   ): Promise<RowResult[]> {
+    const results = await this.runRowsScript(operation, cluster, requests);
+    return requests.map(({ name }, index) => resultOf(results[index] as unknown[], name));
+  }
+
+  private async runRowsScript(
+    operation: ScriptOperation,
+    cluster: string,
+    requests: readonly ScriptRequest[],
+    lastArgs: readonly string[] = [],
+  ): Promise<unknown[]> {
     const key = this.keyOf(cluster);
     const hashes = requests.map(({ name }) => `${key}:${name}`);
-    const args = [await this.readableAlternate(cluster), operation, ...requests.flatMap(argumentsOf)];
-    const results = (await this.scripts.run(rowsScript, [key, ...hashes], args)) as unknown[][];
-    return requests.map(({ name }, index) => resultOf(results[index]!, name));
+    const args = [
+      await this.readableAlternate(cluster),
+      operation,
+      ...requests.flatMap(argumentsOf),
+      ...lastArgs,
+    ];
+    return (await this.scripts.run(rowsScript, [key, ...hashes], args)) as unknown[];
   }
 
   /**
@@ -241,13 +271,34 @@ class RedisBackend extends StoreBackend {
   }
 }
 
-/** Returns a request's ARGV entries in the order that `rowsScript` expects. */
+/**
+ * Returns a request's ARGV entries in the order that `rowsScript` expects. Entries are joined into lines, because clients take a
+ * command's arguments on the stack.
+ */
 function argumentsOf(request: ScriptRequest): string[] {
-  const { fence, node, revision = request.ifRevision, registration, ifNode, dueAt, fields = {} } = request;
-  const values = Object.entries(fields).flatMap(([field, value]) =>
-    value === null || value === undefined ? [] : [field, String(value)],
-  );
-  const known = [fence, node, revision, registration, ifNode, dueAt?.getTime(), values.length];
+  const { fence, node, revision, ifRevision, registration, ifNode, dueAt, entries, fields = {} } = request;
+  const values: string[] = [];
+  const deleted = entries?.deleted.map(fieldOfId) ?? [];
+  for (const [field, value] of Object.entries(fields)) {
+    if (value === null) deleted.push(field);
+    else if (value !== undefined) values.push(field, String(value));
+  }
+  const changes = [
+    entries && (entries.replacesAll ? 'all' : 'some'),
+    deleted.join('\n'),
+    entries && entryLinesOf(entries.written),
+  ];
+  const known = [
+    fence,
+    node,
+    revision,
+    ifRevision,
+    registration,
+    ifNode,
+    dueAt?.getTime(),
+    ...changes,
+    values.length,
+  ];
   return [...known.map((value) => String(value ?? '')), ...values];
 }
 

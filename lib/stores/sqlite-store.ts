@@ -4,9 +4,18 @@ import { messageOf } from '../common/errors/thrown.js';
 import { withProperties } from '../common/collections/with-properties.js';
 import { grantsClaim, grantsRemoval, grantsSave } from './claim-rules.js';
 import { scanInOrder } from './ordered-scan.js';
+import {
+  assertChanged,
+  IgnoredWriteError,
+  type SqliteDatabase,
+  type SqliteStatement,
+} from './sqlite-client.js';
+import { SqliteEntries } from './sqlite-entries.js';
 import type { StateStore } from './state-store.js';
 import {
-  ROW_FORMAT,
+  RowFormat,
+  type EntryPage,
+  type EntryPageRequest,
   StoreBackend,
   type StoreRow,
   type RowClaim,
@@ -20,12 +29,7 @@ import {
   type ScanRequest,
 } from './store-backend.js';
 
-/** An open database from `node:sqlite` (Node.js 22 or later) or `better-sqlite3`. */
-export interface SqliteDatabase {
-  exec(sql: string): unknown;
-  // oxlint-disable-next-line typescript/no-explicit-any
-  prepare(sql: string): { all(...values: any[]): unknown[]; run(...values: any[]): unknown };
-}
+export type { SqliteDatabase };
 
 const TABLE = /^[a-z_]\w*$/i;
 
@@ -52,7 +56,7 @@ export function sqliteStore(
 
 type Statements = Record<
   'find' | 'state' | 'insert' | 'claim' | 'save' | 'remove' | 'due' | 'scan' | 'read' | 'mark',
-  ReturnType<SqliteDatabase['prepare']>
+  SqliteStatement
 >;
 
 /**
@@ -90,6 +94,7 @@ const SHORT_MS = 2;
 class SqliteBackend extends StoreBackend {
   readonly database = 'SQLite';
   private statements: Statements | undefined;
+  private entryTable: SqliteEntries | undefined;
   /**
    * Resolves when this process has finished pausing to let other processes take the write lock. `undefined`
    * if it isn't pausing.
@@ -117,22 +122,27 @@ class SqliteBackend extends StoreBackend {
       if (!insert) return { isDone: false };
       const { type, args, groups, registration } = insert;
       assertChanged(
-        statements.insert.run(cluster, name, type, args, groups, fence, node, registration, ROW_FORMAT),
+        statements.insert.run(cluster, name, type, args, groups, fence, node, registration, RowFormat.plain),
       );
       return {
         isDone: true,
-        row: withProperties(insert, { name, fence, node, revision: 0, format: ROW_FORMAT }),
+        row: withProperties(insert, { name, fence, node, revision: 0, format: RowFormat.plain }),
       };
     });
   }
 
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
     return this.write(requests, ({ save }, request) => {
-      const { name, revision, state, reminders, dueAt, answers, groups } = request;
+      const { name, revision, state, reminders, dueAt, answers, groups, entries } = request;
       const row = this.rowOf(cluster, name);
       if (!row || !grantsSave(row, request)) return { isDone: false, row };
       const due = dueAt && (dueAt < LAST_SORTED_TIME ? dueAt : LAST_SORTED_TIME).toISOString();
-      assertChanged(save.run(revision, state, reminders, due, answers, groups ?? row.groups, cluster, name));
+      const columns = [state, reminders, answers, groups].flatMap((text) => [
+        Number(text === undefined),
+        text ?? null,
+      ]);
+      assertChanged(save.run(revision, entries?.format ?? row.format, due, ...columns, cluster, name));
+      if (entries) this.preparedEntries().change(cluster, name, entries);
       return { isDone: true };
     });
   }
@@ -141,9 +151,22 @@ class SqliteBackend extends StoreBackend {
     return this.write(requests, ({ remove }, request) => {
       const row = this.rowOf(cluster, request.name);
       if (!row || !grantsRemoval(row, request)) return { isDone: false, row };
+      if (row.format === RowFormat.entries) this.preparedEntries().clear(cluster, request.name);
       assertChanged(remove.run(cluster, request.name));
       return { isDone: true };
     });
+  }
+
+  async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    // Read first: if the row is unchanged afterward, no other process has saved in between.
+    const page = this.preparedEntries().page(cluster, request);
+    const row = this.rowOf(cluster, request.name);
+    return row && grantsRemoval(row, request) ? page : undefined;
+  }
+
+  override async prepareEntries(): Promise<void> {
+    // In a transaction of the store's own, which the application can't roll back.
+    await this.write([undefined], () => this.preparedEntries());
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -234,6 +257,7 @@ class SqliteBackend extends StoreBackend {
 
   private rollBack(): void {
     this.statements = undefined;
+    this.entryTable = undefined;
     try {
       this.client.exec('rollback');
     } catch {
@@ -247,6 +271,10 @@ class SqliteBackend extends StoreBackend {
 
   private prepared(): Statements {
     return (this.statements ??= this.prepare());
+  }
+
+  private preparedEntries(): SqliteEntries {
+    return (this.entryTable ??= new SqliteEntries(this.client, `${this.table}_entries`));
   }
 
   private prepare(): Statements {
@@ -271,6 +299,9 @@ class SqliteBackend extends StoreBackend {
 );
 create index if not exists ${table}_due_at on ${table} (cluster, due_at) where due_at is not null`);
     const where = 'where cluster = ? and name = ?';
+    const unlessKept = ['state', 'reminders', 'answers', 'groups'].map(
+      (column) => `${column} = case when ? then ${column} else ? end`,
+    );
     return {
       find: client.prepare(`select ${COLUMNS} from ${table} ${where}`),
       // Cast to text, because an operator's `readfile()` stores a blob, which would otherwise look like a
@@ -281,8 +312,8 @@ create index if not exists ${table}_due_at on ${table} (cluster, due_at) where d
         (cluster, name, type, args, groups, revision, fence, node, registration, format)
         values (?, ?, ?, ?, ?, 0, ?, ?, ?, ?)`),
       claim: client.prepare(`update ${table} set fence = ?, node = ? ${where}`),
-      save: client.prepare(`update ${table} set revision = ?, state = ?, reminders = ?, due_at = ?, answers = ?,
-        groups = ?, saved_at = strftime('%Y-%m-%dT%H:%M:%fZ') ${where}`),
+      save: client.prepare(`update ${table} set revision = ?, format = ?, due_at = ?, ${unlessKept.join(', ')},
+        saved_at = strftime('%Y-%m-%dT%H:%M:%fZ') ${where}`),
       remove: client.prepare(`delete from ${table} ${where}`),
       due: client.prepare(`select name from ${table} where cluster = ? and due_at <= ? order by due_at, name
         limit ? offset ?`),
@@ -303,19 +334,4 @@ create index if not exists ${table}_due_at on ${table} (cluster, due_at) where d
 function hasResultCode(error: unknown, name: keyof typeof RESULT_CODES): boolean {
   const { code, errcode } = (error ?? {}) as { readonly code?: unknown; readonly errcode?: unknown };
   return String(code).startsWith(`SQLITE_${name}`) || (Number(errcode) & 0xff) === RESULT_CODES[name];
-}
-
-class IgnoredWriteError extends Error {
-  constructor() {
-    super('a trigger or an "on conflict ignore" clause skipped the write');
-  }
-}
-
-/**
- * Throws if a write changed no rows. A trigger's `raise(ignore)` skips the write silently, and that must not
- * be acknowledged as saved.
- */
-function assertChanged(result: unknown): void {
-  if (Number((result as { readonly changes?: unknown } | undefined)?.changes) === 0)
-    throw new IgnoredWriteError();
 }

@@ -1,6 +1,7 @@
 // Maps a worker's state to and from its row's columns. Reminders and call records are part of the encoded
 // state, so that they're saved, replicated, and moved with it, but a store keeps each in a separate column.
 import { Buffer } from 'node:buffer';
+import { RECORDS } from '../common/entries/index.js';
 import { describeValue } from '../common/errors/describe-value.js';
 import { decodeStored, encodeStored, fromReadable, toReadable, undecodable } from './readable-payload.js';
 import type { StateColumns } from './store-backend.js';
@@ -8,8 +9,7 @@ import type { StateColumns } from './store-backend.js';
 /** The key that holds the reminders in an encoded state. */
 export const REMINDERS = '@reminders';
 
-/** The key that holds the call records in an encoded state. Its value is a `Buffer`. */
-export const RECORDS = '@swarm.calls';
+export { RECORDS };
 
 /** The key that holds the lineage in a replicated state. Its value is a `Buffer`, and it's never stored. */
 export const LINEAGE = '@swarm.lineage';

@@ -28,7 +28,7 @@ export interface StoreRow extends RegistrationColumns, StoreClaim {
   readonly name: string;
   /** The state's revision, or 0 if no state has been saved yet. */
   readonly revision: number;
-  /** The row's format version. It exceeds `ROW_FORMAT` if a newer release wrote the row. */
+  /** The row's format version. It exceeds `MAX_ROW_FORMAT` if a newer release wrote the row. */
   readonly format: number;
 }
 
@@ -47,7 +47,7 @@ export interface RowClaim extends StoreClaim {
 }
 
 /**
- * A request to delete a row. It's refused unless the requesting activation still holds the claim on the row.
+ * A request to delete a row and its entries. It's refused unless the requesting activation still holds the claim on the row.
  */
 export interface RowRemoval extends StoreClaim {
   readonly name: string;
@@ -99,11 +99,61 @@ export interface StateColumns {
   readonly answers: string | null;
 }
 
-/** A request to save a worker's state. It's refused if the row has a different claim or a higher revision. */
-export interface RowSave extends RowRemoval, StateColumns {
+/** One entry of a worker's collection. */
+export interface StoreEntry {
+  /** Unique within the worker. It defines the order of a collection's entries. */
+  readonly id: number;
+  /** The saved name of the state field that holds the collection. */
+  readonly field: string;
+  /** The key as JSON, or null in a list. */
+  readonly key: string | null;
+  /** The value as JSON. */
+  readonly value: string;
+}
+
+/** The changes to a worker's entries in one save. No ID occurs twice. */
+export interface EntryChanges {
+  /** The row's new format. If it's `RowFormat.plain`, `replacesAll` is true and `written` is empty. */
+  readonly format: number;
+  /** True if all of the worker's stored entries are deleted first. `deleted` is then empty. */
+  readonly replacesAll: boolean;
+  /** The entries to insert or overwrite. */
+  readonly written: readonly StoreEntry[];
+  /** The IDs to delete. Some may not exist. */
+  readonly deleted: readonly number[];
+}
+
+/**
+ * A request to save a worker's state, atomically with its entries. See `grantsSave` for when it's refused.
+ *
+ * A column that is `undefined` stays unchanged, whereas null clears it. A request has `ifRevision` if it omits `state`, `reminders`, or
+ * `answers`, or if it has `entries`.
+ */
+export interface RowSave extends RowRemoval, Pick<StateColumns, 'dueAt'> {
   readonly revision: number;
-  /** The new groups as JSON. If omitted, the stored groups are unchanged. */
+  readonly state?: string | undefined;
+  readonly reminders?: string | null | undefined;
+  readonly answers?: string | null | undefined;
+  /** The new groups as JSON. */
   readonly groups?: string | undefined;
+  /** If omitted, the save must not touch the entries table, which may not exist. */
+  readonly entries?: EntryChanges | undefined;
+}
+
+/** A request for the next page of a worker's entries. It's refused if the row has a different claim or revision. */
+export interface EntryPageRequest extends RowRemoval {
+  readonly ifRevision: number;
+  /** The cursor of the previous page. */
+  readonly cursor?: string | undefined;
+  /** Roughly how many entries to return. */
+  readonly limit: number;
+}
+
+export interface EntryPage {
+  /** In any order. May be short or empty before the end, and may repeat entries of other pages. */
+  readonly entries: readonly StoreEntry[];
+  /** `undefined` on the last page. */
+  readonly cursor: string | undefined;
 }
 
 export interface RowResult {
@@ -123,13 +173,18 @@ export interface RowResult {
   readonly answers?: string | null | undefined;
 }
 
-/**
- * The current row format version. A node never claims or changes a row with a newer format, because it could
- * misread it. Adding a column doesn't need a new format, because nodes leave unknown columns alone.
- */
-export const ROW_FORMAT = 1;
+/** The row format versions. Adding a column doesn't need a new format, because nodes leave unknown columns alone. */
+export const RowFormat = {
+  /** The row has the whole state. Every row is inserted in this format. */
+  plain: 1,
+  /** The state's collections are stored as entries. Releases before 0.4 never claim or change such a row. */
+  entries: 2,
+} as const;
 
-/** How long a node waits for the database to reply to one statement. */
+/** A node never claims or changes a row with a newer format than this, because it could misread it. */
+export const MAX_ROW_FORMAT = RowFormat.entries;
+
+/** How long a node waits for the database to reply to one statement. Statements with many entries get more time. */
 export const STATEMENT_TIMEOUT_MS = 5_000;
 
 /**
@@ -145,8 +200,15 @@ export abstract class StoreBackend extends StateStore {
   readonly scansInOrder: boolean = true;
 
   abstract claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]>;
-  abstract save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]>;
-  abstract remove(cluster: string, requests: readonly RowRemoval[]): Promise<RowResult[]>;
+  /** @param timeoutMs how long the node waits for this statement, for clients that have a timeout of their own */
+  abstract save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]>;
+  /** Must not touch the entries table for a row in the plain format. `timeoutMs` is as in `save`. */
+  abstract remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]>;
+  /**
+   * Returns a page of a worker's entries, or `undefined` if the request is refused. The row is checked in the same snapshot as the
+   * entries are read, or afterward.
+   */
+  abstract entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined>;
   abstract find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>>;
   /** Returns a page of the names that have a reminder due at or before `at`, earliest first. */
   abstract due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]>;
@@ -159,6 +221,12 @@ export abstract class StoreBackend extends StateStore {
     withState: boolean,
   ): Promise<Array<FullRow | undefined>>;
   abstract mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]>;
+
+  /**
+   * Creates the entries table if it's missing, and throws if this node can't use it. A node calls it before it first converts a row to
+   * entries, so that applications without collections need neither the table nor more privileges.
+   */
+  async prepareEntries(_cluster: string): Promise<void> {}
 
   /** True if the error came from a conflicting transaction, so a retry in a few milliseconds may succeed. */
   isBusy(_error: unknown): boolean {
@@ -183,4 +251,9 @@ export abstract class StoreBackend extends StateStore {
 export function withNumbers<R extends StoreRow>(row: R): R {
   const [fence, revision, format] = [Number(row.fence), Number(row.revision), Number(row.format)];
   return withProperties(row, { fence, revision, format }) as R;
+}
+
+/** Returns the page for entries that were read in ID order, starting above `Number(cursor ?? -1)`. */
+export function orderedPageOf(entries: readonly StoreEntry[], limit: number): EntryPage {
+  return { entries, cursor: entries.length < limit ? undefined : String(entries.at(-1)!.id) };
 }

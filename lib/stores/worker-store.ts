@@ -4,11 +4,15 @@ import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { withProperties } from '../common/collections/with-properties.js';
 import { fromReadable, toReadable } from './readable-payload.js';
 import { columnsOfState, stateOfColumns } from './state-columns.js';
+import { type BatchedRequest, batchesOf, extraMsFor, MAX_BATCH_NAMES } from './request-batches.js';
 import { asleepSinceOf, withSleepMark } from './sleep-mark.js';
 import { StatementRunner, type StatementWrapper } from './statement-runner.js';
 import type { StateStore } from './state-store.js';
 import {
   StoreBackend,
+  type EntryChanges,
+  type EntryPage,
+  type EntryPageRequest,
   type StoreClaim,
   type RegistrationColumns,
   type StoreRow,
@@ -21,6 +25,7 @@ import {
   type ScanRequest,
 } from './store-backend.js';
 import { StoreError, type StoreFailure, type StoreOperation } from './store.error.js';
+import { type ColumnDigests, digestsOf, unchangedColumns } from './unchanged-columns.js';
 
 /** The registration data of a stored worker. Only `groups` can change while the worker is registered. */
 export interface StoredRegistration {
@@ -37,7 +42,7 @@ export interface StoredWorker extends StoredRegistration, StoreClaim {
   /** The state's revision, or 0 if no state has been saved yet. */
   readonly revision: number;
   /**
-   * The row's format version. If it exceeds `ROW_FORMAT`, a newer release wrote the row, and this node can't
+   * The row's format version. If it exceeds `MAX_ROW_FORMAT`, a newer release wrote the row, and this node can't
    * claim or change it.
    */
   readonly format: number;
@@ -61,10 +66,25 @@ export interface ClaimRequest extends StoreClaim {
 }
 
 /** A request to delete a worker's row. It's refused if the row has a different claim. */
-export type RemoveRequest = RowRemoval;
+export interface RemoveRequest extends RowRemoval, Pick<BatchedRequest, 'droppedEntries'> {}
 
-/** A request to save a worker's state. It's refused if the row has a different claim or a higher revision. */
-export interface SaveRequest extends RemoveRequest {
+/** What a node knows about a row's content, from its claim or its last confirmed save. */
+export interface RowVersion {
+  readonly revision: number;
+  readonly digests?: ColumnDigests | undefined;
+}
+
+/**
+ * A request to save a worker's state. It's refused if the row has a different claim or a higher revision, or if it has entries and the
+ * request doesn't.
+ */
+export interface SaveRequest extends Omit<RemoveRequest, 'ifRevision'> {
+  /**
+   * Required with `entries`. A save that changes entries or leaves a column out is refused unless the row has exactly this revision,
+   * because a save that timed out may have committed.
+   */
+  readonly base?: RowVersion | undefined;
+  readonly entries?: EntryChanges | undefined;
   readonly revision: number;
   /** The encoded state, with its reminders and call records. */
   readonly state: Uint8Array;
@@ -97,8 +117,11 @@ export type ClaimResult =
        * reminders.
        */
       readonly isCleared?: true;
+      readonly digests?: ColumnDigests | undefined;
     }
   | StoreRefusal;
+export type SaveResult =
+  { readonly isDone: true; readonly digests?: ColumnDigests | undefined } | StoreRefusal;
 export type WriteResult = { readonly isDone: true } | StoreRefusal;
 
 /** The result of a request that the store refused without changing anything. */
@@ -108,13 +131,6 @@ export interface StoreRefusal {
   readonly worker: StoredWorker | undefined;
 }
 
-/** The maximum number of names in a batch. A full batch blocks Redis or SQLite for a few milliseconds. */
-export const MAX_BATCH_NAMES = 500;
-/**
- * The maximum total size of a batch's values, because the client and database each keep several copies in
- * memory. A larger state gets its own batch.
- */
-const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 const ROW_LOCKED = 'another transaction has locked its row';
 
 /**
@@ -179,12 +195,15 @@ export class WorkerStore {
   }
 
   /** Persists each worker's state, provided that the requester still has the claim. */
-  async save(requests: readonly SaveRequest[], timeoutMs: number): Promise<Array<StoreOutcome<WriteResult>>> {
+  async save(requests: readonly SaveRequest[], timeoutMs: number): Promise<Array<StoreOutcome<SaveResult>>> {
     const rows = await this.convert(requests, rowSaveOf);
-    const results = await this.run('save', rows, timeoutMs, (batch) =>
-      this.backend.save(this.cluster, batch),
+    const results = await this.run('save', rows, timeoutMs, (batch, limitMs) =>
+      this.backend.save(this.cluster, batch, limitMs),
     );
-    return this.convert(results, unlessFailed(writeResultOf));
+    return results.map((result, at) => {
+      if (result instanceof StoreError) return result;
+      return result.isDone ? { isDone: true, digests: rows[at]!.digests } : writeResultOf(result);
+    });
   }
 
   /** Deletes the rows of unregistered workers. */
@@ -192,10 +211,20 @@ export class WorkerStore {
     requests: readonly RemoveRequest[],
     timeoutMs: number,
   ): Promise<Array<StoreOutcome<WriteResult>>> {
-    const results = await this.run('remove', requests, timeoutMs, (batch) =>
-      this.backend.remove(this.cluster, batch),
+    const results = await this.run('remove', requests, timeoutMs, (batch, limitMs) =>
+      this.backend.remove(this.cluster, batch, limitMs),
     );
     return this.convert(results, unlessFailed(writeResultOf));
+  }
+
+  /** See `StoreBackend.prepareEntries`. */
+  prepareEntries(timeoutMs: number): Promise<void> {
+    return this.query('entries', timeoutMs, () => this.backend.prepareEntries(this.cluster));
+  }
+
+  /** Returns a page of a worker's entries, or `undefined` if its row has a different claim or revision. */
+  entries(request: EntryPageRequest, timeoutMs: number): Promise<EntryPage | undefined> {
+    return this.query(request.name, timeoutMs, () => this.backend.entries(this.cluster, request));
   }
 
   /** Returns each name's stored row, or `undefined` if it has none. */
@@ -294,11 +323,11 @@ export class WorkerStore {
     return result as R;
   }
 
-  private async run<Q extends Request, R>(
+  private async run<Q extends BatchedRequest, R>(
     operation: StoreOperation,
     requests: readonly Q[],
     timeoutMs: number,
-    send: (batch: readonly Q[]) => Promise<R[]>,
+    send: (batch: readonly Q[], timeoutMs: number) => Promise<R[]>,
   ): Promise<Array<StoreOutcome<R>>> {
     const { backend, runner } = this;
     let deadline = this.runtime.now() + timeoutMs;
@@ -314,8 +343,11 @@ export class WorkerStore {
     const batches = [...batchesOf(requests)];
     for (let batch = batches.shift(); batch; batch = batches.shift()) {
       const sent = batch;
+      const extraMs = extraMsFor(sent);
+      const limitMs = timeoutMs + extraMs;
+      deadline += extraMs;
       try {
-        const results = await runner.run(() => send(sent), deadline, timeoutMs);
+        const results = await runner.run(() => send(sent, limitMs), deadline, limitMs);
         for (const [index, result] of results.entries())
           outcomes.push(isLocked(result) ? errorOf([sent[index]!], ROW_LOCKED, 'locked') : result);
       } catch (error) {
@@ -340,39 +372,31 @@ function unlessFailed<A, B>(convert: (value: A) => B): (outcome: StoreOutcome<A>
   return (outcome) => (outcome instanceof StoreError ? outcome : convert(outcome));
 }
 
-interface Request {
-  readonly name: string;
-  readonly state?: string;
-  readonly answers?: string | null;
-  readonly insert?: { readonly args: string | null } | undefined;
-}
-
-/** Splits requests into batches that stay within the size limits and never contain the same name twice. */
-function* batchesOf<Q extends Request>(requests: readonly Q[]): Generator<Q[]> {
-  let batch: Q[] = [];
-  let names = new Set<string>();
-  let bytes = 0;
-  for (const request of requests) {
-    const { name, state, answers, insert } = request;
-    const more = (state?.length ?? 0) + (answers?.length ?? 0) + (insert?.args?.length ?? 0);
-    const isFull = batch.length === MAX_BATCH_NAMES || bytes + more > MAX_BATCH_BYTES;
-    if (batch.length > 0 && (isFull || names.has(name))) {
-      yield batch;
-      [batch, names, bytes] = [[], new Set(), 0];
-    }
-    batch.push(request);
-    names.add(name);
-    bytes += more;
-  }
-  if (batch.length > 0) yield batch;
-}
-
 function rowClaimOf({ insert, ...request }: ClaimRequest): RowClaim {
   return withProperties(request, { insert: insert && columnsOf(insert) });
 }
 
-function rowSaveOf({ name, fence, node, revision, state, groups }: SaveRequest): RowSave {
-  return { name, fence, node, revision, ...columnsOfState(state), groups: groups && JSON.stringify(groups) };
+function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> {
+  const { name, fence, node, revision, base, entries, droppedEntries } = request;
+  const columns = columnsOfState(request.state);
+  const digests = digestsOf(columns);
+  const unchanged = unchangedColumns(base?.digests, digests);
+  const ifRevision = entries || unchanged.length > 0 ? base?.revision : undefined;
+  const groups = request.groups && JSON.stringify(request.groups);
+  const row = {
+    name,
+    fence,
+    node,
+    revision,
+    ifRevision,
+    groups,
+    entries,
+    droppedEntries,
+    digests,
+    ...columns,
+  };
+  for (const column of unchanged) (row as Record<string, unknown>)[column] = undefined;
+  return row;
 }
 
 function columnsOf(registration: StoredRegistration): RegistrationColumns {
@@ -384,7 +408,12 @@ function claimResultOf({ isDone, row, state, reminders, answers }: RowResult): C
   const worker = workerOf(row);
   if (!isDone || !worker) return { isDone: false, worker };
   if (typeof state === 'string' && state.trim() !== 'null')
-    return { isDone, worker, state: stateOfColumns(state, reminders, answers) };
+    return {
+      isDone,
+      worker,
+      state: stateOfColumns(state, reminders, answers),
+      digests: digestsOf({ state, reminders, answers }),
+    };
   if (worker.revision === 0) return { isDone, worker, state: null };
   // The call records describe changes to the state that was cleared.
   return { isDone, worker, state: stateOfColumns('{}', reminders, null), isCleared: true };

@@ -95,8 +95,8 @@ describe.skipIf(skipReason !== undefined)('PostgreSQL', () => {
 
   it.each(['schema', 'table', 'index'])('succeeds while another node is creating the %s', async (thing) => {
     const table = `half_${thing}.workers`;
-    const statements = postgresStatements(table);
-    const makeTable = [statements.makeSchema, ...statements.makeTable];
+    const statements = postgresStatements(table).table;
+    const makeTable = [statements.makeSchema!, ...statements.make];
     const step = makeTable.findIndex((statement) => statement.startsWith(`create ${thing}`));
     const other = await pool.connect();
     try {

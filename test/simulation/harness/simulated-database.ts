@@ -6,7 +6,10 @@ import type { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runti
 const LONGEST_WAY_MS = 3;
 const REFUSED_AFTER_MS = 1;
 
-type Rows = Pick<StoreBackend, 'claim' | 'save' | 'remove' | 'find' | 'due' | 'scan' | 'read' | 'mark'>;
+type Rows = Pick<
+  StoreBackend,
+  'claim' | 'save' | 'remove' | 'find' | 'due' | 'scan' | 'read' | 'mark' | 'entries'
+>;
 
 /** A database shared by all nodes in a simulated cluster. It survives their crashes. */
 export class SimulatedDatabase {
@@ -82,6 +85,7 @@ class CrashingRows implements Rows {
   private readonly undo: Array<() => void> = [];
   readonly find = this.rows.find.bind(this.rows);
   readonly due = this.rows.due.bind(this.rows);
+  readonly entries = this.rows.entries.bind(this.rows);
   readonly scan = this.rows.scan.bind(this.rows);
   readonly read = this.rows.read.bind(this.rows);
 
@@ -107,12 +111,7 @@ class CrashingRows implements Rows {
 
   save(...[cluster, requests]: Parameters<Rows['save']>): ReturnType<Rows['save']> {
     this.undo.length = 0;
-    // The released build's statements don't name the `answers` column, so they leave it as it is.
-    const withAnswers = (request: (typeof requests)[number]): typeof request => {
-      const row: { answers?: string | null } | undefined = this.rows.clusters.get(cluster)?.get(request.name);
-      return request.answers === undefined ? { ...request, answers: row?.answers ?? null } : request;
-    };
-    return this.rows.save(cluster, requests.map(withAnswers));
+    return this.rows.save(cluster, requests);
   }
 
   remove(...request: Parameters<Rows['remove']>): ReturnType<Rows['remove']> {
@@ -159,6 +158,10 @@ class SimulatedClient extends StoreBackend {
 
   due(...request: Parameters<Rows['due']>): ReturnType<Rows['due']> {
     return this.run((rows) => rows.due(...request));
+  }
+
+  entries(...request: Parameters<Rows['entries']>): ReturnType<Rows['entries']> {
+    return this.run((rows) => rows.entries(...request));
   }
 
   scan(...request: Parameters<Rows['scan']>): ReturnType<Rows['scan']> {

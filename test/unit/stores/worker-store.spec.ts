@@ -40,6 +40,7 @@ class ScriptedDatabase extends StoreBackend {
   scan = this.claim;
   read = this.claim;
   mark = this.claim;
+  entries = this.claim;
 }
 
 function saveOf(name: string, bytes = 1): SaveRequest {
@@ -147,7 +148,7 @@ describe('WorkerStore', () => {
   it('splits requests into size-limited batches with no duplicate names', async () => {
     const large = 2 * 1024 * 1024;
     const requests = [saveOf('a', large), saveOf('b', large), saveOf('c'), saveOf('c'), saveOf('d')];
-    expect(await store.save(requests, 500)).toEqual(requests.map(() => DONE));
+    expect(await store.save(requests, 500)).toMatchObject(requests.map(() => DONE));
     expect(database.batches).toEqual([['a'], ['b', 'c'], ['c', 'd']]);
     expect(await store.save([], 500)).toEqual([]);
     expect(database.batches).toHaveLength(3);

@@ -1,81 +1,29 @@
 // The contract that every store must satisfy. Each store's spec runs these tests against a real database.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type {
-  StoreClaim,
-  ClaimRequest,
-  ClaimResult,
-  SaveRequest,
-  StateStore,
-  StoredRegistration,
-} from '../../../../lib/stores/index.js';
 import {
+  type ClaimRequest,
+  type ClaimResult,
   RECORDS,
   REMINDERS,
-  remindersOfColumn,
+  type SaveRequest,
+  type StoreClaim,
   StoreError,
-  WorkerStore,
 } from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/readable-payload.js';
-import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
-import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
+import { describeEntries } from './entry-contract.js';
+import {
+  type Database,
+  decoded,
+  encoded,
+  firstClaim,
+  type NodeStore,
+  nodeStore,
+  registrationOf,
+  remindersOf,
+  TIMEOUT_MS,
+} from './node-store.js';
 
-/** A generous timeout that only exists to catch hangs. */
-export const TIMEOUT_MS = 30_000;
-
-/** A database under test. Each `open` call returns the store for another node. */
-export interface Database {
-  open(): StateStore;
-  /**
-   * Direct column access, to simulate a newer release or an operator. Tests that need it are skipped if it's
-   * absent.
-   */
-  readonly columns?: {
-    write(name: string, column: string, value: string | number): Promise<void>;
-    read(name: string, column: string): Promise<unknown>;
-  };
-  end(): Promise<void>;
-}
-
-const runtime = new NodeRuntime();
-const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
-
-export function encoded(value: unknown): Uint8Array {
-  return codec.encode(value, { root: 'value', instances: 'refuse', maxBytes: Infinity });
-}
-
-export function decoded(bytes: Uint8Array | null): unknown {
-  return bytes && codec.decode(bytes);
-}
-
-/** `WorkerStore` without `StoreError` among its outcomes, so that assertions can read their fields. */
-export type NodeStore = {
-  [K in keyof WorkerStore]: WorkerStore[K] extends (...args: infer A) => Promise<Array<infer R>>
-    ? (...args: A) => Promise<Array<Exclude<R, StoreError>>>
-    : WorkerStore[K];
-} & WorkerStore;
-
-/** Wraps a store the way a node does. */
-export function nodeStore(store: StateStore, cluster = 'shop'): NodeStore {
-  return new WorkerStore(store, cluster, runtime) as NodeStore;
-}
-
-export function registrationOf(name: string): StoredRegistration {
-  return { registration: `r-${name}`, type: 'Cart', args: encoded({ of: name }), groups: [] };
-}
-
-/** Reads the stored reminders of each name. */
-export async function remindersOf(
-  store: NodeStore,
-  names: readonly string[],
-): Promise<Array<readonly unknown[]>> {
-  const records = await store.read(names, { withState: false }, TIMEOUT_MS);
-  return records.map((record) => remindersOfColumn(record?.reminders));
-}
-
-/** Returns a claim that inserts a new name. */
-export function firstClaim(name: string, fence = 1, node = 'a'): ClaimRequest {
-  return { name, fence, node, registration: `r-${name}`, insert: registrationOf(name) };
-}
+export * from './node-store.js';
 
 /** Like a node, repeats each request that finds its row locked by a concurrent statement. */
 async function untilUnlocked<Q, R>(
@@ -463,13 +411,15 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       if (!columns) return skip();
       const name = newName();
       await claim(firstClaim(name));
-      await columns.write(name, 'format', 2);
-      const refused = { isDone: false, worker: { ...(await find(name))!, format: 2 } };
+      await columns.write(name, 'format', 3);
+      const refused = { isDone: false, worker: { ...(await find(name))!, format: 3 } };
       expect(await claim({ name, fence: 2, node: 'b' })).toEqual(refused);
       expect(await save({ name, fence: 1, node: 'a', revision: 1, state: encoded(1) })).toEqual(refused);
       expect(await store.remove([{ name, fence: 1, node: 'a' }], TIMEOUT_MS)).toEqual([refused]);
       return undefined;
     });
+
+    describeEntries(() => database, newName);
 
     describe('call records', () => {
       const records = Buffer.from([0, 1, 0xff, 0x22]);

@@ -1,0 +1,81 @@
+// Makes sure that a PostgreSQL table exists and isn't locked before statements use it.
+import { isConflict, isRowError } from './postgres-errors.js';
+import type { PostgresQueries } from './postgres-queries.js';
+
+export interface TableStatements {
+  /** Returns one row whose `status` is `ready`, `locked`, `no table`, or `no schema`. */
+  readonly status: string;
+  readonly makeSchema?: string;
+  /** The statements that create the table and its indexes, to be run in order. */
+  readonly make: readonly string[];
+}
+
+/** A statement can't time out its own wait for a table lock, so this also checks whether any statement is already waiting. */
+export function tableStatusText(table: string, schema?: string): string {
+  return `select case
+  when ${schema === undefined ? 'false' : `to_regnamespace('${schema}') is null`} then 'no schema'
+  when to_regclass('${table}') is null then 'no table'
+  when exists (
+    select from pg_locks where locktype = 'relation' and relation = to_regclass('${table}') and not granted
+      and database = (select oid from pg_database where datname = current_database())
+  ) then 'locked'
+  else 'ready' end as status`;
+}
+
+export class PostgresTable {
+  /** The result of the last check. After a statement fails or times out, the table is checked again before the next statement. */
+  private state: 'unchecked' | 'ready' | 'failed' = 'unchecked';
+
+  constructor(
+    private readonly queries: PostgresQueries,
+    private readonly statements: TableStatements,
+  ) {}
+
+  /** Runs a query that needs the table. */
+  async use<R>(query: () => Promise<R>): Promise<R> {
+    if (this.state !== 'ready') await this.prepare();
+    try {
+      return await query();
+    } catch (error) {
+      if (!isRowError(error) && !isConflict(error)) this.state = 'failed';
+      throw error;
+    }
+  }
+
+  statementTimedOut(): void {
+    this.state = 'failed';
+  }
+
+  /** Creates the table if it's missing. Users who may not create tables can run the same SQL beforehand. */
+  private async prepare(): Promise<void> {
+    const { makeSchema, make } = this.statements;
+    const status = await this.status();
+    // Nodes that start together briefly wait for each other's `create index`, so lock waits matter only after
+    // a statement has failed.
+    if (status === 'locked' && this.state === 'failed')
+      throw new Error('another transaction has locked the table');
+    try {
+      // `create schema if not exists` needs the privilege even if the schema exists.
+      if (status === 'no schema' && makeSchema) await this.create(makeSchema);
+      if (isMissing(status)) for (const statement of make) await this.create(statement);
+    } catch (error) {
+      // An administrator may have created the table in the meantime.
+      if (isMissing(await this.status())) throw error;
+    }
+    this.state = 'ready';
+  }
+
+  /** Despite `if not exists`, PostgreSQL fails a statement that races with another node's. The second attempt then succeeds. */
+  private async create(statement: string): Promise<void> {
+    await this.queries.run(statement, []).catch(() => this.queries.run(statement, []));
+  }
+
+  private async status(): Promise<string | undefined> {
+    const [row] = await this.queries.run<{ readonly status: string }>(this.statements.status, []);
+    return row?.status;
+  }
+}
+
+function isMissing(status: string | undefined): boolean {
+  return status !== 'ready' && status !== 'locked';
+}
