@@ -73,8 +73,8 @@ export {
   SwarmTick,
 } from './nest/jobs/index.js';
 export { SwarmJobs } from './nest/module/swarm-jobs.service.js';
-export type { PlacementExplanation } from './kernel/assembly/placement-explanation.interface.js';
-export type { SwarmNode, SwarmSnapshot } from './kernel/assembly/swarm-snapshot.interface.js';
+export type { PlacementExplanation } from './kernel/monitoring/placement-explanation.interface.js';
+export type { SwarmNode, SwarmSnapshot } from './kernel/monitoring/swarm-snapshot.interface.js';
 export {
   type Answer,
   type CallOptions,

@@ -1,7 +1,7 @@
 // Detects the problems that callers notice even though every node is up.
 import { OTHER } from '../nest/monitoring/index.js';
 import { Activity } from './activity.js';
-import type { FindingsSource } from './findings.js';
+import type { FindingsSource } from './findings-source.interface.js';
 import { listed, node, sentenceOf, worker } from './sentences.js';
 import { sumOf } from './swarm-picture.js';
 import type { Finding, Sentence } from './swarm-view.interface.js';

@@ -1,28 +1,18 @@
 // Detects cluster problems, called findings. Each one describes its impact and what to do about it, reusing
 // the remedies from docs/events.md if one applies.
 import { REMEDIES } from '../common/events/index.js';
-import type { NodeReport } from '../nest/monitoring/index.js';
-import type { LostNode } from '../kernel/assembly/vitals.interface.js';
+import type { LostNode } from '../kernel/monitoring/vitals.interface.js';
 import { evictedKeys, failingCalls, unavailableStore } from './call-findings.js';
-import type { EventFeed } from './event-feed.js';
+import type { FindingsSource } from './findings-source.interface.js';
 import { listed, node, remedyFor, sentenceOf, withNodes, worker } from './sentences.js';
 import type { SwarmPicture } from './swarm-picture.js';
-import type { Finding, FindingLevel, JobView, NodeView, Sentence } from './swarm-view.interface.js';
+import type { Finding, FindingLevel, NodeView, Sentence } from './swarm-view.interface.js';
 import { counted, span } from './text/quantities.js';
 
 /** The maximum age of an event that can produce a finding. */
 const RECENT_MS = 600_000;
 /** How many times a node must be suspected within `RECENT_MS` to be reported. */
 const OFTEN = 3;
-
-export interface FindingsSource {
-  readonly picture: SwarmPicture;
-  readonly feed: Pick<EventFeed, 'since'>;
-  readonly reports: ReadonlyMap<string, NodeReport>;
-  readonly jobs: readonly JobView[];
-  /** True if the worker is registered but not running. */
-  isSuspended(name: string): boolean;
-}
 
 /** Returns all current findings, most severe first. */
 export function findingsOf(source: FindingsSource): Finding[] {

@@ -5,8 +5,8 @@ import { messageOf } from '../common/errors/thrown.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { SharedQuery } from '../common/runtime/shared-query.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
-import { listOf } from '../kernel/assembly/pending-reminders.js';
-import { stateTextOf } from '../kernel/assembly/state-text.js';
+import { listOf } from '../kernel/monitoring/pending-reminders.js';
+import { stateTextOf } from '../kernel/monitoring/state-text.js';
 import type { FoundSleeping, SleepingCount } from '../kernel/durability/stored-workers.js';
 import type { NameQuery } from '../kernel/tracker/name-search.js';
 import { fromReadable } from '../stores/readable-payload.js';
@@ -36,7 +36,7 @@ export class SleepingWorkers {
     private readonly runtime: Runtime,
   ) {
     this.counting = new SharedQuery(runtime, COUNT_PATIENCE_MS, async () =>
-      kernel().storedWorkers()?.countSleeping(),
+      kernel().monitor.storedWorkers()?.countSleeping(),
     );
   }
 
@@ -54,7 +54,7 @@ export class SleepingWorkers {
   /** @throws ServiceUnavailableException if the store is unavailable */
   async find(query: NameQuery): Promise<FoundSleeping> {
     const [kernel, key, now] = [this.kernel(), JSON.stringify(query), this.runtime.now()];
-    const stored = kernel.storedWorkers();
+    const stored = kernel.monitor.storedWorkers();
     if (!stored) return { workers: [], hasMore: false, isPartial: false };
     const cached = this.searches.get(key);
     if (cached && now - cached.at < SEARCH_TTL_MS) return cached.found;
@@ -76,7 +76,7 @@ export class SleepingWorkers {
    */
   async locate(name: string, showState: boolean): Promise<NameView | undefined> {
     const kernel = this.kernel();
-    const stored = kernel.storedWorkers();
+    const stored = kernel.monitor.storedWorkers();
     const query = async (): Promise<NameView | undefined> => {
       const row = await kernel.locate(name, { timeoutMs: LOCATE_TIMEOUT_MS });
       const details = row && !isKnown(kernel.explain(name)) && (await stored?.read(name));

@@ -13,12 +13,12 @@ const PATIENCE_MS = 2_500;
  * @throws ServiceUnavailableException with the reason, if the store is down, fails, or doesn't reply promptly
  */
 export async function fromStore<T>(kernel: Kernel, runtime: Runtime, query: () => Promise<T>): Promise<T> {
-  const outage = kernel.vitals().store?.outage;
+  const outage = kernel.monitor.vitals().store?.outage;
   if (outage !== undefined) throw new ServiceUnavailableException(outage);
   try {
     return await withTimeout(runtime, PATIENCE_MS, `the store did not reply within ${PATIENCE_MS} ms`, query);
   } catch (error) {
-    throw new ServiceUnavailableException(kernel.vitals().store?.outage ?? messageOf(error), {
+    throw new ServiceUnavailableException(kernel.monitor.vitals().store?.outage ?? messageOf(error), {
       cause: error,
     });
   }

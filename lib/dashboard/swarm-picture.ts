@@ -1,7 +1,7 @@
 // Combines this node's view of the cluster with the reports from its peers. It works only with aggregates, so
 // its cost grows with the number of nodes and worker types, not workers.
 import type { NodeReport } from '../nest/monitoring/index.js';
-import type { SwarmVitals, TypeRows, TypeVitals } from '../kernel/assembly/vitals.interface.js';
+import type { SwarmVitals, TypeRows, TypeVitals } from '../kernel/monitoring/vitals.interface.js';
 import type { SwarmReports } from './swarm-reports.js';
 import type { NodeView, OverviewView, TypeView } from './swarm-view.interface.js';
 import { nodeName } from './text/words.js';

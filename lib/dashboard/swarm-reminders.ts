@@ -2,7 +2,7 @@
 import { messageOf } from '../common/errors/thrown.js';
 import { Topic } from '../nest/monitoring/index.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
-import { earliest, type PendingReminderList } from '../kernel/assembly/pending-reminders.js';
+import { earliest, type PendingReminderList } from '../kernel/monitoring/pending-reminders.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { fromStore } from './stored-data.js';
 import type { JobsView } from './swarm-view.interface.js';
@@ -31,14 +31,14 @@ export class SwarmReminders {
 
   private async collect(): Promise<JobsView['reminders']> {
     const kernel = this.kernel();
-    const nodes = kernel.vitals().nodes.filter(({ canBeAsked }) => canBeAsked);
+    const nodes = kernel.monitor.vitals().nodes.filter(({ canBeAsked }) => canBeAsked);
     // Ignore failures, because unresponsive nodes are reported separately.
     const ofNode = async (id: string): Promise<PendingReminderList | undefined> =>
-      kernel.ask(id, Topic.reminders, undefined, TIMEOUT_MS).catch(() => undefined) as Promise<
+      kernel.monitor.ask(id, Topic.reminders, undefined, TIMEOUT_MS).catch(() => undefined) as Promise<
         PendingReminderList | undefined
       >;
     let fault: string | undefined;
-    const inStore = fromStore(kernel, this.runtime, () => kernel.pendingReminders().inStore());
+    const inStore = fromStore(kernel, this.runtime, () => kernel.monitor.pendingReminders().inStore());
     const lists = await Promise.all([
       ...nodes.map(({ id }) => ofNode(id)),
       inStore.catch((error: unknown) => {

@@ -2,7 +2,7 @@
 // dashboard: its previous report is used instead.
 import { messageOf } from '../common/errors/thrown.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
-import type { SwarmVitals } from '../kernel/assembly/vitals.interface.js';
+import type { SwarmVitals } from '../kernel/monitoring/vitals.interface.js';
 import { type NodeReport, type ReportQuery, Topic } from '../nest/monitoring/index.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import type { EventFeed } from './event-feed.js';
@@ -70,7 +70,7 @@ export class SwarmReports {
   }
 
   private async askAll(): Promise<void> {
-    const { nodes } = this.kernel().vitals();
+    const { nodes } = this.kernel().monitor.vitals();
     this.starts = new Map(nodes.map(({ id, startedAt }) => [id, startedAt]));
     for (const id of this.asked.keys()) if (!nodes.some((node) => node.id === id)) this.asked.delete(id);
     const limit = Math.max(MIN_EVENTS, Math.floor(EVENTS / nodes.length));
@@ -103,7 +103,7 @@ export class SwarmReports {
     const query: ReportQuery = { since: asked.report?.position ?? 0, limit };
     asked.isPending = true;
     try {
-      const report = (await this.kernel().ask(node, Topic.report, query, TIMEOUT_MS)) as NodeReport;
+      const report = (await this.kernel().monitor.ask(node, Topic.report, query, TIMEOUT_MS)) as NodeReport;
       asked.report = report;
       asked.reportedAt = this.runtime.now();
       this.feed.add(node, report.events, (id) => this.starts.get(id));

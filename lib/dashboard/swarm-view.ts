@@ -138,7 +138,7 @@ export class LiveSwarmView implements SwarmView {
   }: Parameters<SwarmView['names']>[0]): Promise<NamesView> {
     const query = { prefix, type, after, limit: Math.min(Math.max(limit, 1), PAGE) };
     const [awake, asleep] = await Promise.all([
-      this.kernel.findNames(query),
+      this.kernel.monitor.findNames(query),
       this.sleeping.find(query).catch((error: unknown) => ({
         workers: [],
         hasMore: false,
@@ -207,7 +207,7 @@ export class LiveSwarmView implements SwarmView {
   }
 
   async drain(id: string): Promise<void> {
-    await this.kernel.ask(id, Topic.drain, undefined, DRAIN_TIMEOUT_MS);
+    await this.kernel.monitor.ask(id, Topic.drain, undefined, DRAIN_TIMEOUT_MS);
   }
 
   async unregister(name: string): Promise<boolean> {
@@ -234,7 +234,7 @@ export class LiveSwarmView implements SwarmView {
   }
 
   private pictureNow(): SwarmPicture {
-    return new SwarmPicture(this.kernel.vitals(), this.reports);
+    return new SwarmPicture(this.kernel.monitor.vitals(), this.reports);
   }
 
   private activityNow(): Activity {
@@ -251,10 +251,10 @@ export class LiveSwarmView implements SwarmView {
   /** Returns workers with the same prefix, preferring those that sort right after `name`. */
   private async similarTo(name: string): Promise<NameHit[]> {
     const prefix = name.slice(0, SIMILAR_CHARS);
-    const behind = await this.kernel.findNames({ prefix, after: name, limit: SHOWN_FIRST });
+    const behind = await this.kernel.monitor.findNames({ prefix, after: name, limit: SHOWN_FIRST });
     const first =
       behind.names.length < SHOWN_FIRST
-        ? await this.kernel.findNames({ prefix, limit: SHOWN_FIRST })
+        ? await this.kernel.monitor.findNames({ prefix, limit: SHOWN_FIRST })
         : behind;
     const all = [...new Set([...behind.names, ...first.names])].slice(0, SHOWN_FIRST);
     return this.hitsOf(all, this.pictureNow());
@@ -266,7 +266,8 @@ export class LiveSwarmView implements SwarmView {
    */
   private async askAbout({ node, name }: KnownName): Promise<WorkerReport | undefined> {
     try {
-      return (await this.kernel.ask(node, Topic.worker, name, WORKER_TIMEOUT_MS)) as WorkerReport | undefined;
+      return (await this.kernel.monitor.ask(node, Topic.worker, name, WORKER_TIMEOUT_MS)) as
+        WorkerReport | undefined;
     } catch {
       return undefined;
     }
@@ -275,7 +276,7 @@ export class LiveSwarmView implements SwarmView {
   private async askForState({ node, name, status }: KnownName): Promise<StateContent> {
     if (status !== 'running') return { fault: 'the worker is not running' };
     try {
-      return (await this.kernel.ask(node, Topic.state, name, WORKER_TIMEOUT_MS)) as StateContent;
+      return (await this.kernel.monitor.ask(node, Topic.state, name, WORKER_TIMEOUT_MS)) as StateContent;
     } catch (error) {
       return { fault: messageOf(error) };
     }

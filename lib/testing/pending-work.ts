@@ -1,5 +1,5 @@
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
-import type { SwarmSnapshot } from '../kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../kernel/monitoring/swarm-snapshot.interface.js';
 
 /**
  * Returns the reason why a cluster isn't settled, or `undefined` if it is. A cluster is settled when no work

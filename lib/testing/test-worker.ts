@@ -3,7 +3,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { LoggerService, LogLevel, ModuleMetadata, Type } from '@nestjs/common';
 import { AlreadyRegisteredError, ShuttingDownError } from '../common/errors/index.js';
-import { listOf } from '../kernel/assembly/pending-reminders.js';
+import { listOf } from '../kernel/monitoring/pending-reminders.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import type { StartArgs } from '../nest/services/message-types.js';
 import { typeNameOf } from '../nest/services/registry-filter.js';
@@ -123,8 +123,8 @@ export async function createTestWorker<W>(
  * instead of replicas.
  */
 function forOneNode(definition: WorkerDefinition): WorkerDefinition {
-  const isStored = definition.isStored === true || definition.isBackedUp === true;
-  return { ...definition, labels: undefined, strategy: undefined, isStored, isBackedUp: false };
+  const isStored = definition.isStored === true || definition.isReplicated === true;
+  return { ...definition, labels: undefined, strategy: undefined, isStored, isReplicated: false };
 }
 
 class RunningTestWorker<W> implements TestWorker<W> {
@@ -165,7 +165,7 @@ class RunningTestWorker<W> implements TestWorker<W> {
     const { host, kernel } = this.node.parts;
     const reminders = host.has(name)
       ? listOf(name, host.remindersOf(name))
-      : await kernel.pendingReminders().ofSleeping(name);
+      : await kernel.monitor.pendingReminders().ofSleeping(name);
     return reminders.map(({ pattern, key, due }) => ({ pattern, key, at: new Date(due) }));
   }
 

@@ -73,7 +73,12 @@ async function setUp() {
   async function report(node: number) {
     const { kernel } = cluster.app(1 - node).get(KernelHolder, { strict: false });
     const query = { since: 0, limit: 0 };
-    return (await kernel.ask(swarm(node).self.id, Topic.report, query, 60_000)) as Required<NodeReport>;
+    return (await kernel.monitor.ask(
+      swarm(node).self.id,
+      Topic.report,
+      query,
+      60_000,
+    )) as Required<NodeReport>;
   }
   /** Returns a node's calls and failures by handler. */
   async function counts(node: number) {

@@ -12,12 +12,12 @@ async function swarmOf(count: number, protocolOf?: SimulationOptions['protocolOf
   await swarm.form(count);
   const [first, second, third] = swarm.nodes;
   for (const { kernel, key } of swarm.nodes)
-    kernel.answerQueries((topic, data) => {
+    kernel.monitor.answerQueries((topic, data) => {
       if (topic === 'fail') throw new TypeError('no such thing');
       return topic === 'never' ? new Promise(() => {}) : { key, topic, data };
     });
   const ask = (node: { readonly kernel: { readonly self: { readonly id: string } } }, topic = 'echo') =>
-    first!.kernel.ask(node.kernel.self.id, topic, { n: [1] }, TIMEOUT_MS);
+    first!.kernel.monitor.ask(node.kernel.self.id, topic, { n: [1] }, TIMEOUT_MS);
   return { swarm, first: first!, second: second!, third: third!, ask };
 }
 
@@ -51,7 +51,7 @@ describe('a query to a node', () => {
     const open = failureOf(swarm, ask(third, 'never'));
     swarm.crash(third);
     expect(await open).toBeInstanceOf(NodeUnavailableError);
-    const last = failureOf(swarm, first.kernel.ask(second.kernel.self.id, 'never', 0, 3_600_000));
+    const last = failureOf(swarm, first.kernel.monitor.ask(second.kernel.self.id, 'never', 0, 3_600_000));
     await swarm.settle(swarm.stop(first));
     expect(await last).toMatchObject({ code: 'ERR_SWARM_SHUTTING_DOWN' });
   });
@@ -62,7 +62,7 @@ describe('a query to a node', () => {
     );
     expect(await failureOf(swarm, ask(second))).toBeInstanceOf(NodeUnavailableError);
     expect(await swarm.settle(ask(third))).toMatchObject({ key: third.key });
-    const askable = first.kernel.vitals().nodes.map(({ port, canBeAsked }) => [port, canBeAsked]);
+    const askable = first.kernel.monitor.vitals().nodes.map(({ port, canBeAsked }) => [port, canBeAsked]);
     expect(Object.fromEntries(askable)).toEqual({ 7000: true, 7001: false, 7002: true });
     await swarm.advance(5_000);
     expect(swarm.isFormed).toBe(true);

@@ -65,7 +65,7 @@ describe("replicating a peer's log", () => {
     expect(kernel.groups()).toEqual(['g']);
     expect(await swarm.settle(kernel.locate('remote', {}))).toMatchObject(row);
     expect(changes.map(({ type, name }) => [type, name])).toEqual([['registered', 'remote']]);
-    kernel.cast('remote', 'note', 'hello');
+    kernel.cast('remote', { pattern: 'note', data: 'hello' });
     await until(swarm, 'the message is sent there', () => peer.of(FrameKind.Cast).length === 1);
   });
 

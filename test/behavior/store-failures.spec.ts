@@ -168,14 +168,14 @@ describe('a store outage', () => {
       status: 'up',
       reason: expect.stringContaining('connection was refused'),
     });
-    expect(host.kernel.vitals().store?.unsaved).toBe(1);
+    expect(host.kernel.monitor.vitals().store?.unsaved).toBe(1);
     expect(deployment.emitted('store-unavailable')).toHaveLength(1);
     expect(deployment.emitted('store-recovered')).toEqual([]);
 
     swarm.database.unreachable.clear();
     await swarm.advance(2_000);
     expect(healthOf(host.kernel)).toEqual({ status: 'up', nodes: 2 });
-    expect(host.kernel.vitals().store?.unsaved).toBe(0);
+    expect(host.kernel.monitor.vitals().store?.unsaved).toBe(0);
     expect(deployment.emitted('store-recovered')).toHaveLength(1);
   });
 

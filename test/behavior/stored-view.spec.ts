@@ -59,8 +59,10 @@ describe('the view of sleeping workers', () => {
     });
     const read = vi.spyOn(WorkerStore.prototype, 'read').mockRejectedValue(new Error('permission denied'));
     onTestFinished(() => [due, read].forEach((spy) => spy.mockRestore()));
-    await expect(swarm.settle(kernel.pendingReminders().inStore())).rejects.toThrow('permission denied');
-    expect(kernel.vitals().store).toMatchObject({ outage: undefined });
+    await expect(swarm.settle(kernel.monitor.pendingReminders().inStore())).rejects.toThrow(
+      'permission denied',
+    );
+    expect(kernel.monitor.vitals().store).toMatchObject({ outage: undefined });
   });
 
   it('pages through them together with the running workers, in name order', async () => {

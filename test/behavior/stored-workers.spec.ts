@@ -63,7 +63,7 @@ async function boot(store?: StateStore) {
   });
   onTestFinished(() => cluster.close());
   const [swarm, other] = [cluster.app(0).get(SwarmRegistry), cluster.app(1).get(SwarmRegistry)];
-  return { cluster, swarm, other, stored: cluster.app(0).get(KernelHolder).kernel.storedWorkers()! };
+  return { cluster, swarm, other, stored: cluster.app(0).get(KernelHolder).kernel.monitor.storedWorkers()! };
 }
 
 /** Pages through a type on alternating nodes. */

@@ -94,12 +94,12 @@ describe('the view of a healthy swarm', () => {
     const { swarm, first, view } = await shown(3);
     const others = swarm.nodes.slice(1).map(({ kernel }) => kernel);
     let queries = 0;
-    for (const kernel of others) kernel.answerQueries(() => (queries++, undefined));
+    for (const kernel of others) kernel.monitor.answerQueries(() => (queries++, undefined));
     await swarm.advance(30_000);
     expect(queries).toBe(0);
     for (let look = 0; look < 10; look++) await swarm.settle(view.types());
     expect(queries).toBe(others.length);
-    expect(first.kernel.vitals().nodes).toHaveLength(3);
+    expect(first.kernel.monitor.vitals().nodes).toHaveLength(3);
   });
 
   it("finds names by prefix, and explains a worker's placement", async () => {
@@ -199,7 +199,7 @@ describe('the view when nodes are lost', () => {
   it('reports a hung node without waiting for it', async () => {
     const { swarm, view, overview } = await shown(3);
     await overview();
-    swarm.nodes[1]!.kernel.answerQueries(() => new Promise(() => {}));
+    swarm.nodes[1]!.kernel.monitor.answerQueries(() => new Promise(() => {}));
     await swarm.advance(1_000);
     const began = swarm.now;
     await swarm.settle(view.overview());

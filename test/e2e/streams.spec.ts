@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { SwarmSnapshot } from '../../lib/kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import { waitUntil } from '../support/wait-until.js';
 import type { AppProcess } from './support/app-process.js';
 import { AppSwarm } from './support/app-swarm.js';

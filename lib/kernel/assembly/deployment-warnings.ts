@@ -14,7 +14,7 @@ import type { EntryFile, NodeId, NodeInfo } from '../../protocol/node-info.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
-import type { Assembly } from './assembly.js';
+import type { Assembly } from './assembly.interface.js';
 import type { KernelOptions } from './kernel-options.js';
 import type { KernelParts } from './kernel-parts.js';
 

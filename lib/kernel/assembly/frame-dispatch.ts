@@ -1,52 +1,10 @@
 // Routes each incoming frame to the kernel component that handles it.
-import type { Membership } from '../cluster/membership.js';
-import type { ReplicaRecovery } from '../durability/replica-recovery.js';
-import type { ReplicaSaver } from '../durability/replica-saver.js';
-import type { IncomingMoves } from '../handoff/incoming-moves.js';
-import type { Conflicts } from '../handoff/conflicts.js';
-import type { Drain } from '../handoff/drain.js';
-import type { OutgoingMoves } from '../handoff/outgoing-moves.js';
-import type { GroupFanOut } from '../messaging/group-fan-out.js';
-import type { Router } from '../messaging/router.js';
-import type { Endings } from '../registration/endings.js';
-import type { GroupChanges } from '../registration/group-changes.js';
-import type { TombstoneQuery } from '../registration/tombstone-query.js';
-import type { NameCoordinator } from '../registration/name-coordinator.js';
-import type { Registrar } from '../registration/registrar.js';
-import type { RegistrationParts } from '../registration/registration-parts.js';
 import { FrameKind, type Frame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { Queries } from './queries.js';
-import type { Streams } from '../streams/streams.js';
-import type { ReplicaOffers } from '../handoff/replica-offers.js';
-
-export interface FrameReceivers extends Pick<
-  RegistrationParts,
-  'stream' | 'peerRows' | 'orphans' | 'pendingRequests' | 'copies'
-> {
-  readonly saver: ReplicaSaver;
-  readonly recovery: ReplicaRecovery;
-  readonly membership: Membership;
-  readonly router: Router;
-  readonly groups: GroupFanOut;
-  readonly streams: Streams;
-  readonly tombstoneQuery: TombstoneQuery;
-  readonly coordinator: NameCoordinator;
-  readonly registrar: Registrar;
-  readonly groupChanges: GroupChanges;
-  readonly endings: Endings;
-  readonly outgoingMoves: OutgoingMoves;
-  readonly incomingMoves: IncomingMoves;
-  readonly conflicts: Conflicts;
-  readonly replicaOffers: ReplicaOffers;
-  readonly drain: Drain;
-  readonly queries: Queries;
-  /** Returns true for the peer's first log request on its current link. */
-  isFirstLogRequest(peer: NodeId): boolean;
-}
+import type { Assembly } from './assembly.interface.js';
 
 /** Passes a frame to its handler. Must be called in the order in which frames arrive on the link. */
-export function dispatch(to: FrameReceivers, from: NodeId, frame: Frame): void {
+export function dispatch(to: Assembly, from: NodeId, frame: Frame): void {
   switch (frame.kind) {
     case FrameKind.Ping:
       to.membership.onPing(from, frame);
@@ -65,11 +23,11 @@ export function dispatch(to: FrameReceivers, from: NodeId, frame: Frame): void {
     case FrameKind.StatusChange:
       return to.membership.onStatus(from, frame);
     case FrameKind.LogRequest:
-      return to.stream.logRequested(from, frame, to.isFirstLogRequest(from));
+      return to.logPublisher.logRequested(from, frame, to.awaitingFirstLogRequest.delete(from));
     case FrameKind.LogBatch:
       return to.peerRows.batchReceived(from, frame);
     case FrameKind.LogAck:
-      return to.stream.logAcknowledged(from, frame.seq);
+      return to.logPublisher.logAcknowledged(from, frame.seq);
     case FrameKind.Snapshot:
       return to.peerRows.snapshotReceived(from, frame);
     case FrameKind.QuorumView:
@@ -84,7 +42,7 @@ export function dispatch(to: FrameReceivers, from: NodeId, frame: Frame): void {
     case FrameKind.Orphans:
       return to.orphans.orphansReceived(from, frame);
     case FrameKind.Tombstones:
-      return to.endings.onTombstones(frame);
+      return to.stops.onTombstones(frame);
     case FrameKind.Register:
       return to.registrar.onRegister(from, frame);
     case FrameKind.Claim:
@@ -134,9 +92,9 @@ export function dispatch(to: FrameReceivers, from: NodeId, frame: Frame): void {
       to.replicaOffers.onStateOfferResult(from, frame);
       return to.conflicts.onStateOfferResult(from, frame);
     case FrameKind.SaveStates:
-      return to.copies.onSaveStates(from, frame);
+      return to.hostedReplicas.onSaveStates(from, frame);
     case FrameKind.StatesSaved:
-      return to.saver.onStatesSaved(from, frame);
+      return to.replicaSaver.onStatesSaved(from, frame);
     case FrameKind.FindStates:
       return to.recovery.onFindStates(from, frame);
     case FrameKind.FoundStates:

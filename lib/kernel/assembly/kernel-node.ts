@@ -2,7 +2,6 @@
 // that the services call.
 import { PROVIDER_TIMEOUT_MS } from '../../discovery/discovery-provider.interface.js';
 import { NotStartedError, OperationTimeoutError, ShuttingDownError } from '../../common/errors/index.js';
-import type { StoredWorkers } from '../durability/stored-workers.js';
 import type { ListQuery, WorkerPage } from './worker-list.js';
 import type { DrainReport } from '../handoff/drain-report.js';
 import { LastCallers } from '../handoff/last-callers.js';
@@ -14,7 +13,10 @@ import { ScopedRuntime } from '../../common/runtime/scoped-runtime.js';
 import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
-import { assemble, type Assembly } from './assembly.js';
+import { assemble } from './assembly.js';
+import type { Assembly } from './assembly.interface.js';
+import { transportHandler } from './listeners.js';
+import { KernelMonitor } from '../monitoring/kernel-monitor.js';
 import { DeploymentWarnings } from './deployment-warnings.js';
 import {
   EventLog,
@@ -25,20 +27,14 @@ import {
 import type { KernelOptions } from './kernel-options.js';
 import type { KernelParts } from './kernel-parts.js';
 import { interruptedCallError } from '../messaging/reply-codec.js';
-import type { OutgoingCall, WorkerStarter } from '../messaging/outgoing-call.js';
+import type { OutgoingCall, OutgoingCast } from '../messaging/outgoing-call.js';
 import type { Kernel, RegistryRow, RowFilter } from './kernel.interface.js';
-import { explain } from './explanation.js';
-import type { PlacementExplanation } from './placement-explanation.interface.js';
+import { explain } from '../monitoring/explanation.js';
+import type { PlacementExplanation } from '../monitoring/placement-explanation.interface.js';
 import { eachProvider, isolatedProvider } from './each-provider.js';
-import type { QueryHandler } from './queries.js';
-import { snapshotOf, toSwarmNode, pendingWorkOf } from './snapshot.js';
-import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
-import type { FoundNames, NameQuery } from '../tracker/name-search.js';
-import type { PendingReminders } from './pending-reminders.js';
-import { type StateText, stateTextOf } from './state-text.js';
-import { stateSizesOf, vitalsOf, workerVitalsOf } from './vitals.js';
-import type { SwarmVitals, WorkerVitals } from './vitals.interface.js';
-import type { MailboxLength } from '../workers/worker-host.interface.js';
+import { snapshotOf, toSwarmNode, pendingWorkOf } from '../monitoring/snapshot.js';
+import type { RegistryEvent, SwarmEvent, SwarmEventContent } from '../../common/events/index.js';
+import type { SwarmNode, SwarmSnapshot } from '../monitoring/swarm-snapshot.interface.js';
 import type { Envelope } from '../../protocol/envelope.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from '../streams/stream-observer.interface.js';
 
@@ -88,9 +84,10 @@ export class KernelNode implements Kernel {
   private closed = false;
   private readonly deploymentWarnings: DeploymentWarnings;
   private applicationTimer: Timer | undefined;
-  private handleQuery: QueryHandler = (topic) => {
-    throw new Error(`This node has no handler for the query "${topic}"`);
-  };
+  readonly monitor = new KernelMonitor(
+    () => this.listeningNode(),
+    (work) => this.interruptible(work),
+  );
 
   constructor(
     private readonly options: KernelOptions,
@@ -243,15 +240,8 @@ export class KernelNode implements Kernel {
     this.assembly?.streams.endSubscriptions();
   }
 
-  cast(
-    name: string,
-    pattern: string,
-    data: unknown,
-    refusal = this.sendRefusal(name),
-    starter?: WorkerStarter,
-    envelope?: Envelope,
-  ): void {
-    this.listeningNode().router.cast(name, pattern, data, refusal, starter, envelope);
+  cast(name: string, cast: OutgoingCast): void {
+    this.listeningNode().router.cast(name, cast, cast.refusal ?? this.sendRefusal(name));
   }
 
   joinGroup(group: string, name: string): Promise<void> {
@@ -343,7 +333,7 @@ export class KernelNode implements Kernel {
   }
 
   inspect(): SwarmSnapshot {
-    return snapshotOf(this.listeningNode(), this.events.counters, this.transport, this.parts.host);
+    return snapshotOf(this.listeningNode());
   }
 
   get leaving(): AbortSignal {
@@ -352,39 +342,6 @@ export class KernelNode implements Kernel {
 
   emit(event: SwarmEventContent): void {
     this.events.emit(event);
-  }
-
-  vitals(): SwarmVitals {
-    const { events, transport, parts, runtime, options } = this;
-    return vitalsOf(this.listeningNode(), runtime, options.cluster, events.counters, transport, parts.host);
-  }
-
-  workerVitals(name: string): WorkerVitals | undefined {
-    return workerVitalsOf(this.parts.host, this.runtime, name);
-  }
-
-  workerState(name: string): StateText {
-    return stateTextOf(() => this.parts.host.peekFields(name));
-  }
-
-  stateSizes(): ReadonlyMap<string, number> {
-    return stateSizesOf(this.listeningNode(), this.parts.host);
-  }
-
-  longestMailboxes(limit: number): MailboxLength[] {
-    return this.parts.host.longestMailboxes(limit);
-  }
-
-  mailboxAges(): ReadonlyMap<string, number> {
-    return this.parts.host.mailboxAges();
-  }
-
-  pendingReminders(): PendingReminders {
-    return this.listeningNode().pendingReminders;
-  }
-
-  storedWorkers(): StoredWorkers | undefined {
-    return this.listeningNode().storedWorkers;
   }
 
   /**
@@ -398,18 +355,6 @@ export class KernelNode implements Kernel {
   /** Returns the component that unregisters expired workers, or `undefined` without a store. Used by the test kit. */
   expiry(): Assembly['expiry'] {
     return this.listeningNode().expiry;
-  }
-
-  findNames(query: NameQuery): Promise<FoundNames> {
-    return this.interruptible(({ nameSearch }) => nameSearch.find(query));
-  }
-
-  ask(node: string, topic: string, data: unknown, timeoutMs: number): Promise<unknown> {
-    return this.interruptible(({ queries }) => queries.ask(node, topic, data, timeoutMs));
-  }
-
-  answerQueries(queryHandler: QueryHandler): void {
-    this.handleQuery = queryHandler;
   }
 
   onEvent(listener: (event: SwarmEvent) => void): () => void {
@@ -426,21 +371,17 @@ export class KernelNode implements Kernel {
     const { cluster, joinTimeoutMs } = this.options;
     this.listening = transport.open((bound) => {
       this.assembly = assemble(
-        this.options,
-        this.parts,
-        transport,
-        this.runtime,
+        { ...this.parts, options: this.options, runtime: this.runtime, events: this.events, transport },
         bound,
-        this.events,
         () => this.viewChanged(),
-        (topic, data) => this.handleQuery(topic, data),
+        (topic, data) => this.monitor.queryHandler(topic, data),
       );
-      return this.assembly.handler;
+      return transportHandler(this.assembly);
     });
     await this.listening;
     if (this.stopping) return;
     const assembly = this.listeningNode();
-    const { self, membership, viewWaiters } = assembly;
+    const { info: self, membership, viewWaiters } = assembly;
     const context = { cluster, self, secrets, changed: () => membership.discoverNow() };
     await eachProvider(this.runtime, this.parts, 'failed to start', (provider) =>
       provider.start?.({
@@ -501,9 +442,9 @@ export class KernelNode implements Kernel {
         workersGone: () => this.workersGone.resolve(),
         closing: () => (this.closed = true),
       });
-      assembly.stream.log.flush();
+      assembly.logPublisher.log.flush();
       membership.announce('left');
-      for (const operation of this.operations.items()) operation.interrupt(assembly.self.id);
+      for (const operation of this.operations.items()) operation.interrupt(assembly.self);
       assembly.streams.close();
       // If the drain has timed out, the application still ends its subscriptions when its servers close.
       if (!this.callers.areAwaited) this.endSubscriptions();
@@ -546,8 +487,8 @@ export class KernelNode implements Kernel {
     const { index, self, remainingWorkers } = this.assembly;
     if (!(remainingWorkers.isFinishing || remainingWorkers.haveStopped) || scopeStorage.getStore())
       return false;
-    const host = name === undefined ? self.id : index.get(name)?.node;
-    return host === undefined ? remainingWorkers.isLastHost : host === self.id;
+    const host = name === undefined ? self : index.get(name)?.node;
+    return host === undefined ? remainingWorkers.isLastHost : host === self;
   }
 
   private sendRefusal(name?: string): string | undefined {

@@ -1,19 +1,13 @@
 import type { RegistryEvent, SwarmEvent, SwarmEventContent } from '../../common/events/index.js';
-import type { OutgoingCall, WorkerStarter } from '../messaging/outgoing-call.js';
+import type { OutgoingCall, OutgoingCast } from '../messaging/outgoing-call.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
-import type { StoredWorkers } from '../durability/stored-workers.js';
 import type { ListQuery, WorkerPage } from './worker-list.js';
 import type { DrainReport } from '../handoff/drain-report.js';
-import type { PendingReminders } from './pending-reminders.js';
-import type { PlacementExplanation } from './placement-explanation.interface.js';
-import type { FoundNames, NameQuery } from '../tracker/name-search.js';
-import type { QueryHandler } from './queries.js';
-import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
-import type { StateText } from './state-text.js';
-import type { SwarmVitals, WorkerVitals } from './vitals.interface.js';
-import type { MailboxLength } from '../workers/worker-host.interface.js';
+import type { PlacementExplanation } from '../monitoring/placement-explanation.interface.js';
+import type { SwarmNode, SwarmSnapshot } from '../monitoring/swarm-snapshot.interface.js';
 import type { Envelope } from '../../protocol/envelope.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from '../streams/stream-observer.interface.js';
+import type { KernelMonitor } from '../monitoring/kernel-monitor.js';
 
 /** A registry row, as exposed to the services. */
 export interface RegistryRow {
@@ -102,18 +96,8 @@ export interface Kernel {
   /**
    * Sends a one-way message. Throws only if `data` is invalid or the node hasn't started (`NotStartedError`).
    * All other failures are reported as `message-dropped` events.
-   *
-   * @param refusal if set, the message is dropped with this reason
-   * @param starter starts the worker if it isn't running (see `OutgoingCall`)
    */
-  cast(
-    name: string,
-    pattern: string,
-    data: unknown,
-    refusal?: string,
-    starter?: WorkerStarter,
-    envelope?: Envelope,
-  ): void;
+  cast(name: string, cast: OutgoingCast): void;
 
   joinGroup(group: string, name: string): Promise<void>;
   leaveGroup(group: string, name: string): Promise<void>;
@@ -156,39 +140,7 @@ export interface Kernel {
   readonly leaving: AbortSignal;
   /** Emits an event on behalf of a layer above the kernel. */
   emit(event: SwarmEventContent): void;
-  /** Returns monitoring data. Available as soon as the node is listening, and during shutdown. */
-  vitals(): SwarmVitals;
-  /** Returns a worker's monitoring data, or `undefined` if it isn't running on this node. */
-  workerVitals(name: string): WorkerVitals | undefined;
-  /** Returns the state fields of a worker on this node as text for people to read. */
-  workerState(name: string): StateText;
-  /**
-   * Returns the average size of the saved state for each worker type, estimated from a sample of local
-   * workers.
-   */
-  stateSizes(): ReadonlyMap<string, number>;
-  /** Returns up to `limit` local workers with the most messages in their mailboxes, longest first. */
-  longestMailboxes(limit: number): MailboxLength[];
-  /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
-  mailboxAges(): ReadonlyMap<string, number>;
-  /** Returns an object that lists upcoming reminders. */
-  pendingReminders(): PendingReminders;
-  /** Returns an object that reads the store without waking workers, or `undefined` without a store. */
-  storedWorkers(): StoredWorkers | undefined;
-  /**
-   * Finds registered names by prefix, in sorted order, whether or not their workers are currently running.
-   */
-  findNames(query: NameQuery): Promise<FoundNames>;
-  /**
-   * Sends a query to a node, which may be this one, and resolves to its reply.
-   *
-   * @throws NodeUnavailableError if the node isn't connected or is too old to support queries
-   * @throws OperationTimeoutError if there is no reply within `timeoutMs`
-   * @throws any error from the node's query handler
-   */
-  ask(node: string, topic: string, data: unknown, timeoutMs: number): Promise<unknown>;
-  /** Sets the handler for incoming queries. Until it's set, every query fails. */
-  answerQueries(queryHandler: QueryHandler): void;
+  readonly monitor: KernelMonitor;
 
   /** Subscribes to events. Returns a function that unsubscribes. */
   onEvent(listener: (event: SwarmEvent) => void): () => void;

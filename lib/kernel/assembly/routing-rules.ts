@@ -6,12 +6,14 @@ import type { Placements } from '../distribution/placements.js';
 import type { PeerRows } from '../tracker/peer-rows.js';
 import type { Row } from '../tracker/row.js';
 
-export function routingRules(
-  members: Pick<Members, 'self' | 'get' | 'maxPayloadBytesOf'>,
-  peerRows: Pick<PeerRows, 'isReleasedByGone'>,
-  placements: Pick<Placements, 'ownerOf' | 'coordinatorOf'>,
-  transport: Pick<RelayTransport, 'viaOf'>,
-) {
+interface RoutingParts {
+  readonly members: Pick<Members, 'self' | 'get' | 'maxPayloadBytesOf'>;
+  readonly peerRows: Pick<PeerRows, 'isReleasedByGone'>;
+  readonly placements: Pick<Placements, 'ownerOf' | 'coordinatorOf'>;
+  readonly transport: Pick<RelayTransport, 'viaOf'>;
+}
+
+export function routingRules({ members, peerRows, placements, transport }: RoutingParts) {
   return {
     isMember: (node: NodeId): boolean => members.get(node) !== undefined,
     isReachable: (row: Row): boolean =>

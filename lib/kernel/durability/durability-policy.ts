@@ -7,7 +7,7 @@ export interface DurabilityPolicy {
   /** True if states of this type are persisted to the store. */
   readonly isStored: (type: string) => boolean;
   /** True if every worker of this type has state that is currently replicated to other nodes. */
-  readonly isBackedUp: (type: string) => boolean;
+  readonly isReplicated: (type: string) => boolean;
   /** True if this type has a quorum, and any state of its workers is saved to replicas. */
   readonly hasQuorumReplicas: (type: string) => boolean;
   /** True if a worker of this type saves any state it has, even if that's only a reminder. */
@@ -21,10 +21,10 @@ export function durabilityPolicy(
 ): DurabilityPolicy {
   const isStored = (type: string): boolean => hasStore && host.definition(type)?.isStored === true;
   const mayHaveReplicas = (type: string): boolean =>
-    !isStored(type) && host.definition(type)?.isBackedUp === true;
+    !isStored(type) && host.definition(type)?.isReplicated === true;
   return {
     isStored,
-    isBackedUp: (type) =>
+    isReplicated: (type) =>
       mayHaveReplicas(type) &&
       alwaysHasState(host.definition(type) ?? {}) &&
       quorumReplicas.countFor(type) !== 0,

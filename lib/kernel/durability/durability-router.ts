@@ -26,17 +26,17 @@ export interface DurabilityRouterParts {
   readonly rows: OwnRows;
   readonly index: RegistryIndex;
   readonly host: WorkerHost;
-  readonly saver: ReplicaSaver;
-  readonly copies: Pick<HostedReplicas, 'retain'>;
+  readonly replicaSaver: ReplicaSaver;
+  readonly hostedReplicas: Pick<HostedReplicas, 'retain'>;
   readonly recovery: ReplicaRecovery;
   readonly quorumReplicas: Pick<QuorumReplicas, 'countFor' | 'maySend'>;
-  readonly stored: StoreSaver | undefined;
-  readonly store: StoreConnection | undefined;
+  readonly storeSaver?: StoreSaver;
+  readonly storeConnection?: StoreConnection;
   readonly typeLogger: LoggerPerType;
   /** True if this type's state is persisted to the store. */
   isStored(type: string): boolean;
   /** True if every worker of this type has state that is replicated to other nodes. */
-  isBackedUp(type: string): boolean;
+  isReplicated(type: string): boolean;
   /** True if this type has a quorum, and any state of its workers is saved to replicas. */
   hasQuorumReplicas(type: string): boolean;
 }
@@ -51,17 +51,17 @@ export class DurabilityRouter {
    */
   start(spec: ActivationSpec, row: Row, origin: StartOrigin): Promise<void> | void {
     const { isRestart, previous } = origin;
-    const { host, recovery, stored, isStored, isBackedUp, hasQuorumReplicas } = this.parts;
+    const { host, recovery, storeSaver, isStored, isReplicated, hasQuorumReplicas } = this.parts;
     // If the row lists no in-sync nodes, any replica is left over from before a period without replication.
     if (hasQuorumReplicas(row.type))
       return row.replicaNodes.length > 0
         ? host.startLater(spec, (later) => recovery.startUnderQuorum(later, row))
         : host.start(spec);
-    const mayHaveReplicas = isRestart && (previous?.replicaNodes?.length || isBackedUp(row.type));
+    const mayHaveReplicas = isRestart && (previous?.replicaNodes?.length || isReplicated(row.type));
     const startFromReplica = (later: ActivationSpec): Promise<void> => recovery.start(later, row, previous);
-    if (stored && !spec.pinned && isStored(row.type)) {
+    if (storeSaver && !spec.pinned && isStored(row.type)) {
       const recover = mayHaveReplicas ? startFromReplica : (later: ActivationSpec) => host.start(later);
-      return host.startLater(spec, (later) => stored.start(later, row, origin, recover));
+      return host.startLater(spec, (later) => storeSaver.start(later, row, origin, recover));
     }
     return mayHaveReplicas ? host.startLater(spec, startFromReplica) : host.start(spec);
   }
@@ -74,12 +74,12 @@ export class DurabilityRouter {
    * be in the registry, for example if this node was fenced and the worker's next host has crashed.
    */
   replicaFieldsAfter(previous: WorkerRow, isCurrent = false): Pick<Row, 'replicaNodes' | 'lacksReplicas'> {
-    const { isBackedUp, isStored } = this.parts;
+    const { isReplicated, isStored } = this.parts;
     const { type, replicaNodes = [] } = previous;
     if (isStored(type)) return { replicaNodes: [], lacksReplicas: replicaNodes.length > 0 };
     if (this.ignoresReplicas(type)) return { replicaNodes: [], lacksReplicas: false };
     const nodes = (isCurrent ? undefined : this.newestRowOf(previous))?.replicaNodes ?? replicaNodes;
-    return { replicaNodes: nodes, lacksReplicas: nodes.length > 0 || isBackedUp(type) };
+    return { replicaNodes: nodes, lacksReplicas: nodes.length > 0 || isReplicated(type) };
   }
 
   /**
@@ -113,20 +113,20 @@ export class DurabilityRouter {
 
   /** See `ReplicaSaver.resume`. */
   resumeSaving(name: string): void {
-    this.parts.saver.resume(name);
+    this.parts.replicaSaver.resume(name);
   }
 
   /** Makes a replica the state from which a stopped local worker restarts. */
   retain({ name, registration }: Row, replica: FoundReplica): void {
-    this.parts.copies.retain(name, { ...replica, registration });
+    this.parts.hostedReplicas.retain(name, { ...replica, registration });
   }
 
   /** Called when a worker has a new revision to save. */
   stateChanged(name: string, state: SavedStateSource): void {
     const row = this.parts.rows.get(name);
     if (row && state.bytes.length >= LARGE_STATE_BYTES) this.warnAboutSize(row, state);
-    if (row && this.parts.isStored(row.type)) this.parts.stored?.stateChanged(row, state);
-    else this.parts.saver.stateChanged(name, state);
+    if (row && this.parts.isStored(row.type)) this.parts.storeSaver?.stateChanged(row, state);
+    else this.parts.replicaSaver.stateChanged(name, state);
   }
 
   /**
@@ -146,8 +146,8 @@ export class DurabilityRouter {
 
   /** Returns the database's error if a stored worker is waiting for the store, and the store is failing. */
   storeFailureOf(name: string): string | undefined {
-    const { rows, host, store, isStored } = this.parts;
-    const failure = store?.failureOf(name);
+    const { rows, host, storeConnection, isStored } = this.parts;
+    const failure = storeConnection?.failureOf(name);
     if (failure === undefined) return undefined;
     const row = rows.get(name);
     return row && isStored(row.type) && host.stateOf(name)?.isSaved !== true ? failure : undefined;
@@ -158,23 +158,23 @@ export class DurabilityRouter {
    * there's nothing to remove.
    */
   withdraw(row: Row): Promise<void> | undefined {
-    return this.parts.stored?.withdraw(row);
+    return this.parts.storeSaver?.withdraw(row);
   }
 
   /** See `StoreSaver.verify`. */
   async verifySaved(name: string): Promise<void> {
-    await this.parts.stored?.verify(name);
+    await this.parts.storeSaver?.verify(name);
   }
 
   /** True if a worker's groups in the store differ from those in the registry. */
   lacksGroups(name: string): boolean {
-    return this.parts.stored?.lacksGroups(name) === true;
+    return this.parts.storeSaver?.lacksGroups(name) === true;
   }
 
   /** Called when an activation stops. `endsRegistration` is true if the worker won't be started again. */
   stateEnded(name: string, endsRegistration: boolean): void {
-    this.parts.saver.stateEnded(name, endsRegistration);
-    this.parts.stored?.stateEnded(name);
+    this.parts.replicaSaver.stateEnded(name, endsRegistration);
+    this.parts.storeSaver?.stateEnded(name);
   }
 
   /**
@@ -183,10 +183,11 @@ export class DurabilityRouter {
    * failing, the target has to check this node's claim instead, which older releases don't do.
    */
   whenMovable({ name, type }: Row, protocol: number, done: (isMovable: boolean) => void): void {
-    const { stored, isStored } = this.parts;
-    if (!stored || !isStored(type)) return done(true);
-    const canBeChecked = (): boolean => protocolHas(protocol, 'MovedState.unsaved') && stored.hasClaim(name);
-    return stored.awaitSave(name, (isSaved) => done(isSaved || canBeChecked()));
+    const { storeSaver, isStored } = this.parts;
+    if (!storeSaver || !isStored(type)) return done(true);
+    const canBeChecked = (): boolean =>
+      protocolHas(protocol, 'MovedState.unsaved') && storeSaver.hasClaim(name);
+    return storeSaver.awaitSave(name, (isSaved) => done(isSaved || canBeChecked()));
   }
 
   /**
@@ -195,15 +196,15 @@ export class DurabilityRouter {
    * @param storedBy the source of the worker's move, if that node persisted the worker's state
    */
   workerRuns(row: Row, hasMoved = false, storedBy?: NodeId): void {
-    const { host, stored, saver, isStored, hasQuorumReplicas } = this.parts;
+    const { host, storeSaver, replicaSaver, isStored, hasQuorumReplicas } = this.parts;
     const state = host.stateOf(row.name);
     // An older release doesn't number a quorum worker's revisions, so a state that it sent looks like an
     // initial one, and would have no replicas until the worker's next message.
     if (hasMoved && state?.revision === 0 && hasQuorumReplicas(row.type)) return state.renew();
-    if (!isStored(row.type)) return saver.workerRuns(row);
+    if (!isStored(row.type)) return replicaSaver.workerRuns(row);
     // Save any groups that `onWorkerStart` joined.
-    if (stored?.lacksGroups(row.name)) state?.renew();
-    else if (state && !state.isSaved) stored?.stateChanged(row, state, storedBy);
+    if (storeSaver?.lacksGroups(row.name)) state?.renew();
+    else if (state && !state.isSaved) storeSaver?.stateChanged(row, state, storedBy);
     return undefined;
   }
 
@@ -225,7 +226,7 @@ export class DurabilityRouter {
    */
   outrankOthers(row: Row, done: () => void = () => undefined, fence = row.fence): void {
     const { name, type } = row;
-    if (!this.parts.isStored(type)) return this.parts.saver.outrankReplicas(name, fence, done);
+    if (!this.parts.isStored(type)) return this.parts.replicaSaver.outrankReplicas(name, fence, done);
     const state = this.parts.host.stateOf(name);
     state?.renew();
     return state ? state.whenSaved(done) : done();

@@ -6,14 +6,14 @@ import { type Fencing, hasJoined, type Leases } from '../cluster/quorum/index.js
 import type { Placements } from '../distribution/placements.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { replicatesUnderQuorum } from '../../protocol/versions.js';
-import type { OwnStream } from '../tracker/own-stream.js';
+import type { LogPublisher } from '../tracker/log-publisher.js';
 
 export interface QuorumReplicasParts {
   readonly members: Pick<Members, 'self'>;
   readonly fencing: Pick<Fencing, 'seatsOf'>;
   readonly leases: Pick<Leases, 'isHeld'>;
   readonly placements: Pick<Placements, 'eligible'>;
-  readonly stream: Pick<OwnStream, 'whenAcknowledged'>;
+  readonly logPublisher: Pick<LogPublisher, 'whenAcknowledged'>;
   /** The quorum size of each worker type that has one. */
   readonly quorums: ReadonlyMap<string, number>;
 }
@@ -56,11 +56,11 @@ export class QuorumReplicas {
    * function that cancels the wait.
    */
   whenQuorumHasRows(type: string, done: () => void): () => void {
-    const { stream, quorums } = this.parts;
+    const { logPublisher, quorums } = this.parts;
     const count = (quorums.get(type) ?? 1) - 1;
     const isVoter = (peer: NodeId): boolean =>
       this.seatedPeers(type).some((member) => member.info.id === peer && hasJoined(member));
-    return stream.whenAcknowledged(count, undefined, done, count, isVoter);
+    return logPublisher.whenAcknowledged(count, undefined, done, count, isVoter);
   }
 
   private seatedPeers(type: string): readonly Member[] {

@@ -20,7 +20,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { takesFields } from '../../protocol/versions.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { OwnRows } from '../tracker/own-rows.js';
-import type { OwnStream } from '../tracker/own-stream.js';
+import type { LogPublisher } from '../tracker/log-publisher.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
 import type { SavedStateSource } from '../workers/state/durable-state.js';
@@ -94,7 +94,7 @@ export interface ReplicaSaverParts {
   readonly transport: Transport;
   readonly members: Members;
   readonly rows: OwnRows;
-  readonly stream: OwnStream;
+  readonly logPublisher: LogPublisher;
   readonly host: WorkerHost;
   readonly logger: KernelLogger;
   /** Sends states only as fast as the links accept them. */
@@ -458,7 +458,7 @@ export class ReplicaSaver {
       if (states.length === 0) continue;
       const id = ++this.lastId;
       this.sent.set(id, { node, states: sent });
-      yield { kind: FrameKind.SaveStates, id, seq: this.parts.stream.log.seq, states };
+      yield { kind: FrameKind.SaveStates, id, seq: this.parts.logPublisher.log.seq, states };
     }
   }
 

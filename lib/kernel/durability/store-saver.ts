@@ -117,7 +117,7 @@ export class StoreSaver {
 
   constructor(
     private readonly parts: StoreSaverParts,
-    private readonly store: StoreConnection,
+    private readonly storeConnection: StoreConnection,
     private readonly names: StoredNames,
   ) {}
 
@@ -224,7 +224,7 @@ export class StoreSaver {
   awaitSave(name: string, done: (isSaved: boolean) => void): void {
     const stored = this.states.get(name);
     if (!stored?.state || stored.state.isSaved) return done(true);
-    if (this.store.failureOf(name) !== undefined) return done(false);
+    if (this.storeConnection.failureOf(name) !== undefined) return done(false);
     const finish = (isSaved: boolean): void => {
       if (stored.onFailure !== onFailure) return;
       stored.onFailure = undefined;
@@ -254,7 +254,7 @@ export class StoreSaver {
     if (!stored || stored.savedRevision === 0) return;
     const { savedRevision } = stored;
     await this.names.ifAvailable(name, async () => {
-      const found = await this.store.searches.add({ name });
+      const found = await this.storeConnection.searches.add({ name });
       const isIntact =
         found?.registration === rows.get(name)?.registration && (found?.revision ?? 0) >= savedRevision;
       if (!isIntact && this.states.get(name) === stored) host.stateOf(name)?.renew();
@@ -274,7 +274,7 @@ export class StoreSaver {
 
   /** Saves the latest revision until the store is up to date. Retries with exponential backoff. */
   private async save(stored: StoredState, state: SavedStateSource): Promise<void> {
-    const { store } = this;
+    const { storeConnection } = this;
     const { name } = stored;
     let failures = 0;
     stored.isSaving = true;
@@ -286,16 +286,16 @@ export class StoreSaver {
         await (stored.claim === undefined
           ? this.claimMoved(stored, state)
           : this.write(stored, stored.claim, state));
-        if (failures > 0) store.unsaved--;
+        if (failures > 0) storeConnection.unsaved--;
         failures = 0;
       } catch (error) {
-        if (failures === 0) store.unsaved++;
+        if (failures === 0) storeConnection.unsaved++;
         if (this.isCurrent(stored, state)) this.saveFailed(stored, error, failures === 0);
         if (this.isCurrent(stored, state)) stored.onFailure?.();
-        await store.backOff(failures++);
+        await storeConnection.backOff(failures++);
       }
     }
-    if (failures > 0) store.unsaved--;
+    if (failures > 0) storeConnection.unsaved--;
     stored.isSaving = false;
   }
 
@@ -309,7 +309,7 @@ export class StoreSaver {
       );
       state?.reject();
       stateRejected(row, error);
-    } else if (isFirst && this.store.outage === undefined) {
+    } else if (isFirst && this.storeConnection.outage === undefined) {
       // An outage is logged once for all workers.
       logger.warn(`${messageOf(error)}. Calls to this worker wait while the save is retried`);
     }
@@ -321,7 +321,7 @@ export class StoreSaver {
     const { revision } = state;
     const groups = rows.get(name)?.groups;
     const request = { name, fence: claim, node: self, revision, state: bytesOf(state.bytes) };
-    const result = await this.store.saves.add(
+    const result = await this.storeConnection.saves.add(
       stored.savedGroups === groups ? request : withProperties(request, { groups }),
     );
     if (!this.isCurrent(stored, state)) return;
@@ -379,7 +379,7 @@ export class StoreSaver {
     // Never override the claim of a third activation, which may have acknowledged changes. Comparing revisions
     // isn't enough, because it and a stale source both count up from the same one.
     const claim = { name, fence, node: this.parts.self, registration, insert, ifNode: stored.source };
-    const result = await this.store.claims.add(claim);
+    const result = await this.storeConnection.claims.add(claim);
     if (!this.isCurrent(stored, state)) return undefined;
     if (!result.isDone || result.worker.revision > (stored.claimedRevision ?? state.foundRevision))
       return this.refused(stored, result.worker);

@@ -42,7 +42,7 @@ export class StoredNames {
 
   constructor(
     private readonly parts: StoredNamesParts,
-    private readonly store: StoreConnection,
+    private readonly storeConnection: StoreConnection,
   ) {}
 
   /**
@@ -54,7 +54,7 @@ export class StoredNames {
     const { runtime, tombstones } = this.parts;
     if (runtime.now() - (this.unknownNames.get(name) ?? -Infinity) < UNKNOWN_FOR_MS) return undefined;
     const askedAt = runtime.now();
-    const found = await this.store.searches.add({ name }).catch(unknownName(name));
+    const found = await this.storeConnection.searches.add({ name }).catch(unknownName(name));
     if (!found) keepLatest(this.unknownNames, name, askedAt, MAX_UNKNOWN_NAMES);
     if (!found || !tombstones.has(found.registration)) return found;
     await this.discard(found);
@@ -74,7 +74,7 @@ export class StoredNames {
    */
   async claim(request: Omit<ClaimRequest, 'fence' | 'node'>, fence: number): Promise<Claimed> {
     const { self, clock, members } = this.parts;
-    const { claims } = this.store;
+    const { claims } = this.storeConnection;
     const result = await claims.add(withProperties(request, { fence, node: self }));
     const { isDone, worker } = result;
     const { registration = worker?.registration } = request;
@@ -92,7 +92,7 @@ export class StoredNames {
    * @throws NoNodeAvailableError if the store is unavailable
    */
   async removeAsleep({ name, fence, node }: StoredWorker): Promise<boolean> {
-    return (await this.store.removals.add({ name, fence, node }).catch(unknownName(name))).isDone;
+    return (await this.storeConnection.removals.add({ name, fence, node }).catch(unknownName(name))).isDone;
   }
 
   /**
@@ -114,7 +114,7 @@ export class StoredNames {
    */
   async remove({ name, registration, fence }: Row): Promise<void> {
     const { self, members, logger } = this.parts;
-    const { searches, removals } = this.store;
+    const { searches, removals } = this.storeConnection;
     for (let failures = 0; ; failures++) {
       try {
         const found = await searches.add({ name });
@@ -130,8 +130,9 @@ export class StoredNames {
             `The store kept the row of "${name}", although its registration has ended. Does a trigger prevent deletes?`,
           );
       } catch (error) {
-        if (failures === 0 && this.store.outage === undefined) logger.warn(`${messageOf(error)}. Retrying`);
-        await this.store.backOff(failures);
+        if (failures === 0 && this.storeConnection.outage === undefined)
+          logger.warn(`${messageOf(error)}. Retrying`);
+        await this.storeConnection.backOff(failures);
       }
     }
   }
@@ -142,7 +143,7 @@ export class StoredNames {
    */
   async removeLeftover({ name, type, fence }: Row): Promise<void> {
     await this.ifAvailable(name, async () => {
-      const found = await this.store.searches.add({ name });
+      const found = await this.storeConnection.searches.add({ name });
       if (found?.type === type && found.fence < fence) await this.removeAsleep(found);
     });
   }
@@ -153,7 +154,7 @@ export class StoredNames {
    */
   async ifAvailable<T>(name: string, step: () => Promise<T>): Promise<T | undefined> {
     const { runtime, logger } = this.parts;
-    if (this.store.outage !== undefined) return undefined;
+    if (this.storeConnection.outage !== undefined) return undefined;
     try {
       return await withTimeout(runtime, OPTIONAL_WAIT_MS, `no reply within ${OPTIONAL_WAIT_MS} ms`, step);
     } catch (error) {

@@ -93,7 +93,7 @@ export class Conflicts {
       ([name]) => name.length + 16,
       (results) => ({ kind: FrameKind.StateOfferResult, results }),
       // If the winner has stepped down, the loser then sees that along with the reply.
-      () => parts.stream.log.flush(),
+      () => parts.logPublisher.log.flush(),
     );
   }
 
@@ -176,7 +176,7 @@ export class Conflicts {
     const isContested = isWaiting || rivals.some((row) => this.isRival(row));
     // Force a save, so that the store decides which activation may write.
     if (isContested && own?.isRunning && !this.contested.has(name) && this.parts.isStored(own.type))
-      this.parts.states.outrankOthers(own);
+      this.parts.durability.outrankOthers(own);
     if (isContested) this.contested.add(name);
     else if (this.contested.delete(name) && own) {
       // The losers had newer fencing tokens, and nodes that saw those tokens would reject this worker's
@@ -205,14 +205,14 @@ export class Conflicts {
 
   /** Gives a running worker a new fencing token without restarting it, unless it has to wait for a lease. */
   private renewFence(own: Row): Row {
-    const { rows, clock, host, states } = this.parts;
-    if (!states.mayOutrank(own.type)) {
+    const { rows, clock, host, durability } = this.parts;
+    if (!durability.mayOutrank(own.type)) {
       this.awaitingLease.add(own.name);
       return own;
     }
     const renewed = rows.replace(own, { ...rowContentOf(own), fence: clock.next() });
     host.resume(own.name, renewed.fence);
-    states.outrankOthers(renewed);
+    durability.outrankOthers(renewed);
     return renewed;
   }
 
@@ -248,7 +248,7 @@ export class Conflicts {
   }
 
   private async yieldToWinner(name: string): Promise<void> {
-    const { rows, host, emit, history, trace, endings, orphans } = this.parts;
+    const { rows, host, emit, history, trace, stops, orphans } = this.parts;
     const row = rows.get(name);
     if (!row?.occupiesName || !this.winnerOver(row)) return;
     this.parts.cancelMove(row);
@@ -285,7 +285,7 @@ export class Conflicts {
       if (row.status === RowStatus.running && !isPacked) continue;
       this.discardState(row, winner, given !== null);
       orphans.yieldedTo(winner);
-      endings.yieldName(row);
+      stops.yieldName(row);
       emit({ type: 'conflict-resolved', name, winner: winner.node, loser: row.node });
       history.note(name, `yielded to the activation on ${winner.node}`);
       trace(
@@ -314,11 +314,11 @@ export class Conflicts {
    * merged nor compared them.
    */
   private discardState(row: Row, winner: Row, wasOffered: boolean): void {
-    const { host, states, membership, emit } = this.parts;
+    const { host, durability, membership, emit } = this.parts;
     const { name, type } = row;
-    if (!row.isRunning || !states.mayDiverge(row)) return;
+    if (!row.isRunning || !durability.mayDiverge(row)) return;
     const state = host.stateOf(name);
-    const isDiscarded = states.pausesSaving(row);
+    const isDiscarded = durability.pausesSaving(row);
     if (isDiscarded && !state?.isSaved) state?.reject();
     const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
     if (state?.lineage?.saved.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
@@ -330,13 +330,13 @@ export class Conflicts {
    * there is one, and the state fields if they're replicated or there is none. Returns an empty object if there is no state to offer.
    */
   private async packState(row: Row): Promise<PackedState> {
-    const { rows, host, handoff, logger, membership, states } = this.parts;
+    const { rows, host, handoff, logger, membership, durability } = this.parts;
     const { name, type } = row;
     // Without a lease, the worker may already have a successor, which must not receive this stale state.
     if (row.isPinned || !membership.leases.isHeld(type)) return {};
     try {
       // The worker is already waiting, and a pause would wait in turn for changes that aren't being saved.
-      if (states.pausesSaving(row)) return { ...host.packFields(name, true) };
+      if (durability.pausesSaving(row)) return { ...host.packFields(name, true) };
       await host.pause(name, handoff.timeoutMs);
       // The winner continues from the state in the store. Only a worker with no stored fields has anything to
       // offer.
@@ -426,14 +426,14 @@ export class Conflicts {
 
   /** Resolves to true if the local winner stays, and the loser can stop. */
   private async consider(from: NodeId, [name, winnerFence, loserFence, bytes]: Offer): Promise<boolean> {
-    const { rows, peerRows, states, membership } = this.parts;
+    const { rows, peerRows, durability, membership } = this.parts;
     const row = rows.get(name);
     if (row?.fence !== winnerFence || !row.occupiesName || this.winnerOver(row)) return false;
     if (this.moves.has(name) || this.yielding.has(name) || (bytes.length > 0 && !row.isRunning)) return false;
     const state = bytes.length > 0 ? splitState(bytes) : undefined;
     const rival = peerRows.tableOf(from)?.get(name);
     const loser = { registration: rival?.registration ?? row.registration, fence: loserFence };
-    if (!states.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
+    if (!durability.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
     // A stalled node may not know all of its rivals yet.
     if (!row.isRunning || rival?.fence !== loserFence || membership.stall.isStalled) return false;
     // The loser's replicas are retained only for as long as it has a row.

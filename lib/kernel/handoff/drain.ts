@@ -32,14 +32,14 @@ export interface DrainParts extends Pick<
   | 'placements'
   | 'index'
   | 'rows'
-  | 'stream'
+  | 'logPublisher'
   | 'host'
-  | 'copies'
+  | 'hostedReplicas'
   | 'logger'
   | 'idleWaiters'
   | 'emit'
   | 'trace'
-  | 'endings'
+  | 'stops'
   | 'sender'
   | 'handoff'
 > {
@@ -148,10 +148,10 @@ export class Drain {
    * remain to take them over.
    */
   private areReplicasNeeded(): boolean {
-    const { copies, membership, rows, index, placements } = this.parts;
+    const { hostedReplicas, membership, rows, index, placements } = this.parts;
     const isLeftBehind = (name: string): boolean => {
       const row = rows.get(name);
-      return row !== undefined && copies.find(name, row.registration)?.owner === row.node;
+      return row !== undefined && hostedReplicas.find(name, row.registration)?.owner === row.node;
     };
     const lacksQuorum = (name: string): boolean => {
       const type = index.get(name)?.type;
@@ -159,7 +159,7 @@ export class Drain {
     };
     // If every node is leaving, no worker will restart.
     if (!membership.members.ring().some(({ info }) => info.hosting)) return false;
-    for (const name of copies.names()) if (!isLeftBehind(name) && !lacksQuorum(name)) return true;
+    for (const name of hostedReplicas.names()) if (!isLeftBehind(name) && !lacksQuorum(name)) return true;
     return false;
   }
 
@@ -194,7 +194,7 @@ export class Drain {
   /** Stops the remaining workers, giving them until `deadline` to finish their last handler and run `die`. */
   private async stopRemaining(deadline: number): Promise<void> {
     let done = false;
-    void this.parts.endings.stopAllWorkers().then(() => {
+    void this.parts.stops.stopAllWorkers().then(() => {
       done = true;
       this.parts.idleWaiters.recheck();
     });
@@ -216,9 +216,9 @@ export class Drain {
    * a reply.
    */
   private async leaveGracefully(deadline: number): Promise<void> {
-    const { stream, membership, sender, idleWaiters, runtime } = this.parts;
+    const { logPublisher, membership, sender, idleWaiters, runtime } = this.parts;
     let isReplicated = false;
-    const cancelWait = stream.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
+    const cancelWait = logPublisher.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
       isReplicated = true;
       idleWaiters.recheck();
     });

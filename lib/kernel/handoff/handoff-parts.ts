@@ -1,5 +1,5 @@
-import type { Replication } from '../registration/replication.js';
-import type { Endings } from '../registration/endings.js';
+import type { RowAcks } from '../registration/row-acks.js';
+import type { WorkerStops } from '../registration/worker-stops.js';
 import type { ProcessCrashes } from '../registration/process-crashes.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { Supervisor } from '../registration/supervisor.js';
@@ -7,13 +7,13 @@ import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { ReplicaRecovery } from '../durability/replica-recovery.js';
-import type { Starts } from '../registration/starts.js';
+import type { WorkerStarts } from '../registration/worker-starts.js';
 
 /** The dependencies shared by the handoff classes. */
 export interface HandoffParts extends RegistrationParts {
-  readonly replication: Replication;
-  readonly starts: Starts;
-  readonly endings: Endings;
+  readonly rowAcks: RowAcks;
+  readonly starts: WorkerStarts;
+  readonly stops: WorkerStops;
   readonly recovery: ReplicaRecovery;
   readonly supervisor: Supervisor;
   readonly crashes: ProcessCrashes;

@@ -65,14 +65,14 @@ type IncomingMovesParts = Pick<
   | 'placements'
   | 'index'
   | 'rows'
-  | 'stream'
+  | 'logPublisher'
   | 'peerRows'
   | 'orphans'
   | 'tombstones'
   | 'host'
-  | 'states'
+  | 'durability'
   | 'starts'
-  | 'replication'
+  | 'rowAcks'
   | 'sender'
   | 'history'
   | 'idleWaiters'
@@ -103,7 +103,7 @@ export class IncomingMoves {
       ([name, , , reason]) => name.length + reason.length + 16,
       (results) => ({ kind: FrameKind.MovePrepared, results }),
       // The new row must reach the source before the reply does.
-      () => parts.stream.log.flush(),
+      () => parts.logPublisher.log.flush(),
     );
     this.decisionRequests = new FrameBatches(
       runtime,
@@ -197,7 +197,7 @@ export class IncomingMoves {
   }
 
   private prepare(from: NodeId, [content, state]: MovedWorker, timeoutMs: number): void {
-    const { rows, membership, placements, self, runtime, host, states } = this.parts;
+    const { rows, membership, placements, self, runtime, host, durability } = this.parts;
     const { name, type, args, fence, replicaNodes = [] } = content;
     const sender = membership.members.get(from)?.info;
     // The source went down while its frame was being processed in time slices.
@@ -210,9 +210,9 @@ export class IncomingMoves {
     const owner = placements.ownerOf(name, type);
     const refusal = this.whyRefused(content, from, owner);
     if (refusal !== undefined) return this.results.add(from, [name, fence, 'refused', refusal, 0]);
-    const replicaFields = states.replicaFieldsAfter(content, state !== null);
+    const replicaFields = durability.replicaFieldsAfter(content, state !== null);
     const brought = splitState(state);
-    const origin = { isRestart: true, previous: states.newestRowOf(content) ?? content };
+    const origin = { isRestart: true, previous: durability.newestRowOf(content) ?? content };
     const move: IncomingMove = {
       row: rows.track({
         ...content,
@@ -238,7 +238,7 @@ export class IncomingMoves {
     const mayLackRecords = !protocolHas(membership.members.get(from)?.protocol ?? 0, 'Call.attempt');
     const activation = { name, type, args, fence, ...brought, isMove: true, mayLackRecords };
     // No state was transferred, so start the worker as a restart would, from its replicas or the store.
-    const starting = state === null ? states.start(activation, move.row, origin) : host.start(activation);
+    const starting = state === null ? durability.start(activation, move.row, origin) : host.start(activation);
     if (starting) this.awaitStart(starting, move, deadline);
     else this.workerReady(move, deadline);
     return undefined;
@@ -327,7 +327,7 @@ export class IncomingMoves {
   private async reportWhenReplicated(move: IncomingMove, deadline: number): Promise<void> {
     const { row, source } = move;
     try {
-      await this.parts.replication.acknowledged(row, deadline, source);
+      await this.parts.rowAcks.acknowledged(row, deadline, source);
       if (this.moveOf(row.name) === move) this.reportReady(move);
     } catch (error) {
       // Don't abort if the source is down. It can't release the worker, and its orphan is the only other row.
@@ -395,7 +395,7 @@ export class IncomingMoves {
   }
 
   private activate(move: IncomingMove, isCommitted: boolean): void {
-    const { rows, host, clock, states, emit, trace, history, rowSettled, idleWaiters } = this.parts;
+    const { rows, host, clock, durability, emit, trace, history, rowSettled, idleWaiters } = this.parts;
     const { source } = move;
     let { row } = move;
     this.remove(move);
@@ -407,7 +407,7 @@ export class IncomingMoves {
       row = rows.replace(row, { ...rowContentOf(row), status: RowStatus.running, fence: clock.next() });
     }
     host.resume(row.name, row.fence);
-    states.workerRuns(row, true, move.wasStored ? source : undefined);
+    durability.workerRuns(row, true, move.wasStored ? source : undefined);
     emit({ type: 'worker-started', name: row.name, workerType: row.type, fence: row.fence });
     history.note(row.name, `moved here from ${source}`);
     trace(() => `"${row.name}" moved here from ${source} with fencing token ${row.fence}`);

@@ -117,7 +117,7 @@ type OutgoingMovesParts = RequestParts &
     | 'rows'
     | 'peerRows'
     | 'host'
-    | 'states'
+    | 'durability'
     | 'logger'
     | 'history'
     | 'idleWaiters'
@@ -154,7 +154,7 @@ export class OutgoingMoves {
       sender,
       ([name, , , groups]) => name.length + wireBytes(null, groups),
       (decisions) => ({ kind: FrameKind.MoveDecision, decisions }),
-      () => parts.stream.log.flush(),
+      () => parts.logPublisher.log.flush(),
     );
   }
 
@@ -370,8 +370,8 @@ export class OutgoingMoves {
   }
 
   private prepareWhenSaved(move: Move, state: Uint8Array): void {
-    const { states, membership } = this.parts;
-    states.whenMovable(move.row, membership.members.get(move.to)?.protocol ?? 0, (isMovable) => {
+    const { durability, membership } = this.parts;
+    durability.whenMovable(move.row, membership.members.get(move.to)?.protocol ?? 0, (isMovable) => {
       if (!this.isOpen(move)) return;
       if (isMovable) this.prepare(move, state);
       else this.abort(move, { kind: 'refused', reason: "its state couldn't be saved to the store" });
@@ -379,7 +379,7 @@ export class OutgoingMoves {
   }
 
   private prepare(move: Move, state: Uint8Array | null): void {
-    const { clock, runtime, handoff, rows, membership, states } = this.parts;
+    const { clock, runtime, handoff, rows, membership, durability } = this.parts;
     const { row, to } = move;
     if (!rows.has(row)) {
       this.remove(move);
@@ -389,9 +389,9 @@ export class OutgoingMoves {
       return this.abort(move, { kind: 'refused', reason: `there is no link to ${to}` });
     }
     move.fence = clock.next();
-    if (states.mayDiverge(row)) move.fenceAfterAbort = clock.next();
+    if (durability.mayDiverge(row)) move.fenceAfterAbort = clock.next();
     move.groups = row.groups;
-    const replicaNodes = states.ignoresReplicas(row.type) ? [] : row.replicaNodes;
+    const replicaNodes = durability.ignoresReplicas(row.type) ? [] : row.replicaNodes;
     const arriving = { ...rowContentOf(row), replicaNodes, fence: move.fence, status: RowStatus.prepared };
     this.moveBatches.add(to, [arriving, state]);
     // Half of this time is for starting the worker on the target, and half is for the transfer.

@@ -25,7 +25,7 @@ export type StateFate = 'safe' | 'replicated' | 'unsaved' | 'lost';
 
 export interface RemainingWorkersParts extends Pick<
   HandoffParts,
-  'runtime' | 'membership' | 'host' | 'states' | 'idleWaiters' | 'isStored' | 'typeLogger'
+  'runtime' | 'membership' | 'host' | 'durability' | 'idleWaiters' | 'isStored' | 'typeLogger'
 > {
   /** True if messages are waiting for their worker, or workers are starting. */
   hasQueuedWork(): boolean;
@@ -103,7 +103,7 @@ export class RemainingWorkers {
   }
 
   private async saveOne({ name, type, isRunning }: Row, deadline: number): Promise<void> {
-    const { host, states, runtime, typeLogger } = this.parts;
+    const { host, durability, runtime, typeLogger } = this.parts;
     // A worker counts as idle once its handlers have returned and their changes are saved.
     const whenIdle = (): boolean | Promise<boolean> =>
       host.pause(name, Math.max(0, deadline - runtime.now()));
@@ -113,7 +113,7 @@ export class RemainingWorkers {
     } catch (error) {
       typeLogger.warn(type, `${type} "${name}" is stopping without its latest changes: ${messageOf(error)}`);
     }
-    if (host.stateOf(name)?.isSaved) await states.verifySaved(name);
+    if (host.stateOf(name)?.isSaved) await durability.verifySaved(name);
     await whenIdle();
   }
 }

@@ -34,8 +34,8 @@ type ReplicaOffersParts = Pick<
   | 'membership'
   | 'rows'
   | 'tombstones'
-  | 'states'
-  | 'copies'
+  | 'durability'
+  | 'hostedReplicas'
   | 'sender'
   | 'stateSender'
 >;
@@ -98,13 +98,13 @@ export class ReplicaOffers {
   }
 
   private settle(from: NodeId, name: string, fence: number, isTaken: boolean): void {
-    const { copies, runtime } = this.parts;
+    const { hostedReplicas, runtime } = this.parts;
     const offer = this.offers.get(name);
     if (offer?.to !== from || offer.replica.fence !== fence || !offer.isSent) return;
     offer.isSent = false;
     const recheck = (): void => {
       this.offers.delete(name);
-      copies.rowChanged(name);
+      hostedReplicas.rowChanged(name);
     };
     if (!isTaken) return void runtime.after(RETRY_MS, recheck);
     offer.replica.seenBy = from;
@@ -113,10 +113,10 @@ export class ReplicaOffers {
 
   /** Resolves to true if the replica is no longer needed. */
   private async take([name, registration, fence, revision, state]: SavedState): Promise<boolean> {
-    const { rows, tombstones, states, membership } = this.parts;
+    const { rows, tombstones, durability, membership } = this.parts;
     const row = rows.get(name);
     if (!row?.isRunning || membership.stall.isStalled || this.isContested(name)) return false;
-    if (tombstones.has(registration) || !states.mayDiverge(row)) return true;
+    if (tombstones.has(registration) || !durability.mayDiverge(row)) return true;
     return this.rivalStates.takeReplica(row, { fence, revision, state }, registration);
   }
 }

@@ -27,9 +27,9 @@ type RivalStatesParts = Pick<
   | 'rows'
   | 'tombstones'
   | 'host'
-  | 'states'
+  | 'durability'
   | 'recovery'
-  | 'endings'
+  | 'stops'
   | 'logger'
   | 'history'
   | 'emit'
@@ -81,7 +81,7 @@ export class RivalStates {
 
   /** Like `takeOffer`, but for a replica whose activation has stopped. */
   async takeReplica(row: Row, replica: FoundReplica, registration: string): Promise<boolean> {
-    const { host, clock, states, rowSettled } = this.parts;
+    const { host, clock, durability, rowSettled } = this.parts;
     const { fence, revision } = replica;
     const own = host.stateOf(row.name)?.lineage;
     if (!this.stays(row) || !own) return false;
@@ -96,7 +96,7 @@ export class RivalStates {
       return !isLoss || this.merge(row, state, { registration, fence }, lineage);
     }
     this.stepDown(row);
-    states.retain(row, { ...replica, fence: clock.next() });
+    durability.retain(row, { ...replica, fence: clock.next() });
     rowSettled(row);
     return false;
   }
@@ -138,9 +138,9 @@ export class RivalStates {
   }
 
   private stepDown(row: Row): void {
-    const { host, endings, history } = this.parts;
+    const { host, stops, history } = this.parts;
     host.stateOf(row.name)?.reject();
-    endings.stepDown(row);
+    stops.stepDown(row);
     history.note(row.name, "stepped down in favor of another activation's state");
   }
 
@@ -149,7 +149,7 @@ export class RivalStates {
    * other activation can stop.
    */
   private async merge(row: Row, state: MovedState, { fence }: Source, lineage?: Lineage): Promise<boolean> {
-    const { rows, host, states, clock, handoff, logger } = this.parts;
+    const { rows, host, durability, clock, handoff, logger } = this.parts;
     const { name, type } = row;
     try {
       await host.mergeState(name, state, handoff.timeoutMs, lineage);
@@ -163,8 +163,8 @@ export class RivalStates {
     // not have seen that token yet.
     clock.observe(fence);
     // A worker that doesn't save during a conflict has merged no fields, and saves its reminders afterward.
-    if (!states.pausesSaving(row))
-      await new Promise<void>((saved) => states.outrankOthers(row, saved, clock.next()));
+    if (!durability.pausesSaving(row))
+      await new Promise<void>((saved) => durability.outrankOthers(row, saved, clock.next()));
     if (host.stateOf(name)) this.renewFence(name);
     return true;
   }

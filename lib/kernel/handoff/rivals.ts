@@ -21,7 +21,7 @@ interface Contest {
 
 type RivalsParts = Pick<
   HandoffParts,
-  'runtime' | 'membership' | 'index' | 'rows' | 'tombstones' | 'host' | 'states' | 'emit'
+  'runtime' | 'membership' | 'index' | 'rows' | 'tombstones' | 'host' | 'durability' | 'emit'
 >;
 
 export class Rivals {
@@ -56,7 +56,7 @@ export class Rivals {
    * @param isYielding true while the worker is offering its own state, which must not change in the meantime
    */
   review(name: string, isYielding: boolean): boolean {
-    const { host, states, membership, tombstones } = this.parts;
+    const { host, durability, membership, tombstones } = this.parts;
     const contest = this.noteRivals(name);
     const own = this.guardedRow(name);
     if (!contest) return false;
@@ -71,7 +71,7 @@ export class Rivals {
     }
     this.contests.delete(name);
     host.wake(name);
-    states.resumeSaving(name);
+    durability.resumeSaving(name);
     return false;
   }
 
@@ -120,7 +120,7 @@ export class Rivals {
   /** Returns the row of a running worker that waits for its rivals. A lease already protects a quorum worker. */
   private guardedRow(name: string): Row | undefined {
     const row = this.parts.rows.get(name);
-    return row?.isRunning && this.parts.states.mayDiverge(row) ? row : undefined;
+    return row?.isRunning && this.parts.durability.mayDiverge(row) ? row : undefined;
   }
 
   /**

@@ -41,3 +41,9 @@ export interface OutgoingCall {
   /** The worker's type, if the caller knows it. Only used for monitoring. */
   readonly knownType?: string | undefined;
 }
+
+/** A one-way message from this node's application. */
+export interface OutgoingCast extends Pick<OutgoingCall, 'pattern' | 'data' | 'envelope' | 'starter'> {
+  /** If set, the message is dropped for this reason. */
+  readonly refusal?: string | undefined;
+}

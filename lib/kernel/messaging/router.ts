@@ -12,7 +12,13 @@ import {
   WorkerTypeMismatchError,
 } from '../../common/errors/index.js';
 import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
-import { type NewWorker, type OutgoingCall, requiredTypeOf, type WorkerStarter } from './outgoing-call.js';
+import {
+  type NewWorker,
+  type OutgoingCall,
+  type OutgoingCast,
+  requiredTypeOf,
+  type WorkerStarter,
+} from './outgoing-call.js';
 import { blockedError } from '../tracker/blocked-worker.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
@@ -259,17 +265,10 @@ export class Router {
    * Sends a one-way message. Throws only for invalid data, which is checked even if the message is then
    * dropped.
    *
-   * @param refusal if set, the message is dropped for this reason
    * @throws UnserializableError, PayloadTooLargeError
    */
-  cast(
-    name: string,
-    pattern: string,
-    data: unknown,
-    refusal?: string,
-    starter?: WorkerStarter,
-    envelope?: Envelope,
-  ): void {
+  cast(name: string, cast: OutgoingCast, refusal = cast.refusal): void {
+    const { pattern, data, starter, envelope } = cast;
     const { index, self, codec, dropped } = this.parts;
     const isHere = index.get(name)?.node === self;
     const body = isHere

@@ -33,7 +33,7 @@ export interface DueRemindersParts {
   readonly runtime: Runtime;
   readonly members: Members;
   readonly index: RegistryIndex;
-  readonly stored: Pick<StoreConnection, 'due'>;
+  readonly storeConnection: Pick<StoreConnection, 'due'>;
   readonly logger: KernelLogger;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** Wakes a sleeping worker. Rejects if it fails to start. */
@@ -70,12 +70,12 @@ export class DueReminders {
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
   async poll(): Promise<void> {
-    const { members, stored, logger, completeness } = this.parts;
+    const { members, storeConnection, logger, completeness } = this.parts;
     if (!members.isReporter || !completeness.isComplete || this.queue.size > 0) return;
     const failed = new Map<string, Failure>();
     try {
       for (let skip = 0, names: readonly string[]; ; skip += names.length) {
-        names = await stored.due(POLL_MS, skip);
+        names = await storeConnection.due(POLL_MS, skip);
         for (const name of names) {
           const failure = this.failures.get(name);
           if (failure) failed.set(name, failure);

@@ -37,7 +37,7 @@ export interface ExpiryParts {
   readonly rows: Pick<OwnRows, 'values' | 'get'>;
   readonly host: Pick<WorkerHost, 'types' | 'definition'>;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
-  readonly store: Pick<StoredWorkers, 'scan' | 'records' | 'mark' | 'removeUnchanged'>;
+  readonly storedWorkers: Pick<StoredWorkers, 'scan' | 'records' | 'mark' | 'removeUnchanged'>;
   readonly logger: KernelLogger;
   /** Called after an expired worker's row has been deleted. */
   expired(worker: WorkerRecord): void;
@@ -121,16 +121,16 @@ export class Expiry {
   }
 
   private async markSleepers(): Promise<void> {
-    const { runtime, index, store, logger } = this.parts;
+    const { runtime, index, storedWorkers, logger } = this.parts;
     this.isMarking = true;
     while (this.unmarked.size > 0) {
       const [names = []] = batchesOf(this.unmarked);
       for (const name of names) this.unmarked.delete(name);
       try {
-        const records = await store.records(names);
+        const records = await storedWorkers.records(names);
         const asleepSince = runtime.calendar.wallClock();
         const asleep = records.filter(({ name }) => !index.get(name));
-        await store.mark(asleep.map((record) => ({ record, asleepSince })));
+        await storedWorkers.mark(asleep.map((record) => ({ record, asleepSince })));
       } catch (error) {
         logger.debug(
           `Failed to record that workers fell asleep, so a sweep will start their count: ${messageOf(error)}`,
@@ -141,29 +141,31 @@ export class Expiry {
   }
 
   private async clearMarks(type: string): Promise<void> {
-    const { runtime, rows, store } = this.parts;
+    const { runtime, rows, storedWorkers } = this.parts;
     const running: string[] = [];
     const collect = (row: Row): void => {
       if (row.type === type) running.push(row.name);
     };
     await new Promise<void>((done) => runSliced(runtime, rows.values(), collect, done));
     for (const names of batchesOf(running)) {
-      const records = await store.records(names);
+      const records = await storedWorkers.records(names);
       const marked = records.filter(({ name, asleepSince }) => asleepSince !== undefined && rows.get(name));
-      await store.mark(marked.map((record) => ({ record, asleepSince: undefined })));
+      await storedWorkers.mark(marked.map((record) => ({ record, asleepSince: undefined })));
     }
   }
 
   /** Sweeps a type's rows, if that's this node's job. Returns the earliest time at which another of them can expire. */
   private async sweep(type: string, { marginMs, restFactor }: Pace): Promise<number> {
-    const { runtime, index, store, logger, expired } = this.parts;
+    const { runtime, index, storedWorkers, logger, expired } = this.parts;
     const lifetimeMs = this.types.get(type)! + marginMs;
     let nextAt = runtime.calendar.wallClock() + lifetimeMs;
     let count = 0;
     for (let cursor: string | undefined; this.isSweeper(type);) {
       const startedAt = runtime.now();
-      const page = await store.scan({ prefix: '', type, cursor, limit: BATCH_ROWS });
-      const records = await store.records(page.rows.flatMap(({ name }) => (index.get(name) ? [] : [name])));
+      const page = await storedWorkers.scan({ prefix: '', type, cursor, limit: BATCH_ROWS });
+      const records = await storedWorkers.records(
+        page.rows.flatMap(({ name }) => (index.get(name) ? [] : [name])),
+      );
       const now = runtime.calendar.wallClock();
       const marks: MarkRequest[] = [];
       const overdue: WorkerRecord[] = [];
@@ -174,11 +176,11 @@ export class Expiry {
         else if (asleepSince + lifetimeMs <= now) overdue.push(record);
         else nextAt = Math.min(nextAt, asleepSince + lifetimeMs);
       }
-      for (const record of await store.removeUnchanged(overdue)) {
+      for (const record of await storedWorkers.removeUnchanged(overdue)) {
         expired(record);
         count++;
       }
-      await store.mark(marks);
+      await storedWorkers.mark(marks);
       ({ cursor } = page);
       if (cursor === undefined) break;
       const restMs = Math.min((runtime.now() - startedAt) * restFactor, MAX_REST_MS);

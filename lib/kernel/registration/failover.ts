@@ -10,7 +10,7 @@ import { latestCrashes } from './process-crashes.js';
 import type { TombstoneQuery } from './tombstone-query.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { RestartSlots } from './restart-slots.js';
-import type { Starts, StartSpec } from './starts.js';
+import type { WorkerStarts, StartSpec } from './worker-starts.js';
 
 /** The delay before orphans are rescanned after one fails to start. */
 const RESCAN_MS = 1_000;
@@ -59,7 +59,7 @@ export class Failover {
 
   constructor(
     private readonly parts: FailoverParts,
-    private readonly starts: Pick<Starts, 'startOrFindHolder' | 'claimPrepared'>,
+    private readonly starts: Pick<WorkerStarts, 'startOrFindHolder' | 'claimPrepared'>,
     private readonly tombstoneQuery: Pick<TombstoneQuery, 'hasNotEnded'>,
   ) {
     this.slots = new RestartSlots(parts.runtime, () => this.startLater());

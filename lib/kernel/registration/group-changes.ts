@@ -33,7 +33,7 @@ type GroupChangesParts = RequestParts &
     | 'peerRows'
     | 'completeness'
     | 'waiters'
-    | 'states'
+    | 'durability'
     | 'host'
     | 'logger'
     | 'isStored'
@@ -147,17 +147,17 @@ export class GroupChanges {
    * @throws OperationTimeoutError
    */
   private whenChangeSaved(name: string, deadline: number): Promise<void> {
-    const { rows, runtime, states, stream } = this.parts;
+    const { rows, runtime, durability, logPublisher } = this.parts;
     const row = rows.get(name);
     return new Promise((resolve, reject) => {
-      if (!row?.isRunning || !states.lacksGroups(name)) return stream.log.whenFlushed(resolve);
+      if (!row?.isRunning || !durability.lacksGroups(name)) return logPublisher.log.whenFlushed(resolve);
       const timeoutMs = Math.max(0, deadline - runtime.now());
       const timer = runtime.after(timeoutMs, () =>
         reject(new OperationTimeoutError(`saving the groups of "${name}"`, timeoutMs)),
       );
-      return states.outrankOthers(row, () => {
+      return durability.outrankOthers(row, () => {
         timer.cancel();
-        stream.log.whenFlushed(resolve);
+        logPublisher.log.whenFlushed(resolve);
       });
     });
   }

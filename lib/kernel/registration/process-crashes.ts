@@ -45,7 +45,7 @@ interface UncaughtError {
 
 type CrashParts = Pick<
   RegistrationParts,
-  'runtime' | 'clock' | 'rows' | 'stream' | 'emit' | 'logger' | 'history' | 'rowSettled'
+  'runtime' | 'clock' | 'rows' | 'logPublisher' | 'emit' | 'logger' | 'history' | 'rowSettled'
 >;
 
 export class ProcessCrashes {
@@ -70,7 +70,7 @@ export class ProcessCrashes {
    * so the record is sent to peers before this method returns. It's retracted if the process survives.
    */
   recordUncaughtError(name: string, error: unknown): void {
-    const { runtime, clock, rows, stream } = this.parts;
+    const { runtime, clock, rows, logPublisher } = this.parts;
     const row = rows.get(name);
     // Pinned and temporary workers don't restart elsewhere, so peers don't need to know.
     if (!row?.outlivesNode) return;
@@ -86,7 +86,7 @@ export class ProcessCrashes {
     const reason = truncate(messageOf(error), MAX_REASON_CHARS);
     const count = isRecent ? previousCrashes.count + 1 : 1;
     rows.setCrashes(row, { count, at: clock.next(), reason, isBlocked: false });
-    stream.log.flush();
+    logPublisher.log.flush();
   }
 
   /**

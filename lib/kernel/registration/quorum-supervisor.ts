@@ -6,7 +6,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { NoNodeAvailableError } from '../../common/errors/index.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
-import { rejectMessages } from './endings.js';
+import { rejectMessages } from './worker-stops.js';
 import { QuorumState } from './quorum-state.js';
 import type { RegistrationParts } from './registration-parts.js';
 
@@ -16,7 +16,7 @@ export interface QuorumSupervisorParts extends Pick<
   | 'membership'
   | 'placements'
   | 'rows'
-  | 'stream'
+  | 'logPublisher'
   | 'host'
   | 'logger'
   | 'history'
@@ -174,9 +174,9 @@ export class QuorumSupervisor {
    * sent any tombstones that it has for those workers, so an unregistered worker can't come back.
    */
   private allowRestarts(types: readonly string[]): void {
-    const { stream, membership, rescanRows } = this.parts;
+    const { logPublisher, membership, rescanRows } = this.parts;
     const rounds = types.map((type) => [type, ++this.stateOf(type).syncRound] as const);
-    stream.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
+    logPublisher.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
       for (const [type, round] of rounds) {
         const state = this.stateOf(type);
         if (state.syncRound === round && membership.leases.isHeld(type)) state.transition('acknowledged');

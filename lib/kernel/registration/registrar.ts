@@ -25,8 +25,8 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
 import type { StoredWorker } from '../../stores/index.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
-import type { Replication } from './replication.js';
-import type { Endings } from './endings.js';
+import type { RowAcks } from './row-acks.js';
+import type { WorkerStops } from './worker-stops.js';
 import {
   alreadyRegistered,
   type Reply,
@@ -40,7 +40,7 @@ import { Replacement, type ReplacementParts } from './replacement.js';
 import type { TombstoneQuery } from './tombstone-query.js';
 import { jitteredDelay, backoffMs } from '../../common/runtime/backoff.js';
 import { withProperties } from '../../common/collections/with-properties.js';
-import type { NameClaim, StartSpec, Starts } from './starts.js';
+import type { NameClaim, StartSpec, WorkerStarts } from './worker-starts.js';
 
 /** How long `hasStopped` waits for a tombstone that may still be in transit. */
 const PROPAGATION_MS = 1_000;
@@ -92,8 +92,8 @@ type RegistrarParts = ReplacementParts &
     | 'tombstones'
     | 'waiters'
     | 'host'
-    | 'states'
-    | 'stored'
+    | 'durability'
+    | 'storedNames'
     | 'codec'
     | 'registerTimeoutMs'
     | 'maxArgsBytes'
@@ -111,9 +111,9 @@ export class Registrar {
 
   constructor(
     private readonly parts: RegistrarParts,
-    private readonly starts: Starts,
-    private readonly endings: Endings,
-    private readonly replication: Replication,
+    private readonly starts: WorkerStarts,
+    private readonly stops: WorkerStops,
+    private readonly rowAcks: RowAcks,
     private readonly tombstoneQuery: TombstoneQuery,
   ) {
     this.token = tokenOf(parts.self, parts.clock.next());
@@ -231,14 +231,14 @@ export class Registrar {
     instance: object,
     replace = false,
   ): Promise<Row> {
-    const { registerTimeoutMs, runtime, stored, index } = this.parts;
+    const { registerTimeoutMs, runtime, storedNames, index } = this.parts;
     const registration = this.newRegistration();
     const deadline = runtime.now() + registerTimeoutMs;
     const pinned = { definition, instance };
     const kept = { registration, groups: [], crashes: undefined };
     const claim = { name, type: definition.type, args: null, ...kept, pinned };
-    if (stored && !replace && !index.get(name)) {
-      const asleep = await stored.ifAvailable(name, () => stored.find(name));
+    if (storedNames && !replace && !index.get(name)) {
+      const asleep = await storedNames.ifAvailable(name, () => storedNames.find(name));
       if (asleep) throw alreadyRegistered(this.parts, asleep);
     }
     const row = replace
@@ -248,8 +248,8 @@ export class Registrar {
           deadline,
         );
     if (row === 'elsewhere') throw new NoNodeAvailableError(`Failed to claim the name "${name}"`);
-    if (stored && replace) await stored.ifAvailable(name, () => this.endAsleep(name, undefined));
-    if (row.registration === registration) await this.replication.acknowledged(row, deadline);
+    if (storedNames && replace) await storedNames.ifAvailable(name, () => this.endAsleep(name, undefined));
+    if (row.registration === registration) await this.rowAcks.acknowledged(row, deadline);
     return this.assertOwnRegistration(row, registration);
   }
 
@@ -308,12 +308,13 @@ export class Registrar {
    * node woke the worker in the meantime, resolves to `claimed`.
    */
   private async endAsleep(name: string, registration: string | undefined): Promise<boolean | 'claimed'> {
-    const { stored } = this.parts;
-    const asleep = await stored?.find(name);
-    if (!stored || !asleep || (registration ?? asleep.registration) !== asleep.registration) return false;
-    if (!(await stored.removeAsleep(asleep))) return 'claimed';
+    const { storedNames } = this.parts;
+    const asleep = await storedNames?.find(name);
+    if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
+      return false;
+    if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
     // Broadcast a tombstone, because another node may be about to wake the worker.
-    this.endings.endEverywhere(asleep);
+    this.stops.endEverywhere(asleep);
     return true;
   }
 
@@ -323,9 +324,9 @@ export class Registrar {
    * @throws WorkerNotFoundError if the name isn't registered
    */
   private async findOrWake(name: string, deadline: number): Promise<undefined> {
-    const { stored, runtime } = this.parts;
+    const { storedNames, runtime } = this.parts;
     // Query the store in parallel, because most names without a row belong to sleeping workers.
-    const finding = stored?.find(name);
+    const finding = storedNames?.find(name);
     finding?.catch(() => undefined);
     if (await this.find(name, deadline - runtime.now())) return;
     const asleep = await finding;
@@ -337,7 +338,7 @@ export class Registrar {
       await this.startOnOwner(request, deadline, deadline - runtime.now());
     } catch (error) {
       // If the registration has just ended, ignore the error so that the caller looks up the name again.
-      if ((await stored?.find(name))?.registration === registration) throw error;
+      if ((await storedNames?.find(name))?.registration === registration) throw error;
     }
   }
 
@@ -383,7 +384,7 @@ export class Registrar {
    * deadlock.
    */
   async locate(name: string, timeoutMs: number, mayWait: boolean): Promise<Row | StoredWorker | undefined> {
-    const { runtime, stored } = this.parts;
+    const { runtime, storedNames } = this.parts;
     const deadline = runtime.now() + timeoutMs;
     let row = await this.find(name, timeoutMs);
     const waitUntil = mayWait ? deadline : -Infinity;
@@ -394,7 +395,7 @@ export class Registrar {
         throw error;
       });
     }
-    return row ?? stored?.find(name);
+    return row ?? storedNames?.find(name);
   }
 
   /** True if the worker is starting, or if its node is down and another one can host it. */
@@ -580,7 +581,7 @@ export class Registrar {
           ),
         );
     };
-    state.whenSaved(finish, () => finish(this.parts.states.storeFailureOf(name)));
+    state.whenSaved(finish, () => finish(this.parts.durability.storeFailureOf(name)));
     if (isOver) return undefined;
     const timeoutMs = Math.max(0, deadline - runtime.now());
     timer = runtime.after(timeoutMs, () => {
@@ -589,7 +590,7 @@ export class Registrar {
         new OperationTimeoutError(
           `saving the state of "${name}"`,
           timeoutMs,
-          this.parts.states.storeFailureOf(name),
+          this.parts.durability.storeFailureOf(name),
         ),
       );
     });
@@ -624,7 +625,7 @@ export class Registrar {
   private endOrphan(row: Row): void {
     this.assertQuorum(row);
     this.assertNoUnreachableHost(row);
-    this.endings.endOrphan(row);
+    this.stops.endOrphan(row);
   }
 
   private replacementFor(claim: NameClaim, deadline: number): Replacement {
@@ -632,7 +633,7 @@ export class Registrar {
       canEnd: (row: Row) => this.canEndHere(row),
       endOrphan: (row: Row) => this.endOrphan(row),
     };
-    return new Replacement(this.parts, this.starts, this.endings, this.replication, rules, claim, deadline);
+    return new Replacement(this.parts, this.starts, this.stops, this.rowAcks, rules, claim, deadline);
   }
 
   private endHereAsync(row: Row, deadline: number): Promise<boolean> {
@@ -658,7 +659,7 @@ export class Registrar {
     const quorum = this.parts.placements.quorumOfRow(row);
     const whenAcknowledged = this.watchAcknowledgements(quorum, deadline, requester, fencedReason, failed);
     const ended = (hasEndedIt: boolean): void => whenAcknowledged(row, () => done(hasEndedIt));
-    const hasEndedIt = this.endings.endRegistration(row, 'unregistered');
+    const hasEndedIt = this.stops.endRegistration(row, 'unregistered');
     if (!(hasEndedIt instanceof Promise)) return ended(hasEndedIt);
     // Enforce the deadline, because the worker's last handler or the store can hang.
     const timeoutMs = Math.max(0, deadline - this.parts.runtime.now());
@@ -667,7 +668,7 @@ export class Registrar {
         new OperationTimeoutError(
           `unregistering "${row.name}"`,
           timeoutMs,
-          this.parts.states.storeFailureOf(row.name),
+          this.parts.durability.storeFailureOf(row.name),
         ),
       ),
     );
@@ -689,7 +690,7 @@ export class Registrar {
   ): (row: Row, done: () => void) => void {
     const wasFenced = quorum === undefined ? () => false : this.watchIncarnation();
     return (row, done) =>
-      this.replication.whenAcknowledged(row, deadline, requester, (error) => {
+      this.rowAcks.whenAcknowledged(row, deadline, requester, (error) => {
         if (error) failed(error);
         else if (wasFenced()) failed(new NodeUnavailableError(this.parts.self, fencedReason()));
         else done();

@@ -12,7 +12,7 @@ import type { Tombstones } from '../tracker/tombstones.js';
 import type { NameWaiters } from '../tracker/name-waiters.js';
 import type { Orphans } from '../tracker/orphans.js';
 import type { OwnRows } from '../tracker/own-rows.js';
-import type { OwnStream } from '../tracker/own-stream.js';
+import type { LogPublisher } from '../tracker/log-publisher.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { PeerRows } from '../tracker/peer-rows.js';
@@ -35,7 +35,7 @@ export interface RegistrationParts {
   readonly placements: Placements;
   readonly index: RegistryIndex;
   readonly rows: OwnRows;
-  readonly stream: OwnStream;
+  readonly logPublisher: LogPublisher;
   readonly peerRows: PeerRows;
   readonly completeness: RegistryCompleteness;
   readonly orphans: Orphans;
@@ -43,11 +43,11 @@ export interface RegistrationParts {
   readonly waiters: NameWaiters;
   readonly host: WorkerHost;
   /** Saves the state of local workers to replicas or the store. */
-  readonly states: DurabilityRouter;
+  readonly durability: DurabilityRouter;
   /** The persisted registrations, or `undefined` without a store. */
-  readonly stored: StoredNames | undefined;
+  readonly storedNames?: StoredNames | undefined;
   /** The state replicas stored on this node. */
-  readonly copies: HostedReplicas;
+  readonly hostedReplicas: HostedReplicas;
   /** Registration requests awaiting a reply from another node. */
   readonly pendingRequests: PendingRequests<RegistrationResponseFrame>;
   readonly codec: PayloadCodec;

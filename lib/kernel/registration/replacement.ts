@@ -5,13 +5,13 @@ import { OperationTimeoutError } from '../../common/errors/index.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import type { Row } from '../tracker/row.js';
 import { FrameKind } from '../../protocol/frame.js';
-import type { Replication } from './replication.js';
-import type { Endings } from './endings.js';
+import type { RowAcks } from './row-acks.js';
+import type { WorkerStops } from './worker-stops.js';
 import { type RequestParts, sendRequest } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { withProperties } from '../../common/collections/with-properties.js';
-import type { NameClaim, Starts } from './starts.js';
+import type { NameClaim, WorkerStarts } from './worker-starts.js';
 
 /** The delay before the name's current holder is looked up again, with ±50% jitter. */
 const RETRY_MS = 20;
@@ -48,9 +48,9 @@ export class Replacement {
 
   constructor(
     private readonly parts: ReplacementParts,
-    private readonly starts: Starts,
-    private readonly endings: Endings,
-    private readonly replication: Replication,
+    private readonly starts: WorkerStarts,
+    private readonly stops: WorkerStops,
+    private readonly rowAcks: RowAcks,
     private readonly rules: HolderRules,
     private readonly spec: NameClaim,
     private readonly deadline: number,
@@ -132,10 +132,10 @@ export class Replacement {
     }
     const isOwn = rows.has(holder);
     if (isOwn && this.rules.canEnd(holder)) {
-      const ended = this.endings.endRegistration(holder, 'unregistered', true);
+      const ended = this.stops.endRegistration(holder, 'unregistered', true);
       if (ended instanceof Promise) await ended;
       this.publishClaim();
-      return void (await this.replication.acknowledged(holder, this.deadline));
+      return void (await this.rowAcks.acknowledged(holder, this.deadline));
     }
     if (!isOwn && membership.members.get(holder.node)?.linked) {
       this.publishClaim();
@@ -164,13 +164,13 @@ export class Replacement {
   }
 
   private awaitClaimReplicated(): Promise<void> {
-    const { runtime, stream } = this.parts;
+    const { runtime, logPublisher } = this.parts;
     return new Promise((resolve) => {
       const timeout = runtime.after(REPLICATED_WITHIN_MS, () => {
         cancelWait();
         resolve();
       });
-      const cancelWait = stream.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
+      const cancelWait = logPublisher.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
         timeout.cancel();
         resolve();
       });

@@ -42,7 +42,7 @@ type ContentOf<Q> = Q extends RegistrationRequest ? Omit<Q, 'id' | 'timeoutMs'> 
 
 export type RequestParts = Pick<
   RegistrationParts,
-  'runtime' | 'transport' | 'pendingRequests' | 'stream' | 'refs'
+  'runtime' | 'transport' | 'pendingRequests' | 'logPublisher' | 'refs'
 >;
 
 /** The result of a request that didn't throw. */
@@ -133,7 +133,7 @@ export function sendErrorResponse(parts: RequestParts, to: NodeId, id: number, e
 
 function send(parts: RequestParts, to: NodeId, response: RegistrationResponseFrame): void {
   // This node's log entries must reach the requester before the reply does.
-  parts.stream.log.whenFlushed(() => {
+  parts.logPublisher.log.whenFlushed(() => {
     const sent = parts.transport.send(to, response);
     if (sent === 'full' && response.error?.code !== OVERLOADED)
       sendErrorResponse(parts, to, response.id, new LinkOverloadedError(to));

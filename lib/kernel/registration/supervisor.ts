@@ -13,11 +13,11 @@ import {
   type DieReason,
   type Supervision,
 } from '../workers/api/worker-definition.interface.js';
-import type { Endings } from './endings.js';
+import type { WorkerStops } from './worker-stops.js';
 import { RestartBackoff } from './restart-backoff.js';
 import { PendingRestarts } from './pending-restarts.js';
 import type { RegistrationParts } from './registration-parts.js';
-import type { Starts } from './starts.js';
+import type { WorkerStarts } from './worker-starts.js';
 
 /** How often a node without a lease rechecks whether it can end a registration. */
 const LEASE_RETRY_MS = 100;
@@ -51,8 +51,8 @@ export class Supervisor {
 
   constructor(
     private readonly parts: SupervisorParts,
-    private readonly starts: Starts,
-    private readonly endings: Endings,
+    private readonly starts: WorkerStarts,
+    private readonly stops: WorkerStops,
   ) {
     const { runtime, rows, rowSettled, idleWaiters } = parts;
     this.backoff = new RestartBackoff(runtime);
@@ -174,7 +174,7 @@ export class Supervisor {
   }
 
   private apply(row: Row, request: EndRequest): void {
-    if (request === 'stop') void this.endings.endRegistration(row, 'stopped');
+    if (request === 'stop') void this.stops.endRegistration(row, 'stopped');
     else this.workerFailed(row, request.error);
   }
 
@@ -193,7 +193,7 @@ export class Supervisor {
     if (!isPinned && !membership.leases.isHeld(type))
       return this.suspend(row, { reason, pauseMs: LEASE_RETRY_MS });
     logger.warn(`${type} "${name}" failed and won't be restarted: ${reason}`);
-    void this.endings.endRegistration(row, 'failed');
+    void this.stops.endRegistration(row, 'failed');
   }
 
   private suspend(

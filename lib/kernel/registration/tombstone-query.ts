@@ -8,7 +8,7 @@ import { hasJoined } from '../cluster/quorum/index.js';
 import type { Row } from '../tracker/row.js';
 import { FrameKind, type TombstoneQueryFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { Endings } from './endings.js';
+import type { WorkerStops } from './worker-stops.js';
 import { type RequestParts, sendRequest, respondWith } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 
@@ -20,7 +20,7 @@ type TombstoneQueryParts = RequestParts &
 export class TombstoneQuery {
   constructor(
     private readonly parts: TombstoneQueryParts,
-    private readonly endings: Endings,
+    private readonly stops: WorkerStops,
   ) {}
 
   /**
@@ -69,7 +69,7 @@ export class TombstoneQuery {
     const query = { kind: FrameKind.TombstoneQuery, name, registration } as const;
     return new Promise((resolve) => {
       const tombstoneFound = (): void => {
-        this.endings.addTombstone(name, registration);
+        this.stops.addTombstone(name, registration);
         resolve(false);
       };
       const noReply = (): void => {

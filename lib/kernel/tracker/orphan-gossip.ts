@@ -9,7 +9,7 @@ import { FrameKind, type OrphansFrame } from '../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
 import type { DeadNode, DeadNodes } from './dead-nodes.js';
-import type { OrphanParts } from './orphans.js';
+import type { OrphanParts } from './orphan-parts.js';
 import type { OrphanRows } from './orphan-rows.js';
 import type { OrphanSender } from './orphan-sender.js';
 import type { Row } from './row.js';

@@ -6,7 +6,7 @@ import { FrameKind } from '../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
 import type { DeadNode, DeadNodes, Replacement } from './dead-nodes.js';
-import type { OrphanParts } from './orphans.js';
+import type { OrphanParts } from './orphan-parts.js';
 import type { RowTable } from './row-table.js';
 import { Row } from './row.js';
 

@@ -1,7 +1,7 @@
 // Decides which live rows can supersede a dead node's orphans (guarantee P4).
 import type { Members } from '../cluster/members.js';
 import type { Placements } from '../distribution/placements.js';
-import type { OrphanParts } from './orphans.js';
+import type { OrphanParts } from './orphan-parts.js';
 import type { PeerRows } from './peer-rows.js';
 
 export function orphanRules(

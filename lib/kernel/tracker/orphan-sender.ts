@@ -8,7 +8,7 @@ import type { Transport } from '../../protocol/transport.interface.js';
 import type { DeadNode } from './dead-nodes.js';
 import { ROWS_PER_FRAME } from './log-sender.js';
 import type { OrphanRows } from './orphan-rows.js';
-import type { OrphanParts } from './orphans.js';
+import type { OrphanParts } from './orphan-parts.js';
 import { PacedSender } from './paced-sender.js';
 import { BYTES_PER_FRAME, type Row, wireBytes } from './row.js';
 

@@ -21,19 +21,16 @@
 //   orphan-gossip.ts    answers queries (step 3) and gossips orphans (step 4)
 //   orphan-sender.ts    sends dead nodes' rows
 import { keepLatest } from '../../common/collections/keep-latest.js';
-import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { FrameKind, type Frame, type LogPositionFrame, type OrphansFrame } from '../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
-import type { Transport } from '../../protocol/transport.interface.js';
 import { DeadNode, DeadNodes } from './dead-nodes.js';
 import { OrphanGossip } from './orphan-gossip.js';
+import type { OrphanParts } from './orphan-parts.js';
 import { OrphanRows } from './orphan-rows.js';
 import { OrphanSender } from './orphan-sender.js';
 import { RowTable } from './row-table.js';
 import type { Row } from './row.js';
-import type { RegistryIndex } from './registry-index.js';
-import type { Tombstones } from './tombstones.js';
 
 /** The maximum number of nodes for which an `EarlyPosition` is recorded. The oldest are evicted first. */
 const EARLY_POSITIONS_LIMIT = 1_024;
@@ -50,40 +47,6 @@ const EARLY_POSITION_MS = 30_000;
 interface EarlyPosition {
   readonly seq: number;
   readonly at: number;
-}
-
-/** The dependencies of `Orphans` and its helpers. */
-export interface OrphanParts {
-  readonly runtime: Runtime;
-  readonly transport: Transport;
-  readonly index: RegistryIndex;
-  readonly tombstones: Tombstones;
-  readonly pollMs: number;
-  linkedPeers(): Iterable<NodeId>;
-  /**
-   * Returns the rows that a node kept from its previous incarnation when it rejoined. They're sent along with
-   * that incarnation's orphans, because a peer with no link to the node wouldn't otherwise know about them.
-   */
-  carriedOverRows(node: NodeId, incarnation: number): Iterable<Row>;
-  /** Returns true if this incarnation of `node` is currently a member. */
-  isMember(node: NodeId, incarnation: number): boolean;
-  /**
-   * Returns false if the row may be outdated, because its node has released the worker or isn't fully synced
-   * yet.
-   */
-  isCurrent(row: Row): boolean;
-  /** Returns true if the row's node has released the worker, which continues elsewhere. */
-  isReleased(row: Row): boolean;
-  /**
-   * Returns true if the orphan belongs to a newer registration than the live row (`holder`), which proves
-   * that the live row's registration has ended. Under a quorum, a name can be re-registered only after its
-   * previous registration ends, although the live row's node may not know that yet.
-   */
-  isNewerRegistration(orphan: Row, holder: Row): boolean;
-  /** Called when the survivors agree on a dead node's rows, or after `pollMs`. */
-  orphansSettled(): void;
-  /** Logs a decision at debug level. */
-  trace(decision: () => string): void;
 }
 
 export class Orphans {

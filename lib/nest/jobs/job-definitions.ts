@@ -52,7 +52,7 @@ export function cronDefinition(
     supervision: SUPERVISION,
     fields: ['decided', 'runs', 'again', 'schedule'].map((name) => ({ key: name, name })),
     isStored: hasStore,
-    isBackedUp: !hasStore,
+    isReplicated: !hasStore,
     create: () => new CronWorker(job, node, waker),
     start: (worker, context) => (worker as CronWorker).start(context),
     conflict: (worker, other) => (worker as CronWorker).merge(other as CronWorker),

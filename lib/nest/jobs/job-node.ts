@@ -113,7 +113,7 @@ export class JobNode {
    */
   mayStillRun({ node, startedAt }: CronRun): boolean {
     if (!this.kernel || node === this.kernel.self.id) return false;
-    const { lost, nodes } = this.kernel.vitals();
+    const { lost, nodes } = this.kernel.monitor.vitals();
     return (
       lost.some(({ id, wasSilent }) => id === node && wasSilent) ||
       nodes.some((member) => member.id === node && member.startedAt <= startedAt)

@@ -1,6 +1,6 @@
 // Builds a node's startup log messages: a one-line summary, and warnings about its options.
 import type { IgnoreList } from '../../kernel/cluster/ignore-list.js';
-import type { SwarmNode } from '../../kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmNode } from '../../kernel/monitoring/swarm-snapshot.interface.js';
 import { networkInterfaces } from 'node:os';
 import { parseUnbracketed } from '../../discovery/peer-address.js';
 import { parseHost } from '../../discovery/host-parser.js';

@@ -50,7 +50,7 @@ export class NodeMonitor {
   observe(kernel: Kernel): void {
     this.kernel = kernel;
     kernel.onEvent((event) => this.eventHappened(event));
-    kernel.answerQueries((topic, data) => this.answer(kernel, topic, data));
+    kernel.monitor.answerQueries((topic, data) => this.answer(kernel, topic, data));
   }
 
   /** Starts sampling the load. Call this when the node starts. */
@@ -73,12 +73,12 @@ export class NodeMonitor {
 
   /** Returns the node's metrics in the Prometheus text format. */
   metrics(): string {
-    const vitals = this.observed.vitals();
+    const vitals = this.observed.monitor.vitals();
     return prometheusText({
       vitals,
       meters: this.meters,
       loopDelayMs: this.loopDelayMs(vitals.eventLoopDelayMs),
-      mailboxAges: this.observed.mailboxAges(),
+      mailboxAges: this.observed.monitor.mailboxAges(),
       jobs: this.parts.jobs?.() ?? [],
       failures: this.failureCounts,
       version: this.parts.version,
@@ -93,10 +93,10 @@ export class NodeMonitor {
   private report({ since, limit }: ReportQuery): NodeReport {
     const { observed: kernel, parts } = this;
     const now = parts.runtime.now();
-    const { leases, eventLoopDelayMs, types, store } = kernel.vitals();
+    const { leases, eventLoopDelayMs, types, store } = kernel.monitor.vitals();
     const load = this.load.load(now);
     const failures = this.failures.sums(now);
-    const stateBytes = kernel.stateSizes();
+    const stateBytes = kernel.monitor.stateSizes();
     const { self } = kernel;
     return {
       version: parts.version ?? null,
@@ -121,7 +121,7 @@ export class NodeMonitor {
         })),
       events: this.events.since(since, limit),
       position: this.events.position,
-      activity: this.meters.report(kernel.longestMailboxes(MAX_LISTED_WORKERS)),
+      activity: this.meters.report(kernel.monitor.longestMailboxes(MAX_LISTED_WORKERS)),
       store: store ? storeReportOf(store) : null,
     };
   }
@@ -135,9 +135,9 @@ export class NodeMonitor {
       case Topic.worker:
         return this.workerReport(kernel, String(data));
       case Topic.state:
-        return kernel.workerState(String(data));
+        return kernel.monitor.workerState(String(data));
       case Topic.reminders:
-        return kernel.pendingReminders().ofNode();
+        return kernel.monitor.pendingReminders().ofNode();
       case Topic.drain:
         this.drain(kernel);
         return true;
@@ -147,7 +147,7 @@ export class NodeMonitor {
   }
 
   private workerReport(kernel: Kernel, name: string): WorkerReport | undefined {
-    const vitals = kernel.workerVitals(name);
+    const vitals = kernel.monitor.workerVitals(name);
     return vitals && { ...vitals, history: kernel.explain(name).history };
   }
 

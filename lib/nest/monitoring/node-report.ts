@@ -1,6 +1,6 @@
 // The queries that the dashboard's node sends to its peers, and their replies. Nodes of different versions
 // exchange these, so only add fields, and don't assume that a peer sends every field.
-import type { StateLocation, WorkerVitals } from '../../kernel/assembly/vitals.interface.js';
+import type { StateLocation, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
 

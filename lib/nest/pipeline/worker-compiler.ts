@@ -72,7 +72,7 @@ export class WorkerCompiler {
       const definition = this.createDefinition(cls, declared, methods, create, provider);
       const { idleMs, expireAfterMs } = workerOptionsOf(declared)!;
       const durability = this.durabilityOf(declared);
-      const isBackedUp = durability === 'backup';
+      const isReplicated = durability === 'backup';
       const isStored = durability === 'store';
       return {
         definition: {
@@ -80,7 +80,7 @@ export class WorkerCompiler {
           fields: state.fields,
           removedFields,
           feeds,
-          isBackedUp,
+          isReplicated,
           isStored,
           idleMs,
           expireAfterMs,

@@ -19,6 +19,7 @@ import {
 } from './send-message.js';
 import type { StreamOptions, SubscribeOptions, SwarmStream } from './stream-types.js';
 import { type OpenStream, swarmStream } from './swarm-stream.js';
+import type { FeedOptions } from './stream-types.js';
 
 /** The worker that a stream or subscription reads from. */
 export interface StreamTarget {
@@ -26,12 +27,6 @@ export interface StreamTarget {
   readonly name: string;
   /** Returns the starter for the next request, if the ref can start its worker. */
   starter(): WorkerStarter | undefined;
-}
-
-/** The options of `ref.feed()`, without type checks for the handler. */
-export interface FeedOptions extends SubscribeOptions {
-  readonly snapshot?: string | undefined;
-  readonly data?: unknown;
 }
 
 export function openStream(

@@ -2,7 +2,7 @@
 // because programs that have these mistakes must keep working.
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
 import type { CallOptions, MessageOptions } from './message-types.js';
-import type { FeedOptions } from './open-stream.js';
+import type { FeedOptions } from './stream-types.js';
 import type { StreamOptions, SubscribeOptions } from './stream-types.js';
 
 /** The maximum number of warnings, because patterns and options may come from clients. */

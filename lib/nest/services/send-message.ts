@@ -62,7 +62,7 @@ export function sendCast(
 ): void {
   assertName('the pattern', pattern);
   if (propagator) castWithContext(kernel, propagator, name, { pattern, data, starter });
-  else kernel.cast(name, pattern, data, whyUnsent(), starter);
+  else kernel.cast(name, { pattern, data, starter, refusal: whyUnsent() });
 }
 
 function castWithContext(
@@ -72,7 +72,7 @@ function castWithContext(
   { pattern, data, starter }: Pick<OutgoingCall, 'pattern' | 'data' | 'starter'>,
 ): void {
   propagator.send(messageToWorker(kernel, 'cast', name, { pattern, starter }), (envelope) =>
-    kernel.cast(name, pattern, data, whyUnsent(), starter, envelope),
+    kernel.cast(name, { pattern, data, starter, envelope, refusal: whyUnsent() }),
   );
 }
 

@@ -1,5 +1,6 @@
 import type { Observable, Subject } from 'rxjs';
 import type { IsAny, IsUnknown, MessageArgs } from './message-types.js';
+import type { SubscribeOptions } from '../../common/errors/stream.interface.js';
 
 export type {
   FeedItem,
@@ -7,6 +8,12 @@ export type {
   SubscribeOptions,
   SwarmStream,
 } from '../../common/errors/stream.interface.js';
+
+/** The options of `ref.feed()`, without type checks for the handler. */
+export interface FeedOptions extends SubscribeOptions {
+  readonly snapshot?: string | undefined;
+  readonly data?: unknown;
+}
 
 type ItemOf<R> = R extends Observable<infer T> ? T : R extends AsyncIterable<infer T> ? T : R;
 

@@ -5,8 +5,9 @@ import type { KernelHolder } from './kernel-holder.js';
 import { rowIfRunning, sendCall, sendCast } from './send-message.js';
 import type { MessageOptions } from './message-types.js';
 import type { WorkerRef } from './worker-ref.interface.js';
-import { type FeedOptions, openFeed, openLiveQuery, openStream, type StreamTarget } from './open-stream.js';
+import { openFeed, openLiveQuery, openStream, type StreamTarget } from './open-stream.js';
 import type { StreamOptions, SubscribeOptions, SwarmStream } from './stream-types.js';
+import type { FeedOptions } from './stream-types.js';
 
 /**
  * Implements `WorkerRef`. It addresses the worker by name and stores the registration ID only for

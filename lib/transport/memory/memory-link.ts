@@ -1,6 +1,16 @@
 import type { Frame } from '../../protocol/frame.js';
 import type { Address, Hello } from '../../protocol/node-info.js';
-import type { MemoryNetwork } from './memory-network.js';
+import type { Runtime } from '../../common/runtime/runtime.interface.js';
+
+/** The conditions on an in-memory network. See `MemoryNetworkOptions`. */
+export interface NetworkConditions {
+  readonly runtime: Runtime;
+  isCut(from: Address, to: Address): boolean;
+  loses(from: Address, to: Address, frame: Frame): boolean;
+  transmitMs(frame: Frame): number;
+  resendMs(blockedMs: number): number;
+  latencyMs(): number;
+}
 
 /** One item sent over an in-memory link: a frame, a handshake confirmation, or a close notification. */
 export type Parcel = { readonly frame: Frame } | { readonly confirm: Hello } | { readonly closed: string };
@@ -18,7 +28,7 @@ export class MemoryChannel {
   framesSent = 0;
 
   constructor(
-    private readonly network: MemoryNetwork,
+    private readonly network: NetworkConditions,
     readonly from: Address,
     readonly to: Address,
     private readonly receive: (parcel: Parcel) => void,

@@ -5,7 +5,7 @@ import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { Frame } from '../../protocol/frame.js';
 import { addressKey, type Address, type NodeId } from '../../protocol/node-info.js';
 import type { Transport } from '../../protocol/transport.interface.js';
-import { MemoryTransport } from './memory-transport.js';
+import { MemoryTransport, type TransportNetwork } from './memory-transport.js';
 
 /** Options for `MemoryNetwork`. By default, frames arrive with no delay and are never lost. */
 export interface MemoryNetworkOptions {
@@ -32,7 +32,7 @@ export interface MemoryNetworkOptions {
 const FIRST_PORT = 10_000;
 
 /** A simulated network that connects in-memory transports by address. */
-export class MemoryNetwork {
+export class MemoryNetwork implements TransportNetwork {
   private readonly transports = new Map<string, MemoryTransport>();
   private readonly cuts = new Set<string>();
   private readonly hidden = new Set<string>();
@@ -114,7 +114,6 @@ export class MemoryNetwork {
     this.transports.get(keyOf(node))?.inbox.resume();
   }
 
-  /** @internal */
   bind(transport: MemoryTransport, { host, port }: Address): Address {
     const address = { host, port: port === 0 ? this.nextPort++ : port };
     const key = addressKey(address);
@@ -123,48 +122,39 @@ export class MemoryNetwork {
     return address;
   }
 
-  /** @internal */
   release(address: Address): void {
     this.transports.delete(addressKey(address));
   }
 
-  /** @internal */
   at(address: Address): MemoryTransport | undefined {
     return this.transports.get(addressKey(address));
   }
 
-  /** @internal */
   isCut(from: Address, to: Address): boolean {
     // This runs for every frame and partitions are rare, so avoid building the key.
     return this.cuts.size > 0 && this.cuts.has(`${addressKey(from)}>${addressKey(to)}`);
   }
 
-  /** @internal */
   isHidden(address: Address): boolean {
     return this.hidden.size > 0 && this.hidden.has(addressKey(address));
   }
 
-  /** @internal */
   isCutBetween(a: Address, b: Address): boolean {
     return this.isCut(a, b) || this.isCut(b, a);
   }
 
-  /** @internal */
   loses(from: Address, to: Address, frame: Frame): boolean {
     return this.options.loses?.(from, to, frame) === true;
   }
 
-  /** @internal */
   transmitMs(frame: Frame): number {
     return this.options.transmitMs?.(frame) ?? 0;
   }
 
-  /** @internal */
   resendMs(blockedMs: number): number {
     return this.options.resendMs?.(blockedMs) ?? 0;
   }
 
-  /** @internal */
   latencyMs(): number {
     return this.options.latencyMs?.() ?? 0;
   }

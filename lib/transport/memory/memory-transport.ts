@@ -19,8 +19,7 @@ import type {
 } from '../../protocol/transport.interface.js';
 import { MemoryDial, type DialEnd } from './memory-dial.js';
 import { MemoryInbox } from './memory-inbox.js';
-import { MemoryChannel, type Parcel } from './memory-link.js';
-import type { MemoryNetwork } from './memory-network.js';
+import { MemoryChannel, type NetworkConditions, type Parcel } from './memory-link.js';
 
 /** How long a dial waits before reporting the address as unreachable. */
 const CONNECT_TIMEOUT_MS = 1_000;
@@ -33,6 +32,15 @@ interface Link {
   framesIn: number;
 }
 
+/** What a transport needs from its `MemoryNetwork`. */
+export interface TransportNetwork extends NetworkConditions {
+  bind(transport: MemoryTransport, address: Address): Address;
+  release(address: Address): void;
+  at(address: Address): MemoryTransport | undefined;
+  isHidden(address: Address): boolean;
+  isCutBetween(a: Address, b: Address): boolean;
+}
+
 /** One node's transport on a `MemoryNetwork`. */
 export class MemoryTransport implements Transport, DialEnd {
   readonly inbox: MemoryInbox;
@@ -42,7 +50,7 @@ export class MemoryTransport implements Transport, DialEnd {
   private bound: Address | undefined;
 
   constructor(
-    private readonly network: MemoryNetwork,
+    private readonly network: TransportNetwork,
     private readonly address: Address,
     readonly runtime: Runtime,
   ) {

@@ -200,12 +200,11 @@ export class HandshakeConnection {
     const { proof } = this;
     if (!proof) {
       if (kind === UnitKind.Challenge)
-        throw new HandshakeStrangerError('one of the two has a secret, the other has none');
+        throw new HandshakeStrangerError('only one of the two nodes has a secret');
       return this.listener.message(decodeHandshake(kind, body));
     }
     if (kind === UnitKind.Challenge) return this.challenged(proof, body);
-    if (!proof.hasPeerNonce)
-      throw new HandshakeStrangerError('one of the two has a secret, the other has none');
+    if (!proof.hasPeerNonce) throw new HandshakeStrangerError('only one of the two nodes has a secret');
     if (kind === UnitKind.Proof) return this.answered(proof, body);
     const message = decodeHandshake(kind, proof.verify(kind, body));
     if ('hello' in message) this.checkSession(message);
@@ -223,7 +222,7 @@ export class HandshakeConnection {
       session === this.session
     )
       return;
-    throw new HandshakeStrangerError('somebody between the two ends TLS and passes on what they say');
+    throw new HandshakeStrangerError('a proxy between the two nodes terminates TLS');
   }
 
   private challenged(proof: SecretProof, nonce: Buffer): void {

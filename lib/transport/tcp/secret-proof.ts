@@ -39,7 +39,7 @@ interface SecretKey {
   readonly batches: Buffer;
 }
 
-const OTHER_SECRET = 'its secret is another one';
+const OTHER_SECRET = 'the two nodes have different secrets';
 
 const NOTHING = Buffer.alloc(0);
 /** A placeholder for the previous MAC, used to compute the first MAC of a handshake. */
@@ -104,10 +104,10 @@ export class SecretProof {
    * nonce
    */
   receiveNonce(nonce: Buffer): void {
-    if (this.peerNonce !== undefined) throw new HandshakeStrangerError('it challenged twice');
+    if (this.peerNonce !== undefined) throw new HandshakeStrangerError('it sent a second challenge');
     if (nonce.length !== NONCE_BYTES)
       throw new HandshakeStrangerError(`its nonce has ${nonce.length} bytes, not ${NONCE_BYTES}`);
-    if (timingSafeEqual(nonce, this.nonce)) throw new HandshakeStrangerError('it sent back the challenge');
+    if (timingSafeEqual(nonce, this.nonce)) throw new HandshakeStrangerError('it echoed the challenge');
     this.peerNonce = Buffer.from(nonce);
   }
 
@@ -142,7 +142,8 @@ export class SecretProof {
    * @throws HandshakeStrangerError
    */
   verify(kind: number, signed: Buffer): Buffer {
-    if (this.peerKey === undefined) throw new HandshakeStrangerError('it proved nothing before it spoke');
+    if (this.peerKey === undefined)
+      throw new HandshakeStrangerError('it sent a message before authenticating');
     const given = signed.subarray(0, PROOF_BYTES);
     const body = signed.subarray(PROOF_BYTES);
     if (!this.isValid(this.peerKey, given, this.previousProof, kind, body))
@@ -184,7 +185,8 @@ export class SecretProof {
     kind: number,
     body: Buffer,
   ): Buffer {
-    if (this.peerNonce === undefined) throw new HandshakeStrangerError('it proved nothing before it spoke');
+    if (this.peerNonce === undefined)
+      throw new HandshakeStrangerError('it sent a message before authenticating');
     const [dialler, acceptor] =
       this.role === 'dialler' ? [this.nonce, this.peerNonce] : [this.peerNonce, this.nonce];
     return createHmac('sha256', key.handshake)

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import type { SwarmSnapshot } from '../../../lib/kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import { root } from '../../package/support/run.js';
 import { waitUntil } from '../../support/wait-until.js';
 import type { Crash } from '../apps/delivery/main.js';

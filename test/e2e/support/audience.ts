@@ -1,6 +1,6 @@
 // Follows a journal's feed while its nodes are killed and replaced, and checks what the subscribers rebuild.
 import { expect } from 'vitest';
-import type { SwarmSnapshot } from '../../../lib/kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import { freePort } from '../../support/free-port.js';
 import { waitUntil } from '../../support/wait-until.js';
 import type { Progress } from '../apps/realtime/subscriber.js';

@@ -1,6 +1,6 @@
 // Increments tally workers while their nodes are killed and replaced, and checks the totals.
 import { expect } from 'vitest';
-import type { SwarmSnapshot } from '../../../lib/kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import { freePort } from '../../support/free-port.js';
 import { waitUntil } from '../../support/wait-until.js';
 import type { Outcome } from '../apps/state/serve-tallies.js';

@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { SwarmSnapshot } from '../../../lib/kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import type { Reading } from '../../e2e/apps/network/counters.js';
 import { AppProcess } from '../../e2e/support/app-process.js';
 import { DatabaseServer } from '../../e2e/stores/support/database-server.js';

@@ -21,6 +21,7 @@ import { readDecision, type HandoffDecision } from '../../../lib/kernel/workers/
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { releasedModule, RELEASES } from '../../released/released-build.js';
+import type { OutgoingCast } from '../../../lib/kernel/messaging/outgoing-call.js';
 
 /** Where each release that can be simulated keeps its modules, below `dist`. */
 const MODULES = {
@@ -139,13 +140,16 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     // The release accepts only instances of its own class.
     store: (client) => new Proxy(client, { getPrototypeOf: () => stores.StoreBackend.prototype }),
     definition: ({ begin, ...definition }) => ({
-      ...definition,
+      ...{ ...definition, isReplicated: definition.isReplicated },
       ...(begin && { begin: async (instance: object) => releasedDecision(await begin(instance)) }),
     }),
     assertMayAct: (what) => translating(() => scope.assertMayAct(what)),
     kernel: (kernel) =>
       new Proxy(kernel, {
         get(target, key) {
+          if (key === 'cast')
+            return (name: string, { pattern, data }: OutgoingCast) =>
+              translating(() => Reflect.apply(target.cast, target, [name, pattern, data]));
           const value: unknown = translating(() => Reflect.get(target, key, target));
           if (typeof value !== 'function') return value;
           return (...args: unknown[]) => translating(() => Reflect.apply(value, target, args) as unknown);

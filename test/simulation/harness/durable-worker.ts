@@ -92,7 +92,7 @@ export function durableWorkers(
         { key: 'total', name: 'total' },
         { key: 'tokens', name: 'tokens' },
       ],
-      isBackedUp: true,
+      isReplicated: true,
       isStored: true,
       strategy,
       idleMs,

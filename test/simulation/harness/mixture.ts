@@ -20,7 +20,7 @@ const ZONE = { zone: 'a' } as const;
  */
 const DIFFERENCES = {
   Counter: {},
-  Kept: { fields: [{ key: 'total', name: 'total' }], isBackedUp: true, end: undefined },
+  Kept: { fields: [{ key: 'total', name: 'total' }], isReplicated: true, end: undefined },
   Temporary: { supervision: { ...DEFAULT_SUPERVISION, restart: 'temporary' } },
   Zoned: { labels: ZONE },
   Wide: { concurrency: 3 },

@@ -1,6 +1,6 @@
 // Gives the simulation access to a node's internal registry state.
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
-import type { Assembly } from '../../../lib/kernel/assembly/assembly.js';
+import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
 
 export interface NodeRegistry {
@@ -22,14 +22,16 @@ export interface NodeRegistry {
 export function registryOf(kernel: KernelNode): NodeRegistry | undefined {
   const { assembly } = kernel as unknown as { readonly assembly: Assembly | undefined };
   if (assembly === undefined) return undefined;
-  const { index, stream, tombstones } = assembly;
-  // Release 0.2.0 calls this `replicas`.
-  const peerRows =
-    assembly.peerRows ?? (assembly as unknown as { replicas: typeof assembly.peerRows }).replicas;
+  const { index, tombstones } = assembly;
+  const released = assembly as unknown as {
+    replicas: Assembly['peerRows'];
+    stream: Assembly['logPublisher'];
+  };
+  const { peerRows = released.replicas, logPublisher = released.stream } = assembly;
   return {
     shown: (name) => index.get(name),
     rowsOf: (name) => index.rowsOf(name),
-    own: (name) => stream.log.table.get(name),
+    own: (name) => logPublisher.log.table.get(name),
     awaitsSuccessor: (name) => peerRows.awaitsSuccessor(name),
     hasTombstone: (registration) => tombstones.has(registration),
   };

@@ -43,7 +43,11 @@ export class QuorumLedgers {
   private readonly seats: number;
 
   constructor({ size, names = 12, worker = LEDGER, ...options }: LedgerOptions) {
-    const type = workerType('Ledger', { ...worker, isBackedUp: true, strategy: staticQuorumRing({ size }) });
+    const type = workerType('Ledger', {
+      ...worker,
+      isReplicated: true,
+      strategy: staticQuorumRing({ size }),
+    });
     this.swarm = new SimulatedSwarm({ ...options, definitions: () => new Map([['Ledger', type]]) });
     // A quorum of 1 behaves like `ring()`, which has no seats.
     this.seats = size === 1 ? Infinity : 2 * size - 1;

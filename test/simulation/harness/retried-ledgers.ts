@@ -67,7 +67,7 @@ export class RetriedLedgers {
     const define = (type: LedgerType): WorkerDefinition =>
       workerType(type, {
         fields: [{ key: 'entries', name: 'entries' }],
-        isBackedUp: true,
+        isReplicated: true,
         isStored: true,
         retryCalls: type === 'Retried',
         retryable: { readOnly: ['read'], recorded: type === 'Retried' ? [...WRITES, 'peek', 'corrupt'] : [] },

@@ -436,7 +436,9 @@ export class GentleHistory {
     if (!node || !isUp(node.kernel)) return;
     const token = `token ${++this.token}`;
     this.swarm.messageSent(token, node, name, Infinity);
-    this.sendUnanswered(node, `cast ${token} to ${name}`, () => node.kernel.cast(name, 'note', token));
+    this.sendUnanswered(node, `cast ${token} to ${name}`, () =>
+      node.kernel.cast(name, { pattern: 'note', data: token }),
+    );
   }
 
   private changeGroup(node: SimulatedNode | undefined, name: string, change: 'join' | 'leave'): void {

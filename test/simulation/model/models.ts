@@ -87,7 +87,7 @@ export const upgrading: Model<GentleKind> = {
     const { seed } = plan;
     // In half of the runs, the total is also a state field, so each build holds replicas for the other.
     const definitions = (app: SimulatedApp): ReturnType<typeof changedCounter> =>
-      changedCounter(app, () => ({ fields: [{ key: 'total', name: 'total' }], isBackedUp: true }));
+      changedCounter(app, () => ({ fields: [{ key: 'total', name: 'total' }], isReplicated: true }));
     const swarm = new SimulatedSwarm({
       seed,
       isReleased: releasedIn(seed),

@@ -8,7 +8,7 @@ import { LocalMessages } from '../../../lib/kernel/messaging/local-messages.js';
 import { ParkedMessages } from '../../../lib/kernel/messaging/parked-messages.js';
 import { RemoteMessages } from '../../../lib/kernel/messaging/remote-messages.js';
 import { Router, type RouterParts } from '../../../lib/kernel/messaging/router.js';
-import { Queries } from '../../../lib/kernel/assembly/queries.js';
+import { Queries } from '../../../lib/kernel/monitoring/queries.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
 import { NotHandledError } from '../../../lib/kernel/workers/api/not-handled.error.js';
 import { Mailbox } from '../../../lib/kernel/workers/mailbox/mailbox.js';

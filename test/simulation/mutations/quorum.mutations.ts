@@ -6,7 +6,7 @@ import { QuorumViews } from '../../../lib/kernel/cluster/quorum/quorum-views.js'
 import type { Member } from '../../../lib/kernel/cluster/member.js';
 import { Membership } from '../../../lib/kernel/cluster/membership.js';
 import * as quorum from '../../../lib/kernel/cluster/quorum/seats.js';
-import { OwnStream } from '../../../lib/kernel/tracker/own-stream.js';
+import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
 import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
 import type { Refusal } from '../../../lib/protocol/node-info.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
@@ -43,9 +43,9 @@ export const quorumMutations: readonly Mutation[] = [
     history: endedApart,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<OwnStream, [number, string | undefined, () => void, number], () => void>(
-        OwnStream,
-        OwnStream.prototype['whenAcknowledged'],
+      replaceMethod<LogPublisher, [number, string | undefined, () => void, number], () => void>(
+        LogPublisher,
+        LogPublisher.prototype['whenAcknowledged'],
         (_, whenSaved, acks, except, done, least) => whenSaved(acks, except, done, least),
       ),
   },

@@ -1,11 +1,11 @@
 // Mutations in registry replication, which keeps all registries identical (guarantee P6) and preserves the
 // rows of crashed nodes (P4).
 import { RevivingCaller } from '../../../lib/kernel/messaging/callers.js';
-import { Endings } from '../../../lib/kernel/registration/endings.js';
+import { WorkerStops } from '../../../lib/kernel/registration/worker-stops.js';
 import { Tombstones } from '../../../lib/kernel/tracker/tombstones.js';
 import { OrphanRows } from '../../../lib/kernel/tracker/orphan-rows.js';
 import { Orphans } from '../../../lib/kernel/tracker/orphans.js';
-import { OwnStream } from '../../../lib/kernel/tracker/own-stream.js';
+import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
 import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
 import { Row, RowStatus } from '../../../lib/kernel/tracker/row.js';
 import {
@@ -42,9 +42,9 @@ export const registryMutations: readonly Mutation[] = [
     history: quitting,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<Endings, [() => void], void>(
-        Endings,
-        Endings.prototype['whenReplicated'],
+      replaceMethod<WorkerStops, [() => void], void>(
+        WorkerStops,
+        WorkerStops.prototype['whenReplicated'],
         (_, _whenKnown, task) => task(),
       ),
   },
@@ -124,9 +124,9 @@ export const registryMutations: readonly Mutation[] = [
     firstSeed: 4,
     withinSeeds: 15,
     plant: () =>
-      replaceMethod<OwnStream, [NodeId, LogRequestFrame, boolean], void>(
-        OwnStream,
-        OwnStream.prototype['logRequested'],
+      replaceMethod<LogPublisher, [NodeId, LogRequestFrame, boolean], void>(
+        LogPublisher,
+        LogPublisher.prototype['logRequested'],
         ({ log }, have, peer, frame, first) => {
           const { incarnation, seq } = log.table;
           have(peer, first ? { ...frame, incarnation, seq } : frame, first);

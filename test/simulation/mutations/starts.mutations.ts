@@ -7,13 +7,13 @@ import { Membership } from '../../../lib/kernel/cluster/membership.js';
 import type { PingFrame } from '../../../lib/protocol/frame.js';
 import type { Hello, NodeId } from '../../../lib/protocol/node-info.js';
 import { NameCoordinator } from '../../../lib/kernel/registration/name-coordinator.js';
-import { Replication } from '../../../lib/kernel/registration/replication.js';
+import { RowAcks } from '../../../lib/kernel/registration/row-acks.js';
 import { Registrar } from '../../../lib/kernel/registration/registrar.js';
 import { Replacement } from '../../../lib/kernel/registration/replacement.js';
-import { Starts } from '../../../lib/kernel/registration/starts.js';
+import { WorkerStarts } from '../../../lib/kernel/registration/worker-starts.js';
 import { Supervisor } from '../../../lib/kernel/registration/supervisor.js';
 import { OwnRows } from '../../../lib/kernel/tracker/own-rows.js';
-import { OwnStream } from '../../../lib/kernel/tracker/own-stream.js';
+import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
 import { RegistryCompleteness } from '../../../lib/kernel/tracker/registry-completeness.js';
 import { RowStatus, type Row } from '../../../lib/kernel/tracker/row.js';
 import type { LogSender } from '../../../lib/kernel/tracker/log-sender.js';
@@ -73,9 +73,9 @@ export const startMutations: readonly Mutation[] = [
     firstSeed: 9,
     withinSeeds: 10,
     plant: () =>
-      replaceMethod<Replication, Parameters<Replication['whenAcknowledged']>, void>(
-        Replication,
-        Replication.prototype['whenAcknowledged'],
+      replaceMethod<RowAcks, Parameters<RowAcks['whenAcknowledged']>, void>(
+        RowAcks,
+        RowAcks.prototype['whenAcknowledged'],
         (_, __, ...[, , , done]) => done(),
       ),
   },
@@ -98,7 +98,8 @@ export const startMutations: readonly Mutation[] = [
     history: rough,
     firstSeed: 7950,
     withinSeeds: 1,
-    plant: () => replaceMethod(Starts, Starts.prototype['awaitAcknowledgements'], () => Promise.resolve()),
+    plant: () =>
+      replaceMethod(WorkerStarts, WorkerStarts.prototype['awaitAcknowledgements'], () => Promise.resolve()),
   },
   {
     name: 'treats log entries as acknowledged as soon as they are sent',
@@ -112,8 +113,8 @@ export const startMutations: readonly Mutation[] = [
         [{ readonly seq: number; readonly acks: number }],
         boolean
       >(
-        OwnStream,
-        OwnStream.prototype['isAcknowledged'],
+        LogPublisher,
+        LogPublisher.prototype['isAcknowledged'],
         ({ senders }, isAcknowledged, waiter) =>
           isAcknowledged(waiter) ||
           [...senders.values()].filter((sender) => sender.hasSent(waiter.seq)).length >= waiter.acks,
@@ -124,7 +125,8 @@ export const startMutations: readonly Mutation[] = [
     promise: /^P1/,
     history: contended,
     withinSeeds: 5,
-    plant: () => replaceMethod(Starts, Starts.prototype['requestGrant'], () => Promise.resolve('granted')),
+    plant: () =>
+      replaceMethod(WorkerStarts, WorkerStarts.prototype['requestGrant'], () => Promise.resolve('granted')),
   },
   {
     name: "sends a worker's row only after the worker has started",

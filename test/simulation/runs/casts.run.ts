@@ -1,7 +1,7 @@
 // Sends casts while names are registered and unregistered and nodes join and leave. No cast may throw, and
 // each must be either handled or reported as dropped exactly once. No links break, because messages lost with
 // a link can't be reported.
-import type { Assembly } from '../../../lib/kernel/assembly/assembly.js';
+import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { outcomeOf, type Outcome } from './outcome.js';
@@ -127,7 +127,7 @@ class Casts {
   private cast({ kernel }: SimulatedNode, pattern: string): void {
     const name = this.any(NAMES);
     this.sent.add(`${pattern} to ${name}`);
-    kernel.cast(name, pattern, undefined);
+    kernel.cast(name, { pattern, data: undefined });
   }
 
   private publish(node: SimulatedNode, pattern: string): void {

@@ -52,7 +52,7 @@ class BrokenLinks {
     const name = this.any(NAMES);
     const data = `token ${++this.token}`;
     swarm.messageSent(data, node, name, CALL_MS);
-    if (swarm.random() < 0.3) return node.kernel.cast(name, 'note', data);
+    if (swarm.random() < 0.3) return node.kernel.cast(name, { pattern: 'note', data });
     const call = { pattern: 'add', data, timeoutMs: CALL_MS, chain: [] };
     node.kernel.call(name, call).catch((error: unknown) => {
       // If a link breaks after a message was sent, the sender can't know whether it was handled.

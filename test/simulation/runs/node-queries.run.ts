@@ -32,7 +32,7 @@ class Queries {
   async run(): Promise<void> {
     const { swarm, violations } = this;
     await swarm.form(NODES);
-    for (const { kernel, key } of swarm.nodes) kernel.answerQueries((_, data) => [key, data]);
+    for (const { kernel, key } of swarm.nodes) kernel.monitor.answerQueries((_, data) => [key, data]);
     const [asking, ...others] = swarm.nodes as [SimulatedNode, ...SimulatedNode[]];
     const ids = new Map(others.map((node) => [node, node.kernel.self.id]));
     for (let step = 0; step < STEPS; step++) {
@@ -67,7 +67,7 @@ class Queries {
       if (swarm.now - began > TIMEOUT_MS + SLACK_MS)
         violations.push(`P7: a query to ${node.key} took ${swarm.now - began} ms`);
     };
-    asking.kernel.ask(id, 'who', step, TIMEOUT_MS).then(
+    asking.kernel.monitor.ask(id, 'who', step, TIMEOUT_MS).then(
       (answer) =>
         ended(String(answer) === `${node.key},${step}` ? undefined : `${node.key} answers ${String(answer)}`),
       (error: unknown) =>

@@ -67,7 +67,7 @@ class MovesUnderWay {
       node.kernel.publish(GROUP, 'hear', token);
     } else {
       swarm.messageSent(token, node, name, CALL_MS);
-      if (kind < 0.4) node.kernel.cast(name, 'note', token);
+      if (kind < 0.4) node.kernel.cast(name, { pattern: 'note', data: token });
       else this.call(node, name, token);
     }
   }

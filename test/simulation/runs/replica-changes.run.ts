@@ -32,7 +32,7 @@ function mark(worker: object, added: Marks): Marks {
 
 const MARKER = workerType('Marker', {
   fields: [{ key: 'marks', name: 'marks' }],
-  isBackedUp: true,
+  isReplicated: true,
   create: () => ({ marks: {} }),
   handler: () => ({ accepts: 'message', invoke: (worker, added) => ({ ...mark(worker, added as Marks) }) }),
   conflict: (worker, other) => void mark(worker, (other as { marks: Marks }).marks),

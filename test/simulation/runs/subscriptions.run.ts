@@ -41,7 +41,7 @@ export async function subscriptions(
   const hasDatabase = setup === 'a store under a quorum';
   const durability = hasDatabase
     ? { isStored: true, strategy: staticQuorumRing({ size: 2 }) }
-    : { isBackedUp: true };
+    : { isReplicated: true };
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase,

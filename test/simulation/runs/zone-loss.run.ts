@@ -17,7 +17,7 @@ const WAIT_MS = 15_000;
 /** Adds the payload to its total, and replies with the total. */
 const TALLY = workerType('Tally', {
   fields: [{ key: 'total', name: 'total' }],
-  isBackedUp: true,
+  isReplicated: true,
   create: () => ({ total: 0 }),
   handler: () => ({
     accepts: 'message',

@@ -19,7 +19,7 @@ interface Counter {
 
 const COUNTER: Partial<WorkerDefinition> = {
   fields: [{ key: 'total', name: 'total' }],
-  isBackedUp: true,
+  isReplicated: true,
   create: () => ({ total: 0 }),
   handler: (pattern) => ({
     accepts: 'message',
@@ -110,7 +110,7 @@ it('passes only the state fields to a conflict hook, and shows only them', async
   });
   await whilePaused(() => call(other, 'add', 100, 'payment'));
   expect(offered).toEqual([{ total: 101 }]);
-  expect(JSON.stringify(host.kernel.workerState(NAME))).toMatch(/^(?!.*@swarm).*total/);
+  expect(JSON.stringify(host.kernel.monitor.workerState(NAME))).toMatch(/^(?!.*@swarm).*total/);
 });
 
 it('reports the crash of a host that had no replica node', async () => {

@@ -58,7 +58,7 @@ describe.each([
     const replies: Array<Promise<unknown>> = [];
     for (const data of TOKENS) {
       for (const name of NAMES)
-        if (kind === 'cast') kernel.cast(name, 'log', data);
+        if (kind === 'cast') kernel.cast(name, { pattern: 'log', data });
         else replies.push(kernel.call(name, { pattern: 'log', data, timeoutMs: undefined, chain: [] }));
       await swarm.advance(2);
     }

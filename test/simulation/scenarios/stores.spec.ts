@@ -106,7 +106,7 @@ it('wakes a stored worker for a cast', async () => {
   await swarm.form(2);
   const { kernel } = swarm.alive[0]!;
   expect(kernel.lookup(NAMES[0]!)).toBeUndefined();
-  kernel.cast(NAMES[0]!, 'note', 'one');
+  kernel.cast(NAMES[0]!, { pattern: 'note', data: 'one' });
   expect(await swarm.scheduler.runUntil(() => kernel.lookup(NAMES[0]!) !== undefined, 5_000)).toBe(true);
 });
 

@@ -28,7 +28,7 @@ const FIELDS = { fields: [{ key: 'total', name: 'total' }], begin: undefined, en
 const CLASSES = {
   'begin and end': {},
   "durability 'moves'": FIELDS,
-  replicas: { ...FIELDS, isBackedUp: true },
+  replicas: { ...FIELDS, isReplicated: true },
   'a store': { ...FIELDS, isStored: true },
   'a quorum': { strategy: staticQuorumRing({ size: 3 }) },
 } satisfies Record<string, Partial<WorkerDefinition>>;

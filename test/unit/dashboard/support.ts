@@ -1,6 +1,6 @@
 import { SwarmPicture } from '../../../lib/dashboard/swarm-picture.js';
 import type { NodeReport } from '../../../lib/nest/monitoring/index.js';
-import type { SwarmVitals, TypeVitals } from '../../../lib/kernel/assembly/vitals.interface.js';
+import type { SwarmVitals, TypeVitals } from '../../../lib/kernel/monitoring/vitals.interface.js';
 
 export const NOW = 1_800_000_000_000;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Kernel } from '../../../lib/kernel/assembly/kernel.interface.js';
-import type { SwarmSnapshot } from '../../../lib/kernel/assembly/swarm-snapshot.interface.js';
+import type { SwarmSnapshot } from '../../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import { pendingWorkIn } from '../../../lib/testing/pending-work.js';
 
 type Rows = SwarmSnapshot['rows'][number];

@@ -218,7 +218,7 @@ describe('a TLS-terminating man in the middle with a trusted certificate but no 
     await until(() => a.outcomes.length === 1, 'an outcome');
     expect(a.outcomes[0]!.outcome.kind).toBe('rejected');
     expect([a.opened, b.opened]).toEqual([[], []]);
-    expect([...a.lines, ...b.lines].join()).toContain('somebody between the two ends TLS');
+    expect([...a.lines, ...b.lines].join()).toContain('a proxy between the two nodes terminates TLS');
   });
 
   it("can't tamper with a TLS 1.2 link after the handshake", async () => {

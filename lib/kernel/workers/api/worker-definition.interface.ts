@@ -142,7 +142,7 @@ export interface WorkerDefinition {
   /** The class's feeds by property name, if it has any. */
   readonly feeds?: ReadonlyMap<string, FeedDefinition> | undefined;
   /** True to replicate the state to other nodes. */
-  readonly isBackedUp?: boolean | undefined;
+  readonly isReplicated?: boolean | undefined;
   /** True to persist the state to the application's store, if there is one. */
   readonly isStored?: boolean | undefined;
   /** How long a worker can be idle before it sleeps. By default, it never sleeps. */

@@ -20,10 +20,10 @@ describe('messages to a worker that another node has just registered', () => {
     await swarm.until(() => host!.kernel.lookup(name) !== undefined);
     expect(caller!.kernel.lookup(name)).toBeUndefined();
     const calls = [call(caller!, name, 1), call(caller!, name, 2)];
-    caller!.kernel.cast(name, 'note', 3);
+    caller!.kernel.cast(name, { pattern: 'note', data: 3 });
     await swarm.until(() => caller!.kernel.lookup(name) !== undefined);
     calls.push(call(caller!, name, 4));
-    caller!.kernel.cast(name, 'note', 5);
+    caller!.kernel.cast(name, { pattern: 'note', data: 5 });
     await swarm.settle(Promise.all([registered, ...calls]));
     await swarm.until(() => seen.length === 5);
     expect(seen).toEqual([1, 2, 3, 4, 5]);
@@ -77,7 +77,7 @@ describe('messages to a worker that another node has just registered', () => {
       return false;
     };
     const early = Array.from({ length: 50 }, (_, index) => call(caller!, name, index));
-    caller!.kernel.cast(name, 'hint', 1);
+    caller!.kernel.cast(name, { pattern: 'hint', data: 1 });
     await swarm.until(() => isAnswered);
     expect(questions).toBe(1);
     const registered = host!.kernel.register(name, 'Device', undefined, {});

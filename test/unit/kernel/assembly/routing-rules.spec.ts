@@ -14,12 +14,12 @@ function scene() {
   members.add(nodeInfo('small', { maxPayloadBytes: 100 }), 'up', 0);
   members.add(nodeInfo('relayed', { maxPayloadBytes: 900 }), 'up', 0);
   members.add(nodeInfo('unlinked', { hasStore: true }), 'up', 0).linked = false;
-  return routingRules(
+  return routingRules({
     members,
-    { isReleasedByGone: ({ name }) => name === 'released' },
-    { ownerOf: () => undefined, coordinatorOf: (name) => name },
-    { viaOf: (node) => (node === 'relayed' ? 'small' : undefined) },
-  );
+    peerRows: { isReleasedByGone: ({ name }) => name === 'released' },
+    placements: { ownerOf: () => undefined, coordinatorOf: (name) => name },
+    transport: { viaOf: (node) => (node === 'relayed' ? 'small' : undefined) },
+  });
 }
 
 describe('routingRules', () => {

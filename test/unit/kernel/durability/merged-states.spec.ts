@@ -17,7 +17,7 @@ async function merging(size: number, conflict: (swarm: KernelSwarm) => unknown) 
   const reminded = vi.fn();
   let hasBegun = false;
   const type = workerType('Device', {
-    isBackedUp: true,
+    isReplicated: true,
     fields: [{ key: 'total', name: 'total' }],
     handler: (pattern) => ({
       accepts: 'message',

@@ -11,7 +11,7 @@ import { workerType } from '../assembly/support/kernel-swarm.js';
 
 const NOTE = workerType('Note', {
   fields: [{ key: 'text', name: 'text' }],
-  isBackedUp: true,
+  isReplicated: true,
   handler: () => ({ accepts: 'message', invoke: (worker, text) => void Object.assign(worker, { text }) }),
 });
 

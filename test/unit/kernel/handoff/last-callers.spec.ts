@@ -20,7 +20,7 @@ async function swarmOf(count: number): Promise<{ swarm: KernelSwarm; nodes: Kern
 async function requests(swarm: KernelSwarm, { kernel }: KernelSwarmNode, fresh: string): Promise<unknown[]> {
   const known = NAMES[0]!;
   const ref = kernel.lookup(known);
-  kernel.cast(known, 'echo', 1);
+  kernel.cast(known, { pattern: 'echo', data: 1 });
   return [
     ref && 'found',
     await swarm.outcome(kernel.call(known, echo)),

@@ -20,7 +20,7 @@ async function agents(work: (ctx: SwarmContext) => unknown, hosts: number, store
   };
   const type = workerType('Device', {
     fields: [{ key: 'steps', name: 'steps' }],
-    isBackedUp: true,
+    isReplicated: true,
     isStored: true,
     create: () => ({ steps: 0 }),
     handler: (pattern) => ({

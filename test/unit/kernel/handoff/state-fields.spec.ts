@@ -178,7 +178,7 @@ describe('an idle worker whose node crashes', () => {
         isMerged = true;
         if (end === 'throws') throws();
       };
-      const swarm = await healedPartition({ isBackedUp: true, conflict });
+      const swarm = await healedPartition({ isReplicated: true, conflict });
       await swarm.until(() => isMerged);
       expect(await totalAfterCrash(swarm)).toBe(7);
     },
@@ -187,7 +187,7 @@ describe('an idle worker whose node crashes', () => {
   it('keeps the changes that its stay hook made after a failed move', async () => {
     let hasStayed = false;
     const { swarm, join } = await scene({
-      isBackedUp: true,
+      isReplicated: true,
       begin(worker) {
         if (hasStayed) return ignore();
         const { total } = worker as Counter;

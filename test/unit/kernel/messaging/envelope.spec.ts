@@ -13,7 +13,7 @@ const member = { groups: ['lights'] };
 
 const SENDERS: Readonly<Record<string, (from: MessagingNode) => void>> = {
   call: ({ router }) => void router.call('lamp', call),
-  cast: ({ router }) => router.cast('lamp', 'on', 1, undefined, undefined, envelope),
+  cast: ({ router }) => router.cast('lamp', { pattern: 'on', data: 1, envelope }),
   publish: ({ groups }) => void groups.publish('lights', 'on', 1, undefined, envelope),
   multiCall: ({ groups }) => void groups.multiCall('lights', call),
 };

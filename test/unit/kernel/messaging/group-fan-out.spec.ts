@@ -365,7 +365,7 @@ describe('a member that moves', () => {
     const { runtime, nodes } = group();
     const [caller, former] = nodes;
     caller!.unlinkFrom(former!);
-    caller!.router.cast('m2', 'note', 'first');
+    caller!.router.cast('m2', { pattern: 'note', data: 'first' });
     caller!.linkTo(former!);
     caller!.groups.publish('lights', 'note', 'second');
     caller!.router.parked.retryAll();

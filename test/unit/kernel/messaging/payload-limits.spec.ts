@@ -25,7 +25,7 @@ describe("a peer's payload limit", () => {
     const call = large.call('lantern', 'echo', LARGE);
     expect(await stateOf(call)).toBe(REFUSED);
     await expect(call).rejects.toThrow(`data for ${nodes[1]!.id} is`);
-    large.router.cast('lantern', 'echo', LARGE);
+    large.router.cast('lantern', { pattern: 'echo', data: LARGE });
     expect(large.dropped).toEqual([expect.stringMatching(/^lantern echo: data for .* the limit is 1000/)]);
     expect(large.transport.sent).toEqual([]);
     expect(leftOf(runtime, nodes)).toBe(0);

@@ -134,7 +134,7 @@ describe('the caller', () => {
     heal();
     crashHost();
     await swarm.until(() => client.kernel.inspect().queues['parkedMessages'] !== 0);
-    client.kernel.cast(name, 'add', 50);
+    client.kernel.cast(name, { pattern: 'add', data: 50 });
     replies.push(start('add', 51));
     await swarm.settle(Promise.all(replies));
     expect(await call('peek')).toEqual(Array.from({ length: 52 }, (_, index) => index));
@@ -147,7 +147,7 @@ describe('the caller', () => {
     const first = start('add', 1);
     await swarm.settle(source.kernel.handOff());
     await advance(10);
-    client.kernel.cast(name, 'add', 2);
+    client.kernel.cast(name, { pattern: 'add', data: 2 });
     heal();
     swarm.network.breakLink(client.key, source.key);
     await swarm.settle(first);
@@ -348,7 +348,7 @@ describe('the worker', () => {
       await call('add', 'first');
       const { sent } = await unanswered(() => start('peek'));
       if (kind === 'call') await swarm.settle(start('add', 'a'));
-      else client.kernel.cast(name, 'add', 'a');
+      else client.kernel.cast(name, { pattern: 'add', data: 'a' });
       await advance(100);
       crashHost();
       expect(await swarm.settle(sent)).toEqual(['first']);

@@ -144,7 +144,7 @@ describe("messages rerouted from a moved worker's mailbox", () => {
     const [former, now] = nodes;
     former!.hosts('lamp', nodes, { groups: ['lights'] });
     const call = former!.call('lamp', 'slow', 1, { timeoutMs: 300 });
-    former!.router.cast('lamp', 'note', 2);
+    former!.router.cast('lamp', { pattern: 'note', data: 2 });
     former!.groups.publish('lights', 'on', 3);
     const waiting = former!.takeWaiting('lamp', 3);
     expect(waiting.map(({ kind }) => kind)).toEqual(['call', 'cast', 'cast']);
@@ -167,7 +167,7 @@ describe("messages rerouted from a moved worker's mailbox", () => {
     const [node] = nodes;
     node!.hosts('lamp', nodes);
     const call = node!.call('lamp', 'slow', 1);
-    node!.router.cast('lamp', 'note', 2);
+    node!.router.cast('lamp', { pattern: 'note', data: 2 });
     const waiting = node!.takeWaiting('lamp', 2);
     node!.index.remove(node!.row('lamp'));
     node!.router.reroute('lamp', waiting);
@@ -246,7 +246,7 @@ describe('forwarded calls', () => {
     former!.knows('lamp', now!.id);
     now!.hosts('lamp', [now!]);
     const own = former!.call('lamp', 'slow', 0);
-    caller!.router.cast('lamp', 'note', 0);
+    caller!.router.cast('lamp', { pattern: 'note', data: 0 });
     const calls = [1, 2, 3].map((data) =>
       caller!.call('lamp', 'slow', data, { timeoutMs: data === 2 ? 100 : 500 }),
     );
@@ -343,7 +343,7 @@ describe("nodes that disagree about a worker's location", () => {
 
   it('report an undeliverable cast as dropped', () => {
     const { runtime, a, b } = disagreement();
-    a.router.cast('lamp', 'note', 1);
+    a.router.cast('lamp', { pattern: 'note', data: 1 });
     runtime.pass(2 * CALL_TIMEOUT_MS);
     expect(leftOf(runtime, [a, b])).toBe(0);
     const casts = [a, b].flatMap((node) => node.transport.of(FrameKind.Cast));
@@ -364,7 +364,7 @@ describe('a worker that no node can host', () => {
       const call = node!.call(name, 'echo', 1);
       expect(await stateOf(call)).toBe('ERR_SWARM_NO_NODE_AVAILABLE');
       await expect(call).rejects.toThrow(`No node can host "${name}" right now`);
-      node!.router.cast(name, 'note', 1);
+      node!.router.cast(name, { pattern: 'note', data: 1 });
       expect(node!.dropped.pop()).toContain(`${name} note: No node can host "${name}" right now`);
     }
     expect(leftOf(runtime, nodes)).toBe(0);
@@ -507,7 +507,7 @@ describe('a worker that moves repeatedly', () => {
         const sender = random.below(nodes.length);
         const data = `${sender} ${sent[sender]!++}`;
         if (random.bool()) calls.push(nodes[sender]!.call('lamp', 'slow', data, { timeoutMs: 100_000 }));
-        else nodes[sender]!.router.cast('lamp', 'note', data);
+        else nodes[sender]!.router.cast('lamp', { pattern: 'note', data });
         work();
         const fence = step + 2;
         if (!target && step < 280 && random.next() < 0.2) {

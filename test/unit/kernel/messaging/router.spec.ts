@@ -213,8 +213,8 @@ describe('a cast', () => {
     const [node, other] = nodes;
     node!.hosts('mine', nodes);
     other!.hosts('theirs', nodes);
-    node!.router.cast('mine', 'note', 1);
-    node!.router.cast('theirs', 'note', 2);
+    node!.router.cast('mine', { pattern: 'note', data: 1 });
+    node!.router.cast('theirs', { pattern: 'note', data: 2 });
     runtime.pass(1);
     expect([node!.host.seen, other!.host.seen]).toEqual([[1], [2]]);
     expect(other!.transport.sent).toEqual([]);
@@ -227,10 +227,12 @@ describe('a cast', () => {
     other!.hosts('theirs', nodes);
     for (const name of ['theirs', 'nobody'])
       for (const refusal of [undefined, 'not now']) {
-        expect(() => node!.router.cast(name, 'note', () => 1, refusal)).toThrow(
+        expect(() => node!.router.cast(name, { pattern: 'note', data: () => 1, refusal })).toThrow(
           'a function cannot be serialized',
         );
-        expect(() => node!.router.cast(name, 'note', 'x'.repeat(MAX_BYTES), refusal)).toThrow('the limit is');
+        expect(() =>
+          node!.router.cast(name, { pattern: 'note', data: 'x'.repeat(MAX_BYTES), refusal }),
+        ).toThrow('the limit is');
       }
     expect(node!.dropped).toEqual([]);
   });
@@ -239,10 +241,10 @@ describe('a cast', () => {
     const { runtime, nodes } = swarm(2);
     const [node, other] = nodes;
     other!.hosts('theirs', nodes);
-    node!.router.cast('nobody', 'note', 1);
-    node!.router.cast('theirs', 'note', 1, 'not now');
+    node!.router.cast('nobody', { pattern: 'note', data: 1 });
+    node!.router.cast('theirs', { pattern: 'note', data: 1, refusal: 'not now' });
     node!.transport.room = 0;
-    node!.router.cast('theirs', 'note', 1);
+    node!.router.cast('theirs', { pattern: 'note', data: 1 });
     expect(node!.dropped).toEqual([
       expect.stringContaining('nobody note: no worker is registered'),
       'theirs note: not now',
@@ -256,9 +258,9 @@ describe('a cast', () => {
     const { runtime, nodes } = swarm(2);
     const [node, other] = nodes;
     node!.knows('starting', node!.id, { status: RowStatus.starting });
-    node!.router.cast('starting', 'note', 1);
+    node!.router.cast('starting', { pattern: 'note', data: 1 });
     node!.knows('theirs', other!.id);
-    node!.router.cast('theirs', 'note', 2);
+    node!.router.cast('theirs', { pattern: 'note', data: 2 });
     runtime.pass(CALL_TIMEOUT_MS);
     expect(node!.dropped).toHaveLength(1);
     expect(node!.dropped[0]).toContain('starting note');
@@ -315,7 +317,8 @@ describe('parked messages', () => {
       host!.hosts(`lamp-${index}`, [host!]);
     }
     const numbers = Array.from({ length: 600 }, (_, index) => index);
-    const send = (number: number): void => caller!.router.cast(`lamp-${number % 300}`, 'note', number);
+    const send = (number: number): void =>
+      caller!.router.cast(`lamp-${number % 300}`, { pattern: 'note', data: number });
     caller!.unlinkFrom(host!);
     for (const number of numbers) send(number);
     const { transport } = caller!;

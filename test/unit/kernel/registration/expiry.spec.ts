@@ -35,7 +35,7 @@ describe('Expiry', () => {
       expired: ({ name }: { name: string }) => expired.push(name),
     } as unknown as ExpiryParts;
     const stored = new StoredWorkers({ ...parts, store, connection: { outage: undefined } });
-    new Expiry({ ...parts, store: stored }).start();
+    new Expiry({ ...parts, storedWorkers: stored }).start();
     return rows;
   }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Assembly } from '../../../../lib/kernel/assembly/assembly.js';
+import type { Assembly } from '../../../../lib/kernel/assembly/assembly.interface.js';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import type { WorkerContext } from '../../../../lib/kernel/workers/api/worker-context.js';
 import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Replication } from '../../../../lib/kernel/registration/replication.js';
-import type { Endings } from '../../../../lib/kernel/registration/endings.js';
+import type { RowAcks } from '../../../../lib/kernel/registration/row-acks.js';
+import type { WorkerStops } from '../../../../lib/kernel/registration/worker-stops.js';
 import { Registrar } from '../../../../lib/kernel/registration/registrar.js';
 import type { RegistrationParts } from '../../../../lib/kernel/registration/registration-parts.js';
-import type { Starts, StartSpec } from '../../../../lib/kernel/registration/starts.js';
+import type { WorkerStarts, StartSpec } from '../../../../lib/kernel/registration/worker-starts.js';
 import type { TombstoneQuery } from '../../../../lib/kernel/registration/tombstone-query.js';
 import { VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
 import { Tombstones } from '../../../../lib/kernel/tracker/tombstones.js';
@@ -353,12 +353,12 @@ describe('a start request that is waiting for its name', () => {
       clock: { next: () => 1 },
       placements: { ownerOf: () => 'b@h:1', quorumOf: () => undefined },
     };
-    const [registrarParts, begins] = [parts, starts] as unknown as [RegistrationParts, Starts];
+    const [registrarParts, begins] = [parts, starts] as unknown as [RegistrationParts, WorkerStarts];
     const registrar = new Registrar(
       registrarParts,
       begins,
-      {} as Endings,
-      {} as Replication,
+      {} as WorkerStops,
+      {} as RowAcks,
       {} as TombstoneQuery,
     );
     const asked = {

@@ -57,7 +57,7 @@ describe('SwarmCluster.metrics()', () => {
   it.skipIf(skipReason)(`passes promtool's checks${skipReason ? `: skipped, ${skipReason}` : ''}`, () => {
     const hostile = 'a "quoted" \\ type\nof two lines';
     const { vitals: real } = {
-      vitals: application.cluster.app(0).get(KernelHolder, { strict: false }).kernel.vitals(),
+      vitals: application.cluster.app(0).get(KernelHolder, { strict: false }).kernel.monitor.vitals(),
     };
     const vitals = {
       ...real,

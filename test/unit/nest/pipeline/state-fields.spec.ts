@@ -217,10 +217,10 @@ describe('@SwarmState validation', () => {
 
 describe('the durability option', () => {
   it.each([
-    ["defaults to 'store' with a store", true, undefined, { isStored: true, isBackedUp: false }],
-    ["defaults to 'backup' without a store", false, undefined, { isStored: false, isBackedUp: true }],
-    ["allows 'backup' despite a store", true, 'backup', { isStored: false, isBackedUp: true }],
-    ["allows 'moves' despite a store", true, 'moves', { isStored: false, isBackedUp: false }],
+    ["defaults to 'store' with a store", true, undefined, { isStored: true, isReplicated: false }],
+    ["defaults to 'backup' without a store", false, undefined, { isStored: false, isReplicated: true }],
+    ["allows 'backup' despite a store", true, 'backup', { isStored: false, isReplicated: true }],
+    ["allows 'moves' despite a store", true, 'moves', { isStored: false, isReplicated: false }],
   ] as const)('%s', async (_, hasStore, durability, expected) => {
     class Kept {
       total = 0;

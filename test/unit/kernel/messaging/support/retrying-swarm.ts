@@ -49,7 +49,7 @@ export async function retryingSwarm({ hosts = 3, store, definition }: RetryingOp
   };
   const type = workerType('Device', {
     fields: [{ key: 'log', name: 'log' }],
-    isBackedUp: true,
+    isReplicated: true,
     isStored: true,
     retryCalls: true,
     retryable: { readOnly: ['read'], recorded: RECORDED },

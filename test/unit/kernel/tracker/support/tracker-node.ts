@@ -2,7 +2,7 @@ import { HybridLogicalClock } from '../../../../../lib/common/runtime/hybrid-log
 import { Tombstones } from '../../../../../lib/kernel/tracker/tombstones.js';
 import { Orphans } from '../../../../../lib/kernel/tracker/orphans.js';
 import { OwnRows } from '../../../../../lib/kernel/tracker/own-rows.js';
-import { OwnStream } from '../../../../../lib/kernel/tracker/own-stream.js';
+import { LogPublisher } from '../../../../../lib/kernel/tracker/log-publisher.js';
 import { RegistryIndex } from '../../../../../lib/kernel/tracker/registry-index.js';
 import { PeerRows } from '../../../../../lib/kernel/tracker/peer-rows.js';
 import { RowStatus, type Row } from '../../../../../lib/kernel/tracker/row.js';
@@ -35,7 +35,7 @@ export function content(name: string, more: Partial<RowContent> = {}): RowConten
 export class TrackerNode {
   readonly transport: FakeTransport;
   readonly index: RegistryIndex;
-  readonly stream: OwnStream;
+  readonly stream: LogPublisher;
   readonly rows: OwnRows;
   readonly peerRows: PeerRows;
   readonly orphans: Orphans;
@@ -68,7 +68,7 @@ export class TrackerNode {
       },
       rowContested: () => undefined,
     });
-    this.stream = new OwnStream({
+    this.stream = new LogPublisher({
       node: id,
       incarnation,
       runtime,

@@ -12,15 +12,15 @@ it("reports the age of each type's oldest waiting message, but not that of a due
   const { kernel } = (await swarm.form(1, { types: [stuck] }))[0]!;
   for (const name of ['a', 'b']) {
     await swarm.settle(kernel.register(name, 'Stuck', undefined, {}));
-    kernel.cast(name, 'hang', undefined);
+    kernel.cast(name, { pattern: 'hang', data: undefined });
   }
   await swarm.scheduler.advance(1_000);
-  expect(kernel.mailboxAges()).toEqual(new Map());
+  expect(kernel.monitor.mailboxAges()).toEqual(new Map());
   for (const name of ['b', 'a', 'b']) {
-    kernel.cast(name, 'hang', undefined);
+    kernel.cast(name, { pattern: 'hang', data: undefined });
     await swarm.scheduler.advance(10_000);
   }
-  expect(kernel.mailboxAges().get('Stuck')).toBeCloseTo(30_000, -1);
+  expect(kernel.monitor.mailboxAges().get('Stuck')).toBeCloseTo(30_000, -1);
   gate.resolve();
-  await swarm.until(() => kernel.mailboxAges().size === 0);
+  await swarm.until(() => kernel.monitor.mailboxAges().size === 0);
 });

@@ -16,7 +16,7 @@ async function linesFor(errorOf: (index: number) => Error): Promise<string[]> {
     runtime: new VirtualRuntime(scheduler),
     members: { isReporter: true } as DueRemindersParts['members'],
     index: { get: () => undefined } as unknown as DueRemindersParts['index'],
-    stored: { due: async (_, skip) => names.slice(skip) },
+    storeConnection: { due: async (_, skip) => names.slice(skip) },
     logger,
     completeness: { isComplete: true },
     wake: (name) => Promise.reject(errorOf(Number(name))),

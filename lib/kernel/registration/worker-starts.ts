@@ -19,7 +19,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf, type RegistrationContent } from '../../protocol/row-content.js';
 import type { ActivationSpec } from '../workers/worker-host.interface.js';
 import type { NameCoordinator } from './name-coordinator.js';
-import type { Replication } from './replication.js';
+import type { RowAcks } from './row-acks.js';
 import { type RequestParts, sendRequest } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 
@@ -52,7 +52,7 @@ export type NameClaim = Omit<StartSpec, 'isRestart' | 'isWanted' | 'claim'> & {
   readonly isRestart?: boolean;
 };
 
-type StartsParts = RequestParts &
+type WorkerStartsParts = RequestParts &
   Pick<
     RegistrationParts,
     | 'self'
@@ -62,7 +62,7 @@ type StartsParts = RequestParts &
     | 'index'
     | 'rows'
     | 'host'
-    | 'states'
+    | 'durability'
     | 'registerTimeoutMs'
     | 'idleWaiters'
     | 'emit'
@@ -72,7 +72,7 @@ type StartsParts = RequestParts &
     | 'rowSettled'
   >;
 
-export class Starts {
+export class WorkerStarts {
   private readonly deadlines: Deadlines;
   /** Why each name's last start failed. Cleared when a start succeeds. */
   private readonly failures = new Map<string, string>();
@@ -80,9 +80,9 @@ export class Starts {
   private isClosed = false;
 
   constructor(
-    private readonly parts: StartsParts,
+    private readonly parts: WorkerStartsParts,
     private readonly coordinator: NameCoordinator,
-    private readonly replication: Replication,
+    private readonly rowAcks: RowAcks,
     /** Called when an existing registration fails to restart. */
     private readonly restartFailed: (row: Row, error: unknown) => void,
   ) {
@@ -100,7 +100,7 @@ export class Starts {
 
   /** Returns the reason why a worker hasn't started yet, for a caller that is waiting for it. */
   whyStarting(name: string): string {
-    const storeFailure = this.parts.states.storeFailureOf(name);
+    const storeFailure = this.parts.durability.storeFailureOf(name);
     if (storeFailure !== undefined) return `"${name}" can't start: ${storeFailure}`;
     return this.failures.get(name) ?? `"${name}" is still starting`;
   }
@@ -112,16 +112,16 @@ export class Starts {
 
   /** Restarts a suspended local worker as a new activation. If another node is its owner, it then moves there. */
   async restart(row: Row): Promise<void> {
-    const { rows, clock, runtime, registerTimeoutMs, cancelMove, states } = this.parts;
+    const { rows, clock, runtime, registerTimeoutMs, cancelMove, durability } = this.parts;
     if (this.isClosed || !rows.can(row, 'restart')) return;
-    const previous = states.newestRowOf(row);
+    const previous = durability.newestRowOf(row);
     this.count++;
     // Another node may have owned the name a moment ago, so a move could still be waiting for its target.
     cancelMove(row);
     const restarted = rows.activate(row, 'restart', {
       ...rowContentOf(row),
       fence: clock.next(),
-      ...states.replicaFieldsAfter(row),
+      ...durability.replicaFieldsAfter(row),
     });
     try {
       const deadline = runtime.now() + registerTimeoutMs;
@@ -181,11 +181,11 @@ export class Starts {
    * also works on a leaving node, which can then hand the worker off again.
    */
   async claimPrepared(row: Row, deadline: number): Promise<boolean> {
-    const { self, membership, placements, stream } = this.parts;
+    const { self, membership, placements, logPublisher } = this.parts;
     const { name, type, registration, fence } = row;
     const isUnderQuorum = placements.quorumOf(type) !== undefined;
-    stream.log.flush();
-    if (isUnderQuorum) await this.replication.acknowledged(row, deadline);
+    logPublisher.log.flush();
+    if (isUnderQuorum) await this.rowAcks.acknowledged(row, deadline);
     const { ringVersion } = membership.members;
     const coordinator = placements.coordinatorOf(name, isUnderQuorum);
     // There is no coordinator if every node is leaving, but then no other node can start the worker either.
@@ -273,7 +273,7 @@ export class Starts {
    * coordinator, and `claiming` otherwise.
    */
   private track(spec: NameClaim, status: Row['status']): Row {
-    const { rows, clock, states } = this.parts;
+    const { rows, clock, durability } = this.parts;
     const { name, type, args, registration, groups, crashes, isRestart = false } = spec;
     const flags = this.flagsOf(spec);
     const content = {
@@ -286,7 +286,7 @@ export class Starts {
       fence: clock.next(),
       status,
       crashes,
-      ...(isRestart && states.replicaFieldsAfter(spec)),
+      ...(isRestart && durability.replicaFieldsAfter(spec)),
     };
     return rows.track(content, isRestart && status === RowStatus.starting ? 'restarting' : undefined);
   }
@@ -314,7 +314,7 @@ export class Starts {
   ): Promise<Row | 'again'> {
     const { membership, rows, runtime } = this.parts;
     const { ringVersion } = membership.members;
-    this.parts.stream.log.flush();
+    this.parts.logPublisher.log.flush();
     const winner = await this.requestGrant(row, coordinator, isUnderQuorum, deadline);
     if (!rows.has(row)) return 'again';
     // If the ring changed, a different coordinator may have granted the name in between, even if the role has
@@ -375,9 +375,9 @@ export class Starts {
     if (spec.isRestart && this.parts.delaysStart(row)) return this.suspend(row);
     if (this.isClosed) return this.startFailed(row, spec.isRestart, new ShuttingDownError());
     const activation = { name, type, args, fence, ...(spec.pinned && { pinned: spec.pinned }) };
-    const { rows, states } = this.parts;
+    const { rows, durability } = this.parts;
     if (needsAcks) rows.requireAcks(row);
-    const starting = states.start(activation, row, spec);
+    const starting = durability.start(activation, row, spec);
     if (!starting && !needsAcks) return this.workerStarted(row, spec.isRestart, ringVersion);
     const ready = async (): Promise<void> => {
       if (starting) await this.withinDeadline(starting, row, spec.isRestart, deadline, timeoutMs);
@@ -426,12 +426,12 @@ export class Starts {
   }
 
   private workerStarted(row: Row, isRestart: boolean, ringVersion: number): Promise<Row> | Row {
-    const { rows, emit, trace, rowSettled, states } = this.parts;
+    const { rows, emit, trace, rowSettled, durability } = this.parts;
     const { name, type, fence } = row;
     if (!rows.transition(row, 'run'))
       return Promise.reject(new WorkerStartError(name, 'its registration changed while it was starting'));
     if (this.failures.size > 0) this.failures.delete(name);
-    states.workerRuns(row);
+    durability.workerRuns(row);
     emit({ type: 'worker-started', name, workerType: type, fence });
     trace(() => `"${name}" ${isRestart ? 'restarted' : 'started'} here with fencing token ${fence}`);
     rowSettled(row, ringVersion);
@@ -439,13 +439,13 @@ export class Starts {
   }
 
   private startFailed(row: Row, isRestart: boolean, error: unknown): Promise<Row> | Row {
-    const { rows, states } = this.parts;
+    const { rows, durability } = this.parts;
     const failure = this.startError(row, error);
     keepLatest(this.failures, row.name, failure.message, MAX_FAILURES);
     if (!isRestart || error instanceof EndedAsleepError) {
       const withdraw = (): boolean => rows.transition(row, 'withdraw');
       // Don't free the name until it has been removed from the store.
-      const removal = isRestart ? undefined : states.withdraw(row);
+      const removal = isRestart ? undefined : durability.withdraw(row);
       if (removal) void removal.then(withdraw);
       else withdraw();
       return Promise.reject(failure);
@@ -471,7 +471,7 @@ export class Starts {
     const now = runtime.now();
     return new Promise((resolve, reject) => {
       const timeout = new DeadlineTask(() => {
-        const why = this.parts.states.storeFailureOf(name);
+        const why = this.parts.durability.storeFailureOf(name);
         // If the row is gone, the worker was already stopped, and the name may belong to another one by now.
         if (rows.has(row)) host.stop(name, 'stopped');
         reject(new OperationTimeoutError(`starting "${name}"`, timeoutMs, why));
@@ -500,7 +500,7 @@ export class Starts {
     const { rows, host, runtime, registerTimeoutMs } = this.parts;
     for (let until = deadline; ; until = runtime.now() + registerTimeoutMs) {
       try {
-        await this.replication.acknowledged(row, until);
+        await this.rowAcks.acknowledged(row, until);
         if (rows.has(row) && !host.has(row.name))
           throw new WorkerStartError(row.name, 'it was stopped before enough nodes acknowledged it');
         return;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Member } from '../../../../lib/kernel/cluster/member.js';
-import { LostNodes } from '../../../../lib/kernel/assembly/lost-nodes.js';
+import { LostNodes } from '../../../../lib/kernel/monitoring/lost-nodes.js';
 
 it('forgets a lost node whose process restarted at another address', () => {
   const lost = new LostNodes({ now: () => 0, wallClock: () => 0 });

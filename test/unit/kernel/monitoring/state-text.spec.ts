@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { stateTextOf } from '../../../../lib/kernel/assembly/state-text.js';
+import { stateTextOf } from '../../../../lib/kernel/monitoring/state-text.js';
 import { REMINDERS } from '../../../../lib/stores/index.js';
 import { encodeStored } from '../../../../lib/stores/readable-payload.js';
 

@@ -21,7 +21,7 @@ const SAVED_WITHIN_MS = 5_000;
 
 type EndReason = 'unregistered' | 'stopped' | 'failed';
 
-type EndingsParts = Pick<
+type WorkerStopsParts = Pick<
   RegistrationParts,
   | 'self'
   | 'runtime'
@@ -29,15 +29,15 @@ type EndingsParts = Pick<
   | 'membership'
   | 'index'
   | 'rows'
-  | 'stream'
+  | 'logPublisher'
   | 'peerRows'
   | 'orphans'
   | 'tombstones'
   | 'waiters'
   | 'host'
-  | 'states'
-  | 'stored'
-  | 'copies'
+  | 'durability'
+  | 'storedNames'
+  | 'hostedReplicas'
   | 'history'
   | 'idleWaiters'
   | 'isStored'
@@ -47,10 +47,10 @@ type EndingsParts = Pick<
   | 'cancelMove'
 >;
 
-export class Endings {
+export class WorkerStops {
   /** @param fellAsleep called once an idle worker has stopped and its row is removed */
   constructor(
-    private readonly parts: EndingsParts,
+    private readonly parts: WorkerStopsParts,
     private readonly fellAsleep?: (row: Row) => void,
   ) {}
 
@@ -68,7 +68,7 @@ export class Endings {
       return this.end(row, reason, isReplaced);
     if (reason === 'stopped') host.delayLastReplies(row.name);
     // Don't wait for a failing save: a full store rejects saves until names are unregistered.
-    if (reason === 'unregistered' && this.parts.states.storeFailureOf(row.name) !== undefined)
+    if (reason === 'unregistered' && this.parts.durability.storeFailureOf(row.name) !== undefined)
       return this.end(row, reason, isReplaced);
     const isIdle = host.pause(row.name, SAVED_WITHIN_MS);
     if (!(isIdle instanceof Promise)) return this.end(row, reason, isReplaced);
@@ -92,7 +92,7 @@ export class Endings {
   }
 
   private end(row: Row, reason: EndReason, isReplaced: boolean): Promise<boolean> | boolean {
-    const { host, rows, reroute, stored } = this.parts;
+    const { host, rows, reroute, storedNames } = this.parts;
     if (!rows.transition(row, isReplaced ? 'replace' : 'end')) return false;
     if (row.status === RowStatus.claiming) return this.untrack(row, reason, isReplaced);
     const { waiting, completion, sendReplies } = host.stop(row.name, reason, true);
@@ -104,9 +104,9 @@ export class Endings {
       return untracked;
     };
     const remove = (): Promise<boolean> | boolean => {
-      if (!stored || row.isPinned || reason === 'failed') return untrack();
+      if (!storedNames || row.isPinned || reason === 'failed') return untrack();
       rows.transition(row, 'delete');
-      return (this.isInStore(row) ? stored.remove(row) : stored.removeLeftover(row)).then(untrack);
+      return (this.isInStore(row) ? storedNames.remove(row) : storedNames.removeLeftover(row)).then(untrack);
     };
     return completion ? completion.then(remove) : remove();
   }
@@ -138,16 +138,16 @@ export class Endings {
    * the registration is assumed to be persisted.
    */
   private isInStore({ type, isPinned }: Row): boolean {
-    const { stored, host, isStored } = this.parts;
-    return stored !== undefined && !isPinned && (isStored(type) || !host.definition(type));
+    const { storedNames, host, isStored } = this.parts;
+    return storedNames !== undefined && !isPinned && (isStored(type) || !host.definition(type));
   }
 
   /** Returns true if a worker whose row has been removed, on any node, is only asleep. */
   continuesInStore({ type, node, isPinned, registration }: Row): boolean {
-    const { tombstones, host, stored, isStored, membership } = this.parts;
+    const { tombstones, host, storedNames, isStored, membership } = this.parts;
     if (isPinned || tombstones.has(registration)) return false;
     const definition = host.definition(type);
-    if (definition && stored) return isStored(type) && alwaysHasState(definition);
+    if (definition && storedNames) return isStored(type) && alwaysHasState(definition);
     return membership.members.get(node)?.info.store?.types.includes(type) === true;
   }
 
@@ -161,7 +161,7 @@ export class Endings {
 
   /** Runs `task` once all peers have acknowledged the log, or after `REPLICATED_WITHIN_MS`. */
   private whenReplicated(task: () => void): void {
-    const { stream, runtime } = this.parts;
+    const { logPublisher, runtime } = this.parts;
     const done = (): void => {
       timer.cancel();
       task();
@@ -170,7 +170,7 @@ export class Endings {
       cancelWait();
       task();
     });
-    const cancelWait = stream.whenAcknowledged(Infinity, undefined, done);
+    const cancelWait = logPublisher.whenAcknowledged(Infinity, undefined, done);
   }
 
   /**
@@ -240,7 +240,7 @@ export class Endings {
     else this.parts.tombstones.add(name, registration);
     this.parts.peerRows.reportEnded(name, registration);
     this.parts.waiters.wake(name);
-    this.parts.copies.rowChanged(name);
+    this.parts.hostedReplicas.rowChanged(name);
     this.endedElsewhere(name, registration);
   }
 
@@ -257,7 +257,7 @@ export class Endings {
 
   /** Ends the registration of an orphan that has no eligible host. */
   endOrphan(row: Row): void {
-    if (this.isInStore(row)) void this.parts.stored?.remove(row);
+    if (this.isInStore(row)) void this.parts.storedNames?.remove(row);
     this.endEverywhere(row);
   }
 

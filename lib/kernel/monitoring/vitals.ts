@@ -2,11 +2,8 @@
 import type { RowTable } from '../tracker/row-table.js';
 import { RowStatus } from '../tracker/row.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
-import type { Transport } from '../../protocol/transport.interface.js';
 import { timeOfStamp } from '../../common/runtime/hybrid-logical-clock.js';
-import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { WorkerHost } from '../workers/worker-host.interface.js';
-import type { Assembly } from './assembly.js';
+import type { MonitoredNode } from './monitored-node.interface.js';
 import { earliest, listOf } from './pending-reminders.js';
 import { snapshotWithoutRows, toSwarmNode } from './snapshot.js';
 import type { StateLocation, SwarmVitals, TypeRows, TypeVitals, WorkerVitals } from './vitals.interface.js';
@@ -14,41 +11,35 @@ import type { StateLocation, SwarmVitals, TypeRows, TypeVitals, WorkerVitals } f
 /** The number of workers sampled to estimate state sizes. It's small enough to sample every second. */
 const SAMPLED_WORKERS = 1_000;
 
-export function vitalsOf(
-  assembly: Assembly,
-  runtime: Runtime,
-  cluster: string,
-  counters: Readonly<Record<string, number>>,
-  transport: Transport,
-  host: WorkerHost,
-): SwarmVitals {
-  const { members, membership, stream, peerRows, orphans, queries, lostNodes, store } = assembly;
+export function vitalsOf(parts: MonitoredNode): SwarmVitals {
+  const { runtime, members, membership, logPublisher, peerRows, orphans, queries, lostNodes } = parts;
+  const store = parts.storeConnection;
   const all = [members.self, ...members.peers()];
   const rows = [
-    ...[stream.log.table, ...peerRows.tables()].flatMap((table) => typeRowsOf(table, true)),
+    ...[logPublisher.log.table, ...peerRows.tables()].flatMap((table) => typeRowsOf(table, true)),
     ...[...orphans.tables()].flatMap((table) => typeRowsOf(table, false)),
   ];
   const hosted = all.flatMap(({ info }) => info.types).filter((type) => !isHiddenType(type));
   const types = new Set([...hosted, ...rows.map(({ type }) => type)]);
   return {
-    ...snapshotWithoutRows(assembly, counters, transport, host),
+    ...snapshotWithoutRows(parts),
     at: Math.floor(runtime.wallClock()),
-    cluster,
+    cluster: parts.options.cluster,
     nodes: all.map((member) => {
       const { id, firstIncarnation } = member.info;
       const more = { startedAt: timeOfStamp(firstIncarnation), canBeAsked: queries.canAsk(id) };
       return Object.assign(toSwarmNode(member), more);
     }),
     rows,
-    types: [...types].sort().map((type) => typeVitalsOf(assembly, type)),
+    types: [...types].sort().map((type) => typeVitalsOf(parts, type)),
     lost: lostNodes.list(all),
     store: store && { hasReplied: store.hasReplied, outage: store.outage, unsaved: store.unsaved },
-    readers: { ...assembly.streams.readersByKind },
+    readers: { ...parts.streams.readersByKind },
     eventLoopDelayMs: membership.detector.longestDelayMs,
   };
 }
 
-export function workerVitalsOf(host: WorkerHost, runtime: Runtime, name: string): WorkerVitals | undefined {
+export function workerVitalsOf({ host, runtime }: MonitoredNode, name: string): WorkerVitals | undefined {
   if (!host.has(name)) return undefined;
   const state = host.stateOf(name);
   const lastSavedAt = state?.lastSavedAt;
@@ -67,7 +58,7 @@ export function workerVitalsOf(host: WorkerHost, runtime: Runtime, name: string)
  * Returns the average size of the saved state for each worker type, estimated from this node's oldest
  * workers.
  */
-export function stateSizesOf({ rows }: Assembly, host: WorkerHost): ReadonlyMap<string, number> {
+export function stateSizesOf({ rows, host }: MonitoredNode): ReadonlyMap<string, number> {
   const sums = new Map<string, { count: number; bytes: number }>();
   let seen = 0;
   for (const { name, type } of rows.values()) {
@@ -96,22 +87,25 @@ function typeRowsOf(table: RowTable, isMember: boolean): TypeRows[] {
     .filter(({ running, starting, suspended }) => running + starting + suspended > 0);
 }
 
-function stateLocationOf({ host, isStored, isBackedUp }: Assembly, type: string): StateLocation | undefined {
+function stateLocationOf(
+  { host, isStored, isReplicated }: MonitoredNode,
+  type: string,
+): StateLocation | undefined {
   const definition = host.definition(type);
   if (!definition) return undefined;
   if (isStored(type)) return 'store';
-  if (isBackedUp(type)) return 'copies';
+  if (isReplicated(type)) return 'copies';
   return definition.begin || definition.fields?.length ? 'moves' : 'nowhere';
 }
 
-function typeVitalsOf(assembly: Assembly, type: string): TypeVitals {
-  const { placements } = assembly;
+function typeVitalsOf(parts: MonitoredNode, type: string): TypeVitals {
+  const { placements } = parts;
   return {
     type,
     placedBy: placements.describe(type),
     quorum: placements.quorumOf(type),
     hosts: placements.eligible(type).length,
     isBelowQuorum: placements.isBelowQuorum(type),
-    keptIn: stateLocationOf(assembly, type),
+    keptIn: stateLocationOf(parts, type),
   };
 }

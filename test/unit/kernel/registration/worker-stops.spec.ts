@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Assembly } from '../../../../lib/kernel/assembly/assembly.js';
+import type { Assembly } from '../../../../lib/kernel/assembly/assembly.interface.js';
 import { FrameKind } from '../../../../lib/protocol/frame.js';
 import type { WorkerContext } from '../../../../lib/kernel/workers/api/worker-context.js';
 import {
@@ -8,6 +8,7 @@ import {
   type WorkerDefinition,
 } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
+import { dispatch } from '../../../../lib/kernel/assembly/frame-dispatch.js';
 
 const DRAIN_MS = 100;
 
@@ -162,10 +163,10 @@ describe('a node that receives a tombstone', () => {
     const [a, teller, host] = await swarm.form(3);
     const name = swarm.nameFor(host!);
     await swarm.settle(a!.kernel.register(name, 'Device', undefined, {}));
-    const { handler, index } = (a!.kernel as unknown as { assembly: Assembly }).assembly;
+    const { assembly } = a!.kernel as unknown as { assembly: Assembly };
     // The teller ended the registration while it had no link to the host.
-    const ended = [name, index.get(name)!.registration] as const;
-    handler.frame(teller!.kernel.self.id, { kind: FrameKind.Tombstones, registrations: [ended] });
+    const ended = [name, assembly.index.get(name)!.registration] as const;
+    dispatch(assembly, teller!.kernel.self.id, { kind: FrameKind.Tombstones, registrations: [ended] });
     await swarm.until(() => [a!, teller!, host!].every(({ kernel }) => !kernel.lookup(name)));
   });
 });

@@ -1,11 +1,11 @@
 // Implements `SwarmCluster.explain()`, which explains a worker's placement from this node's current view.
 import { blockedError, describeCrashes } from '../tracker/blocked-worker.js';
 import type { Row } from '../tracker/row.js';
-import type { Assembly } from './assembly.js';
+import type { MonitoredNode } from './monitored-node.interface.js';
 import type { PlacementExplanation } from './placement-explanation.interface.js';
 
-export function explain(assembly: Assembly, name: string): PlacementExplanation {
-  const { index, placements, history } = assembly;
+export function explain(parts: MonitoredNode, name: string): PlacementExplanation {
+  const { index, placements, history } = parts;
   const [row, ...others] = index.rowsOf(name);
   if (!row) {
     return {
@@ -36,15 +36,15 @@ export function explain(assembly: Assembly, name: string): PlacementExplanation 
     pinned: row.isPinned,
     owner,
     misplaced: row.node !== owner,
-    reason: reasonFor(assembly, row, owner),
+    reason: reasonFor(parts, row, owner),
     candidates: placements.refusals(row.type),
     rivals: others.map(({ node, fence, statusName }) => ({ node, fence, status: statusName })),
     history: history.of(name),
   };
 }
 
-function reasonFor(assembly: Assembly, row: Row, owner: string | undefined): string {
-  const { placements, members, outgoingMoves, conflicts, self } = assembly;
+function reasonFor(parts: MonitoredNode, row: Row, owner: string | undefined): string {
+  const { placements, members, outgoingMoves, conflicts, self } = parts;
   const { name, type, node } = row;
   if (row.isPinned) return `it is pinned to ${node} by registerLocal()`;
   const eligible = placements.eligible(type).length;
@@ -62,7 +62,7 @@ function reasonFor(assembly: Assembly, row: Row, owner: string | undefined): str
     return `it ${describeCrashes(row.crashes)}, and is waiting to restart; ${placed}`;
   if (node === owner) return row.statusName === 'parked' ? `it is waiting to restart; ${placed}` : placed;
   const target = members.get(owner);
-  if (node === self.id && outgoingMoves.has(name)) return `it is being moved; ${placed}`;
+  if (node === self && outgoingMoves.has(name)) return `it is being moved; ${placed}`;
   if (target?.status !== 'up')
     return `${placed}, but that node is ${target?.status ?? 'unknown'} and isn't accepting workers yet`;
   if (!target.takesWorkers && !row.isSuspended)

@@ -8,9 +8,12 @@ import type { RegistrationParts } from './registration-parts.js';
 
 type ReplicatedRow = Pick<Row, 'name' | 'type' | 'isPinned'>;
 
-type ReplicationParts = Pick<RegistrationParts, 'runtime' | 'membership' | 'placements' | 'stream' | 'acks'>;
+type ReplicationParts = Pick<
+  RegistrationParts,
+  'runtime' | 'membership' | 'placements' | 'logPublisher' | 'acks'
+>;
 
-export class Replication {
+export class RowAcks {
   private readonly deadlines: Deadlines;
 
   constructor(private readonly parts: ReplicationParts) {
@@ -38,7 +41,7 @@ export class Replication {
     done: (error?: OperationTimeoutError) => void,
   ): void {
     const { name, type } = row;
-    const { runtime, stream, placements, membership } = this.parts;
+    const { runtime, logPublisher, placements, membership } = this.parts;
     // Under a quorum, the change must survive the loss of any minority, and `acks` alone may be too few for
     // that.
     const quorumAcks = (placements.quorumOfRow(row) ?? 1) - 1;
@@ -58,6 +61,6 @@ export class Replication {
       done();
     };
     this.deadlines.set(timeout, deadline, now);
-    const cancelWait = stream.whenAcknowledged(acks, requester, acknowledged, quorumAcks, isVoter);
+    const cancelWait = logPublisher.whenAcknowledged(acks, requester, acknowledged, quorumAcks, isVoter);
   }
 }

@@ -40,7 +40,7 @@ class AckWaiter implements LinkedItem {
   ) {}
 }
 
-export interface OwnStreamParts {
+export interface LogPublisherParts {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly runtime: Runtime;
@@ -53,7 +53,7 @@ export interface OwnStreamParts {
   peerCount(): number;
 }
 
-export class OwnStream {
+export class LogPublisher {
   readonly log: OwnLog;
   private readonly senders = new Map<NodeId, LogSender>();
   /** The sequence number of the last entry broadcast to live peers. */
@@ -66,7 +66,7 @@ export class OwnStream {
   /** When entries were last sent, in monotonic time. */
   lastChangeAt = 0;
 
-  constructor(private readonly parts: OwnStreamParts) {
+  constructor(private readonly parts: LogPublisherParts) {
     this.log = new OwnLog(parts.node, parts.incarnation, parts.runtime, () => this.stream());
   }
 

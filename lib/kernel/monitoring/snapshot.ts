@@ -2,24 +2,22 @@
 import type { Member } from '../cluster/member.js';
 import type { RowTable } from '../tracker/row-table.js';
 import { RowStatus } from '../tracker/row.js';
-import type { Assembly } from './assembly.js';
+import type { MonitoredNode } from './monitored-node.interface.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
-import type { Transport } from '../../protocol/transport.interface.js';
-import type { WorkerHost } from '../workers/worker-host.interface.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
 
 /** The maximum number of moves listed in a snapshot. */
 const MOVES_SHOWN = 100;
 
 /** Describes the work in progress on a node, or returns `undefined` if it's idle. */
-export function pendingWorkOf(assembly: Assembly): string | undefined {
-  const { completeness, members, view, stream, peerRows } = assembly;
-  const { starts, failover, rebalancer, incomingMoves, conflicts, saver } = assembly;
+export function pendingWorkOf(parts: MonitoredNode): string | undefined {
+  const { completeness, members, view, logPublisher, peerRows } = parts;
+  const { starts, failover, rebalancer, incomingMoves, conflicts, replicaSaver } = parts;
   const { status } = members.self;
   if (status !== 'up') return `it is ${status}`;
-  if (assembly.store?.isConnecting) return 'it is connecting to its store';
+  if (parts.storeConnection?.isConnecting) return 'it is connecting to its store';
   if (!completeness.isComplete) return completeness.whyIncomplete();
-  if (!stream.isFullySent || !peerRows.isComplete) return 'it is synchronizing the registry';
+  if (!logPublisher.isFullySent || !peerRows.isComplete) return 'it is synchronizing the registry';
   if (view.isPending) return 'the cluster membership has just changed';
   const busy = {
     starts: starts.size,
@@ -27,7 +25,7 @@ export function pendingWorkOf(assembly: Assembly): string | undefined {
     moves: rebalancer.size,
     arrivals: incomingMoves.size,
     conflicts: conflicts.size,
-    copies: saver.copying,
+    copies: replicaSaver.copying,
   };
   const queues = Object.entries(busy).filter(([, size]) => size > 0);
   return queues.length > 0 ? queues.map(([queue, size]) => `${size} ${queue}`).join(', ') : undefined;
@@ -41,47 +39,34 @@ export function toSwarmNode({ info, status, suspected }: Member): SwarmNode {
   return zone === undefined ? node : { ...node, zone };
 }
 
-export function snapshotOf(...parts: Parameters<typeof snapshotWithoutRows>): SwarmSnapshot {
-  const [{ stream, peerRows, orphans, placements }] = parts;
-  const { self, nodes, ring, ...others } = snapshotWithoutRows(...parts);
+export function snapshotOf(parts: MonitoredNode): SwarmSnapshot {
+  const { logPublisher, peerRows, orphans, placements } = parts;
+  const { self, nodes, ring, ...others } = snapshotWithoutRows(parts);
   const rows = [
-    ...[stream.log.table, ...peerRows.tables()].map(countRows),
+    ...[logPublisher.log.table, ...peerRows.tables()].map(countRows),
     ...Array.from(orphans.tables(), (table) => countRowsOfDead(table, placements)),
   ];
   return { self, nodes, ring, rows, ...others };
 }
 
 /** Builds a snapshot without `rows`, so that its cost doesn't depend on the number of names. */
-export function snapshotWithoutRows(
-  assembly: Assembly,
-  counters: Readonly<Record<string, number>>,
-  transport: Transport,
-  host: WorkerHost,
-): Omit<SwarmSnapshot, 'rows'> {
-  const {
-    members,
-    membership,
-    placements,
-    stream,
-    orphans,
-    router,
-    groups,
-    pendingRequests,
-    starts,
-    failover,
-    waiters,
-  } = assembly;
-  const { view, rebalancer, outgoingMoves, incomingMoves, conflicts, quorumSupervisor, supervisor } =
-    assembly;
-  const { saver, recovery, copies } = assembly;
+export function snapshotWithoutRows(parts: MonitoredNode): Omit<SwarmSnapshot, 'rows'> {
+  const { host, transport, events, members, membership, placements, view, logPublisher, orphans } = parts;
+  const { replicaSaver, recovery, hostedReplicas, router, groups, pendingRequests, waiters } = parts;
+  const { starts, failover, supervisor, quorumSupervisor } = parts;
+  const { rebalancer, outgoingMoves, incomingMoves, conflicts } = parts;
   const { workers, waiting } = host.inspect();
   return {
     self: toSwarmNode(members.self),
     nodes: [members.self, ...members.peers()].map(toSwarmNode),
     ring: members.ring().flatMap(({ info }) => (info.hosting ? [info.id] : [])),
     workers,
-    streams: { readers: assembly.streams.readerCount, channels: assembly.streams.writers.size },
-    copies: { lacking: saver.lacking + recovery.size, held: copies.size, bytes: copies.bytes },
+    streams: { readers: parts.streams.readerCount, channels: parts.streams.writers.size },
+    copies: {
+      lacking: replicaSaver.lacking + recovery.size,
+      held: hostedReplicas.size,
+      bytes: hostedReplicas.bytes,
+    },
     pausing: supervisor.size,
     withoutQuorum: quorumSupervisor.typesWithoutQuorum,
     leases: membership.leases.list(),
@@ -101,13 +86,13 @@ export function snapshotWithoutRows(
       unsettledDead: orphans.isSettled ? 0 : 1,
       questions: pendingRequests.size,
       waitingForNames: waiters.size,
-      waitingForAcks: stream.waitingForAcks,
+      waitingForAcks: logPublisher.waitingForAcks,
       calls: router.pending.size,
       multiCalls: groups.size,
       parkedMessages: router.waiting,
       waitingMessages: waiting,
     },
-    counters: { ...counters },
+    counters: { ...events.counters },
     transport: transport.inspect(),
   };
 }
@@ -129,7 +114,10 @@ function countRows(table: RowTable): SwarmSnapshot['rows'][number] {
  * Counts a dead node's rows by status. This needs a scan, because rows are marked as orphans gradually, and
  * whether an orphan can be hosted depends on the current membership.
  */
-function countRowsOfDead(table: RowTable, placements: Assembly['placements']): SwarmSnapshot['rows'][number] {
+function countRowsOfDead(
+  table: RowTable,
+  placements: MonitoredNode['placements'],
+): SwarmSnapshot['rows'][number] {
   let starting = 0;
   let running = 0;
   let orphaned = 0;

@@ -1,0 +1,194 @@
+// The components of a node, layer by layer. Each layer is built from those below it.
+import type { EventLog, PlacementHistory, SwarmEventContent } from '../../common/events/index.js';
+import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
+import type { IdleWaiters } from '../../common/runtime/idle-waiters.js';
+import type { LoggerPerType } from '../../common/runtime/limited-logger.js';
+import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
+import type { RegistrationResponseFrame } from '../../protocol/frame.js';
+import type { NodeId, NodeInfo } from '../../protocol/node-info.js';
+import type { WorkerStore } from '../../stores/index.js';
+import type { RelayTransport } from '../../transport/relay/relay-transport.js';
+import type { CoalescedChanges } from '../cluster/coalesced-changes.js';
+import type { Members } from '../cluster/members.js';
+import type { Membership } from '../cluster/membership.js';
+import type { Placements } from '../distribution/placements.js';
+import type { DurabilityPolicy } from '../durability/durability-policy.js';
+import type { DurabilityRouter } from '../durability/durability-router.js';
+import type { HostedReplicas } from '../durability/hosted-replicas.js';
+import type { MissedQuorums } from '../durability/missed-quorums.js';
+import type { QuorumReplicas } from '../durability/quorum-replicas.js';
+import type { RecentFailures } from '../durability/recent-failures.js';
+import type { ReplicaRecovery } from '../durability/replica-recovery.js';
+import type { ReplicaSaver } from '../durability/replica-saver.js';
+import type { StoreConnection } from '../durability/store-connection.js';
+import type { StoreSaver } from '../durability/store-saver.js';
+import type { StoredNames } from '../durability/stored-names.js';
+import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { Conflicts } from '../handoff/conflicts.js';
+import type { Drain } from '../handoff/drain.js';
+import type { IncomingMoves } from '../handoff/incoming-moves.js';
+import type { OutgoingMoves } from '../handoff/outgoing-moves.js';
+import type { Rebalancer } from '../handoff/rebalancer.js';
+import type { RemainingWorkers } from '../handoff/remaining-workers.js';
+import type { ReplicaOffers } from '../handoff/replica-offers.js';
+import type { GroupFanOut } from '../messaging/group-fan-out.js';
+import type { PendingRequests } from '../messaging/pending-requests.js';
+import type { RetryableHandlers } from '../messaging/retryable-handlers.js';
+import type { Router } from '../messaging/router.js';
+import type { LostNodes } from '../monitoring/lost-nodes.js';
+import type { Queries } from '../monitoring/queries.js';
+import type { DueReminders } from '../registration/due-reminders.js';
+import type { Expiry } from '../registration/expiry.js';
+import type { Failover } from '../registration/failover.js';
+import type { GroupChanges } from '../registration/group-changes.js';
+import type { NameCoordinator } from '../registration/name-coordinator.js';
+import type { NotRunningReasons } from '../registration/not-running-reasons.js';
+import type { ProcessCrashes } from '../registration/process-crashes.js';
+import type { QuorumSupervisor } from '../registration/quorum-supervisor.js';
+import type { Registrar } from '../registration/registrar.js';
+import type { RepeatedNodeDeaths } from '../registration/repeated-node-deaths.js';
+import type { RowAcks } from '../registration/row-acks.js';
+import type { Supervisor } from '../registration/supervisor.js';
+import type { TombstoneQuery } from '../registration/tombstone-query.js';
+import type { WorkerStarts } from '../registration/worker-starts.js';
+import type { WorkerStops } from '../registration/worker-stops.js';
+import type { Streams } from '../streams/streams.js';
+import type { LogPublisher } from '../tracker/log-publisher.js';
+import type { NameSearch } from '../tracker/name-search.js';
+import type { NameWaiters } from '../tracker/name-waiters.js';
+import type { Orphans } from '../tracker/orphans.js';
+import type { OwnRows } from '../tracker/own-rows.js';
+import type { PacedSender } from '../tracker/paced-sender.js';
+import type { PeerRows } from '../tracker/peer-rows.js';
+import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
+import type { RegistryIndex } from '../tracker/registry-index.js';
+import type { RegistryWatch } from '../tracker/registry-watch.js';
+import type { Tombstones } from '../tracker/tombstones.js';
+import type { KernelOptions } from './kernel-options.js';
+import type { KernelParts } from './kernel-parts.js';
+import type { ViewLog } from './view-log.js';
+import type { WorkerList } from './worker-list.js';
+
+/** What a node has before it builds its components. Its `runtime` is closed when the node stops. */
+export interface Environment extends KernelParts {
+  readonly options: KernelOptions;
+  readonly transport: RelayTransport;
+  readonly events: EventLog;
+}
+
+export interface Basics extends Environment {
+  readonly self: NodeId;
+  readonly info: NodeInfo;
+  readonly clock: HybridLogicalClock;
+  readonly quorums: ReadonlyMap<string, number>;
+  readonly workerStore: WorkerStore | undefined;
+  /** For messages about workers, so that a flood of them can't suppress those about the node itself. */
+  readonly limitedLogger: KernelLogger;
+  readonly typeLogger: LoggerPerType;
+  readonly history: PlacementHistory;
+  readonly idleWaiters: IdleWaiters;
+  /** Sends control frames. */
+  readonly sender: PacedSender;
+  /** Sends the states of moving workers. */
+  readonly stateSender: PacedSender;
+  /** Sends replicas. It has its own queue so that replication never waits behind moving workers. */
+  readonly replicaSender: PacedSender;
+  emit(event: SwarmEventContent): void;
+  count(counter: string): void;
+  trace(decision: () => string): void;
+}
+
+export interface ClusterLayer extends Basics {
+  readonly membership: Membership;
+  readonly members: Members;
+  readonly placements: Placements;
+  readonly retryable: RetryableHandlers;
+  readonly lostNodes: LostNodes;
+  readonly view: CoalescedChanges;
+  readonly viewLog: ViewLog;
+  readonly viewWaiters: NameWaiters;
+  /** The members for which `node-up` has been emitted. */
+  readonly announcedMembers: Set<NodeId>;
+}
+
+export interface RegistryLayer extends ClusterLayer {
+  readonly index: RegistryIndex;
+  readonly rows: OwnRows;
+  readonly logPublisher: LogPublisher;
+  readonly peerRows: PeerRows;
+  readonly tombstones: Tombstones;
+  readonly orphans: Orphans;
+  readonly completeness: RegistryCompleteness;
+  readonly waiters: NameWaiters;
+  readonly watch: RegistryWatch;
+  readonly nameSearch: NameSearch;
+  /** The peers that haven't requested this node's log on their current link. */
+  readonly awaitingFirstLogRequest: Set<NodeId>;
+  /** The names whose moves and conflicts will be checked in the next tick. */
+  readonly changedNames: Set<string>;
+}
+
+export interface ReplicaLayer extends RegistryLayer, DurabilityPolicy {
+  readonly quorumReplicas: QuorumReplicas;
+  readonly missedQuorums: MissedQuorums;
+  readonly recentFailures: RecentFailures;
+  readonly hostedReplicas: HostedReplicas;
+  readonly replicaSaver: ReplicaSaver;
+  readonly recovery: ReplicaRecovery;
+}
+
+/** The components that exist only on a node with a store. */
+export interface StoreComponents {
+  readonly storeConnection?: StoreConnection;
+  readonly storedNames?: StoredNames;
+  readonly storeSaver?: StoreSaver;
+  readonly storedWorkers?: StoredWorkers;
+}
+
+export interface DurabilityLayer extends ReplicaLayer, StoreComponents {
+  readonly durability: DurabilityRouter;
+  readonly workerList: WorkerList;
+}
+
+export interface RegistrationLayer extends DurabilityLayer {
+  readonly pendingRequests: PendingRequests<RegistrationResponseFrame>;
+  readonly coordinator: NameCoordinator;
+  readonly rowAcks: RowAcks;
+  readonly starts: WorkerStarts;
+  readonly stops: WorkerStops;
+  readonly crashes: ProcessCrashes;
+  readonly repeatedDeaths: RepeatedNodeDeaths;
+  readonly supervisor: Supervisor;
+  readonly quorumSupervisor: QuorumSupervisor;
+  readonly tombstoneQuery: TombstoneQuery;
+  readonly registrar: Registrar;
+  readonly notRunningReasons: NotRunningReasons;
+  readonly failover: Failover;
+  readonly groupChanges: GroupChanges;
+  readonly expiry: Expiry | undefined;
+  readonly dueReminders: DueReminders | undefined;
+}
+
+export interface HandoffLayer extends RegistrationLayer {
+  readonly outgoingMoves: OutgoingMoves;
+  readonly incomingMoves: IncomingMoves;
+  readonly conflicts: Conflicts;
+  readonly replicaOffers: ReplicaOffers;
+  readonly rebalancer: Rebalancer;
+  readonly remainingWorkers: RemainingWorkers;
+  readonly drain: Drain;
+}
+
+/** All components of a node. They're built once the node's address is known. */
+export interface Assembly extends HandoffLayer {
+  readonly router: Router;
+  readonly groups: GroupFanOut;
+  readonly streams: Streams;
+  readonly queries: Queries;
+}
+
+/**
+ * Returns the finished node. Components call it in their callbacks to reach a layer that is built after their own,
+ * and must not call it while they're being constructed.
+ */
+export type FinishedNode = () => Assembly;

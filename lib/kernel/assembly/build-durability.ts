@@ -1,0 +1,91 @@
+// Builds the layer that saves and recovers state, with replicas or a store.
+import { durabilityPolicy } from '../durability/durability-policy.js';
+import { DurabilityRouter } from '../durability/durability-router.js';
+import { HostedReplicas } from '../durability/hosted-replicas.js';
+import { MissedQuorums } from '../durability/missed-quorums.js';
+import { QuorumReplicas } from '../durability/quorum-replicas.js';
+import { RecentFailures } from '../durability/recent-failures.js';
+import { ReplicaNodeChoice } from '../durability/replica-node-choice.js';
+import { ReplicaRecovery } from '../durability/replica-recovery.js';
+import { ReplicaSaver } from '../durability/replica-saver.js';
+import { StoreConnection } from '../durability/store-connection.js';
+import { StoreSaver } from '../durability/store-saver.js';
+import { StoredNames } from '../durability/stored-names.js';
+import { StoredWorkers } from '../durability/stored-workers.js';
+import type {
+  DurabilityLayer,
+  FinishedNode,
+  RegistryLayer,
+  ReplicaLayer,
+  StoreComponents,
+} from './assembly.interface.js';
+import { storeStatusChanged } from './reactions.js';
+import { WorkerList } from './worker-list.js';
+
+export function buildDurability(below: RegistryLayer, node: FinishedNode): DurabilityLayer {
+  const parts = { ...buildReplicas(below, node), ...buildStore(below, node) };
+  return { ...parts, durability: new DurabilityRouter(parts), workerList: new WorkerList(parts) };
+}
+
+function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
+  const { options, runtime, host, members, placements, lostNodes, idleWaiters } = below;
+  const { fencing, leases, stall } = below.membership;
+  const { acks } = options;
+  const quorumReplicas = new QuorumReplicas({ ...below, fencing, leases });
+  const missedQuorums = new MissedQuorums({ ...below, leases });
+  const recentFailures = new RecentFailures(runtime);
+  const hostedReplicas = new HostedReplicas({
+    ...below,
+    maxBytes: options.maxBackupBytes,
+    offer: (replica, row) => node().replicaOffers.offer(replica, row),
+    released: idleWaiters.recheck,
+  });
+  const replicaSaver = new ReplicaSaver(
+    {
+      ...{ ...below, quorumReplicas, acks, logger: below.limitedLogger, sender: below.replicaSender },
+      mustWait: (name, type) =>
+        stall.isStalled || (node().conflicts.rivals.isContested(name) && !host.definition(type)?.conflict),
+    },
+    new ReplicaNodeChoice(members, placements, runtime, Math.max(acks, 1), quorumReplicas, () =>
+      node().replicaSaver.membersChanged(),
+    ),
+    hostedReplicas,
+  );
+  const recovery = new ReplicaRecovery(
+    {
+      ...{ ...below, missedQuorums, stall, recentFailures, acks, sender: below.replicaSender },
+      silentNodes: () => lostNodes.silentQuorumHosts([...members.peers()]),
+    },
+    hostedReplicas,
+  );
+  return {
+    ...below,
+    ...durabilityPolicy(host, quorumReplicas, below.store !== undefined),
+    ...{ quorumReplicas, missedQuorums, recentFailures, hostedReplicas, replicaSaver, recovery },
+  };
+}
+
+function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
+  const { workerStore, lostNodes } = below;
+  if (!workerStore) return {};
+  const storeConnection = new StoreConnection(
+    { ...below, statusChanged: () => storeStatusChanged(node()) },
+    workerStore,
+  );
+  const parts = { ...below, logger: below.limitedLogger };
+  const storedNames = new StoredNames(parts, storeConnection);
+  const storeSaver = new StoreSaver(
+    {
+      ...parts,
+      claimLost: (row) => node().supervisor.claimLost(row),
+      stateRejected: ({ name, fence }, error) => node().supervisor.requestFailure(name, fence, error),
+      registrationGone: (row) => node().stops.registrationGone(row),
+      isAnyNodeSilent: () => lostNodes.isAnySilent,
+      hasEnded: (row) => node().tombstoneQuery.hasEnded(row),
+    },
+    storeConnection,
+    storedNames,
+  );
+  const storedWorkers = new StoredWorkers({ ...parts, connection: storeConnection, store: workerStore });
+  return { storeConnection, storedNames, storeSaver, storedWorkers };
+}

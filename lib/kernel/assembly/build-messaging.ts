@@ -1,0 +1,72 @@
+// Builds the top layer, which carries messages to workers, and the services that workers get from their node.
+import { protocolHas } from '../../protocol/versions.js';
+import { GroupFanOut } from '../messaging/group-fan-out.js';
+import { Router, type RouterParts } from '../messaging/router.js';
+import { Queries, type QueryHandler } from '../monitoring/queries.js';
+import { Streams } from '../streams/streams.js';
+import type { WorkerServices } from '../workers/worker-host.interface.js';
+import type { Assembly, HandoffLayer } from './assembly.interface.js';
+import { routingRules } from './routing-rules.js';
+
+export function buildMessaging(below: HandoffLayer, handleQuery: QueryHandler): Assembly {
+  const { options, logger, events, index, rows, registrar, incomingMoves, stops, durability } = below;
+  const parts: RouterParts = {
+    ...below,
+    ...routingRules(below),
+    callTimeoutMs: options.callTimeoutMs,
+    maxPayloadBytes: options.maxPayloadBytes,
+    hasStore: below.store !== undefined,
+    process: below.info.firstIncarnation,
+    forwardedCallsSettled: below.idleWaiters.recheck,
+    reasonNotRunning: below.notRunningReasons.reasonFor,
+    awaitRow: (name, timeoutMs, missing) => registrar.awaitRow(name, timeoutMs, missing),
+    isPrepared: (name) => incomingMoves.has(name),
+    hasSuccessor: (row) => stops.hasSuccessor(row),
+    isFinishing: () => below.remainingWorkers.isFinishing,
+    storeFailureOf: (name) => durability.storeFailureOf(name),
+    dropped: (name, pattern, reason) => events.messageDropped(name, pattern, reason),
+    warn: (line) => logger.warn(line),
+  };
+  const router = new Router(parts);
+  return {
+    ...below,
+    router,
+    groups: new GroupFanOut(parts, router),
+    streams: new Streams({
+      ...parts,
+      call: (name, call) => router.call(name, call),
+      rowOf: (name) => index.get(name),
+      registrationOf: (name) => rows.get(name)?.registration ?? '',
+    }),
+    queries: new Queries(below, handleQuery),
+  };
+}
+
+export function workerServices(node: Assembly): WorkerServices {
+  const { self, options, members, membership, durability, groupChanges, supervisor, stops } = node;
+  return {
+    node: self,
+    leaseMs: options.leaseMs,
+    callTimeoutMs: options.callTimeoutMs,
+    isDurable: node.isDurable,
+    isStored: node.isStored,
+    renewLeases: () => membership.detector.pingAll(),
+    joinGroup: (group, name) => groupChanges.changeMembership(group, name, true),
+    leaveGroup: (group, name) => groupChanges.changeMembership(group, name, false),
+    failWorker: (name, fence, error) => supervisor.requestFailure(name, fence, error),
+    stopWorker: (name, fence) => supervisor.requestStop(name, fence),
+    workerIdle: (name, fence) => stops.fallAsleep(name, fence),
+    reminderFailed: (failure) => node.emit({ type: 'reminder-failed', ...failure }),
+    isContested: (name) => node.conflicts.rivals.isContested(name),
+    isReachable: (id) => id === self || members.get(id)?.linked === true,
+    hasOlderHosts: () =>
+      [...members.peers()].some(
+        (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Records.hashedKeys'),
+      ),
+    openChannel: (reader, id, name) => node.streams.writers.open(reader, id, name),
+    stateChanged: (name, state) => durability.stateChanged(name, state),
+    storeFailureOf: (name) => durability.storeFailureOf(name),
+    verifySaved: (name) => durability.verifySaved(name),
+    stateEnded: (name, endsRegistration) => durability.stateEnded(name, endsRegistration),
+  };
+}

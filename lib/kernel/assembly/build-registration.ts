@@ -1,0 +1,123 @@
+// Builds the layers that start, stop, and move workers.
+import type { RegistrationResponseFrame } from '../../protocol/frame.js';
+import { Conflicts } from '../handoff/conflicts.js';
+import { Drain } from '../handoff/drain.js';
+import type { HandoffParts } from '../handoff/handoff-parts.js';
+import { IncomingMoves } from '../handoff/incoming-moves.js';
+import { OutgoingMoves } from '../handoff/outgoing-moves.js';
+import { Rebalancer } from '../handoff/rebalancer.js';
+import { RemainingWorkers } from '../handoff/remaining-workers.js';
+import { ReplicaOffers } from '../handoff/replica-offers.js';
+import { PendingRequests } from '../messaging/pending-requests.js';
+import { DueReminders } from '../registration/due-reminders.js';
+import { Expiry } from '../registration/expiry.js';
+import { Failover } from '../registration/failover.js';
+import { GroupChanges } from '../registration/group-changes.js';
+import { NameCoordinator } from '../registration/name-coordinator.js';
+import { NotRunningReasons } from '../registration/not-running-reasons.js';
+import { ProcessCrashes } from '../registration/process-crashes.js';
+import { QuorumSupervisor } from '../registration/quorum-supervisor.js';
+import { Registrar } from '../registration/registrar.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
+import { RepeatedNodeDeaths } from '../registration/repeated-node-deaths.js';
+import { RowAcks } from '../registration/row-acks.js';
+import { Supervisor } from '../registration/supervisor.js';
+import { TombstoneQuery } from '../registration/tombstone-query.js';
+import { WorkerStarts } from '../registration/worker-starts.js';
+import { WorkerStops } from '../registration/worker-stops.js';
+import type { DurabilityLayer, FinishedNode, HandoffLayer, RegistrationLayer } from './assembly.interface.js';
+import { cancelMove, rowSettled } from './reactions.js';
+import { routingRules } from './routing-rules.js';
+
+export function buildRegistration(below: DurabilityLayer, node: FinishedNode): RegistrationLayer {
+  const { options, runtime, logger, members, quorums, storedWorkers, storeConnection } = below;
+  const pendingRequests = new PendingRequests<RegistrationResponseFrame>(runtime);
+  const parts = registrationParts({ ...below, pendingRequests }, node);
+  const coordinator = new NameCoordinator(parts);
+  const rowAcks = new RowAcks(parts);
+  const starts = new WorkerStarts(parts, coordinator, rowAcks, (row, error) =>
+    node().supervisor.startFailed(row, error),
+  );
+  const stops = new WorkerStops(parts, (row) => node().expiry?.fellAsleep(row));
+  const tombstoneQuery = new TombstoneQuery(parts, stops);
+  const registrar = new Registrar(parts, starts, stops, rowAcks, tombstoneQuery);
+  return {
+    ...below,
+    ...{ pendingRequests, coordinator, rowAcks, starts, stops, tombstoneQuery, registrar },
+    crashes: new ProcessCrashes(parts),
+    repeatedDeaths: new RepeatedNodeDeaths({ runtime, logger, isReporter: () => members.isReporter }),
+    supervisor: new Supervisor(parts, starts, stops),
+    quorumSupervisor: new QuorumSupervisor({
+      ...{ ...parts, logger, quorums, leaseMs: options.leaseMs },
+      cancelStart: (row) => starts.quorumLost(row),
+      cancelIncomingMove: (row) => node().incomingMoves.cancel(row),
+      rescanRows: () => node().rebalancer.scan(),
+    }),
+    notRunningReasons: new NotRunningReasons(parts),
+    failover: new Failover(parts, starts, tombstoneQuery),
+    groupChanges: new GroupChanges(parts, (...change) => node().incomingMoves.changeGroup(...change)),
+    expiry:
+      storedWorkers &&
+      new Expiry({
+        ...parts,
+        members,
+        storedWorkers,
+        expired: (worker) => stops.endEverywhere(worker, true),
+      }),
+    dueReminders:
+      storeConnection &&
+      new DueReminders({
+        ...{ ...parts, members, storeConnection },
+        wake: (name) => registrar.awaitRow(name, options.registerTimeoutMs),
+      }),
+  };
+}
+
+export function buildHandoff(below: RegistrationLayer, node: FinishedNode): HandoffLayer {
+  const { options, logger, membership, durability, starts, failover, quorumSupervisor } = below;
+  const isContested = (name: string): boolean => conflicts.rivals.isContested(name);
+  const parts: HandoffParts = {
+    ...below,
+    ...registrationParts(below, node),
+    handoff: options.handoff,
+    maxPayloadBytesFor: routingRules(below).maxPayloadBytesFor,
+    suspendIfWithoutSeat: (row) => quorumSupervisor.suspendIfWithoutSeat(row),
+    mayBeReplaced: (row) =>
+      durability.mayDiverge(row) && (membership.stall.isStalled || isContested(row.name)),
+  };
+  const outgoingMoves = new OutgoingMoves(parts);
+  const conflicts = new Conflicts(parts, outgoingMoves);
+  const components = {
+    outgoingMoves,
+    conflicts,
+    incomingMoves: new IncomingMoves(parts, failover),
+    replicaOffers: new ReplicaOffers(parts, conflicts.rivalStates, isContested),
+    rebalancer: new Rebalancer(parts, outgoingMoves, quorumSupervisor),
+    remainingWorkers: new RemainingWorkers({
+      ...parts,
+      hasQueuedWork: () => node().router.waiting + starts.size > 0,
+    }),
+  };
+  const isIdle = (): boolean => {
+    const { router, groups, pendingRequests, streams } = node();
+    return (
+      router.pending.size + router.waiting + groups.size + pendingRequests.size + streams.writers.size === 0
+    );
+  };
+  return { ...below, ...components, drain: new Drain({ ...parts, ...components, logger, isIdle }) };
+}
+
+function registrationParts(
+  below: DurabilityLayer & Pick<RegistrationParts, 'pendingRequests'>,
+  node: FinishedNode,
+): RegistrationParts {
+  const { acks, registerTimeoutMs, maxArgsBytes } = below.options;
+  return {
+    ...{ ...below, acks, registerTimeoutMs, maxArgsBytes, logger: below.limitedLogger },
+    reroute: (name, waiting) => node().router.reroute(name, waiting),
+    cancelMove: (row) => cancelMove(node(), row),
+    whyNotRunning: (row) => (below.rows.has(row) ? node().supervisor.whyNotRunning(row) : undefined),
+    delaysStart: (row) => node().crashes.delaysStart(row),
+    rowSettled: (row, ringVersion) => rowSettled(node(), row, ringVersion),
+  };
+}

@@ -1,0 +1,115 @@
+// Builds the layers that know which nodes and which workers exist.
+import { messageOf } from '../../common/errors/thrown.js';
+import { PROTOCOL, protocolHas } from '../../protocol/versions.js';
+import { CoalescedChanges } from '../cluster/coalesced-changes.js';
+import { QUIET_LOG_MS } from '../cluster/failure-detector.js';
+import { Membership } from '../cluster/membership.js';
+import { Placements } from '../distribution/placements.js';
+import { ring } from '../distribution/ring-strategy.js';
+import { RetryableHandlers } from '../messaging/retryable-handlers.js';
+import { LostNodes } from '../monitoring/lost-nodes.js';
+import { LogPublisher } from '../tracker/log-publisher.js';
+import { NameSearch } from '../tracker/name-search.js';
+import { NameWaiters } from '../tracker/name-waiters.js';
+import { orphanRules } from '../tracker/orphan-rules.js';
+import { Orphans } from '../tracker/orphans.js';
+import { OwnRows } from '../tracker/own-rows.js';
+import { PeerRows } from '../tracker/peer-rows.js';
+import { RegistryCompleteness } from '../tracker/registry-completeness.js';
+import { RegistryIndex } from '../tracker/registry-index.js';
+import { RegistryWatch } from '../tracker/registry-watch.js';
+import { Tombstones } from '../tracker/tombstones.js';
+import type { Basics, ClusterLayer, FinishedNode, RegistryLayer } from './assembly.interface.js';
+import { indexListener, membershipListener } from './listeners.js';
+import { orphansSettled, peerCaughtUp, registrationEnded } from './reactions.js';
+import { ViewLog } from './view-log.js';
+
+export function buildCluster(below: Basics, node: FinishedNode, viewChanged: () => void): ClusterLayer {
+  const { options, runtime, transport, host, logger, info, protocol = PROTOCOL } = below;
+  const membership = new Membership({
+    ...below,
+    self: info,
+    relays: transport,
+    options: { ...options, protocol },
+    listener: membershipListener(below, node),
+  });
+  const { members } = membership;
+  const retryable = new RetryableHandlers((id) => {
+    const member = members.get(id);
+    const supportsRetries = member === members.self || protocolHas(member?.protocol ?? 0, 'Call.attempt');
+    return supportsRetries ? member?.info : undefined;
+  });
+  retryable.nodeSeen(info);
+  return {
+    ...below,
+    ...{ membership, members, retryable },
+    placements: new Placements(
+      members,
+      options.strategy,
+      ring(),
+      (type) => host.definition(type)?.strategy,
+      (message) => logger.error(message),
+      membership.fencing,
+    ),
+    lostNodes: new LostNodes(runtime),
+    view: new CoalescedChanges(runtime, options.coalesceMs, viewChanged),
+    viewLog: new ViewLog(),
+    viewWaiters: new NameWaiters(runtime),
+    announcedMembers: new Set(),
+  };
+}
+
+export function buildRegistry(below: ClusterLayer, node: FinishedNode): RegistryLayer {
+  const { options, runtime, transport, logger, self, info, members, placements } = below;
+  const index = new RegistryIndex(indexListener(node));
+  const logPublisher = new LogPublisher({
+    ...{ node: self, incarnation: info.incarnation, runtime, transport },
+    peerCaughtUp: (peer) => peerCaughtUp(node(), peer),
+    logGrew: pingWhenQuiet(node),
+    peerCount: () => members.peerCount,
+  });
+  const tombstones = new Tombstones();
+  const peerRows = new PeerRows({
+    ...{ ...below, index, tombstones },
+    rulesOutMove: (source) => node().completeness.rulesOutMove(source),
+    crashesChanged: (row) => node().crashes.mergeCrashes(row),
+    replicaNodesChanged: (name) => node().hostedReplicas.rowChanged(name),
+    registrationEnded: (name, registration) => registrationEnded(node(), name, registration),
+  });
+  const orphans = new Orphans({
+    ...{ ...below, index, tombstones, pollMs: options.pollMs },
+    ...orphanRules(members, peerRows, placements),
+    linkedPeers: () => members.linkedIds(),
+    carriedOverRows: (id, incarnation) => peerRows.carriedOverRowsOf(id, incarnation),
+    orphansSettled: () => orphansSettled(node()),
+  });
+  return {
+    ...below,
+    ...{ index, logPublisher, tombstones, peerRows, orphans },
+    rows: new OwnRows(self, logPublisher.log, index),
+    completeness: new RegistryCompleteness({ ...below, orphans }),
+    waiters: new NameWaiters(runtime),
+    watch: new RegistryWatch(
+      (error) => logger.error(`A registry listener threw an error: ${messageOf(error)}`),
+      (row) => node().stops.continuesInStore(row),
+    ),
+    nameSearch: new NameSearch(runtime, index),
+    awaitingFirstLogRequest: new Set(),
+    changedNames: new Set(),
+  };
+}
+
+/** Returns a function that pings all peers once the log has stopped growing, so that they compare its digest. */
+function pingWhenQuiet(node: FinishedNode): () => void {
+  let isDue = false;
+  return function schedule() {
+    if (isDue) return;
+    isDue = true;
+    const { runtime, logPublisher, membership } = node();
+    runtime.after(QUIET_LOG_MS, () => {
+      isDue = false;
+      if (runtime.now() - logPublisher.lastChangeAt < QUIET_LOG_MS) schedule();
+      else membership.detector.pingAll();
+    });
+  };
+}

@@ -1,0 +1,87 @@
+// A node's data for metrics, health checks, and the dashboard.
+import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { FoundNames, NameQuery } from '../tracker/name-search.js';
+import type { MailboxLength } from '../workers/worker-host.interface.js';
+import type { MonitoredNode } from './monitored-node.interface.js';
+import { PendingReminders } from './pending-reminders.js';
+import type { QueryHandler } from './queries.js';
+import { type StateText, stateTextOf } from './state-text.js';
+import type { SwarmVitals, WorkerVitals } from './vitals.interface.js';
+import { stateSizesOf, vitalsOf, workerVitalsOf } from './vitals.js';
+
+/** Available as soon as the node is listening, and during shutdown. */
+export class KernelMonitor {
+  /** Handles incoming queries. */
+  queryHandler: QueryHandler = (topic) => {
+    throw new Error(`This node has no handler for the query "${topic}"`);
+  };
+
+  /**
+   * @param node returns the node's components, or throws if it isn't listening yet
+   * @param interruptible runs an operation, and rejects it if the node stops first
+   */
+  constructor(
+    private readonly node: () => MonitoredNode,
+    private readonly interruptible: <T>(work: (node: MonitoredNode) => Promise<T>) => Promise<T>,
+  ) {}
+
+  vitals(): SwarmVitals {
+    return vitalsOf(this.node());
+  }
+
+  /** Returns a worker's monitoring data, or `undefined` if it isn't running on this node. */
+  workerVitals(name: string): WorkerVitals | undefined {
+    return workerVitalsOf(this.node(), name);
+  }
+
+  /** Returns the state fields of a worker on this node as text for people to read. */
+  workerState(name: string): StateText {
+    return stateTextOf(() => this.node().host.peekFields(name));
+  }
+
+  /** Returns the average size of the saved state for each worker type, estimated from a sample of local workers. */
+  stateSizes(): ReadonlyMap<string, number> {
+    return stateSizesOf(this.node());
+  }
+
+  /** Returns up to `limit` local workers with the most messages in their mailboxes, longest first. */
+  longestMailboxes(limit: number): MailboxLength[] {
+    return this.node().host.longestMailboxes(limit);
+  }
+
+  /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
+  mailboxAges(): ReadonlyMap<string, number> {
+    return this.node().host.mailboxAges();
+  }
+
+  /** Returns an object that lists upcoming reminders. */
+  pendingReminders(): PendingReminders {
+    return new PendingReminders(this.node());
+  }
+
+  /** Returns an object that reads the store without waking workers, or `undefined` without a store. */
+  storedWorkers(): StoredWorkers | undefined {
+    return this.node().storedWorkers;
+  }
+
+  /** Finds registered names by prefix, in sorted order, whether or not their workers are currently running. */
+  findNames(query: NameQuery): Promise<FoundNames> {
+    return this.interruptible(({ nameSearch }) => nameSearch.find(query));
+  }
+
+  /**
+   * Sends a query to a node, which may be this one, and resolves to its reply.
+   *
+   * @throws NodeUnavailableError if the node isn't connected or is too old to support queries
+   * @throws OperationTimeoutError if there is no reply within `timeoutMs`
+   * @throws any error from the node's query handler
+   */
+  ask(node: string, topic: string, data: unknown, timeoutMs: number): Promise<unknown> {
+    return this.interruptible(({ queries }) => queries.ask(node, topic, data, timeoutMs));
+  }
+
+  /** Sets the handler for incoming queries. Until it's set, every query fails. */
+  answerQueries(queryHandler: QueryHandler): void {
+    this.queryHandler = queryHandler;
+  }
+}

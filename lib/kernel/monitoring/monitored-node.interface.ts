@@ -1,0 +1,49 @@
+import type { EventLog, PlacementHistory } from '../../common/events/index.js';
+import type { CoalescedChanges } from '../cluster/coalesced-changes.js';
+import type { Members } from '../cluster/members.js';
+import type { DurabilityPolicy } from '../durability/durability-policy.js';
+import type { ReplicaRecovery } from '../durability/replica-recovery.js';
+import type { ReplicaSaver } from '../durability/replica-saver.js';
+import type { StoreConnection } from '../durability/store-connection.js';
+import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { DrainParts } from '../handoff/drain.js';
+import type { GroupFanOut } from '../messaging/group-fan-out.js';
+import type { Router } from '../messaging/router.js';
+import type { Failover } from '../registration/failover.js';
+import type { QuorumSupervisor } from '../registration/quorum-supervisor.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
+import type { Supervisor } from '../registration/supervisor.js';
+import type { WorkerStarts } from '../registration/worker-starts.js';
+import type { Streams } from '../streams/streams.js';
+import type { NameSearch } from '../tracker/name-search.js';
+import type { LostNodes } from './lost-nodes.js';
+import type { Queries } from './queries.js';
+
+/** The components of a node that monitoring reads. */
+export interface MonitoredNode
+  extends
+    DurabilityPolicy,
+    Pick<RegistrationParts, 'self' | 'transport' | 'peerRows' | 'orphans' | 'completeness'>,
+    Pick<RegistrationParts, 'waiters' | 'pendingRequests'>,
+    Pick<DrainParts, 'runtime' | 'host' | 'membership' | 'placements' | 'index' | 'rows' | 'logPublisher'>,
+    Pick<DrainParts, 'hostedReplicas' | 'outgoingMoves' | 'incomingMoves' | 'rebalancer' | 'conflicts'> {
+  readonly options: { readonly cluster: string };
+  readonly events: EventLog;
+  readonly history: PlacementHistory;
+  readonly members: Members;
+  readonly lostNodes: LostNodes;
+  readonly view: CoalescedChanges;
+  readonly nameSearch: NameSearch;
+  readonly replicaSaver: ReplicaSaver;
+  readonly recovery: ReplicaRecovery;
+  readonly storeConnection?: StoreConnection | undefined;
+  readonly storedWorkers?: StoredWorkers | undefined;
+  readonly starts: WorkerStarts;
+  readonly supervisor: Supervisor;
+  readonly quorumSupervisor: QuorumSupervisor;
+  readonly failover: Failover;
+  readonly router: Router;
+  readonly groups: GroupFanOut;
+  readonly streams: Streams;
+  readonly queries: Queries;
+}
