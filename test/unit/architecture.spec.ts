@@ -28,7 +28,7 @@ const allSources: Source[] = readdirSync(LIB, { recursive: true, encoding: 'utf8
 const sources = allSources.filter(({ path }) => path.includes(sep));
 
 function importsOf({ path, text }: Source): string[] {
-  return [...text.matchAll(/from '(\.[^']+)'/g)].map(([, target]) =>
+  return [...text.matchAll(/(?:from |import\(?\s*)'(\.[^']+)'/g)].map(([, target]) =>
     relative(LIB, join(LIB, dirname(path), target ?? '')),
   );
 }
@@ -48,6 +48,21 @@ describe('the folders of lib', () => {
         .map((target) => `${source.path} -> ${target}`),
     );
     expect(upward).toEqual([]);
+  });
+
+  it('have no import cycle between files, not even one of types', () => {
+    const imports = new Map(
+      allSources.map((source) => [source.path.replace(/\.ts$/, '.js'), importsOf(source)]),
+    );
+    const acyclic = new Set<string>();
+    const visit = (path: string, chain: readonly string[]): void => {
+      if (acyclic.has(path)) return;
+      if (chain.includes(path)) expect.fail([...chain.slice(chain.indexOf(path)), path].join(' -> '));
+      for (const target of imports.get(path) ?? []) visit(target, [...chain, path]);
+      acyclic.add(path);
+    };
+    for (const path of imports.keys()) visit(path, []);
+    expect(acyclic.size).toBeGreaterThanOrEqual(allSources.length);
   });
 
   it('hold no static mutable state in a class', () => {
