@@ -4,7 +4,7 @@ import { GroupFanOut } from '../messaging/group-fan-out.js';
 import { Router, type RouterParts } from '../messaging/router.js';
 import { Queries, type QueryHandler } from '../monitoring/queries.js';
 import { Streams } from '../streams/streams.js';
-import type { WorkerServices } from '../workers/worker-host.interface.js';
+import type { WorkerServices } from '../workers/handlers/worker-services.interface.js';
 import type { Assembly, HandoffLayer } from './assembly.interface.js';
 import { routingRules } from './routing-rules.js';
 

@@ -33,7 +33,6 @@ import { explain } from '../monitoring/explanation.js';
 import type { PlacementExplanation } from '../monitoring/placement-explanation.interface.js';
 import { eachProvider, isolatedProvider } from './each-provider.js';
 import { snapshotOf, toSwarmNode, pendingWorkOf } from '../monitoring/snapshot.js';
-import type { RegistryEvent, SwarmEvent, SwarmEventContent } from '../../common/events/index.js';
 import type { SwarmNode, SwarmSnapshot } from '../monitoring/swarm-snapshot.interface.js';
 import type { Envelope } from '../../protocol/envelope.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from '../streams/stream-observer.interface.js';

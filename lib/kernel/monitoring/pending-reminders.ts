@@ -12,7 +12,7 @@ const HOUR_MS = 3_600_000;
 const ANY_TIME = Date.UTC(9999, 0);
 
 /** An upcoming reminder. `due` is in milliseconds since the Unix epoch. */
-export interface PendingReminder {
+export interface ListedReminder {
   readonly name: string;
   readonly pattern: string;
   readonly key?: string | undefined;
@@ -22,7 +22,7 @@ export interface PendingReminder {
 /** A summary of upcoming reminders across many workers. */
 export interface PendingReminderList {
   /** The next few reminders, earliest first. */
-  readonly next: readonly PendingReminder[];
+  readonly next: readonly ListedReminder[];
   /** The number of workers with a reminder due within an hour. */
   readonly withinHour: number;
   /** True if counting stopped at a limit, so `withinHour` is a lower bound. */
@@ -45,7 +45,7 @@ export class PendingReminders {
   ofNode(): Promise<PendingReminderList> {
     const { runtime, rows, host, isStored } = this.parts;
     const hour = runtime.calendar.wallClock() + HOUR_MS;
-    let next: PendingReminder[] = [];
+    let next: ListedReminder[] = [];
     let withinHour = 0;
     return new Promise((resolve) => {
       runSliced(
@@ -84,24 +84,24 @@ export class PendingReminders {
    *
    * @throws NoNodeAvailableError if the store fails
    */
-  async ofSleeping(name: string): Promise<readonly PendingReminder[]> {
+  async ofSleeping(name: string): Promise<readonly ListedReminder[]> {
     const [record] = (await this.parts.storedWorkers?.records([name])) ?? [];
     return listOf(name, remindersOfColumn(record?.reminders));
   }
 }
 
-/** Converts a worker's saved reminders to `PendingReminder`s, earliest first. */
-export function listOf(name: string, reminders: readonly SavedReminder[]): PendingReminder[] {
+/** Converts a worker's saved reminders to `ListedReminder`s, earliest first. */
+export function listOf(name: string, reminders: readonly SavedReminder[]): ListedReminder[] {
   return reminders
     .map(({ pattern, key, due }) => ({ name, pattern, ...(key !== '' && { key }), due: due.getTime() }))
     .sort(byTime);
 }
 
 /** Returns the earliest `SHOWN` reminders, sorted by due time. */
-export function earliest(reminders: readonly PendingReminder[]): PendingReminder[] {
+export function earliest(reminders: readonly ListedReminder[]): ListedReminder[] {
   return [...reminders].sort(byTime).slice(0, SHOWN);
 }
 
-function byTime(one: PendingReminder, other: PendingReminder): number {
+function byTime(one: ListedReminder, other: ListedReminder): number {
   return one.due - other.due;
 }

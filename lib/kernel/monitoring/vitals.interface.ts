@@ -1,6 +1,6 @@
 import type { StoreStatus } from '../durability/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
-import type { PendingReminder } from './pending-reminders.js';
+import type { ListedReminder } from './pending-reminders.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
 
 /**
@@ -83,6 +83,6 @@ export interface WorkerVitals {
   /** When the state was last saved, in milliseconds since the Unix epoch. */
   readonly savedAt: number | null;
   /** The next few reminders, earliest first. */
-  readonly reminders: readonly PendingReminder[];
+  readonly reminders: readonly ListedReminder[];
   readonly reminderCount: number;
 }

@@ -185,7 +185,7 @@ it('resolves a conflict whose workers both fail after the loser has serialized i
   const { swarm, host, other, call } = await twoNodes(
     {
       ...KEEPS_MAXIMUM,
-      isBackedUp: false,
+      isReplicated: false,
       handler: () => ({
         accepts: 'message',
         invoke: (_counter, _data, { worker }) => workers.add(worker).size,
