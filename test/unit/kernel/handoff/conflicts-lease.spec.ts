@@ -18,7 +18,7 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
   const outrankReplicas = vi.fn();
   const states = new DurabilityRouter({
     host: { stateOf: ignore },
-    saver: { outrankReplicas },
+    replicaSaver: { outrankReplicas },
     quorumReplicas: { maySend: () => hasLease },
     hasQuorumReplicas: () => true,
     isStored: () => false,
@@ -39,7 +39,7 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
     tombstones: { has: () => false },
     host: { resume: ignore },
     rowSettled: ignore,
-    states,
+    durability: states,
   };
   const conflicts = new Conflicts(parts as never, { has: () => false } as never);
 

@@ -36,7 +36,7 @@ describe('a worker that lost a conflict', () => {
           packFields: nothing,
           resume: (name: string) => resumed.push(name),
         },
-        states: { mayDiverge: () => false, pausesSaving: () => false },
+        durability: { mayDiverge: () => false, pausesSaving: () => false },
         cancelMove: nothing,
         isStored: () => false,
         idleWaiters: { recheck: nothing },

@@ -48,7 +48,7 @@ class Target {
         index: this.index,
         rows: this.rows,
         orphans: this.orphans,
-        stream: { log },
+        logPublisher: { log },
       },
       ...{ emit: ignore, trace: ignore, rowSettled: ignore, isStored: () => false },
       clock: { observe: ignore, next: () => 100 },
@@ -69,7 +69,7 @@ class Target {
         stop: ignore,
         resume: ignore,
       },
-      states: {
+      durability: {
         workerRuns: ignore,
         newestRowOf: ignore,
         replicaFieldsAfter: () => ({ replicaNodes: [], lacksReplicas: false }),

@@ -25,7 +25,7 @@ function quorum() {
     host: { allowMessagesUntil: (_type: string, until: number) => (gate.until = until) },
     membership: { leases: { isHeld: () => true, end: ignore, renew: ignore } },
     rows: { values: () => Array.from({ length: 1_000 }, () => row), has: () => true },
-    stream: {
+    logPublisher: {
       whenAcknowledged: (_acks: number, _except: undefined, done: () => void) => void held.push(done),
     },
     logger: { warn: ignore, log: ignore },

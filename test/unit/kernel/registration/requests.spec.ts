@@ -22,7 +22,7 @@ describe('a registration reply', () => {
     );
     const sent: Frame[] = [];
     const parts = {
-      stream: { log: { whenFlushed: (task: () => void) => task() } },
+      logPublisher: { log: { whenFlushed: (task: () => void) => task() } },
       transport: {
         send(_to: string, frame: Frame) {
           sent.push(frame);
