@@ -1,8 +1,11 @@
 // Installs the programs that tests use, where they are missing and can be installed. Tests without theirs are skipped, and
-// fail where CI=true.
+// fail where CI=true. With `--quick`, it leaves out the servers that only the full suite needs.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { delimiter } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const isQuick = process.argv.includes('--quick');
 
 /** How each is asked whether it is there, and the Debian package that it is in. */
 const TOOLS = [
@@ -15,6 +18,14 @@ const TOOLS = [
   { tool: 'redis-server', args: ['--version'], name: 'redis-server', use: 'tests with Redis' },
   { tool: 'promtool', args: ['--version'], name: 'prometheus', use: 'tests of the metrics' },
   { tool: 'chromium', args: ['--version'], name: 'chromium', use: 'tests of the dashboard in a browser' },
+  ...(isQuick
+    ? []
+    : [{ tool: 'mariadb-install-db', args: ['--help'], name: 'mariadb-server', use: 'tests with MariaDB' }]),
+];
+/** Debian has neither, so they come from conda-forge. These are the oldest major versions that the stores support. */
+const SERVERS = [
+  { tool: 'mysqld', name: 'mysql-server', version: 8, use: 'tests with MySQL' },
+  { tool: 'mongod', name: 'mongodb', version: 7, use: 'tests with MongoDB' },
 ];
 const POSTGRES_VERSIONS = '/usr/lib/postgresql';
 /** Where Debian puts some is not in the path of every user. PostgreSQL has a folder for each version. */
@@ -45,5 +56,31 @@ if (missing.length > 0) {
     const still = missingTools();
     for (const { tool, name } of still) console.log(`${name} is installed, but ${tool} cannot be run`);
     if (still.length > 0) process.exit(1);
+  }
+}
+
+for (const { tool, name, version, use } of isQuick ? [] : SERVERS) {
+  const folder = fileURLToPath(new URL(`../build/servers/${name}`, import.meta.url));
+  // MariaDB installs a `mysqld` too.
+  const isInstalled = () =>
+    [`${folder}/bin/${tool}`, tool].some((command) => {
+      const { status, stdout } = spawnSync(command, ['--version'], { encoding: 'utf8' });
+      return status === 0 && !stdout.includes('MariaDB');
+    });
+  if (isInstalled()) continue;
+  const manager = ['micromamba', 'conda'].find(
+    (one) => !spawnSync(one, ['--version'], { stdio: 'ignore' }).error,
+  );
+  if (!manager) {
+    console.log(`not installed: ${name}; ${use} do not run. Put ${tool}, micromamba, or conda on the PATH`);
+    continue;
+  }
+  const channel = ['--override-channels', '--channel', 'conda-forge'];
+  spawnSync(manager, ['create', '--yes', '--quiet', '--prefix', folder, ...channel, `${name}=${version}`], {
+    stdio: 'inherit',
+  });
+  if (!isInstalled()) {
+    console.log(`${manager} could not install ${name}`);
+    process.exit(1);
   }
 }

@@ -124,7 +124,10 @@ async function build() {
   );
 }
 
-if ((await build()) && (await check('test prerequisites', 'node', ['test/prepare.mjs']))) {
+if (
+  (await build()) &&
+  (await check('test prerequisites', 'node', ['test/prepare.mjs', ...(isFull ? [] : ['--quick'])]))
+) {
   if (isFull) await check('database clients and Bun', 'node', ['test/clients/install.mjs']);
   // By default, Vitest leaves one core idle, which is half of a two-core machine.
   await tests('unit', '--maxWorkers=100%');

@@ -1,8 +1,11 @@
 // Loads the packages of `test/clients/`, which `node test/clients/install.mjs` installs.
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { pathToFileURL } from 'node:url';
 
-const FOLDER = new URL('../../../build/clients/', import.meta.url);
+/** The base for paths in the repository. A relative path would be wrong in the compiled applications and benchmarks. */
+export const ROOT = pathToFileURL(createRequire(import.meta.url).resolve('nestjs-swarm/package.json'));
+const FOLDER = new URL('build/clients/', ROOT);
 
 /** True if the tests that need these packages should run. With `CI=true`, they fail if the packages are missing. */
 export const hasClients = process.env['CI'] === 'true' || existsSync(new URL('prisma-client', FOLDER));

@@ -3,15 +3,24 @@ import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'nod
 import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { freePort } from '../../../support/free-port.js';
+import { findProgram, SERVER_PROGRAMS, type ServerProgram } from './server-programs.js';
+import { hasClients } from '../../support/clients.js';
 
 const HOST = '127.0.0.1';
 /** The directory where Debian installs the PostgreSQL binaries, with one subdirectory per version. */
 const POSTGRES_VERSIONS = '/usr/lib/postgresql';
+
+const READY = /ready to accept connections|\+monitor master|ready for connections|waiting for connections/i;
+/** Runs at every start of MySQL or MariaDB. */
+const MYSQL_SETUP = `create database if not exists app;
+create user if not exists app;
+grant all on *.* to app with grant option;
+`;
 
 interface Identity {
   readonly uid?: number;
@@ -94,6 +103,64 @@ export class DatabaseServer {
     return server;
   }
 
+  /** Starts MySQL or MariaDB with the database `app`, and with the administrator `app`, who has no password. */
+  static async mysql(program: 'mysql' | 'mariadb', network?: ServerNetwork): Promise<DatabaseServer> {
+    const command = findProgram(program) ?? program;
+    const folder = mkdtempSync(join(tmpdir(), `${program}-`));
+    const common = ['--no-defaults', `--datadir=${join(folder, 'data')}`, `--user=${userInfo().username}`];
+    await (program === 'mysql'
+      ? promisify(execFile)(command, [...common, '--initialize-insecure'])
+      : promisify(execFile)('mariadb-install-db', [...common, '--skip-test-db', '--skip-name-resolve']));
+    writeFileSync(join(folder, 'setup.sql'), MYSQL_SETUP);
+    const { host, launcher } = network ?? ON_LOOPBACK;
+    const port = await freePort();
+    const args = [
+      ...common,
+      `--bind-address=${host}`,
+      `--port=${port}`,
+      `--socket=${join(folder, 'socket')}`,
+      `--init-file=${join(folder, 'setup.sql')}`,
+      '--skip-name-resolve',
+      ...(program === 'mysql' ? ['--mysqlx=off'] : []),
+    ];
+    const server = new DatabaseServer(host, port, folder, command, args, {}, launcher);
+    await server.start();
+    return server;
+  }
+
+  /**
+   * Starts MongoDB without authentication.
+   *
+   * @param settings extra command-line arguments
+   */
+  static async mongodb(network?: ServerNetwork, settings: readonly string[] = []): Promise<DatabaseServer> {
+    const folder = mkdtempSync(join(tmpdir(), 'mongodb-'));
+    const { host, launcher } = network ?? ON_LOOPBACK;
+    const port = await freePort();
+    const args = [
+      '--dbpath',
+      folder,
+      '--bind_ip',
+      host,
+      '--port',
+      String(port),
+      '--nounixsocket',
+      '--quiet',
+      ...settings,
+    ];
+    const server = new DatabaseServer(
+      host,
+      port,
+      folder,
+      findProgram('mongodb') ?? 'mongod',
+      args,
+      {},
+      launcher,
+    );
+    await server.start();
+    return server;
+  }
+
   /** Starts a single Sentinel that monitors a Redis server under the name `primary`. */
   static async sentinel(primary: DatabaseServer): Promise<DatabaseServer> {
     const folder = mkdtempSync(join(tmpdir(), 'sentinel-'));
@@ -159,7 +226,7 @@ export class DatabaseServer {
       for (const stream of [child.stdout, child.stderr])
         createInterface(stream).on('line', (line) => {
           printed.push(line);
-          if (/ready to accept connections|\+monitor master/i.test(line)) resolve(undefined);
+          if (READY.test(line)) resolve(undefined);
         });
       child.on('error', reject);
       child.on('close', () => resolve(printed.join('\n')));
@@ -171,8 +238,12 @@ export class DatabaseServer {
  * Returns the reason to skip a database's tests, or `undefined` to run them. With `CI=true`, they're never
  * skipped.
  */
-export function whyNoServer(database: 'postgres' | 'redis'): string | undefined {
+export function whyNoServer(database: 'postgres' | 'redis' | ServerProgram): string | undefined {
   if (process.env['CI'] === 'true') return undefined;
+  if (database !== 'postgres' && database !== 'redis') {
+    if (!findProgram(database)) return SERVER_PROGRAMS[database].missing;
+    return hasClients ? undefined : 'the drivers are not installed (node test/clients/install.mjs)';
+  }
   if (database === 'postgres')
     return postgresFolder() === undefined ? 'PostgreSQL is not installed (Debian: postgresql)' : undefined;
   const isMissing = spawnSync('redis-server', ['--version'], { stdio: 'ignore' }).error;
