@@ -99,6 +99,8 @@ export const SINCE = {
   /** Also covers fingerprints that ignore `undefined` properties. */
   'Records.hashedKeys': 7,
   'Tombstones.areExpired': 7,
+  /** The node can claim a stored row whose collections are entries. */
+  'Store.entries': 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -26,7 +26,8 @@ export {
   remindersOfColumn,
   type SavedReminder,
 } from './state-columns.js';
-export { isLarge, MAX_BATCH_NAMES } from './request-batches.js';
+export { addEntries, entryChangesOf, NO_ENTRIES } from './readable-entries.js';
+export { extraMsFor, isLarge, MAX_BATCH_NAMES } from './request-batches.js';
 export {
   WorkerStore,
   type ClaimRequest,

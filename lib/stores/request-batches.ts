@@ -1,6 +1,6 @@
 // Splits a node's requests into statements of a limited size, and says how much longer a large statement may take.
 import { extraTimeMs } from '../common/entries/index.js';
-import type { EntryChanges } from './store-backend.js';
+import { type EntryChanges, RowFormat } from './store-backend.js';
 
 /** The maximum number of names in a batch. A full batch blocks Redis or SQLite for a few milliseconds. */
 export const MAX_BATCH_NAMES = 500;
@@ -11,6 +11,8 @@ export const MAX_BATCH_NAMES = 500;
 const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 /** Writing or deleting an entry takes about as long as this many bytes. */
 const ENTRY_BYTES = 500;
+/** A removal doesn't know how many entries its row has, so it allows for as many as a worker can have. */
+const REMOVED_ENTRIES = 250_000;
 
 /** The parts of a request that determine its size. */
 export interface BatchedRequest {
@@ -19,8 +21,8 @@ export interface BatchedRequest {
   readonly answers?: string | null | undefined;
   readonly insert?: { readonly args: string | null } | undefined;
   readonly entries?: EntryChanges | undefined;
-  /** At most how many stored entries the request deletes without listing them. */
-  readonly droppedEntries?: number | undefined;
+  /** The format of the row that a removal deletes. A row's entries take as long to delete as they took to write. */
+  readonly format?: number | undefined;
 }
 
 /** Splits requests into batches that stay within the size limits and never contain the same name twice. */
@@ -45,12 +47,13 @@ export function* batchesOf<Q extends BatchedRequest>(requests: readonly Q[]): Ge
 /** Returns how much to add to the timeout of a statement because of its entries. */
 export function extraMsFor(batch: readonly BatchedRequest[]): number {
   let bytes = 0;
-  for (const request of batch) if (request.entries || request.droppedEntries) bytes += sizeOf(request);
+  for (const request of batch)
+    if (request.entries || request.format === RowFormat.entries) bytes += sizeOf(request);
   return extraTimeMs(0, bytes);
 }
 
 /** True if a request fills a batch, so that others shouldn't wait for it. */
-export function isLarge(request: Pick<BatchedRequest, 'entries' | 'droppedEntries'>): boolean {
+export function isLarge(request: Pick<BatchedRequest, 'entries' | 'format'>): boolean {
   return entryBytesOf(request) > MAX_BATCH_BYTES;
 }
 
@@ -59,11 +62,8 @@ function sizeOf(request: BatchedRequest): number {
   return (state?.length ?? 0) + (answers?.length ?? 0) + (insert?.args?.length ?? 0) + entryBytesOf(request);
 }
 
-function entryBytesOf({
-  entries,
-  droppedEntries = 0,
-}: Pick<BatchedRequest, 'entries' | 'droppedEntries'>): number {
-  let bytes = ENTRY_BYTES * (droppedEntries + (entries?.deleted.length ?? 0));
+function entryBytesOf({ entries, format }: Pick<BatchedRequest, 'entries' | 'format'>): number {
+  let bytes = ENTRY_BYTES * (format === RowFormat.entries ? REMOVED_ENTRIES : (entries?.deleted.length ?? 0));
   if (entries) for (const { value } of entries.written) bytes += Math.max(ENTRY_BYTES, value.length);
   return bytes;
 }

@@ -66,7 +66,7 @@ export interface ClaimRequest extends StoreClaim {
 }
 
 /** A request to delete a worker's row. It's refused if the row has a different claim. */
-export interface RemoveRequest extends RowRemoval, Pick<BatchedRequest, 'droppedEntries'> {}
+export interface RemoveRequest extends RowRemoval, Pick<BatchedRequest, 'format'> {}
 
 /** What a node knows about a row's content, from its claim or its last confirmed save. */
 export interface RowVersion {
@@ -78,7 +78,7 @@ export interface RowVersion {
  * A request to save a worker's state. It's refused if the row has a different claim or a higher revision, or if it has entries and the
  * request doesn't.
  */
-export interface SaveRequest extends Omit<RemoveRequest, 'ifRevision'> {
+export interface SaveRequest extends Omit<RowRemoval, 'ifRevision'> {
   /**
    * Required with `entries`. A save that changes entries or leaves a column out is refused unless the row has exactly this revision,
    * because a save that timed out may have committed.
@@ -377,7 +377,7 @@ function rowClaimOf({ insert, ...request }: ClaimRequest): RowClaim {
 }
 
 function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> {
-  const { name, fence, node, revision, base, entries, droppedEntries } = request;
+  const { name, fence, node, revision, base, entries } = request;
   const columns = columnsOfState(request.state);
   const digests = digestsOf(columns);
   const unchanged = unchangedColumns(base?.digests, digests);
@@ -391,7 +391,6 @@ function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> 
     ifRevision,
     groups,
     entries,
-    droppedEntries,
     digests,
     ...columns,
   };

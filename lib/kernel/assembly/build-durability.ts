@@ -1,4 +1,5 @@
 // Builds the layer that saves and recovers state, with replicas or a store.
+import { protocolHas } from '../../protocol/versions.js';
 import { durabilityPolicy } from '../durability/durability-policy.js';
 import { DurabilityRouter } from '../durability/durability-router.js';
 import { HostedReplicas } from '../durability/hosted-replicas.js';
@@ -66,7 +67,7 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
 }
 
 function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
-  const { workerStore, lostNodes } = below;
+  const { workerStore, lostNodes, members } = below;
   if (!workerStore) return {};
   const storeConnection = new StoreConnection(
     { ...below, statusChanged: () => storeStatusChanged(node()) },
@@ -80,6 +81,10 @@ function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
       claimLost: (row) => node().supervisor.claimLost(row),
       stateRejected: ({ name, fence }, error) => node().supervisor.requestFailure(name, fence, error),
       registrationGone: (row) => node().stops.registrationGone(row),
+      hasOlderHosts: () =>
+        [...members.peers()].some(
+          (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Store.entries'),
+        ),
       isAnyNodeSilent: () => lostNodes.isAnySilent,
       hasEnded: (row) => node().tombstoneQuery.hasEnded(row),
     },

@@ -178,6 +178,15 @@ export class DurabilityRouter {
   }
 
   /**
+   * Called before a worker's state is packed for a move. If the target can't claim a row with entries, this adds a revision, which is
+   * saved in plain form because such a node hosts workers.
+   */
+  prepareMove(name: string, protocol: number): void {
+    const { storeSaver, host } = this.parts;
+    if (!protocolHas(protocol, 'Store.entries') && storeSaver?.hasEntries(name)) host.stateOf(name)?.renew();
+  }
+
+  /**
    * Calls `done` once a paused worker's state may be sent to a move's target, or with false if it must not be.
    * A stored state is saved first, because that reveals whether this activation is stale. If the store is
    * failing, the target has to check this node's claim instead, which older releases don't do.
@@ -187,7 +196,9 @@ export class DurabilityRouter {
     if (!storeSaver || !isStored(type)) return done(true);
     const canBeChecked = (): boolean =>
       protocolHas(protocol, 'MovedState.unsaved') && storeSaver.hasClaim(name);
-    return storeSaver.awaitSave(name, (isSaved) => done(isSaved || canBeChecked()));
+    const canBeClaimed = (): boolean =>
+      protocolHas(protocol, 'Store.entries') || !storeSaver.hasEntries(name);
+    return storeSaver.awaitSave(name, (isSaved) => done((isSaved || canBeChecked()) && canBeClaimed()));
   }
 
   /**

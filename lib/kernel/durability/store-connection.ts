@@ -4,13 +4,18 @@ import { messageOf } from '../../common/errors/thrown.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { jitteredDelay, backoffMs } from '../../common/runtime/backoff.js';
+import { PromiseQueue } from '../../common/runtime/promise-queue.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import {
   type ClaimRequest,
   type ClaimResult,
+  type EntryPage,
+  type EntryPageRequest,
+  isLarge,
   type StoreOutcome,
   type RemoveRequest,
   type SaveRequest,
+  type SaveResult,
   STATEMENT_TIMEOUT_MS,
   type StoredWorker,
   StoreError,
@@ -57,14 +62,20 @@ export interface StoreConnectionParts {
   statusChanged(): void;
 }
 
+/** Requests with many entries have their own queue, because they would delay the rest of a batch by seconds. */
+type BySize<T> = Readonly<Record<'small' | 'large', T>>;
+
 export class StoreConnection implements StoreStatus {
   hasReplied = false;
   outage: string | undefined;
   unsaved = 0;
   readonly claims: StoreRequests<ClaimRequest, ClaimResult>;
-  readonly saves: StoreRequests<SaveRequest, WriteResult>;
-  readonly removals: StoreRequests<RemoveRequest, WriteResult>;
   readonly searches: StoreRequests<{ readonly name: string }, StoredWorker | undefined>;
+  private readonly saves: BySize<StoreRequests<SaveRequest, SaveResult>>;
+  private readonly removals: BySize<StoreRequests<RemoveRequest, WriteResult>>;
+  /** Pages of entries take turns in these, so that many starting workers can't crowd out saves. */
+  private readonly pageQueues = [new PromiseQueue(), new PromiseQueue()];
+  private pageCount = 0;
   /**
    * Errors caused by a single database row, by worker name. Each is cleared when a request for that name
    * succeeds.
@@ -82,12 +93,18 @@ export class StoreConnection implements StoreStatus {
       // Small writes can succeed while saves don't, for example when the disk is full.
       () => this.unsaved === 0,
     );
-    this.saves = this.coalesced(
-      'save',
-      (saves) => store.save(saves, STATEMENT_TIMEOUT_MS),
-      () => true,
-    );
-    this.removals = this.coalesced('remove', (removals) => store.remove(removals, STATEMENT_TIMEOUT_MS));
+    const saves = () =>
+      this.coalesced<SaveRequest, SaveResult>(
+        'save',
+        (requests) => store.save(requests, STATEMENT_TIMEOUT_MS),
+        () => true,
+      );
+    const removals = () =>
+      this.coalesced<RemoveRequest, WriteResult>('remove', (requests) =>
+        store.remove(requests, STATEMENT_TIMEOUT_MS),
+      );
+    this.saves = { small: saves(), large: saves() };
+    this.removals = { small: removals(), large: removals() };
     this.searches = this.coalesced('find', (requests) =>
       store.find(
         requests.map(({ name }) => name),
@@ -111,6 +128,46 @@ export class StoreConnection implements StoreStatus {
       if (!this.hasReplied || this.outage !== undefined) await this.backOff(failures);
     }
     this.isProbing = false;
+  }
+
+  /** @throws StoreError */
+  save(request: SaveRequest): Promise<SaveResult> {
+    return this.saves[isLarge(request) ? 'large' : 'small'].add(request);
+  }
+
+  /** @throws StoreError */
+  remove(request: RemoveRequest): Promise<WriteResult> {
+    return this.removals[isLarge(request) ? 'large' : 'small'].add(request);
+  }
+
+  /**
+   * Returns a page of a worker's entries, or `undefined` if its row has a different claim or revision.
+   *
+   * @param assertWanted throws if the page is no longer needed when its turn comes
+   * @throws StoreError
+   */
+  entries(request: EntryPageRequest, assertWanted?: () => void): Promise<EntryPage | undefined> {
+    const { pageQueues } = this;
+    return pageQueues[this.pageCount++ % pageQueues.length]!.add(() => {
+      assertWanted?.();
+      return this.observed('find', this.store.entries(request, STATEMENT_TIMEOUT_MS));
+    });
+  }
+
+  /**
+   * Prepares the store for entries. Resolves to the database's error if the store is available but can't hold them, for example for lack
+   * of a privilege.
+   *
+   * @throws StoreError if the store is unavailable
+   */
+  async prepareEntries(): Promise<string | undefined> {
+    try {
+      await this.store.prepareEntries(STATEMENT_TIMEOUT_MS);
+      return undefined;
+    } catch (error) {
+      await this.claims.add(PROBE);
+      return error instanceof StoreError ? error.reason : messageOf(error);
+    }
   }
 
   /** Returns the database's error message if requests for this name are failing. */

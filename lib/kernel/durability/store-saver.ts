@@ -4,19 +4,24 @@
 import { WorkerStartError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
-import { bytesOf } from '../../common/payload/state-bytes.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
 import { isSameList } from '../../common/collections/same-list.js';
-import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
 import { withProperties } from '../../common/collections/with-properties.js';
-import { type ClaimRequest, type StoredWorker, StoreError } from '../../stores/index.js';
+import { type ClaimRequest, RowFormat, type StoredWorker, StoreError } from '../../stores/index.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { Row } from '../tracker/row.js';
 import type { Tombstones } from '../tracker/tombstones.js';
 import type { SavedStateSource } from '../workers/state/durable-state.js';
 import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
+import {
+  contentsOfClaim,
+  NO_CONTENTS,
+  type RowContents,
+  RowWriter,
+  type RowWriterParts,
+} from './row-writer.js';
 import type { StoreConnection } from './store-connection.js';
 import type { Claimed, StoredNames } from './stored-names.js';
 import type { PreviousRow } from './found-replicas.js';
@@ -59,6 +64,7 @@ interface StoredState {
   savedRevision: number;
   /** The worker's groups as saved in the store. */
   savedGroups: readonly string[] | undefined;
+  contents: RowContents;
   isSaving: boolean;
 }
 
@@ -83,13 +89,12 @@ export class EndedAsleepError extends WorkerStartError {
   }
 }
 
-export interface StoreSaverParts {
+export interface StoreSaverParts extends RowWriterParts {
   readonly self: NodeId;
   readonly clock: HybridLogicalClock;
   readonly rows: OwnRows;
   readonly tombstones: Tombstones;
   readonly host: WorkerHost;
-  readonly logger: KernelLogger;
   emit(event: SwarmEventContent): void;
   /**
    * Called when another activation has claimed the name. The worker stops on this node and may restart later.
@@ -114,12 +119,15 @@ export class StoreSaver {
   private readonly states = new Map<string, StoredState>();
   /** New registrations whose workers are starting. */
   private readonly inserted = new Set<string>();
+  private readonly writer: RowWriter;
 
   constructor(
     private readonly parts: StoreSaverParts,
     private readonly storeConnection: StoreConnection,
     private readonly names: StoredNames,
-  ) {}
+  ) {
+    this.writer = new RowWriter(parts, storeConnection);
+  }
 
   /**
    * Claims a worker's name and starts the worker with its stored state. Fails if the store is unavailable.
@@ -171,15 +179,23 @@ export class StoreSaver {
     if (!result.isDone)
       throw new WorkerStartError(name, `${result.worker?.node ?? 'another node'} has claimed its state`);
     const { state, worker, isCleared } = result;
+    const contents = contentsOfClaim(result, true);
+    const entries = contents.position === 'found' ? await this.writer.load(worker, spec) : undefined;
     const savedRevision = worker.revision;
     // The registry forgets a worker's groups while it sleeps.
     if (!isRestart && worker.groups.length > 0) rows.setGroups(row, worker.groups);
     const savedGroups = isSameList(worker.groups, row.groups) ? row.groups : undefined;
-    const status = { claim, claimedRevision: savedRevision, savedRevision, savedGroups };
+    const status = { claim, claimedRevision: savedRevision, savedRevision, savedGroups, contents };
     this.states.set(name, { name, state: undefined, isSaving: false, ...status });
     await (state
       ? host.start(
-          withProperties(spec, { fields: state, revision: savedRevision, isSaved: true, isFresh: isCleared }),
+          withProperties(spec, {
+            fields: state,
+            entries,
+            revision: savedRevision,
+            isSaved: true,
+            isFresh: isCleared,
+          }),
         )
       : recover(spec));
     this.inserted.delete(registration);
@@ -209,6 +225,7 @@ export class StoreSaver {
         claimedRevision: undefined,
         savedRevision: 0,
         savedGroups: undefined,
+        contents: NO_CONTENTS,
       };
       stored = { name, state, source, isSaving: false, ...status };
       this.states.set(name, stored);
@@ -236,6 +253,11 @@ export class StoreSaver {
       () => finish(true),
       () => undefined,
     );
+  }
+
+  /** True if the worker's row has entries, as far as this node knows. Releases before 0.4 can't claim such a row. */
+  hasEntries(name: string): boolean {
+    return this.states.get(name)?.contents.format === RowFormat.entries;
   }
 
   /** True if the worker's activation has claimed its name, as far as this node knows. */
@@ -318,15 +340,20 @@ export class StoreSaver {
   private async write(stored: StoredState, claim: number, state: SavedStateSource): Promise<void> {
     const { rows, self } = this.parts;
     const { name } = stored;
-    const { revision } = state;
     const groups = rows.get(name)?.groups;
-    const request = { name, fence: claim, node: self, revision, state: bytesOf(state.bytes) };
-    const result = await this.storeConnection.saves.add(
-      stored.savedGroups === groups ? request : withProperties(request, { groups }),
-    );
+    const target = {
+      name,
+      fence: claim,
+      node: self,
+      groups: stored.savedGroups === groups ? undefined : groups,
+    };
+    const { revision, result, contents } = await this.writer.write(target, stored.contents, state);
     if (!this.isCurrent(stored, state)) return;
-    stored.savedGroups = groups;
-    if (result.isDone) return this.saved(stored, state, revision);
+    if (contents) stored.contents = contents;
+    if (result.isDone) stored.savedGroups = groups;
+    if (result.isDone || contents?.revision === revision) return this.saved(stored, state, revision);
+    // The row isn't what this node expected, but it still has the claim. `save` will try again.
+    if (contents) return undefined;
     const { worker } = result;
     const row = rows.get(name);
     if (!row || (worker && worker.fence >= claim)) return this.refused(stored, worker);
@@ -384,6 +411,9 @@ export class StoreSaver {
     if (!result.isDone || result.worker.revision > (stored.claimedRevision ?? state.foundRevision))
       return this.refused(stored, result.worker);
     stored.claim = fence;
+    // If the claim was lost, the row may come from a backup, whose revision of the same number can have other entries.
+    const isFound = stored.claimedRevision === undefined && result.worker.revision === state.foundRevision;
+    stored.contents = contentsOfClaim(result, isFound);
     stored.claimedRevision ??= result.worker.revision;
     stored.source = undefined;
     state.rowClaimed(result.state);

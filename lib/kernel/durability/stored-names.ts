@@ -91,8 +91,8 @@ export class StoredNames {
    *
    * @throws NoNodeAvailableError if the store is unavailable
    */
-  async removeAsleep({ name, fence, node }: StoredWorker): Promise<boolean> {
-    return (await this.storeConnection.removals.add({ name, fence, node }).catch(unknownName(name))).isDone;
+  async removeAsleep({ name, fence, node, format }: StoredWorker): Promise<boolean> {
+    return (await this.storeConnection.remove({ name, fence, node, format }).catch(unknownName(name))).isDone;
   }
 
   /**
@@ -114,15 +114,20 @@ export class StoredNames {
    */
   async remove({ name, registration, fence }: Row): Promise<void> {
     const { self, members, logger } = this.parts;
-    const { searches, removals } = this.storeConnection;
+    const { storeConnection } = this;
     for (let failures = 0; ; failures++) {
       try {
-        const found = await searches.add({ name });
+        const found = await storeConnection.searches.add({ name });
         if (found?.registration !== registration) return undefined;
         // A later activation on another node removes the row itself when it learns that the registration has
         // ended.
         if (found.fence > fence && found.node !== self && members.get(found.node)) return undefined;
-        const result = await removals.add({ name, fence: found.fence, node: found.node });
+        const result = await storeConnection.remove({
+          name,
+          fence: found.fence,
+          node: found.node,
+          format: found.format,
+        });
         if (result.isDone) return undefined;
         // Unless a new claim got in the way, a retry would be rejected too.
         if (result.worker?.fence === found.fence)
@@ -130,9 +135,9 @@ export class StoredNames {
             `The store kept the row of "${name}", although its registration has ended. Does a trigger prevent deletes?`,
           );
       } catch (error) {
-        if (failures === 0 && this.storeConnection.outage === undefined)
+        if (failures === 0 && storeConnection.outage === undefined)
           logger.warn(`${messageOf(error)}. Retrying`);
-        await this.storeConnection.backOff(failures);
+        await storeConnection.backOff(failures);
       }
     }
   }

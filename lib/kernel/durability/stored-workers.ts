@@ -6,9 +6,11 @@ import { PromiseQueue } from '../../common/runtime/promise-queue.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { withTimeout } from '../../common/runtime/with-timeout.js';
 import {
+  extraMsFor,
   type MarkRequest,
   MAX_SCANNED_ROWS,
   remindersOfColumn,
+  RowFormat,
   type SavedReminder,
   type ScannedRow,
   type ScanPage,
@@ -115,21 +117,11 @@ export class StoredWorkers {
 
   /** Deletes the rows that haven't been claimed or saved since they were read, and returns those. */
   async removeUnchanged(records: readonly WorkerRecord[]): Promise<WorkerRecord[]> {
-    if (records.length === 0) return [];
-    const requests = records.map(({ name, fence, node, revision }) => ({
-      name,
-      fence,
-      node,
-      ifRevision: revision,
-    }));
-    const outcomes = await this.run(STATEMENT_TIMEOUT_MS, (leftMs) =>
-      this.parts.store.remove(requests, leftMs),
-    );
-    this.reportRejections(outcomes);
-    return records.filter((_, at) => {
-      const outcome = outcomes[at]!;
-      return !(outcome instanceof StoreError) && outcome.isDone;
-    });
+    const removed = await this.remove(records.filter(({ format }) => format !== RowFormat.entries));
+    // Each of these can take seconds, and other statements shouldn't wait for all of them.
+    for (const record of records)
+      if (record.format === RowFormat.entries) removed.push(...(await this.remove([record])));
+    return removed;
   }
 
   /** Counts the sleeping workers by type. The result is cached for `COUNT_TTL_MS`. */
@@ -167,6 +159,26 @@ export class StoredWorkers {
       if (!record) return undefined;
       const { type, registration, groups, node, state, reminders } = record;
       return { name, type, registration, groups, node, state, reminders: remindersOfColumn(reminders) };
+    });
+  }
+
+  private async remove(records: readonly WorkerRecord[]): Promise<WorkerRecord[]> {
+    if (records.length === 0) return [];
+    const requests = records.map(({ name, fence, node, revision, format }) => ({
+      name,
+      fence,
+      node,
+      ifRevision: revision,
+      format,
+    }));
+    const extraMs = extraMsFor(requests);
+    const outcomes = await this.run(STATEMENT_TIMEOUT_MS + extraMs, (leftMs) =>
+      this.parts.store.remove(requests, leftMs - extraMs),
+    );
+    this.reportRejections(outcomes);
+    return records.filter((_, at) => {
+      const outcome = outcomes[at]!;
+      return !(outcome instanceof StoreError) && outcome.isDone;
     });
   }
 

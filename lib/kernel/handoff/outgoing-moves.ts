@@ -342,6 +342,7 @@ export class OutgoingMoves {
   private sendState(move: Move, state: Uint8Array | undefined, withoutFields?: MoveOutcome): void {
     const { host, membership, maxPayloadBytesFor, logger } = this.parts;
     const { to, row, rules } = move;
+    this.parts.durability.prepareMove(row.name, membership.members.get(to)?.protocol ?? 0);
     let fields: PackedFields | undefined;
     try {
       if (takesFields(membership.members.get(to)?.protocol)) fields = host.packFields(row.name);
