@@ -1,8 +1,8 @@
 // Sends statements through the application's PostgreSQL client.
 //
-// Any client with a `query` method works, but a `pg` Pool can do more. It prepares the statements that never change, which halves
-// the cost of a claim and cuts a third from a save. It also replaces a connection whose statement failed or timed out, which is how
-// the store recovers from a failover that left connections silent or read-only.
+// Any client with a `query` method works, but a `pg` Pool can do more. It prepares the frequent statements, which roughly halves
+// PostgreSQL's work. It also replaces a connection whose statement failed or timed out, which is how the store recovers from a failover
+// that left connections silent or read-only.
 import { finalizeHash, hashString, HASH_SEED } from '../common/collections/string-hash.js';
 import { sqlStateOf } from './postgres-errors.js';
 import { STATEMENT_TIMEOUT_MS } from './store-backend.js';
@@ -31,11 +31,30 @@ interface PgPool {
  */
 const NAME_ERRORS: ReadonlySet<unknown> = new Set(['26000', '42P05']);
 
+/** The table's size is read at most this often, and only after this many prepared statements, so that it's a small part of any load. */
+const SIZE_CHECK = { intervalMs: 1_000, statements: 16 } as const;
+
 export class PostgresQueries {
   private readonly names = new Map<string, string>();
   private mayPrepare = true;
+  /**
+   * The logarithm of the table's size, which is part of each prepared statement's name. PostgreSQL keeps a plan until the next ANALYZE,
+   * and one that was made for a tiny table reads all rows, however many there are by then.
+   */
+  private sizeClass = 0;
+  private sizeReadAt = -Infinity;
+  private preparedSinceSizeRead = 0;
 
-  constructor(private readonly client: PostgresClient) {}
+  /** @param tableSizeText returns one row with the table's size in `bytes` */
+  constructor(
+    private readonly client: PostgresClient,
+    private readonly tableSizeText: string,
+  ) {}
+
+  /** True if `runPrepared` prepares its statements. */
+  get prepares(): boolean {
+    return this.mayPrepare && this.pool !== undefined;
+  }
 
   async run<R>(text: string, values: unknown[], limitMs = STATEMENT_TIMEOUT_MS, name?: string): Promise<R[]> {
     const { pool } = this;
@@ -46,11 +65,15 @@ export class PostgresQueries {
     return (Array.isArray(result) ? result : result.rows) as R[];
   }
 
-  /** Like `run`, for one of the few statements whose text never changes. */
+  /** Like `run`, for a frequent statement with few variants of its text. */
   async runPrepared<R>(text: string, values: unknown[], limitMs?: number): Promise<R[]> {
-    if (!this.mayPrepare || !this.pool) return this.run(text, values, limitMs);
+    if (!this.prepares) return this.run(text, values, limitMs);
+    const isDue =
+      ++this.preparedSinceSizeRead > SIZE_CHECK.statements &&
+      performance.now() - this.sizeReadAt >= SIZE_CHECK.intervalMs;
+    if (isDue) await this.readSize();
     try {
-      return await this.run(text, values, limitMs, this.nameOf(text));
+      return await this.run(text, values, limitMs, `${this.nameOf(text)}_${this.sizeClass}`);
     } catch (error) {
       if (!NAME_ERRORS.has(sqlStateOf(error))) throw error;
       this.mayPrepare = false;
@@ -73,6 +96,14 @@ export class PostgresQueries {
           "Add one: pool.on('error', (error) => logger.warn(error.message))",
       ];
     return [];
+  }
+
+  private async readSize(): Promise<void> {
+    this.sizeReadAt = performance.now();
+    this.preparedSinceSizeRead = 0;
+    const [row] = await this.run<{ readonly bytes: string | null }>(this.tableSizeText, []);
+    // A plan stays good until the table has grown fourfold.
+    this.sizeClass = Math.floor(Math.log2(1 + Number(row?.bytes)) / 2);
   }
 
   /**

@@ -11,7 +11,7 @@ import { MAX_ROW_FORMAT, RowFormat } from './store-backend.js';
 
 /**
  * A statement that handles a batch of requests. `$1` is the cluster name, followed by the `columns` of each
- * request in order.
+ * request in order. It ignores a request whose name is null.
  */
 export interface BatchStatement {
   readonly columns: readonly string[];
@@ -38,6 +38,8 @@ export interface ChangeStatement extends BatchStatement {
 export interface PostgresStatements {
   readonly table: TableStatements;
   readonly entryTable: TableStatements;
+  /** Returns one row with the size of the workers table in `bytes`. */
+  readonly tableSize: string;
   readonly insert: BatchStatement;
   readonly claim: ChangeStatement;
   readonly save: ChangeStatement;
@@ -56,6 +58,9 @@ export interface PostgresStatements {
   /** See `entryPageText`. */
   readonly entryPage: string;
 }
+
+/** The batch sizes that are prepared. A batch is padded to the next one. In larger batches, planning is a small part of the work. */
+export const PREPARED_SIZES: readonly number[] = [1, 2, 4, 8, 16, 24, 32, 48, 64];
 
 const COLUMNS = `stored.name, stored.registration, stored.type, stored.args::text as args, stored.groups::text as groups,
   stored.fence::text as fence, stored.node, stored.revision::text as revision, stored.format::text as format`;
@@ -224,6 +229,7 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
         `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at) where due_at is not null`,
       ],
     },
+    tableSize: `select pg_relation_size(to_regclass('${table}'))::text as bytes`,
     entryTable: entryTableStatements(entryTable, table),
     insert: batch(
       {
@@ -233,7 +239,8 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
       `, inserted as (
   insert into ${table} (cluster, name, registration, type, args, groups, fence, node, revision, format)
   select $1::text, request.* from request
-  where not exists (select from ${table} as row where row.cluster = $1::text and row.name = request.name offset 0)
+  where request.name is not null
+    and not exists (select from ${table} as row where row.cluster = $1::text and row.name = request.name offset 0)
     and ${WITH_LOCK_TIMEOUT}
   order by name
   on conflict (cluster, name) do nothing
@@ -296,9 +303,12 @@ select ${COLUMNS}, case when request.withState then stored.state::text end as st
  * @param statement SQL that reads the requests from a table named `request`
  */
 function batch(types: Readonly<Record<string, string>>, statement: string): BatchStatement {
+  const preparedTexts: string[] = [];
+  const textFor = (requests: number): string => `${requestTable(types, requests)}${statement}`;
   return {
     columns: Object.keys(types),
-    textFor: (requests) => `${requestTable(types, requests)}${statement}`,
+    textFor: (requests) =>
+      PREPARED_SIZES.includes(requests) ? (preparedTexts[requests] ??= textFor(requests)) : textFor(requests),
   };
 }
 

@@ -5,6 +5,7 @@ import { isConflict, isRowError } from './postgres-errors.js';
 import { type PostgresClient, PostgresQueries } from './postgres-queries.js';
 import {
   postgresStatements,
+  PREPARED_SIZES,
   type BatchStatement,
   type ChangeStatement,
   type PostgresStatements,
@@ -53,7 +54,8 @@ export function postgresStore(
   if (!TABLE.test(table))
     faults.push(`table must be a name such as "swarm.workers", not ${JSON.stringify(table)}`);
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'postgresStore');
-  return new PostgresBackend(new PostgresQueries(client), postgresStatements(table));
+  const statements = postgresStatements(table);
+  return new PostgresBackend(new PostgresQueries(client, statements.tableSize), statements);
 }
 
 /** A row as it was before a statement tried to change it, along with the outcome. */
@@ -265,18 +267,20 @@ class PostgresBackend extends StoreBackend {
     quickText?: string,
   ): Promise<Map<string, R>> {
     if (requests.length === 0) return new Map();
-    const { columns } = statement;
-    const values = (requests as ReadonlyArray<Record<string, unknown>>).flatMap((request) =>
-      columns.map((column) => textOrNull(request[column])),
-    );
+    const { queries } = this;
+    const preparedSize =
+      isUnprepared || !queries.prepares ? undefined : PREPARED_SIZES.find((size) => size >= requests.length);
+    const size = preparedSize ?? requests.length;
+    const values: Array<string | null> = [cluster];
+    for (let at = 0; at < size; at++) {
+      const request = requests[at] as Record<string, unknown> | undefined;
+      for (const column of statement.columns) values.push(textOrNull(request?.[column]));
+    }
+    const text = quickText ?? statement.textFor(size);
     const rows = await this.table.use(() =>
-      quickText === undefined || isUnprepared
-        ? this.queries.run<R>(
-            quickText ?? statement.textFor(requests.length),
-            [cluster, ...values],
-            timeoutMs,
-          )
-        : this.queries.runPrepared<R>(quickText, [cluster, ...values], timeoutMs),
+      preparedSize === undefined
+        ? queries.run<R>(text, values, timeoutMs)
+        : queries.runPrepared<R>(text, values, timeoutMs),
     );
     return new Map(rows.map((row) => [row.name, withNumbers(row)]));
   }

@@ -8,6 +8,7 @@ import type { StoreBackend } from '../../../lib/stores/store-backend.js';
 import { releasedModule } from '../../released/released-build.js';
 import { encoded, type NodeStore, nodeStore, remindersOf, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
+import { expectEntries } from './support/entry-contract.js';
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { scanned } from './support/scan-contract.js';
 
@@ -67,6 +68,12 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
       expect(await scanned(node, { limit: 1 })).toEqual(['cart']);
       expect(await remindersOf(node, ['cart'])).toMatchObject([[{ due: new Date(5) }]]);
       expect(await stateOf(node, 'cart')).toEqual(state);
+    });
+
+    it('gets its entries in the same hash', async () => {
+      await firstSave(releasedNode(before), 'cart', { total: 3 });
+      await expectEntries(currentNode(after), 'cart', 2);
+      expect(await admin.dbsize()).toBe(1);
     });
 
     it('is updated in place, which fences off 0.2.0 but still allows a rollback', async () => {

@@ -12,6 +12,7 @@ import type { StoreBackend } from '../../../lib/stores/store-backend.js';
 import { freePort } from '../../support/free-port.js';
 import { encoded, nodeStore, remindersOf, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
+import { expectEntries } from './support/entry-contract.js';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectMarks, scanned } from './support/scan-contract.js';
 
@@ -65,6 +66,7 @@ async function expectWorking(store: StateStore, cluster: string): Promise<void> 
   expect(await remindersOf(node, ['cart'])).toMatchObject([[{ due: new Date(5) }]]);
   expect(await scanned(node, { prefix: 'cart' })).toContain('cart');
   await expectMarks(store, `${cluster}-${++markedClusters}`);
+  await expectEntries(node, 'cart', 2);
   await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS);
   expect(await stateOf(node, 'cart')).toBeUndefined();
 }

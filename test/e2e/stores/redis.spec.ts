@@ -6,6 +6,7 @@ import type { StoreBackend } from '../../../lib/stores/store-backend.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { countThroughCrashes } from './support/crashes.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
+import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { firstSave, isRowErrorOf, stateOf, warningsOf } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 
@@ -147,6 +148,52 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
   it("doesn't report a missing permission as a row error", async () => {
     const store = redisStore(await restrictedClient('no-hmget', '~*', '+@all', '-hmget')) as StoreBackend;
     expect(await isRowErrorOf(store, store.find('shop', ['cart']))).toBe(false);
+  });
+
+  describe('entries', () => {
+    it('keeps each one as a readable field', async () => {
+      const node = nodeStore(redisStore(client));
+      await firstSave(node, 'readable', {});
+      await node.save(
+        [entrySave('readable', 2, { replacesAll: true, written: [entryOf(7, { posts: 3 }, 'ann')] })],
+        TIMEOUT_MS,
+      );
+      expect(await client.hget('swarm:{shop}:readable', '#7')).toBe(
+        '{"field":"members","key":"ann","value":{"posts":3}}',
+      );
+      await client.hset('swarm:{shop}:readable', '#7', '{ "value": [1],\n "field": "lines" }');
+      expect(await entriesOf(node, 'readable')).toEqual([entryOf(7, [1])]);
+    });
+
+    it.each(['hkeys', 'hscan'])(
+      'fails the check if the user may not run %s, but saves plain rows',
+      async (command) => {
+        const node = nodeStore(
+          redisStore(await restrictedClient(`no-${command}`, '~*', '+@all', `-${command}`)),
+        );
+        await expect(node.prepareEntries(TIMEOUT_MS)).rejects.toThrow(
+          /can't run this command|no permissions/,
+        );
+        await firstSave(node, `plain without ${command}`, {});
+      },
+    );
+
+    it("writes nothing if it can't list the entries to replace", async () => {
+      const node = nodeStore(redisStore(await restrictedClient('no-list', '~*', '+@all', '-hkeys')));
+      await firstSave(node, 'unlisted', 'first');
+      await expect(
+        node.save([entrySave('unlisted', 2, { replacesAll: true })], TIMEOUT_MS),
+      ).rejects.toThrow();
+      expect(await stateOf(node, 'unlisted')).toBe('first');
+    });
+
+    it('deletes them even if the user may not run UNLINK', async () => {
+      const node = nodeStore(redisStore(await restrictedClient('no-unlink', '~*', '+@all', '-unlink')));
+      await firstSave(node, 'unlinked', {});
+      await expectEntries(node, 'unlinked', 2);
+      await node.remove([{ name: 'unlinked', fence: 1, node: 'a' }], TIMEOUT_MS);
+      expect(await client.exists('swarm:{shop}:unlinked')).toBe(0);
+    });
   });
 
   describe('when out of memory', () => {

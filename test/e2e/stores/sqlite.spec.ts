@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sqliteStore } from '../../../lib/stores/sqlite-store.js';
 import type { StoreBackend } from '../../../lib/stores/store-backend.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
+import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { openSqlite } from './support/open-sqlite.mjs';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
@@ -195,6 +196,38 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     expect(await isRowErrorOf(store, saved)).toBe(true);
     expect(await store.find('shop', ['good', 'bad'])).toMatchObject([{ revision: 1 }, { revision: 1 }]);
     expect(await store.save('shop', saves.slice(0, 1))).toEqual([{ isDone: true }]);
+    database.close();
+  });
+
+  it('creates the entries table only for a row that has entries', async () => {
+    const database = await openSqlite(':memory:');
+    const node = nodeStore(sqliteStore(database));
+    const tables = () => database.prepare("select name from sqlite_master where type = 'table'").all();
+    for (const name of ['cart', 'room']) await firstSave(node, name, {});
+    await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS);
+    expect(tables()).toHaveLength(1);
+    await expectEntries(node, 'room', 2);
+    expect(tables()).toHaveLength(2);
+    database.close();
+  });
+
+  it.each([
+    ['insert', { written: [entryOf(4)] }],
+    ['delete', { deleted: [2] }],
+    ['delete', { replacesAll: true }],
+  ])('rejects a whole save if a trigger skips the %s of an entry', async (event, changes) => {
+    const database = await openSqlite(':memory:');
+    const node = nodeStore(sqliteStore(database));
+    await firstSave(node, 'room', {});
+    await expectEntries(node, 'room', 2);
+    database.exec(
+      `create trigger skipped before ${event} on swarm_workers_entries begin select raise(ignore); end`,
+    );
+    expect(await node.save([entrySave('room', 4, changes)], TIMEOUT_MS)).toMatchObject([
+      { failure: 'rejected' },
+    ]);
+    expect(await node.find(['room'], TIMEOUT_MS)).toMatchObject([{ revision: 3 }]);
+    expect(await entriesOf(node, 'room')).toEqual([entryOf(2), entryOf(3)]);
     database.close();
   });
 

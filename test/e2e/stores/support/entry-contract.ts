@@ -51,6 +51,17 @@ export async function entriesOf(store: NodeStore, name: string, limit = 1_000): 
   return [...entries.values()].sort((a, b) => a.id - b.id);
 }
 
+/** Converts a row of node `a` to entries in `revision`, changes them in the next one, and reads them back. */
+export async function expectEntries(store: NodeStore, name: string, revision: number): Promise<void> {
+  await store.prepareEntries(TIMEOUT_MS);
+  await store.save(
+    [entrySave(name, revision, { replacesAll: true, written: [entryOf(1), entryOf(2)] })],
+    TIMEOUT_MS,
+  );
+  await store.save([entrySave(name, revision + 1, { written: [entryOf(3)], deleted: [1] })], TIMEOUT_MS);
+  expect(await entriesOf(store, name)).toEqual([entryOf(2), entryOf(3)]);
+}
+
 export function describeEntries(databaseOf: () => Database, newName: () => string): void {
   const open = (cluster?: string) => nodeStore(databaseOf().open(), cluster);
 

@@ -1,0 +1,213 @@
+// What PostgreSQL does for entries and prepared statements, beyond the contract: privileges, locks, plans, and rewritten values.
+import { Pool } from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { SaveRequest } from '../../../lib/stores/index.js';
+import { postgresStore } from '../../../lib/stores/postgres-store.js';
+import { codeBelow } from '../../package/support/pages.js';
+import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
+import { DatabaseServer, whyNoServer } from './support/database-server.js';
+import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
+import { firstSave, stateWithReminder } from './support/requests.js';
+import { expectWritten, writtenFile } from './written/format-1.js';
+
+const [workersSql, entriesSql] = codeBelow('docs/stores.md', '## PostgreSQL').map(({ code }) => code);
+
+describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
+  let server: DatabaseServer;
+  let operator: Pool;
+  let schemas = 0;
+  const poolOf = (user: string, max: number) =>
+    new Pool({ host: server.host, port: server.port, user, database: 'postgres', max });
+  beforeAll(async () => {
+    server = await DatabaseServer.postgres();
+    operator = poolOf('postgres', 4);
+  });
+  afterAll(async () => {
+    await operator?.end();
+    await server?.end();
+  });
+
+  /** Returns a node with one connection. Unless `schema` is given, it has a schema of its own. */
+  function connect(user = 'postgres', schema = `entries_${++schemas}`) {
+    const pool = poolOf(user, 1);
+    onTestFinished(() => pool.end());
+    const store = postgresStore(pool, { table: `${schema}.workers` });
+    /** Returns how many rows of a table are read while `run` runs. */
+    async function rowsRead(table: string, run: () => Promise<unknown>): Promise<number> {
+      const count = async () => {
+        const text = `select seq_tup_read + idx_tup_fetch as count from pg_stat_xact_user_tables where relid = $1::regclass`;
+        return Number((await pool.query<{ count: string }>(text, [`${schema}.${table}`])).rows[0]!.count);
+      };
+      await pool.query('begin');
+      const before = await count();
+      await run();
+      const after = await count();
+      await pool.query('commit');
+      return after - before;
+    }
+    return { schema, pool, store, node: nodeStore(store), rowsRead };
+  }
+
+  it('needs the documented entries table and its privileges only for entries', async () => {
+    await operator.query(`create role app login; ${workersSql}`);
+    await operator.query(
+      'grant usage on schema swarm to app; grant select, insert, update, delete on swarm.workers to app',
+    );
+    const { node } = connect('app', 'swarm');
+    await expect(node.prepareEntries(TIMEOUT_MS)).rejects.toThrow('permission denied for schema swarm');
+    for (const name of ['cart', 'room']) await firstSave(node, name, {});
+    expect(await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS)).toEqual([
+      { isDone: true },
+    ]);
+
+    await operator.query(entriesSql!);
+    for (const privilege of ['select', 'insert', 'update', 'delete']) {
+      await operator.query(`grant select, insert, update, delete on swarm.workers_entries to app;
+        revoke ${privilege} on swarm.workers_entries from app`);
+      await expect(node.prepareEntries(TIMEOUT_MS)).rejects.toThrow(
+        'permission denied for table workers_entries',
+      );
+    }
+    await operator.query('grant delete on swarm.workers_entries to app');
+    await expectEntries(node, 'room', 2);
+
+    const made = connect();
+    await made.node.prepareEntries(TIMEOUT_MS);
+    const definitionOf = async (schema: string) => {
+      const text = `select concat_ws(' ', attname, atttypid, attnotnull, attcollation) from pg_attribute where attrelid = $1::regclass and attnum > 0
+        union all select replace(pg_get_constraintdef(oid), $2, '') from pg_constraint where conrelid = $1::regclass order by 1`;
+      return (await operator.query(text, [`${schema}.workers_entries`, schema])).rows;
+    };
+    expect(await definitionOf('swarm')).toEqual(await definitionOf(made.schema));
+  });
+
+  it('adds entries to a table of an earlier release, while several nodes do the same', async () => {
+    await operator.query(writtenFile('format-1.postgres.sql'));
+    const nodes = Array.from({ length: 4 }, () => connect('postgres', 'written'));
+    await Promise.all(nodes.map(({ node }) => node.prepareEntries(TIMEOUT_MS)));
+    const { node, store } = nodes[0]!;
+    await firstSave(node, 'room', {});
+    await expectEntries(node, 'room', 2);
+    await expectWritten(store);
+    await operator.query(`update written.workers set cluster = 'new' where cluster = 'shop'`);
+    expect(await entriesOf(nodeStore(store, 'new'), 'room')).toHaveLength(2);
+  });
+
+  it("doesn't wait for an open transaction to create the entries table, which would block all saves", async () => {
+    const { node, schema } = connect();
+    await firstSave(node, 'room', {});
+    const other = await operator.connect();
+    onTestFinished(() => other.release(true));
+    await other.query(`begin; delete from ${schema}.workers where false`);
+    await expect(node.prepareEntries(TIMEOUT_MS)).rejects.toThrow('lock timeout');
+    await other.query('commit');
+    await expectEntries(node, 'room', 2);
+  });
+
+  it('rejects only the save whose entry violates a constraint, and none of its changes apply', async () => {
+    const { node, schema } = connect();
+    for (const name of ['good', 'bad']) await firstSave(node, name, {});
+    for (const name of ['good', 'bad']) await expectEntries(node, name, 2);
+    await operator.query(`alter table ${schema}.workers_entries add check (value::text <> '"bad"')`);
+    const saves = ['good', 'bad'].map((name) =>
+      entrySave(name, 4, { written: [entryOf(4, name)], deleted: [2] }),
+    );
+    expect(await node.save(saves, TIMEOUT_MS)).toMatchObject([{ isDone: true }, { failure: 'rejected' }]);
+    expect(await node.find(['bad'], TIMEOUT_MS)).toMatchObject([{ revision: 3 }]);
+    expect(await entriesOf(node, 'bad')).toEqual([entryOf(2), entryOf(3)]);
+  });
+
+  it.each([1, 3])(
+    'reads only the entries that it needs from a table that was analyzed while tiny (batch of %i)',
+    async (count) => {
+      const { node, schema, rowsRead } = connect();
+      const names = Array.from({ length: count }, (_, at) => `room-${at}`);
+      let revision = 3;
+      const change = () => {
+        const id = ++revision;
+        return node.save(
+          names.map((name) => entrySave(name, id, { written: [entryOf(id)], deleted: [id - 1] })),
+          TIMEOUT_MS,
+        );
+      };
+      for (const name of names) await firstSave(node, name, {});
+      for (const name of names) await expectEntries(node, name, 2);
+      const entries = `${schema}.workers_entries`;
+      await operator.query(`alter table ${entries} set (autovacuum_enabled = false); analyze ${entries}`);
+      // PostgreSQL settles on a plan after five executions.
+      for (let times = 0; times < 8; times++) await change();
+      await operator.query(
+        `insert into ${entries} select 'shop', 'room-0', id, 'lines', null, '1' from generate_series(100, 30000) as id`,
+      );
+
+      expect(await rowsRead('workers_entries', change)).toBeLessThan(20);
+      const page = { name: 'room-0', fence: 1, node: 'a', ifRevision: revision, limit: 500 };
+      expect(await rowsRead('workers_entries', () => node.entries(page, TIMEOUT_MS))).toBeLessThan(1_000);
+    },
+  );
+
+  it.each([1, 3])(
+    'prepares a batch of %i saves, and plans it again once the table has grown',
+    async (count) => {
+      const { node, schema, pool, rowsRead } = connect();
+      const names = Array.from({ length: count }, (_, at) => `cart-${at}`);
+      let revision = 0;
+      const save = async () => {
+        const request = { fence: 1, node: 'a', revision: ++revision, state: encoded(1) };
+        const results = await node.save(
+          names.map((name) => Object.assign({ name }, request)),
+          TIMEOUT_MS,
+        );
+        expect(results).toEqual(names.map(() => ({ isDone: true })));
+      };
+      await node.claim(
+        names.map((name) => firstClaim(name)),
+        TIMEOUT_MS,
+      );
+      const workers = `${schema}.workers`;
+      await operator.query(`alter table ${workers} set (autovacuum_enabled = false); analyze ${workers}`);
+      for (let times = 0; times < 30; times++) await save();
+      const { rows } = await pool.query(
+        `select from pg_prepared_statements where statement like '%saved_at = now()%'`,
+      );
+      expect(rows).not.toEqual([]);
+      await operator.query(`insert into ${workers} (cluster, name, type, groups, revision, fence, node, registration, format)
+      select 'shop', 'old-' || n, 'Cart', '[]', 0, 1, 'a', 'r', 1 from generate_series(1, 20000) as n`);
+
+      await vi.waitFor(async () => expect(await rowsRead('workers', save)).toBeLessThan(50), {
+        timeout: TIMEOUT_MS,
+        interval: 10,
+      });
+    },
+  );
+
+  it.each([1, 2])("doesn't store an unchanged state again (batch of %i)", async (count) => {
+    const { node, schema } = connect();
+    const names = Array.from({ length: count }, (_, at) => `cart-${at}`);
+    const text = Array.from({ length: 2_000 }, (_, at) => Math.sin(at)).join();
+    const save = (revision: number, state: object, base?: SaveRequest['base']) =>
+      node.save(
+        names.map((name) => ({ name, fence: 1, node: 'a', revision, state: encoded(state), base })),
+        TIMEOUT_MS,
+      );
+    await node.claim(
+      names.map((name) => firstClaim(name)),
+      TIMEOUT_MS,
+    );
+    const [saved] = await save(1, { text });
+    const toast = await operator.query<{ name: string }>(
+      `select reltoastrelid::regclass as name from pg_class where oid = $1::regclass`,
+      [`${schema}.workers`],
+    );
+    const chunks = async () =>
+      (await operator.query(`select distinct chunk_id from ${toast.rows[0]!.name} order by 1`)).rows;
+    const before = await chunks();
+    expect(before).toHaveLength(count);
+
+    const base = { revision: 1, digests: saved!.isDone ? saved!.digests : undefined };
+    await save(2, { text, ...stateWithReminder(new Date(5)) }, base);
+
+    expect(await node.due(5, 0, TIMEOUT_MS)).toEqual(names);
+    expect(await chunks()).toEqual(before);
+  });
+});
