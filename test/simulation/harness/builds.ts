@@ -140,7 +140,9 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     // The release accepts only instances of its own class.
     store: (client) => new Proxy(client, { getPrototypeOf: () => stores.StoreBackend.prototype }),
     definition: ({ begin, ...definition }) => ({
-      ...{ ...definition, isReplicated: definition.isReplicated },
+      ...definition,
+      // The name of `isReplicated` in the releases.
+      ...{ isBackedUp: definition.isReplicated },
       ...(begin && { begin: async (instance: object) => releasedDecision(await begin(instance)) }),
     }),
     assertMayAct: (what) => translating(() => scope.assertMayAct(what)),
