@@ -23,6 +23,7 @@ export {
   type MulticastOptions,
   type PeersFileOptions,
   staticPeers,
+  storePeers,
 } from './discovery/index.js';
 export type { DiscoveryContext, DiscoveryProvider } from './discovery/discovery-provider.interface.js';
 export type { SwarmTlsOptions } from './transport/tcp/tls-options.js';

@@ -11,6 +11,19 @@ import { count, counted, percent } from './text/quantities.js';
 const MAX_FAILED_SHARE = 0.05;
 const MIN_CALLS = 10;
 
+/** Reports that this node is standing by. The nodes that it can reach are on the same side. */
+export function standby({ picture: { vitals } }: FindingsSource): Finding[] {
+  if (vitals.standby === undefined) return [];
+  return [
+    {
+      level: 'act',
+      title: 'This node is standing by',
+      text: [`${vitals.standby}. `, 'It reports that it is not ready, and its calls to those workers fail.'],
+      remedy: ['Check the network and the discovery settings of these nodes. They reunite automatically.'],
+    },
+  ];
+}
+
 /** Reports the nodes that can't use the store. */
 export function unavailableStore({ picture: { vitals }, reports }: FindingsSource): Finding[] {
   const stores = vitals.nodes.flatMap(({ id }) => {

@@ -2,7 +2,7 @@
 // the remedies from docs/events.md if one applies.
 import { REMEDIES } from '../common/events/index.js';
 import type { LostNode } from '../kernel/monitoring/vitals.interface.js';
-import { evictedKeys, failingCalls, unavailableStore } from './call-findings.js';
+import { evictedKeys, failingCalls, standby, unavailableStore } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
 import { listed, node, remedyFor, sentenceOf, withNodes, worker } from './sentences.js';
 import type { SwarmPicture } from './swarm-picture.js';
@@ -19,6 +19,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
   // A leaving node stops getting updates, so it can't judge the other nodes.
   if (source.picture.vitals.self.status === 'leaving') return [departure(source)];
   const found = [
+    ...standby(source),
     ...haltedTypes(source),
     ...unreachableNodes(source),
     ...lostLeases(source),

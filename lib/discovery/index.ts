@@ -7,3 +7,4 @@ export { isLocalMachine, localMachine, type LocalMachineOptions } from './local-
 export { multicast } from './multicast-discovery.js';
 export type { MulticastOptions } from './multicast-options.js';
 export { type PeersFileOptions, staticPeers } from './static-peers-discovery.js';
+export { isStorePeers, storePeers } from './store-peers-discovery.js';

@@ -101,6 +101,8 @@ export const SINCE = {
   'Tombstones.areExpired': 7,
   /** The node can claim a stored row whose collections are entries. */
   'Store.entries': 7,
+  /** The node can write the roster in the store. */
+  Roster: 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */

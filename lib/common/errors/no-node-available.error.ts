@@ -8,7 +8,7 @@ export class NoNodeAvailableError extends SwarmError {
   readonly code = 'ERR_SWARM_NO_NODE_AVAILABLE';
   override readonly expose = false;
 
-  constructor(message: string) {
-    super(message, 503);
+  constructor(message: string, options?: ErrorOptions) {
+    super(message, 503, options);
   }
 }

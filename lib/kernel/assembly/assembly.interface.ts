@@ -20,6 +20,8 @@ import type { QuorumReplicas } from '../durability/quorum-replicas.js';
 import type { RecentFailures } from '../durability/recent-failures.js';
 import type { ReplicaRecovery } from '../durability/replica-recovery.js';
 import type { ReplicaSaver } from '../durability/replica-saver.js';
+import type { ClaimChecks } from '../durability/claim-checks.js';
+import type { Roster } from '../durability/roster.js';
 import type { StoreConnection } from '../durability/store-connection.js';
 import type { StoreSaver } from '../durability/store-saver.js';
 import type { StoredNames } from '../durability/stored-names.js';
@@ -74,6 +76,8 @@ export interface Environment extends KernelParts {
   readonly options: KernelOptions;
   readonly transport: RelayTransport;
   readonly events: EventLog;
+  /** True if discovery includes `storePeers()`. */
+  readonly hasStorePeers: boolean;
 }
 
 export interface Basics extends Environment {
@@ -140,6 +144,8 @@ export interface ReplicaLayer extends RegistryLayer, DurabilityPolicy {
 /** The components that exist only on a node with a store. */
 export interface StoreComponents {
   readonly storeConnection?: StoreConnection;
+  readonly roster?: Roster;
+  readonly claimChecks?: ClaimChecks;
   readonly storedNames?: StoredNames;
   readonly storeSaver?: StoreSaver;
   readonly storedWorkers?: StoredWorkers;

@@ -36,6 +36,7 @@ export function assemble(
   node.expiry?.start();
   node.membership.setAwaitsStore(node.storeConnection !== undefined);
   void node.storeConnection?.probe();
+  node.roster?.start();
   return node;
 }
 

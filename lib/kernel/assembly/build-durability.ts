@@ -1,5 +1,7 @@
 // Builds the layer that saves and recovers state, with replicas or a store.
 import { protocolHas } from '../../protocol/versions.js';
+import { type StateStore, WorkerStore } from '../../stores/index.js';
+import { ClaimChecks } from '../durability/claim-checks.js';
 import { durabilityPolicy } from '../durability/durability-policy.js';
 import { DurabilityRouter } from '../durability/durability-router.js';
 import { HostedReplicas } from '../durability/hosted-replicas.js';
@@ -9,10 +11,13 @@ import { RecentFailures } from '../durability/recent-failures.js';
 import { ReplicaNodeChoice } from '../durability/replica-node-choice.js';
 import { ReplicaRecovery } from '../durability/replica-recovery.js';
 import { ReplicaSaver } from '../durability/replica-saver.js';
+import { Roster } from '../durability/roster.js';
+import { ROSTER_CLUSTER_PREFIX, RosterRow } from '../durability/roster-row.js';
 import { StoreConnection } from '../durability/store-connection.js';
 import { StoreSaver } from '../durability/store-saver.js';
 import { StoredNames } from '../durability/stored-names.js';
 import { StoredWorkers } from '../durability/stored-workers.js';
+import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type {
   DurabilityLayer,
   FinishedNode,
@@ -67,13 +72,15 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
 }
 
 function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
-  const { workerStore, lostNodes, members } = below;
-  if (!workerStore) return {};
+  const { store, workerStore, lostNodes, members } = below;
+  if (!store || !workerStore) return {};
   const storeConnection = new StoreConnection(
     { ...below, statusChanged: () => storeStatusChanged(node()) },
     workerStore,
   );
-  const parts = { ...below, logger: below.limitedLogger };
+  const roster = buildRoster(below, store, storeConnection, node);
+  const claimChecks = new ClaimChecks({ ...below, roster, storeConnection });
+  const parts = { ...below, roster, claimChecks, logger: below.limitedLogger };
   const storedNames = new StoredNames(parts, storeConnection);
   const storeSaver = new StoreSaver(
     {
@@ -92,5 +99,24 @@ function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
     storedNames,
   );
   const storedWorkers = new StoredWorkers({ ...parts, connection: storeConnection, store: workerStore });
-  return { storeConnection, storedNames, storeSaver, storedWorkers };
+  return { storeConnection, roster, claimChecks, storedNames, storeSaver, storedWorkers };
+}
+
+function buildRoster(
+  below: RegistryLayer,
+  store: StateStore,
+  storeConnection: StoreConnection,
+  node: FinishedNode,
+): Roster {
+  const { options, runtime, host, quorums, codec, self, wrapStatement } = below;
+  const rosterStore = new WorkerStore(store, ROSTER_CLUSTER_PREFIX + options.cluster, runtime, wrapStatement);
+  return new Roster(
+    {
+      ...{ ...below, storeConnection, isDiscovery: below.hasStorePeers },
+      isContestable: (type) =>
+        node().isStored(type) && alwaysHasState(host.definition(type) ?? {}) && !quorums.has(type),
+      standbyChanged: () => node().rebalancer.scan(),
+    },
+    new RosterRow(rosterStore, codec, self),
+  );
 }

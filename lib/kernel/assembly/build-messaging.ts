@@ -66,6 +66,8 @@ export function workerServices(node: Assembly): WorkerServices {
     openChannel: (reader, id, name) => node.streams.writers.open(reader, id, name),
     stateChanged: (name, state) => durability.stateChanged(name, state),
     storeFailureOf: (name) => durability.storeFailureOf(name),
+    needsClaimCheck: (type) => node.claimChecks?.isNeeded(type) === true,
+    checkClaim: (name, done) => durability.checkClaim(name, done),
     verifySaved: (name) => durability.verifySaved(name),
     stateEnded: (name, endsRegistration) => durability.stateEnded(name, endsRegistration),
   };

@@ -5,7 +5,7 @@ import { NotStartedError, OperationTimeoutError, ShuttingDownError } from '../..
 import type { ListQuery, WorkerPage } from './worker-list.js';
 import type { DrainReport } from '../handoff/drain-report.js';
 import { LastCallers } from '../handoff/last-callers.js';
-import type { NodeId } from '../../protocol/node-info.js';
+import type { Address, NodeId } from '../../protocol/node-info.js';
 import { RelayTransport } from '../../transport/relay/relay-transport.js';
 import { appendItem, type LinkedItem, removeItem, LinkedList } from '../../common/collections/linked-list.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
@@ -14,7 +14,7 @@ import { promiseWithResolvers } from '../../common/runtime/promise-with-resolver
 import { scopeStorage } from '../workers/handlers/call-scope.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
 import { assemble } from './assembly.js';
-import type { Assembly } from './assembly.interface.js';
+import type { Assembly, Environment } from './assembly.interface.js';
 import { transportHandler } from './listeners.js';
 import { KernelMonitor } from '../monitoring/kernel-monitor.js';
 import { DeploymentWarnings } from './deployment-warnings.js';
@@ -36,6 +36,7 @@ import { snapshotOf, toSwarmNode, pendingWorkOf } from '../monitoring/snapshot.j
 import type { SwarmNode, SwarmSnapshot } from '../monitoring/swarm-snapshot.interface.js';
 import type { Envelope } from '../../protocol/envelope.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from '../streams/stream-observer.interface.js';
+import { isStorePeers } from '../../discovery/store-peers-discovery.js';
 
 /** The maximum time that peers wait for this node's application to start before moving workers here. */
 const APPLICATION_STARTS_MS = 60_000;
@@ -65,7 +66,7 @@ class Operation implements LinkedItem {
 }
 
 export class KernelNode implements Kernel {
-  private readonly parts: KernelParts;
+  private readonly parts: KernelParts & Pick<Environment, 'hasStorePeers'>;
   private readonly runtime: ScopedRuntime;
   private readonly events: EventLog;
   private readonly transport: RelayTransport;
@@ -92,7 +93,11 @@ export class KernelNode implements Kernel {
     private readonly options: KernelOptions,
     parts: KernelParts,
   ) {
-    this.parts = { ...parts, discovery: parts.discovery.map(isolatedProvider) };
+    const candidates = async (): Promise<readonly Address[]> => this.assembly?.roster?.candidates ?? [];
+    const discovery = parts.discovery.map((provider) =>
+      isStorePeers(provider) ? { name: provider.name, candidates } : isolatedProvider(provider),
+    );
+    this.parts = { ...parts, discovery, hasStorePeers: parts.discovery.some(isStorePeers) };
     this.runtime = new ScopedRuntime(parts.runtime);
     this.events = new EventLog(this.runtime, parts.logger);
     this.deploymentWarnings = new DeploymentWarnings(options, parts, this.runtime, this.events);

@@ -30,6 +30,8 @@ export interface KernelOptions {
   readonly isDiscoveryExact?: boolean;
   /** See `JoinBarrierParts.minNodes`. */
   readonly minNodes?: number;
+  /** The default of `WorkerDefinition.isLinearizable`. */
+  readonly linearizable?: boolean;
   readonly joinTimeoutMs: number;
   readonly acks: number;
   readonly callTimeoutMs: number;

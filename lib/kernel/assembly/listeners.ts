@@ -55,6 +55,7 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
     },
     incarnationEnding: () => node().missedQuorums.incarnationEnding(),
     reincarnated: (incarnation) => (node().logPublisher.log.table.incarnation = incarnation),
+    isSearching: () => node().roster?.isSearching === true,
     areOrphansSettled: () => node().orphans.isSettled,
     logPositionOf(id, incarnation) {
       const { logPublisher, peerRows, orphans } = node();

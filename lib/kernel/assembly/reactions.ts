@@ -9,6 +9,7 @@ export function nodeLinked(node: Assembly, member: Member): void {
   const { id, incarnation } = member.info;
   node.awaitingFirstLogRequest.add(id);
   node.lostNodes.nodeLinked(id);
+  node.roster?.nodeLinked(member);
   node.recentFailures.nodeReturned(member.info);
   node.retryable.nodeSeen(member.info);
   node.logPublisher.nodeLinked(id);
@@ -49,6 +50,7 @@ export function nodeDown(
   const { id, incarnation } = member.info;
   const hasFailed = cause !== 'left' && !isReincarnated;
   node.lostNodes.nodeDown(member, reason, cause);
+  if (cause !== 'replaced') node.roster?.nodeDown(member, reason);
   if (hasFailed) node.recentFailures.nodeFailed(member.info);
   node.missedQuorums.nodeDown(member, reason, cause, isReincarnated);
   if (node.announcedMembers.delete(id)) node.emit({ type: 'node-down', node: id, reason });
@@ -68,6 +70,7 @@ export function orphansSettled(node: Assembly): void {
 /** The ring has changed, or this node has become able or unable to start workers. */
 export function membershipChanged(node: Assembly): void {
   node.membership.stall.membershipChanged();
+  node.roster?.membershipChanged();
   node.waiters.wakeAll();
   node.viewWaiters.wakeAll();
   node.router.parked.retryAll();
@@ -111,6 +114,7 @@ export function leasesChanged(node: Assembly, lost: readonly string[], regained:
 }
 
 export function stallEnded(node: Assembly, hasWitness: boolean): void {
+  node.roster?.stallEnded();
   if (!hasWitness) node.conflicts.rivals.reportUnwitnessed();
   node.conflicts.nodeSynced();
   node.replicaSaver.resume();

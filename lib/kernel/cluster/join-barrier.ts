@@ -21,6 +21,8 @@ export interface JoinBarrierParts {
    * that starts later will find this one, so there's no need to wait.
    */
   readonly isDiscoveryExact: boolean;
+  /** Returns true while discovery knows that it has yet to find out whether other nodes are running. */
+  isSearching?(): boolean;
   /** Monotonic time when this node started listening. */
   readonly listeningSince: number;
   /** Members that peers have reported and that haven't linked or exited. */
@@ -35,6 +37,8 @@ export class JoinBarrier {
   /** Stays true, so that an outage can't keep a node from rejoining. */
   private hasSeenMinNodes = false;
   private hasSeenRunningPeer = false;
+  /** The start of the last discovery round that ended while `isSearching` was true. */
+  private searchedUntil: number | undefined;
 
   constructor(private readonly parts: JoinBarrierParts) {
     this.since = parts.listeningSince;
@@ -52,9 +56,16 @@ export class JoinBarrier {
     if (!this.hasSeenMinNodes) return false;
     if (this.isAwaitingAcceptance || memberLists().isAnyUnread || unlinkable.isAny) return false;
     if (dialer.isIdle) return true;
+    if (this.isSearching) this.searchedUntil = dialer.lastRoundStartedAt;
+    // The addresses that the search has found must be dialed first.
+    if (members.peerCount === 0 && dialer.lastRoundStartedAt === this.searchedUntil) return false;
     const isSearchOver = members.peerCount > 0 || (this.parts.isDiscoveryExact && dialer.wasLastRoundEmpty);
     const from = this.since + (isSearchOver ? 0 : aloneAfterMs);
     return dialer.lastRoundStartedAt !== undefined && dialer.lastRoundStartedAt >= from;
+  }
+
+  private get isSearching(): boolean {
+    return this.parts.members.peerCount === 0 && this.parts.isSearching?.() === true;
   }
 
   /** Returns true if a node that was running is leaving. Its state would be lost if this node kept waiting. */
@@ -82,6 +93,7 @@ export class JoinBarrier {
     const missing = this.hasSeenMinNodes ? 0 : minNodes - 1 - members.peerCount;
     if (missing > 0)
       waiting.add(`${missing} more ${missing === 1 ? 'node' : 'nodes'} (minNodes is ${minNodes})`);
+    if (this.isSearching) waiting.add('the list of nodes in the store');
     return [...waiting];
   }
 }

@@ -80,6 +80,8 @@ export interface MembershipListener {
    * @param hasWitness false if all of its peers are gone, so that no node can tell what happened in the meantime
    */
   stallEnded(hasWitness: boolean): void;
+  /** See `JoinBarrierParts.isSearching`. */
+  isSearching?(): boolean;
   /** Returns true if the survivors agree on the rows of all dead nodes. */
   areOrphansSettled(): boolean;
   /**

@@ -150,6 +150,7 @@ export class Membership {
     this.barrier = new JoinBarrier({
       isDiscoveryExact: options.isDiscoveryExact ?? false,
       minNodes: options.minNodes ?? 1,
+      isSearching: () => listener.isSearching?.() === true,
       members,
       dialer: this.dialer,
       aloneAfterMs: options.aloneAfterMs,

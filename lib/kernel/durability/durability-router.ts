@@ -150,7 +150,14 @@ export class DurabilityRouter {
     const failure = storeConnection?.failureOf(name);
     if (failure === undefined) return undefined;
     const row = rows.get(name);
-    return row && isStored(row.type) && host.stateOf(name)?.isSaved !== true ? failure : undefined;
+    const state = host.stateOf(name);
+    return row && isStored(row.type) && !(state?.isSaved && state.waitingCount === 0) ? failure : undefined;
+  }
+
+  /** See `StoreSaver.checkClaim`. */
+  checkClaim(name: string, done: (isHeld: boolean) => void): void {
+    const row = this.parts.rows.get(name);
+    if (row) void this.parts.storeSaver?.checkClaim(row, done);
   }
 
   /**

@@ -123,8 +123,7 @@ export class StoreConnection implements StoreStatus {
     if (this.isProbing) return;
     this.isProbing = true;
     for (let failures = 0; !this.hasReplied || this.outage !== undefined; failures++) {
-      // `observed` records the error.
-      await this.claims.add(PROBE).catch(() => undefined);
+      await this.acceptsWrites();
       if (!this.hasReplied || this.outage !== undefined) await this.backOff(failures);
     }
     this.isProbing = false;
@@ -168,6 +167,14 @@ export class StoreConnection implements StoreStatus {
       await this.claims.add(PROBE);
       return error instanceof StoreError ? error.reason : messageOf(error);
     }
+  }
+
+  /** Resolves to true if the store accepts a write now. A failure counts as an outage. */
+  acceptsWrites(): Promise<boolean> {
+    return this.claims.add(PROBE).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Returns the database's error message if requests for this name are failing. */

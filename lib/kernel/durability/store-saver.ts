@@ -25,6 +25,12 @@ import {
 import type { StoreConnection } from './store-connection.js';
 import type { Claimed, StoredNames } from './stored-names.js';
 import type { PreviousRow } from './found-replicas.js';
+import type { RegistryIndex } from '../tracker/registry-index.js';
+import type { ClaimChecks } from './claim-checks.js';
+import type { Roster } from './roster.js';
+
+/** Other nodes recognize this text, so it must not change. */
+const NAME_TAKEN = 'the store has a different registration with the same name';
 
 /** Describes where a starting worker comes from. */
 export interface StartOrigin {
@@ -78,8 +84,13 @@ export class StoredNameError extends WorkerStartError {
     /** This node's claim on the name, or `undefined` if the store rejected the claim. */
     readonly claimed: Claimed | undefined,
   ) {
-    super(worker.name, 'the store has a different registration with the same name');
+    super(worker.name, NAME_TAKEN);
   }
+}
+
+/** Returns true for a `StoredNameError`, and for its message, which is all that the target of a move reports. */
+export function isStoredNameFailure(failure: unknown): boolean {
+  return failure instanceof StoredNameError || (typeof failure === 'string' && failure.endsWith(NAME_TAKEN));
 }
 
 /** Thrown if a sleeping worker was unregistered before it could be woken. */
@@ -93,6 +104,9 @@ export interface StoreSaverParts extends RowWriterParts {
   readonly self: NodeId;
   readonly clock: HybridLogicalClock;
   readonly rows: OwnRows;
+  readonly index: Pick<RegistryIndex, 'rowsOf'>;
+  readonly roster: Pick<Roster, 'whenClaimable'>;
+  readonly claimChecks: Pick<ClaimChecks, 'find'>;
   readonly tombstones: Tombstones;
   readonly host: WorkerHost;
   emit(event: SwarmEventContent): void;
@@ -155,6 +169,8 @@ export class StoreSaver {
       spec.assertWanted?.();
       return reply;
     };
+    const claimable = claimed ? undefined : this.parts.roster.whenClaimable(name, type);
+    if (claimable) await claimable.then(() => this.assertStillWanted(spec));
     let { result, claim } = claimed ?? (await claimName({ registration: expected }));
     if (
       result.worker &&
@@ -199,6 +215,14 @@ export class StoreSaver {
         )
       : recover(spec));
     this.inserted.delete(registration);
+  }
+
+  /** Called after a claim has waited for the roster. If a partition has healed since, the name may be in use. */
+  private assertStillWanted({ name, assertWanted }: ActivationSpec): void {
+    const { index, self } = this.parts;
+    assertWanted?.();
+    const rival = index.rowsOf(name).find((row) => row.node !== self && row.isRunning && !row.orphaned);
+    if (rival) throw new WorkerStartError(name, `it is running on ${rival.node}`);
   }
 
   /**
@@ -258,6 +282,24 @@ export class StoreSaver {
   /** True if the worker's row has entries, as far as this node knows. Releases before 0.4 can't claim such a row. */
   hasEntries(name: string): boolean {
     return this.states.get(name)?.contents.format === RowFormat.entries;
+  }
+
+  /**
+   * Calls `done` with true if the store still has the activation's claim and its last saved revision, or if the check
+   * may be skipped. Doesn't call it if the worker stops first.
+   */
+  async checkClaim({ name, type }: Row, done: (isHeld: boolean) => void): Promise<void> {
+    const stored = this.states.get(name);
+    if (stored?.claim === undefined) return done(false);
+    const { claim, savedRevision } = stored;
+    const isWanted = (): boolean => this.states.get(name) === stored;
+    const found = await this.parts.claimChecks.find(name, type, () => {
+      stored.onFailure?.();
+      return isWanted();
+    });
+    if (!isWanted()) return undefined;
+    if (found === 'skipped') return done(true);
+    return done(found?.fence === claim && found.node === this.parts.self && found.revision >= savedRevision);
   }
 
   /** True if the worker's activation has claimed its name, as far as this node knows. */
@@ -438,7 +480,7 @@ export class StoreSaver {
       return claimLost(row);
     }
     const why = worker
-      ? 'the store has a different registration with the same name'
+      ? NAME_TAKEN
       : 'its row is missing from the store, and an unreachable node may have unregistered it';
     if (!tombstones.has(row.registration)) this.stateLost(row, why);
     return registrationGone(row);

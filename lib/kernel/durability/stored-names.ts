@@ -172,6 +172,7 @@ export class StoredNames {
 /** Returns an error handler that turns a failed store request into a `NoNodeAvailableError`. */
 function unknownName(name: string): (error: unknown) => never {
   return (error) => {
-    throw new NoNodeAvailableError(`can't determine whether "${name}" is registered: ${messageOf(error)}`);
+    const message = `can't determine whether "${name}" is registered: ${messageOf(error)}`;
+    throw new NoNodeAvailableError(message, { cause: error });
   };
 }

@@ -182,6 +182,7 @@ export class Conflicts {
       // The losers had newer fencing tokens, and nodes that saw those tokens would reject this worker's
       // messages. So give the worker a new token.
       const canRenew = own === before && own.status === RowStatus.running && !this.moves.has(name);
+      if (own.isSuspended && this.parts.isStored(own.type)) this.parts.supervisor.cancelBackoff(own);
       rowSettled(canRenew ? this.renewFence(own) : own);
     }
     const current = own;

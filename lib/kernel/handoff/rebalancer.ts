@@ -94,6 +94,7 @@ type RebalancerParts = Pick<
   | 'count'
   | 'trace'
   | 'supervisor'
+  | 'roster'
   | 'crashes'
   | 'mayBeReplaced'
   | 'handoff'
@@ -219,7 +220,10 @@ export class Rebalancer {
     const isSuspended = row.status === RowStatus.suspended;
     if (!isSuspended && row.status !== RowStatus.running) return;
     const owner = placements.ownerOf(row.name, row.type);
-    if (owner === self && this.isLeaving) {
+    if (this.parts.roster?.standsByFor(row.type)) {
+      supervisor.standBy(row);
+      if (this.isLeaving) this.leaveBehind(row, 'this node is standing by');
+    } else if (owner === self && this.isLeaving) {
       if (!isSuspended) this.awaitingOwner.add(row.name);
     } else if (owner === self) {
       this.failedMoves.forget(row.name);

@@ -90,9 +90,9 @@ export class ParkedMessages implements MessageKeeper {
     this.byName.set(name, new Set([...messages, ...(this.byName.get(name) ?? [])]));
   }
 
-  /** Fails a worker's parked messages if they were parked at or before the monotonic time `parkedUntil`. */
-  refuse(name: string, parkedUntil: number, error: () => SwarmError): void {
-    const refused = [...(this.byName.get(name) ?? [])].filter(({ since }) => since <= parkedUntil);
+  /** Fails those of a worker's parked messages that `isRefused` selects. */
+  refuse(name: string, isRefused: (message: Message) => boolean, error: () => SwarmError): void {
+    const refused = [...(this.byName.get(name) ?? [])].filter(isRefused);
     for (const message of refused) message.release();
     runSliced(this.runtime, refused, (message) => message.reply(error()));
   }

@@ -55,6 +55,8 @@ import { CancelableCalls } from './cancelable-calls.js';
 import { RetriedCall, Retries } from './retried-call.js';
 import type { RetryableHandlers } from './retryable-handlers.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
+import { backoffMs, jitteredDelay } from '../../common/runtime/backoff.js';
+import { isStoreOutage } from './wire-error.js';
 
 /**
  * How long a message backs off after `MAX_HOPS` hops, unless the worker's row changes sooner. Without this
@@ -68,6 +70,9 @@ const FULL_LINK_RETRY_MS = 20;
  * changes sooner.
  */
 const STOPPING_RETRY_MS = 10;
+/** The initial delay before a sleeping worker is looked up again during a store outage. It doubles each time. */
+const OUTAGE_RETRY_MS = 50;
+const OUTAGE_RETRY_MAX_MS = 200;
 
 /** Maximum time that a peer's ordering marker waits behind one of this node's markers. See `MessageOrder`. */
 const MAX_MARKER_DELAY_MS = 100;
@@ -528,21 +533,48 @@ export class Router {
    */
   private async lookUp(name: string): Promise<void> {
     const { runtime, index, callTimeoutMs } = this.parts;
+    let outages = 0;
     do {
       const askedAt = runtime.now();
+      const isEarlier = ({ since }: Message): boolean => since <= askedAt;
       try {
         await this.parts.awaitRow(name, callTimeoutMs, this.lookups.get(name));
       } catch (error) {
         if (error instanceof WorkerNotFoundError) {
           // If a row arrived after the other nodes replied, the messages wait for that worker to start.
-          if (!index.get(name)) this.parked.refuse(name, askedAt, () => new WorkerNotFoundError(name));
+          if (!index.get(name)) this.parked.refuse(name, isEarlier, () => new WorkerNotFoundError(name));
         } else if (error instanceof ShuttingDownError) break;
+        else if (isStoreOutage(error))
+          await this.waitOutOutage(name, isEarlier, error as SwarmError, outages++);
         // The worker failed to start.
         else if (!(error instanceof OperationTimeoutError))
-          this.parked.refuse(name, askedAt, () => error as SwarmError);
+          this.parked.refuse(name, isEarlier, () => error as SwarmError);
       }
     } while (this.parked.has(name) && !index.get(name));
     this.lookups.delete(name);
+  }
+
+  /**
+   * Delays the next lookup while the store is unavailable. Only calls that may be retried wait for it, and they get
+   * the store's error instead of a timeout.
+   */
+  private async waitOutOutage(
+    name: string,
+    isEarlier: (message: Message) => boolean,
+    error: SwarmError,
+    failures: number,
+  ): Promise<void> {
+    const { runtime } = this.parts;
+    const delayMs = backoffMs(OUTAGE_RETRY_MS, failures, OUTAGE_RETRY_MAX_MS);
+    const neededUntil = runtime.now() + 2 * delayMs + OUTAGE_RETRY_MS;
+    const mayWait = (message: Message): boolean =>
+      message.sender !== undefined && message.deadline > neededUntil;
+    this.parked.refuse(
+      name,
+      (message) => isEarlier(message) && !mayWait(message),
+      () => error,
+    );
+    if (this.parked.has(name)) await jitteredDelay(this.parts, delayMs);
   }
 
   private forward(to: NodeId, message: Message, isAccepted: boolean, now?: number): void {

@@ -27,6 +27,10 @@ import { isErrorLike, messageOf, errorNameOf } from '../../common/errors/thrown.
 import type { WireError } from '../../protocol/frame.js';
 import type { RefFactory } from '../../common/payload/payload.interface.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
+import { StoreError } from '../../stores/index.js';
+
+/** The cause of a start that failed on another node because the store was unavailable. */
+class RemoteStoreOutage extends RemoteError {}
 
 type Details = Readonly<Record<string, unknown>>;
 
@@ -41,8 +45,10 @@ const FACTORIES: Readonly<
     new AlreadyRegisteredError(refs.make(text(d['name']), text(d['type'])) as { name: string }),
   ERR_SWARM_NO_NODE_AVAILABLE: (_, { message }) => new NoNodeAvailableError(message),
   ERR_SWARM_WORKER_NOT_FOUND: (d) => new WorkerNotFoundError(text(d['workerName'])),
-  ERR_SWARM_WORKER_START: (d) =>
-    new WorkerStartError(text(d['workerName']), '', { cause: new RemoteError(failure(d['cause'])) }),
+  ERR_SWARM_WORKER_START(d) {
+    const Cause = d['isStoreOutage'] === true ? RemoteStoreOutage : RemoteError;
+    return new WorkerStartError(text(d['workerName']), '', { cause: new Cause(failure(d['cause'])) });
+  },
   ERR_SWARM_WORKER_TYPE_MISMATCH: (d) =>
     new WorkerTypeMismatchError(text(d['workerName']), text(d['expected']), text(d['actual'])),
   ERR_SWARM_UNKNOWN_WORKER_TYPE: (d) => new UnknownWorkerTypeError(text(d['workerType'])),
@@ -79,8 +85,16 @@ export function toWireError(error: SwarmError): WireError {
     Object.assign(details, { name, type: type ?? '' });
   }
   if (error instanceof WorkerStartError) details['cause'] = failureOf(error.cause);
+  if (isStoreOutage(error)) details['isStoreOutage'] = true;
   const { code, message } = error;
   return { code, message, details, ...(error instanceof NotHandledError && { isNotHandled: true }) };
+}
+
+/** Returns true if a lookup or a start failed only because the store was unavailable. */
+export function isStoreOutage(error: unknown): boolean {
+  if (!(error instanceof WorkerStartError || error instanceof NoNodeAvailableError)) return false;
+  const { cause } = error;
+  return cause instanceof RemoteStoreOutage || (cause instanceof StoreError && cause.failure === 'outage');
 }
 
 export function fromWireError(wire: WireError, refs: RefFactory): SwarmError {

@@ -24,7 +24,7 @@ export interface MonitoredNode
   extends
     DurabilityPolicy,
     Pick<RegistrationParts, 'self' | 'transport' | 'peerRows' | 'orphans' | 'completeness'>,
-    Pick<RegistrationParts, 'waiters' | 'pendingRequests'>,
+    Pick<RegistrationParts, 'waiters' | 'pendingRequests' | 'roster'>,
     Pick<DrainParts, 'runtime' | 'host' | 'membership' | 'placements' | 'index' | 'rows' | 'logPublisher'>,
     Pick<DrainParts, 'hostedReplicas' | 'outgoingMoves' | 'incomingMoves' | 'rebalancer' | 'conflicts'> {
   readonly options: { readonly cluster: string };

@@ -69,6 +69,8 @@ export interface SwarmVitals extends Omit<SwarmSnapshot, 'rows'> {
   readonly lost: readonly LostNode[];
   /** The store's status, or `undefined` if this node has no store. */
   readonly store: StoreStatus | undefined;
+  /** Why this node is standing by, if it is. */
+  readonly standby?: string | undefined;
   /** The number of streams and subscribers that are reading on this node. */
   readonly readers: Readonly<Record<ReaderKind, number>>;
   /** The longest event loop delay observed in the last minute. */

@@ -34,6 +34,7 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
     types: [...types].sort().map((type) => typeVitalsOf(parts, type)),
     lost: lostNodes.list(all),
     store: store && { hasReplied: store.hasReplied, outage: store.outage, unsaved: store.unsaved },
+    standby: parts.roster?.standby,
     readers: { ...parts.streams.readersByKind },
     eventLoopDelayMs: membership.detector.longestDelayMs,
   };

@@ -11,6 +11,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { MAX_BATCH_NAMES } from '../../stores/index.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
+import type { Roster } from '../durability/roster.js';
 
 /**
  * The store polling interval. A worker can wake early by up to this long, and then waits for its reminder's
@@ -34,6 +35,7 @@ export interface DueRemindersParts {
   readonly members: Members;
   readonly index: RegistryIndex;
   readonly storeConnection: Pick<StoreConnection, 'due'>;
+  readonly roster?: Pick<Roster, 'isActive'> | undefined;
   readonly logger: KernelLogger;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** Wakes a sleeping worker. Rejects if it fails to start. */
@@ -70,8 +72,9 @@ export class DueReminders {
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
   async poll(): Promise<void> {
-    const { members, storeConnection, logger, completeness } = this.parts;
-    if (!members.isReporter || !completeness.isComplete || this.queue.size > 0) return;
+    const { members, storeConnection, logger, completeness, roster } = this.parts;
+    if (!members.isReporter || !completeness.isComplete || roster?.isActive === false || this.queue.size > 0)
+      return;
     const failed = new Map<string, Failure>();
     try {
       for (let skip = 0, names: readonly string[]; ; skip += names.length) {

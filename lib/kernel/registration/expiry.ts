@@ -18,6 +18,7 @@ import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
+import type { Roster } from '../durability/roster.js';
 
 /** The pause between two sweeps is a tenth of `expireAfterMs`, within these limits. */
 const MIN_INTERVAL_MS = 1_000;
@@ -38,6 +39,7 @@ export interface ExpiryParts {
   readonly host: Pick<WorkerHost, 'types' | 'definition'>;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   readonly storedWorkers: Pick<StoredWorkers, 'scan' | 'records' | 'mark' | 'removeUnchanged'>;
+  readonly roster?: Pick<Roster, 'isActive'> | undefined;
   readonly logger: KernelLogger;
   /** Called after an expired worker's row has been deleted. */
   expired(worker: WorkerRecord): void;
@@ -192,8 +194,8 @@ export class Expiry {
 
   /** True if this node has the lowest ID among the nodes that store the type. Releases without expiry don't announce such types. */
   private isSweeper(type: string): boolean {
-    const { members, completeness } = this.parts;
-    if (members.self.status !== 'up' || !completeness.isComplete) return false;
+    const { members, completeness, roster } = this.parts;
+    if (members.self.status !== 'up' || !completeness.isComplete || roster?.isActive === false) return false;
     for (const { status, info } of members.peers())
       if (status === 'up' && info.id < members.self.info.id && info.store?.types.includes(type)) return false;
     return true;

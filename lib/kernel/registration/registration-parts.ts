@@ -24,6 +24,7 @@ import type { Transport } from '../../protocol/transport.interface.js';
 import type { IdleWaiters } from '../../common/runtime/idle-waiters.js';
 import type { Message } from '../workers/mailbox/message.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
+import type { Roster } from '../durability/roster.js';
 
 /** The dependencies shared by the registration classes. */
 export interface RegistrationParts {
@@ -46,6 +47,8 @@ export interface RegistrationParts {
   readonly durability: DurabilityRouter;
   /** The persisted registrations, or `undefined` without a store. */
   readonly storedNames?: StoredNames | undefined;
+  /** Decides whether this node stands by, or `undefined` without a store. */
+  readonly roster?: Pick<Roster, 'standby' | 'standsByFor' | 'isActive'> | undefined;
   /** The state replicas stored on this node. */
   readonly hostedReplicas: HostedReplicas;
   /** Registration requests awaiting a reply from another node. */

@@ -112,6 +112,11 @@ export class RestartBackoff {
     else this.failures.delete(registration);
   }
 
+  /** Forgets a worker's failures, because their cause is gone. */
+  reset(registration: string): void {
+    this.failures.delete(registration);
+  }
+
   /** Returns the reason for the worker's last failure, or `undefined` if it's running or has never failed. */
   whyNotRunning(registration: string): string | undefined {
     return this.failures.get(registration)?.reason;

@@ -2,7 +2,7 @@
 // A worker that fails to start is retried indefinitely, because it may be waiting for a resource to recover.
 // Its row stays suspended in the meantime, which preserves its name and groups and keeps other nodes from
 // starting it.
-import { StoredNameError } from '../durability/store-saver.js';
+import { isStoredNameFailure } from '../durability/store-saver.js';
 import { WorkerStartError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
@@ -35,6 +35,7 @@ type SupervisorParts = Pick<
   | 'membership'
   | 'rows'
   | 'host'
+  | 'roster'
   | 'logger'
   | 'typeLogger'
   | 'history'
@@ -94,7 +95,9 @@ export class Supervisor {
    * Returns a human-readable reason why a worker isn't running, or `undefined` if it's running or the cause
    * is external.
    */
-  whyNotRunning({ name, registration, status }: Row): string | undefined {
+  whyNotRunning({ name, type, registration, status }: Row): string | undefined {
+    const { roster } = this.parts;
+    if (roster?.standsByFor(type)) return roster.standby;
     const isStarting = status === RowStatus.starting ? this.starts.whyStarting(name) : undefined;
     return this.backoff.whyNotRunning(registration) ?? isStarting;
   }
@@ -122,11 +125,11 @@ export class Supervisor {
     const request = rows.takeEndRequest(row);
     if (!rows.can(row, 'suspend')) return;
     if (request === 'stop') return this.apply(row, request);
+    if (this.parts.roster?.standsByFor(row.type)) return this.standBy(row);
     const reason = messageOf(error);
     // StoredNameError means that the store has a different registration for the name, which the next message
     // will start.
-    if (this.isNeverRestarted(row) || error instanceof StoredNameError)
-      return this.endPermanently(row, reason);
+    if (this.isNeverRestarted(row) || isStoredNameFailure(error)) return this.endPermanently(row, reason);
     const { name, type, registration } = row;
     const why = error instanceof WorkerStartError ? reason : `"${name}" failed to start: ${reason}`;
     const { attempt, pauseMs } = this.backoff.startFailed(
@@ -150,6 +153,20 @@ export class Supervisor {
     const backoffMs =
       this.backoff.workerFailed(registration, `"${name}" stopped here: ${reason}`, policy) ?? 0;
     this.suspend(row, { reason, pauseMs: CLAIM_BACKOFF_FACTOR * backoffMs }, 'conflict');
+  }
+
+  /** Suspends a worker while this node stands by. It restarts afterward without a backoff. */
+  standBy(row: Row): void {
+    if (!this.parts.rows.can(row, 'suspend')) return;
+    if (!row.isSuspended) this.parts.history.note(row.name, 'suspended, because this node is standing by');
+    this.stopActivation(row, 'conflict');
+    this.cancelBackoff(row);
+  }
+
+  /** Lets a suspended worker restart without waiting any longer. Called when a partition is over. */
+  cancelBackoff(row: Row): void {
+    this.backoff.reset(row.registration);
+    this.pendingRestarts.cancel(row);
   }
 
   /** Restarts a suspended worker that this node owns, unless it's still backing off. */
@@ -201,19 +218,23 @@ export class Supervisor {
     failure: Pick<WorkerFailed, 'reason' | 'pauseMs' | 'attempt'>,
     dieReason: DieReason = 'failed',
   ): void {
-    const { rows, host, cancelMove, reroute, emit, history } = this.parts;
+    const { emit, history } = this.parts;
     const { name, type } = row;
     const { reason, pauseMs, attempt } = failure;
-    cancelMove(row);
-    if (row.status !== RowStatus.suspended) {
-      const { waiting } = host.stop(name, dieReason);
-      rows.transition(row, 'suspend');
-      reroute(name, waiting);
-    }
+    this.stopActivation(row, dieReason);
     emit({ type: 'worker-failed', name, workerType: type, ...failure });
     const what = attempt === undefined ? 'failed' : `failed to start, attempt ${attempt}`;
     history.note(name, `${what} (${reason}), restarting in ${Math.round(pauseMs)} ms`);
     this.pendingRestarts.schedule(row, pauseMs, attempt !== undefined);
+  }
+
+  private stopActivation(row: Row, reason: DieReason): void {
+    const { rows, host, cancelMove, reroute } = this.parts;
+    cancelMove(row);
+    if (row.isSuspended) return;
+    const { waiting } = host.stop(row.name, reason);
+    rows.transition(row, 'suspend');
+    reroute(row.name, waiting);
   }
 
   private policyOf(type: string): Supervision {

@@ -21,6 +21,7 @@ import { splitRecords, withRecords } from './state/record-format.js';
 import { type Lineage, OwnLineage, readLineage } from './state/lineage.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { TurnState } from './reminders/turn-state.interface.js';
+import { needsClaimCheck } from './handlers/hosted-type.js';
 
 /**
  * Maximum time that a `fail()` call in a reminder's handler waits for the handler to return and for the
@@ -155,6 +156,14 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     const { durable, owner } = this;
     this.outsideReminders = undefined;
     if (durable) owner.hosted.parts.services.stateChanged(owner.name, durable);
+  }
+
+  get needsClaimCheck(): boolean {
+    return needsClaimCheck(this.owner.hosted);
+  }
+
+  checkClaim(done: (isHeld: boolean) => void): void {
+    this.owner.hosted.parts.services.checkClaim(this.owner.name, done);
   }
 
   stateSaved(): void {

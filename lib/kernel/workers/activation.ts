@@ -276,7 +276,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.hosted.gate.removeWaiter(this);
     const closed = this.mailbox.close();
     const queued = this.fields?.end(closed) ?? closed;
-    const isFinal = this.isLastActivation || (endsRegistration && !this.isHandling);
+    const isCurrent = !this.isHandling && !this.fields?.needsClaimCheck;
+    const isFinal = this.isLastActivation || (endsRegistration && isCurrent);
     const waiting = this.readers ? [...this.readers.end(endsRegistration, isFinal), ...queued] : queued;
     this.sleep?.stop();
     if (this.durable) {

@@ -125,6 +125,16 @@ export interface SwarmWorkerOptions {
    */
   readonly retryCalls?: boolean | undefined;
   /**
+   * Makes calls to this class's workers linearizable under any crashes, pauses, and partitions. A call that changes
+   * nothing then costs one query, and waits during a database outage. The guarantee covers state fields, with
+   * `concurrency: 1`.
+   *
+   * Requires `durability: 'store'`, which is the default if the module has a store.
+   *
+   * @default the module's `linearizable`
+   */
+  readonly linearizable?: boolean | undefined;
+  /**
    * How long each worker remembers idempotency keys, and how many.
    *
    * @default { ttlMs: 86_400_000, maxKeys: 1_000, maxBytes: 262_144, whenFull: 'evict' }

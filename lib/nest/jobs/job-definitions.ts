@@ -52,6 +52,8 @@ export function cronDefinition(
     supervision: SUPERVISION,
     fields: ['decided', 'runs', 'again', 'schedule'].map((name) => ({ key: name, name })),
     isStored: hasStore,
+    // Every run is decided by a save, and the dashboard must be able to read a job during an outage.
+    isLinearizable: false,
     isReplicated: !hasStore,
     create: () => new CronWorker(job, node, waker),
     start: (worker, context) => (worker as CronWorker).start(context),

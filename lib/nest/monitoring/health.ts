@@ -21,7 +21,8 @@ export function healthOf(kernel: Kernel | undefined): NodeHealth {
     const { status } = kernel.self;
     const nodes = kernel.nodes().filter((node) => node.status === 'up').length;
     if (status !== 'up') return { status: 'down', nodes, reason: `this node is ${status}` };
-    const { withoutQuorum, store } = kernel.monitor.vitals();
+    const { withoutQuorum, store, standby } = kernel.monitor.vitals();
+    if (standby !== undefined) return { status: 'down', nodes, reason: standby };
     // A node that has never reached its store is probably misconfigured, so a rolling deploy must stop here.
     if (store?.hasReplied === false)
       return { status: 'down', nodes, reason: store.outage ?? 'this node is connecting to its store' };

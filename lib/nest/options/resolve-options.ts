@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { IgnoreList } from '../../kernel/cluster/ignore-list.js';
 import type { DiscoveryProvider } from '../../discovery/discovery-provider.interface.js';
-import { isLocalMachine, localMachine } from '../../discovery/index.js';
+import { isLocalMachine, isStorePeers, localMachine } from '../../discovery/index.js';
 import { normalizeHost } from '../../discovery/host-parser.js';
 import { ring } from '../../kernel/distribution/index.js';
 import type { KernelOptions } from '../../kernel/assembly/kernel-options.js';
@@ -13,6 +13,7 @@ import type { SwarmTlsOptions } from '../../transport/tcp/tls-options.js';
 import { MAX_ARGS_BYTES } from '../../transport/tcp/wire.js';
 import { nearestPackage } from './nearest-package.js';
 import type { StateStore } from '../../stores/state-store.js';
+import { ROSTER_CLUSTER_PREFIX } from '../../kernel/durability/roster-row.js';
 
 /** The default port on non-loopback addresses. It's fixed because peer addresses usually omit the port. */
 const DEFAULT_PORT = 7946;
@@ -108,6 +109,7 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
       `secret is required because ${open} isn't a loopback address; generate one with \`openssl rand -base64 32\` and set it on every node: { secret: process.env.SWARM_SECRET }`,
     );
   }
+  problems.push(...storeProblems(options, cluster));
   if (cluster === undefined || problems.length > 0) return { problems, inheritAppConfig };
   // Keep unit tests from joining an application that is running on the developer's machine.
   const discovery = options.discovery ?? (process.env['NODE_ENV'] === 'test' ? [] : [localMachine()]);
@@ -135,6 +137,7 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
       isDiscoveryExact:
         options.aloneAfterMs === undefined && isLoopback(host) && discovery.every(isLocalMachine),
       minNodes: options.minNodes ?? 1,
+      linearizable: options.linearizable ?? false,
       joinTimeoutMs: options.joinTimeoutMs ?? 5000,
       acks: options.acks ?? 1,
       callTimeoutMs: options.callTimeoutMs ?? 5000,
@@ -167,6 +170,20 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
     version: application?.version,
   };
   return { resolved, problems, inheritAppConfig };
+}
+
+function storeProblems({ store, linearizable, discovery }: SwarmModuleOptions, cluster = ''): string[] {
+  if (store)
+    return cluster.startsWith(ROSTER_CLUSTER_PREFIX)
+      ? [`cluster must not start with "${ROSTER_CLUSTER_PREFIX}", which is reserved in the store`]
+      : [];
+  const advice = 'pass one, such as { store: postgresStore(pool) }';
+  return [
+    ...(linearizable ? [`linearizable needs a store; ${advice}, or use staticQuorumRing() instead`] : []),
+    ...(discovery?.some(isStorePeers)
+      ? [`storePeers() needs a store; ${advice}, or use another discovery provider, such as dns()`]
+      : []),
+  ];
 }
 
 /**

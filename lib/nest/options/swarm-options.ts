@@ -351,6 +351,15 @@ export interface SwarmModuleOptions {
    */
   readonly store?: StateStore | undefined;
   /**
+   * Makes calls to stored workers linearizable under any crashes, pauses, and partitions: no reply reflects an
+   * outdated state. A call that changes nothing then costs one query, and waits during a database outage.
+   *
+   * Requires `store`. `@SwarmWorker({ linearizable })` overrides it for one class.
+   *
+   * @default false, so a partitioned node may briefly reply with stale state
+   */
+  readonly linearizable?: boolean | undefined;
+  /**
    * Overrides for cron jobs and singletons, keyed by job name. An unknown name is an error at bootstrap. Set
    * this to `false` to run no jobs on this node, for example in scripts and migrations that load your
    * application module.

@@ -69,6 +69,7 @@ const RULES: Readonly<Record<Exclude<keyof SwarmModuleOptions, Group>, rules.Rul
   maxArgsBytes: rules.bytes,
   maxBackupBytes: rules.count,
   store: rules.store,
+  linearizable: rules.flag,
   jobs: rules.jobs,
   propagate: rules.propagate,
   telemetry: rules.telemetry,

@@ -70,7 +70,7 @@ export class WorkerCompiler {
     try {
       const create = await workerFactory(cls, provider, moduleRef);
       const definition = this.createDefinition(cls, declared, methods, create, provider);
-      const { idleMs, expireAfterMs } = workerOptionsOf(declared)!;
+      const { idleMs, expireAfterMs, linearizable: isLinearizable } = workerOptionsOf(declared)!;
       const durability = this.durabilityOf(declared);
       const isReplicated = durability === 'backup';
       const isStored = durability === 'store';
@@ -82,6 +82,7 @@ export class WorkerCompiler {
           feeds,
           isReplicated,
           isStored,
+          isLinearizable,
           idleMs,
           expireAfterMs,
         },

@@ -14,6 +14,8 @@ const count =
       ? undefined
       : `must be a whole number${unit}, ${min} or more`;
 
+const flag: Rule = (value) => (typeof value === 'boolean' ? undefined : 'must be true or false');
+
 const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
   type: (value) => {
     const problem = nameProblem(value);
@@ -45,7 +47,8 @@ const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
       : "must be an array of saved field names, such as ['total']",
   idleMs: count(1, ' of milliseconds'),
   expireAfterMs: count(1, ' of milliseconds'),
-  retryCalls: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),
+  retryCalls: flag,
+  linearizable: flag,
   idempotency: idempotencyProblem,
 };
 
@@ -99,13 +102,15 @@ export function workerOptionProblems(
     if (problem !== undefined) problems.push(`${where}: ${key} ${problem}`);
   }
   const { durability, idleMs } = options;
-  if (
-    idleMs !== undefined &&
-    (!hasStore || (durability ?? 'store') !== 'store' || options.restart === 'temporary')
-  )
+  const isStored = hasStore && (durability ?? 'store') === 'store' && options.restart !== 'temporary';
+  const useStore = `pass a store to SwarmModule.forRoot, such as { store: postgresStore(pool) }, and don't set another durability or restart 'temporary'`;
+  if (idleMs !== undefined && !isStored)
     problems.push(
-      `${where}: idleMs needs durability 'store', because sleeping workers exist only in the store; ` +
-        `pass a store to SwarmModule.forRoot, such as { store: postgresStore(pool) }, and don't set another durability or restart 'temporary'`,
+      `${where}: idleMs needs durability 'store', because sleeping workers exist only in the store; ${useStore}`,
+    );
+  if (options.linearizable === true && !isStored)
+    problems.push(
+      `${where}: linearizable needs durability 'store', because the store decides which activation is current; ${useStore}`,
     );
   if (options.expireAfterMs !== undefined && idleMs === undefined)
     problems.push(`${where}: expireAfterMs needs idleMs, because only sleeping workers expire`);

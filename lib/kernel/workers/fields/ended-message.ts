@@ -4,7 +4,7 @@ import type { Outgoing } from '../state/durable-state.js';
 import { handlerFailure } from '../handlers/handler-failure.js';
 import type { OwnLineage } from '../state/lineage.js';
 import type { Body, Message } from '../mailbox/message.js';
-import type { ActivationParts } from '../handlers/hosted-type.js';
+import { type ActivationParts, needsClaimCheck } from '../handlers/hosted-type.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 export class EndedMessage implements Outgoing {
@@ -86,7 +86,9 @@ export function unsavedOutcome(
 ): SwarmError {
   // The error may be a result of losing the activation, so a call that can be retried gets another attempt. That
   // won't help if the worker has failed, or has ended.
-  const { endReason } = owner;
+  const { endReason, hosted } = owner;
+  // A refusal can be as stale as any other reply.
+  if (needsClaimCheck(hosted) || (hosted.isStored && endReason === 'conflict')) return unknownOutcome(owner);
   const isReplaced = endReason !== 'failed' && endReason !== 'stopped' && endReason !== 'unregistered';
   return error && !(message.attempt && isReplaced) ? error : unknownOutcome(owner);
 }

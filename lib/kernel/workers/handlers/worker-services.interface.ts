@@ -33,6 +33,10 @@ export interface WorkerServices {
   hasOlderHosts(): boolean;
   /** Starts saving the latest revision of a worker's state, with `ReplicaSaver` or `StoreSaver`. */
   stateChanged(name: string, state: SavedStateSource): void;
+  /** See `ClaimChecks.isNeeded`. */
+  needsClaimCheck(type: string): boolean;
+  /** Verifies that the store still has the activation's claim, with `StoreSaver.checkClaim`. */
+  checkClaim(name: string, done: (isHeld: boolean) => void): void;
   /** Returns the database's error if the worker is waiting for a store that is failing. */
   storeFailureOf(name: string): string | undefined;
   /**

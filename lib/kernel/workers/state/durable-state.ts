@@ -4,7 +4,8 @@
 // A reply, cast, or publish goes through up to three steps:
 //
 //   1. It is staged until the next capture, which serializes the state and adds a revision if it changed.
-//   2. It waits in the outbox until that revision is saved.
+//   2. It waits in the outbox until that revision is saved. If it added no revision, it may also have to wait for
+//      a claim check, which proves that no other activation has changed the state (guarantee P13).
 //   3. It is sent, in the order in which it was staged.
 //
 // With `concurrency: 1`, only an explicit `save()` captures while a handler is running, so that a crash can't
@@ -51,6 +52,10 @@ export interface DurableStateOwner {
   stateChanged(): void;
   /** Called when the latest revision is saved and no state changes are waiting to be serialized. */
   stateSaved(): void;
+  /** True if a message that added no revision must wait for `checkClaim`. */
+  readonly needsClaimCheck?: boolean;
+  /** See `WorkerServices.checkClaim`. */
+  checkClaim?(done: (isHeld: boolean) => void): void;
   /** Schedules `capture` for the end of the current tick. */
   afterHandlers(capture: () => void): void;
 }
@@ -92,8 +97,13 @@ export interface SavedStateSource {
    * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
    */
   replicaBytes(isAcknowledgedOnly?: boolean): StateBytes;
-  /** True if the latest revision is saved and no state changes are waiting to be serialized. */
+  /**
+   * True if the latest revision is saved, no state changes are waiting to be serialized, and at most reads are
+   * waiting for a claim check.
+   */
   readonly isSaved: boolean;
+  /** The number of messages in the outbox. These count toward the mailbox limit; staged messages don't. */
+  readonly waitingCount: number;
   /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
   readonly lastSavedAt: number | undefined;
   /** Marks every revision up to and including `revision` as saved, and sends the messages waiting on them. */
@@ -118,6 +128,10 @@ export interface SavedStateSource {
 interface OutboxBatch {
   readonly revision: number;
   readonly messages: Outgoing[];
+  /** True until a claim check has succeeded that started after the messages were queued. */
+  needsCheck?: boolean;
+  /** True if the messages come from read-only handlers or feeds. They could keep a worker from ever moving. */
+  readonly isRead?: boolean;
 }
 
 export class DurableState implements SavedStateSource {
@@ -138,6 +152,8 @@ export class DurableState implements SavedStateSource {
   /** True if a handler has finished since the state was last captured (serialized). */
   private isCapturePending = false;
   private isTickEndScheduled = false;
+  /** `closed` once the activation has stopped, when no check can succeed. */
+  private checks: 'idle' | 'running' | 'closed' = 'idle';
   /** What waits for the running handler's changes. The next capture stages it. */
   private afterHandler: Outgoing[] | undefined;
 
@@ -168,7 +184,8 @@ export class DurableState implements SavedStateSource {
   }
 
   get isSaved(): boolean {
-    return this.isLatestRevisionSaved && !this.isCapturePending;
+    if (!this.isLatestRevisionSaved || this.isCapturePending) return false;
+    return !this.outbox.some(awaitsCheck) || this.outbox.every(isReadBatch);
   }
 
   /** Like `isSaved`, but ignores changes that haven't been serialized yet. */
@@ -176,7 +193,6 @@ export class DurableState implements SavedStateSource {
     return this.savedRevision === this.revision;
   }
 
-  /** The number of messages in the outbox. These count toward the mailbox limit; staged messages don't. */
   get waitingCount(): number {
     return this.outboxMessageCount;
   }
@@ -197,7 +213,7 @@ export class DurableState implements SavedStateSource {
    */
   handlerEnded(reply: Outgoing, captureNow: boolean): void {
     // An interceptor, such as a timeout, has replied in place of a method that is still running.
-    if (this.owner.isMidHandler) return this.sendOrEnqueue([reply]);
+    if (this.owner.isMidHandler) return this.sendOrEnqueue([reply], true);
     this.staged.push(reply);
     this.isCapturePending = true;
     if (!this.isTickEndScheduled) {
@@ -256,6 +272,7 @@ export class DurableState implements SavedStateSource {
   capture(isExposed = this.staged.length > 0, isStart = false): void {
     if (this.afterHandler) this.staged.push(...this.afterHandler.splice(0));
     this.isCapturePending = false;
+    const { revision } = this;
     try {
       const { records, lineage } = this.owner;
       const fields = this.owner.encodeFields();
@@ -274,7 +291,7 @@ export class DurableState implements SavedStateSource {
       for (const reply of replies) reply.rolledBack?.(error, replies.length);
       throw error;
     } finally {
-      this.flushStaged();
+      this.flushStaged(this.revision === revision);
     }
   }
 
@@ -313,21 +330,47 @@ export class DurableState implements SavedStateSource {
     this.savedRevision = revision;
     this.lineage?.revisionSaved(revision, this.foundRevision);
     this.lastSavedAt = this.owner.now();
+    this.flushOutbox(this.lastSavedAt);
+  }
+
+  /** Sends the messages that no longer have to wait. Called after a save or a claim check has finished. */
+  private flushOutbox(now: number): void {
+    const { savedRevision } = this;
     // Revisions have no timestamps, so restart the clock. This can only underestimate the wait.
-    this.waitingSince = this.isLatestRevisionSaved ? Infinity : this.lastSavedAt;
-    for (let batch = this.outbox[0]; batch && batch.revision <= revision; batch = this.outbox[0]) {
+    this.waitingSince = this.isLatestRevisionSaved ? Infinity : now;
+    for (let batch = this.outbox[0]; batch && batch.revision <= savedRevision; batch = this.outbox[0]) {
+      // The save of a later revision was sent after the batch was queued, so it counts as a check.
+      if (batch.needsCheck && batch.revision === savedRevision) break;
       this.outbox.shift();
       this.outboxMessageCount -= batch.messages.length;
       for (const message of batch.messages) message.send();
     }
+    this.checkClaimIfDue();
     if (this.isSaved) this.owner.stateSaved();
+  }
+
+  /** Starts a claim check if messages are waiting, and no pending save will release them. */
+  private checkClaimIfDue(): void {
+    if (!this.isLatestRevisionSaved || !this.outbox.some(awaitsCheck)) return;
+    this.waitingSince = Math.min(this.waitingSince, this.owner.now());
+    if (this.checks !== 'idle') return;
+    this.checks = 'running';
+    const covered = [...this.outbox];
+    this.owner.checkClaim?.((isHeld) => {
+      if (this.checks === 'closed') return undefined;
+      this.checks = 'idle';
+      // A save finds out whether the claim is lost, or the row has to be written again.
+      if (!isHeld) return this.addRevision();
+      for (const batch of covered) batch.needsCheck = false;
+      return this.flushOutbox(this.owner.now());
+    });
   }
 
   whenSaved(send: () => void, fail = send): void {
     // The running handler may itself be waiting for `send`, for example in `join()`. Waiting for the capture
     // after that handler would deadlock.
     if (this.isCapturePending && !this.owner.isMidHandler) this.staged.push({ send, fail });
-    else this.sendOrEnqueue([{ send, fail }]);
+    else this.sendOrEnqueue([{ send, fail }], false);
   }
 
   /**
@@ -337,8 +380,9 @@ export class DurableState implements SavedStateSource {
   afterFinishedHandlers(outgoing: Outgoing): void {
     if (this.isCapturePending) return void this.staged.push(outgoing);
     // The next activation might initialize differently, so even the initial state must be saved. See `capture`.
-    if (this.revision === 0) this.addRevision();
-    return this.sendOrEnqueue([outgoing]);
+    const isInitial = this.revision === 0;
+    if (isInitial) this.addRevision();
+    return this.sendOrEnqueue([outgoing], !isInitial, true);
   }
 
   /**
@@ -348,8 +392,10 @@ export class DurableState implements SavedStateSource {
    */
   sendWhenSaved(send: () => void): void {
     const unlessRejected = (): void => (this.isRejected ? undefined : send());
-    if (this.owner.runsHandler) this.staged.push({ send: unlessRejected, fail: unlessRejected });
-    else this.whenSaved(unlessRejected);
+    const outgoing = { send: unlessRejected, fail: unlessRejected };
+    if (this.owner.runsHandler || (this.isCapturePending && !this.owner.isMidHandler))
+      this.staged.push(outgoing);
+    else this.sendOrEnqueue([outgoing], true);
   }
 
   /**
@@ -360,6 +406,7 @@ export class DurableState implements SavedStateSource {
    */
   close(isFinal: boolean): void {
     for (const waiting of this.afterHandler?.splice(0) ?? []) waiting.fail();
+    this.checks = 'closed';
     const { outbox } = this;
     // A handler was interrupted, so the changes of the handlers before it were never captured.
     if (this.isCapturePending) outbox.push({ revision: this.revision, messages: this.staged.splice(0) });
@@ -372,29 +419,40 @@ export class DurableState implements SavedStateSource {
         if (isFinal) message.send();
         else message.fail();
       }
-    this.flushStaged();
+    this.flushStaged(false);
   }
 
   private addRevision(isChange = false): void {
-    if (this.isLatestRevisionSaved) this.waitingSince = this.owner.now();
+    if (this.isLatestRevisionSaved) this.waitingSince = Math.min(this.waitingSince, this.owner.now());
     this.revision++;
     this.lineage?.revisionAdded(this.revision, isChange);
     this.owner.stateChanged();
   }
 
-  private flushStaged(): void {
+  private flushStaged(mayBeStale: boolean): void {
     const { staged } = this;
     if (staged.length === 0) return;
     this.staged = [];
-    this.sendOrEnqueue(staged);
+    this.sendOrEnqueue(staged, mayBeStale);
   }
 
-  private sendOrEnqueue(messages: Outgoing[]): void {
-    if (this.isLatestRevisionSaved) {
+  /** @param mayBeStale true if the messages can expose the state, and no new revision will verify the claim for them */
+  private sendOrEnqueue(messages: Outgoing[], mayBeStale: boolean, isRead = false): void {
+    const needsCheck = mayBeStale && this.owner.needsClaimCheck === true && this.checks !== 'closed';
+    if (this.isLatestRevisionSaved && !needsCheck && !this.outbox.some(awaitsCheck)) {
       for (const message of messages) message.send();
       return;
     }
-    this.outbox.push({ revision: this.revision, messages });
+    this.outbox.push({ revision: this.revision, messages, needsCheck, isRead });
     this.outboxMessageCount += messages.length;
+    this.checkClaimIfDue();
   }
+}
+
+function awaitsCheck(batch: OutboxBatch): boolean {
+  return batch.needsCheck === true;
+}
+
+function isReadBatch(batch: OutboxBatch): boolean {
+  return batch.isRead === true;
 }

@@ -96,7 +96,11 @@ describe('parked messages', () => {
     park({ name: 'other' });
     runtime.pass(1);
     park();
-    parked.refuse('lamp', 0, () => new WorkerNotFoundError('lamp'));
+    parked.refuse(
+      'lamp',
+      ({ since }) => since <= 0,
+      () => new WorkerNotFoundError('lamp'),
+    );
     runtime.pass(0);
     expect(refused.map(({ code }) => code)).toEqual(Array(2).fill('ERR_SWARM_WORKER_NOT_FOUND'));
     expect(parked.size).toBe(2);

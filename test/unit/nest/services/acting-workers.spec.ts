@@ -8,6 +8,7 @@ import {
 } from '../../../../lib/kernel/workers/handlers/call-scope.js';
 import type { Effect } from '../../../../lib/kernel/workers/leases/stale-activation.js';
 import { row, servicesOver } from './fake-kernel.js';
+import type { OutgoingCast } from '../../../../lib/kernel/messaging/outgoing-call.js';
 
 @SwarmWorker()
 class Device {}
@@ -81,9 +82,14 @@ describe('service calls from a worker that may have been replaced', () => {
     const { cast, publish } = services.kernel;
     const refusalOf = (scope: CallScope | undefined): unknown => {
       scopeStorage.run(scope, () => run(services));
-      const sent: unknown[] = cast.mock.lastCall ?? publish.mock.lastCall ?? [];
-      expect(sent.slice(1, 3)).toEqual(['p', undefined]);
-      return sent[3];
+      const [, pattern, data, refusal]: unknown[] = publish.mock.lastCall ?? [];
+      const sent = ((cast.mock.lastCall as unknown[] | undefined)?.[1] ?? {
+        pattern,
+        data,
+        refusal,
+      }) as OutgoingCast;
+      expect([sent.pattern, sent.data]).toEqual(['p', undefined]);
+      return sent.refusal;
     };
     expect(refusalOf(new CallScope([], actor('change', 'message')))).toBe(
       'a@h:1: "lamp" has no lease there now',

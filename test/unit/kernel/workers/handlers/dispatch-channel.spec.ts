@@ -86,6 +86,8 @@ describe('the dispatch channel', () => {
       stateChanged: () => undefined,
       stateEnded: () => undefined,
       verifySaved: async () => undefined,
+      needsClaimCheck: () => false,
+      checkClaim: () => expect.unreachable('no claim needs a check'),
       stopWorker: () => undefined,
     });
     await host?.start({ name: 'lamp', type: 'Device', args: null, fence: 7 });

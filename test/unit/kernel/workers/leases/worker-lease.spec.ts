@@ -216,6 +216,8 @@ describe('a lease', () => {
       stateChanged: () => undefined,
       stateEnded: () => undefined,
       verifySaved: async () => undefined,
+      needsClaimCheck: () => false,
+      checkClaim: () => expect.unreachable('no claim needs a check'),
       stopWorker: () => undefined,
     });
     await host.start({ name: 'lamp', type: 'Device', args: null, fence: 1 });

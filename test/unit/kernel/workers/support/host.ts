@@ -93,6 +93,8 @@ export function hostOf(
     stateChanged: () => undefined,
     stateEnded: () => undefined,
     verifySaved: async () => undefined,
+    needsClaimCheck: () => false,
+    checkClaim: () => expect.unreachable('no claim needs a check'),
     stopWorker: (name, fence) => void wishes.push(['stop', name, fence]),
     ...services,
   });
