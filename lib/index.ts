@@ -113,6 +113,9 @@ export type { TransportSnapshot } from './protocol/transport.interface.js';
 export { HandoffDecision, ignore, restart, resume } from './kernel/workers/api/handoff-decision.js';
 export type { OnWorkerStart } from './kernel/workers/api/on-worker-start.interface.js';
 export type { RestartPolicy } from './kernel/workers/api/restart-policy.js';
+export type { DeepReadonly } from './kernel/workers/collections/deep-readonly.js';
+export { SwarmList } from './kernel/workers/collections/swarm-list.js';
+export { SwarmMap } from './kernel/workers/collections/swarm-map.js';
 export { SwarmContext } from './kernel/workers/api/swarm-context.js';
 export { WorkerContext } from './kernel/workers/api/worker-context.js';
 export type {

@@ -212,6 +212,8 @@ export interface NameView extends NameHit {
     readonly bytes: number | null;
     readonly keptIn: TypeView['keptIn'];
     readonly savedAt: number | null;
+    /** The number of entries in each `SwarmMap` and `SwarmList`. Absent unless the worker is running and has any. */
+    readonly collections?: ReadonlyArray<{ readonly field: string; readonly entries: number }> | undefined;
     /** The state fields. Absent unless the `showState` option is on. */
     readonly content?: StateContent | undefined;
   };

@@ -301,6 +301,7 @@ export class LiveSwarmView implements SwarmView {
         bytes: report?.stateBytes ?? null,
         keptIn: pinned ? 'nowhere' : (picture.types.find((one) => one.type === type)?.keptIn ?? 'nowhere'),
         savedAt: report?.savedAt ?? null,
+        ...(report?.collections?.length ? { collections: report.collections } : {}),
         ...(content && { content }),
       },
       fence: fence ?? null,

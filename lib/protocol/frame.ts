@@ -710,6 +710,8 @@ export interface StatesSavedFrame {
   readonly id: number;
   /** The names of the workers whose replicas were rejected. */
   readonly refused: readonly string[];
+  /** The names of the workers whose deltas didn't match their replicas. The sender needs their full states. */
+  readonly mismatched: readonly string[];
 }
 /**
  * Requests state replicas for workers that the sender is about to restart. Sent to all members, which reply

@@ -103,6 +103,8 @@ export const SINCE = {
   'Store.entries': 7,
   /** The node can write the roster in the store. */
   Roster: 7,
+  /** Full states and deltas in place of state bytes, and `StatesSaved.mismatched`. See `sent-state.ts`. */
+  'State.entries': 7,
 } as const;
 
 /** A frame, field, or value of the protocol. */
@@ -116,6 +118,11 @@ export function protocolHas(protocol: number, feature: ProtocolFeature): boolean
 /** True if nodes with this protocol version accept state fields in a move. See `moved-state.ts`. */
 export function takesFields(protocol = 0): boolean {
   return protocolHas(protocol, 'MovedState.fields');
+}
+
+/** True if nodes with this protocol version accept a state's entries. Others need its plain form. */
+export function takesEntries(protocol = 0): boolean {
+  return protocolHas(protocol, 'State.entries');
 }
 
 /** True if nodes with this protocol version replicate the state of quorum types. */

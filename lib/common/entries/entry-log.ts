@@ -41,6 +41,11 @@ export class EntryLog implements SavedEntries {
   private compactedTo = 0;
   private isCompacting = false;
 
+  /** Returns the length from which a log with this many bytes of live records is compacted. */
+  static limitFor(liveBytes: number): number {
+    return Math.ceil(liveBytes * MAX_GROWTH) + SLACK_BYTES;
+  }
+
   get records(): Uint8Array {
     return this.buffer.subarray(0, this.length);
   }
@@ -75,7 +80,7 @@ export class EntryLog implements SavedEntries {
 
   /** True if the log should be compacted, given the size of its live records. */
   isWasteful(liveBytes: number): boolean {
-    return !this.isCompacting && this.length > liveBytes * MAX_GROWTH + SLACK_BYTES;
+    return !this.isCompacting && this.length > EntryLog.limitFor(liveBytes);
   }
 
   /** Drops the replaced and deleted records before a position, in time slices. The log can be used meanwhile. */

@@ -16,7 +16,7 @@ export interface Entry<Bytes extends StateBytes = Uint8Array> {
   readonly field: string;
   /** The encoded key, or `undefined` in a list. */
   readonly key: Bytes | undefined;
-  /** The encoded value. It's never empty. */
+  /** The encoded value. */
   readonly value: Bytes;
 }
 

@@ -108,6 +108,8 @@ export function whyUnserializable(value: object): string | undefined {
   if (tag === 'Object') return undefined;
   if (tag === 'AsyncGenerator')
     return 'an async generator cannot be serialized: read its items with stream()';
+  if (tag === 'SwarmMap' || tag === 'SwarmList')
+    return `a ${tag} can only be the initial value of a @SwarmState() field: copy its entries with ${tag === 'SwarmMap' ? 'new Map(map)' : 'slice()'}`;
   if (types.isBoxedPrimitive(value)) return `a ${tag} object cannot be serialized: use the primitive value`;
   // User classes can set any `toStringTag`, so reject only objects without fields. Built-in objects have
   // none, because they keep their data in internal slots.

@@ -17,7 +17,7 @@ import type { StartOrigin, StoreSaver } from './store-saver.js';
 import type { FoundReplica } from './found-replicas.js';
 import type { HostedReplicas } from './hosted-replicas.js';
 
-/** The state size that triggers a warning, because every change sends the entire state. */
+/** The state size that triggers a warning, because every change sends all plain fields. */
 const LARGE_STATE_BYTES = 1024 * 1024;
 
 type WorkerRow = Pick<RowContent, 'name' | 'type' | 'registration' | 'replicaNodes'>;
@@ -140,7 +140,7 @@ export class DurabilityRouter {
     const target = this.parts.isStored(type) ? 'the store' : 'its replicas';
     this.parts.typeLogger.warn(
       type,
-      `The state of ${type} "${name}" is ${size} MiB, and every change sends all of it to ${target}. Keep less state in one worker, or use durability: 'moves'`,
+      `The state of ${type} "${name}" is ${size} MiB${state.entries ? ' without its collections' : ''}, and every change sends all of it to ${target}. Keep what grows in a SwarmMap or SwarmList, which save only the entries that changed`,
     );
   }
 

@@ -12,6 +12,9 @@ import { FrameKind, type SavedState, type SaveStatesFrame } from '../../protocol
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { RepeatedScan } from '../../common/runtime/repeated-scan.js';
 import type { Row } from '../tracker/row.js';
+import { hasEntries, splitEntries, toPlainForm } from '../../common/entries/index.js';
+import type { PayloadCodec } from '../../common/payload/payload.interface.js';
+import { LoggedReplica } from './logged-replica.js';
 
 /** A replica of one activation's state. */
 export interface Replica {
@@ -20,7 +23,8 @@ export interface Replica {
   readonly registration: string;
   readonly fence: number;
   readonly revision: number;
-  readonly state: StateBytes;
+  /** Read it with `HostedReplicas.stateOf`. */
+  readonly state: StateBytes | LoggedReplica;
   /**
    * The position in the sending node's registry log at which the worker's row is known to list this node as a
    * replica node.
@@ -36,9 +40,13 @@ export interface Replica {
   next: Replica | undefined;
 }
 
+/** The list in `StatesSaved` that names a replica that wasn't stored. */
+type Rejection = 'refused' | 'mismatched';
+
 export interface HostedReplicasParts {
   readonly self: NodeId;
   readonly runtime: Runtime;
+  readonly codec: PayloadCodec;
   readonly members: Pick<Members, 'self' | 'get'>;
   readonly index: RegistryIndex;
   readonly peerRows: PeerRows;
@@ -84,22 +92,30 @@ export class HostedReplicas {
   }
 
   onSaveStates(from: NodeId, { id, seq, states }: SaveStatesFrame): void {
-    const refused = states.filter((state) => !this.save(from, seq, state)).map(([name]) => name);
-    this.parts.sender.send(from, [{ kind: FrameKind.StatesSaved, id, refused }].values());
+    const rejected = { refused: [] as string[], mismatched: [] as string[] };
+    for (const state of states) {
+      const rejection = this.save(from, seq, state);
+      if (rejection) rejected[rejection].push(state[0]);
+    }
+    const { refused, mismatched } = rejected;
+    this.parts.sender.send(from, [{ kind: FrameKind.StatesSaved, id, refused, mismatched }].values());
   }
 
-  /** Stores a replica for another node. Returns false if there's no room for it. */
-  private save(
-    owner: NodeId,
-    seq: number,
-    [name, registration, fence, revision, state]: SavedState,
-  ): boolean {
+  /** Stores a replica for another node, unless there's no room for it, or it's a delta to another state. */
+  private save(owner: NodeId, seq: number, saved: SavedState): Rejection | undefined {
+    let [name, registration] = saved;
+    const [, , fence, revision, state] = saved;
     const newest = this.byName.get(name);
     const former =
       newest?.owner === owner ? newest : this.replicasOf(name).find((replica) => replica.owner === owner);
-    const growth = state.length - (former?.state.length ?? 0);
-    if (growth > 0 && this.totalBytes + growth > this.parts.maxBytes) return false;
-    const bytes = typeof state === 'string' ? state : toStateBytes(state);
+    let bytes: Replica['state'];
+    if (hasEntries(state)) {
+      const applied = this.applyEntries(saved, former);
+      if (typeof applied === 'string') return applied;
+      bytes = applied;
+    } else if (!this.hasRoom(state, former)) return 'refused';
+    else bytes = typeof state === 'string' ? state : toStateBytes(state);
+    const growth = bytes.length - (former?.state.length ?? 0);
     const row = this.parts.index.get(name);
     // Reuse the row's strings instead of retaining the frame's duplicates.
     if (row?.registration === registration) ({ name, registration } = row);
@@ -125,7 +141,48 @@ export class HostedReplicas {
     } else this.keep(name, replica);
     // The owner's log may be ahead of this frame, and may already list a different replica node.
     if (row?.replicaNodes.includes(this.parts.self) !== true) this.rowChanged(name);
-    return true;
+    return undefined;
+  }
+
+  private hasRoom({ length }: Replica['state'], former: Replica | undefined): boolean {
+    const growth = length - (former?.state.length ?? 0);
+    return growth <= 0 || this.totalBytes + growth <= this.parts.maxBytes;
+  }
+
+  private applyEntries(saved: SavedState, former: Replica | undefined): LoggedReplica | Rejection {
+    try {
+      const sent = splitEntries(saved[4]);
+      const base =
+        sent.baseRevision === undefined ? undefined : this.baseOf(saved, sent.baseRevision, former);
+      if (sent.baseRevision !== undefined && !base) return 'mismatched';
+      const replica = new LoggedReplica(sent, base);
+      if (!this.hasRoom(replica, former)) return 'refused';
+      replica.append(sent.records, this.parts.runtime);
+      return replica;
+    } catch {
+      // The state is corrupt. The host logs the rejection, and uses another node.
+      return 'refused';
+    }
+  }
+
+  /** Returns the state that a delta applies to. Replaying the records that it already has is harmless. */
+  private baseOf(
+    [, registration, fence, revision]: SavedState,
+    baseRevision: number,
+    former: Replica | undefined,
+  ): LoggedReplica | undefined {
+    if (former?.registration !== registration || former.fence !== fence) return undefined;
+    const isCovered = former.revision >= baseRevision && former.revision <= revision;
+    return isCovered && former.state instanceof LoggedReplica ? former.state : undefined;
+  }
+
+  /** Returns a replica's state for another node, or for this one. */
+  stateOf({ state }: Replica, takesEntries = true): StateBytes {
+    const { codec, members } = this.parts;
+    if (!(state instanceof LoggedReplica)) return takesEntries ? state : toPlainForm(codec, state);
+    return takesEntries
+      ? state.fullState(members.self.info.maxPayloadBytes ?? Infinity)
+      : state.plainForm(codec);
   }
 
   /** Keeps a stopped local worker's state for its next activation. */

@@ -17,7 +17,7 @@ import {
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
 import type { Transport } from '../../protocol/transport.interface.js';
-import { takesFields } from '../../protocol/versions.js';
+import { takesEntries, takesFields } from '../../protocol/versions.js';
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { withProperties } from '../../common/collections/with-properties.js';
@@ -198,13 +198,14 @@ export class ReplicaRecovery {
   }
 
   onFindStates(from: NodeId, { workers }: FindStatesFrame): void {
+    const isCurrent = takesEntries(this.parts.transport.protocolOf(from));
     for (const [name, registration] of workers) {
       const replica = this.replicas.find(name, registration);
       if (replica) replica.seenBy = from;
       this.replies.add(
         from,
         replica
-          ? [name, registration, replica.fence, replica.revision, replica.state]
+          ? [name, registration, replica.fence, replica.revision, this.replicas.stateOf(replica, isCurrent)]
           : [name, registration, 0, 0, ''],
       );
     }
@@ -256,7 +257,7 @@ export class ReplicaRecovery {
     const own = this.replicas.find(name, registration);
     if (own) {
       own.seenBy = self;
-      found.add(own);
+      found.add({ fence: own.fence, revision: own.revision, state: this.replicas.stateOf(own) });
       if (!this.isDoubtful(name, registration)) found.witnesses.push(self);
     }
     return new Promise((resolve) => {

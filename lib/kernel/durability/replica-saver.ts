@@ -17,7 +17,7 @@ import {
   type StatesSavedFrame,
 } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { takesFields } from '../../protocol/versions.js';
+import { takesEntries, takesFields } from '../../protocol/versions.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { LogPublisher } from '../tracker/log-publisher.js';
@@ -31,6 +31,7 @@ import type { HostedReplicas } from './hosted-replicas.js';
 import { InSyncList } from './in-sync-list.js';
 import type { QuorumReplicas } from './quorum-replicas.js';
 import { runSliced } from '../../common/runtime/slices.js';
+import type { StateBytes } from '../../common/payload/state-bytes.js';
 
 /** Target size of a frame of replicated states. The limit keeps one frame from delaying others. */
 const BYTES_PER_FRAME = 56 * 1024;
@@ -44,6 +45,8 @@ interface ReplicaNode {
   readonly incarnation: number;
   /** The latest revision that the node has confirmed. */
   confirmed: number;
+  /** That revision's position in the entry log, from which the next delta starts. Unset if it needs a full state. */
+  position?: number | undefined;
   /** True while a revision is waiting to be sent or confirmed. Only one is in flight at a time. */
   isSaving: boolean;
   /** True if the node had no room for the last revision sent to it. */
@@ -85,8 +88,10 @@ interface Backup {
 /** The states in a frame that hasn't been confirmed yet. */
 interface SentStates {
   readonly node: NodeId;
-  readonly states: ReadonlyArray<readonly [replicaNode: ReplicaNode, revision: number]>;
+  readonly states: readonly SentState[];
 }
+
+type SentState = readonly [replicaNode: ReplicaNode, revision: number, position: number | undefined];
 
 export interface ReplicaSaverParts {
   readonly self: NodeId;
@@ -264,16 +269,18 @@ export class ReplicaSaver {
     }
   }
 
-  onStatesSaved(from: NodeId, { id, refused }: StatesSavedFrame): void {
+  onStatesSaved(from: NodeId, { id, refused, mismatched }: StatesSavedFrame): void {
     const sent = this.sent.get(id);
     if (sent?.node !== from) return;
     this.sent.delete(id);
-    for (const [replicaNode, revision] of sent.states) {
+    for (const [replicaNode, revision, position] of sent.states) {
       const { backup } = replicaNode;
       this.saveEnded(replicaNode, 'replied');
       replicaNode.isRefused = refused.includes(backup.name);
       if (replicaNode.isRefused) continue;
-      replicaNode.confirmed = revision;
+      const isSaved = !mismatched.includes(backup.name);
+      if (isSaved) replicaNode.confirmed = revision;
+      if (backup.state.entries) replicaNode.position = isSaved ? position : undefined;
       if (!this.isCurrent(replicaNode)) continue;
       this.update(backup);
       this.save(backup);
@@ -348,7 +355,7 @@ export class ReplicaSaver {
     const isSent = backup.replicaNodes.some(
       (replicaNode) => replicaNode.node === node && replicaNode.isSaving,
     );
-    return isSent ? backup.state.bytes.length : undefined;
+    return isSent ? backup.state.byteLength : undefined;
   }
 
   private chooseReplicaNodes(backup: Backup, chosen = this.choose(backup)): void {
@@ -440,19 +447,22 @@ export class ReplicaSaver {
   private *frames(node: NodeId, waiting: Set<ReplicaNode>): IterableIterator<SaveStatesFrame> {
     while (this.waiting.get(node) === waiting) {
       const states: SavedState[] = [];
-      const sent: Array<readonly [ReplicaNode, number]> = [];
+      const sent: SentState[] = [];
+      const receiver = { takesEntries: takesEntries(this.parts.transport.protocolOf(node)) };
       let bytes = 0;
       for (const replicaNode of waiting) {
         const { name, registration, fence, state } = replicaNode.backup;
-        if (states.length > 0 && bytes + state.bytes.length > BYTES_PER_FRAME) break;
+        const delta = receiver.takesEntries ? deltaFor(replicaNode) : undefined;
+        if (states.length > 0 && bytes + (delta?.length ?? state.byteLength) > BYTES_PER_FRAME) break;
         waiting.delete(replicaNode);
         if (!this.isCurrent(replicaNode) || this.isHeld(replicaNode.backup)) {
           this.saveEnded(replicaNode, 'dropped');
           continue;
         }
-        states.push([name, registration, fence, state.revision, state.replicaBytes()]);
-        sent.push([replicaNode, state.revision]);
-        bytes += state.bytes.length + name.length + registration.length;
+        const replica = delta ?? state.replicaBytes(false, receiver);
+        states.push([name, registration, fence, state.revision, replica]);
+        sent.push([replicaNode, state.revision, receiver.takesEntries ? state.entries?.position : undefined]);
+        bytes += replica.length + name.length + registration.length;
       }
       if (waiting.size === 0) this.waiting.delete(node);
       if (states.length === 0) continue;
@@ -537,6 +547,10 @@ export class ReplicaSaver {
     backup.isLacking = isLacking;
     backup.isCopying = isCopying;
   }
+}
+
+function deltaFor({ backup, confirmed, position }: ReplicaNode): StateBytes | undefined {
+  return position === undefined ? undefined : backup.state.deltaBytes(confirmed, position);
 }
 
 /**

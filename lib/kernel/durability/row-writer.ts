@@ -3,9 +3,9 @@
 // A save sends only what the row lacks, so it depends on knowing what the row has. Under one claim, a revision identifies a row's
 // content, because the row changes its format only together with its revision. A partial save names the revision that it builds on, and
 // the store refuses it if the row has another one.
-import { EntryLog, extraTimeMs, type SavedEntries } from '../../common/entries/index.js';
+import { EntryLog, extraTimeMs } from '../../common/entries/index.js';
 import { WorkerStartError } from '../../common/errors/index.js';
-import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
+import { bytesOf } from '../../common/payload/state-bytes.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { runInSlices } from '../../common/runtime/steps.js';
 import {
@@ -21,8 +21,8 @@ import {
   type SaveResult,
   type StoredWorker,
 } from '../../stores/index.js';
-import type { SavedStateSource as PlainSource } from '../workers/state/durable-state.js';
-import type { ActivationSpec } from '../workers/worker-host.interface.js';
+import type { SavedStateSource } from '../workers/state/durable-state.js';
+import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
 import type { StoreConnection } from './store-connection.js';
 
 const FIRST_PAGE_ENTRIES = 500;
@@ -55,16 +55,11 @@ export interface WriteOutcome {
 export interface RowWriterParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
-  readonly host: object & { extendStart?(name: string, ms: number): void };
+  readonly host: Pick<WorkerHost, 'extendStart'>;
   /** True if a node that can't read entries hosts workers, and may therefore have to start any of them from its row. */
   hasOlderHosts(): boolean;
 }
 
-type SavedStateSource = PlainSource & {
-  readonly entries?: SavedEntries | undefined;
-  readonly foundPosition?: number | undefined;
-  plainBytes?(): StateBytes;
-};
 type Target = Pick<SaveRequest, 'name' | 'fence' | 'node' | 'groups'>;
 type Granted = Extract<ClaimResult, { readonly isDone: true }>;
 
@@ -107,7 +102,7 @@ export class RowWriter {
       await runInSlices(runtime, addEntries(log, page.entries));
       spec.assertWanted?.();
       const [count, bytes] = [page.entries.length, log.length - length];
-      host.extendStart?.(name, extraTimeMs(count, bytes));
+      host.extendStart(name, extraTimeMs(count, bytes));
       if (count > 0) limit = Math.min(Math.ceil((count * PAGE_BYTES) / bytes), MAX_PAGE_ENTRIES);
       ({ cursor } = page);
     } while (cursor !== undefined);
@@ -130,7 +125,7 @@ export class RowWriter {
       : (hasEntries || this.canStoreEntries) && !this.parts.hasOlderHosts();
     const log = usesEntries ? state.entries : undefined;
     const position = log?.position;
-    const bytes = bytesOf(state.entries && !log ? state.plainBytes!() : state.bytes);
+    const bytes = bytesOf(state.entries && !log ? state.plainBytes() : state.bytes);
     let entries = hasEntries ? NO_ENTRIES : undefined;
     if (log) {
       const from = known.position === 'found' ? state.foundPosition : known.position;

@@ -17,7 +17,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
 import { joinState, splitState, type MovedState } from '../../protocol/moved-state.js';
 import { payloadSizeError } from '../../protocol/payload-limit.js';
-import { protocolHas, takesFields } from '../../protocol/versions.js';
+import { protocolHas, takesEntries, takesFields } from '../../protocol/versions.js';
 import { FrameBatches } from '../tracker/frame-batches.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { OutgoingMoves } from './outgoing-moves.js';
@@ -25,6 +25,8 @@ import { isDifferentClass } from './class-identity.js';
 import type { PackedFields } from '../workers/worker-host.interface.js';
 import { RivalStates } from './rival-states.js';
 import { Rivals } from './rivals.js';
+import { toPlainForm } from '../../common/entries/index.js';
+import { bytesOf } from '../../common/payload/state-bytes.js';
 
 /** The delay before a rejected offer is retried, with ±50% jitter. */
 const RETRY_MS = 50;
@@ -307,7 +309,9 @@ export class Conflicts {
     const protocol = this.parts.membership.members.get(node)?.protocol ?? 0;
     // An older release skips its `conflict` hook if the result of `begin` comes with fields.
     if (state && !protocolHas(protocol, 'StateOffer.lineage')) return state;
-    return fields && !takesFields(protocol) ? null : joinState(packed);
+    if (!fields || takesEntries(protocol)) return joinState(packed);
+    if (!takesFields(protocol)) return null;
+    return joinState({ ...packed, fields: bytesOf(toPlainForm(this.parts.codec, fields)) });
   }
 
   /**

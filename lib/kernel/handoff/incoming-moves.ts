@@ -4,7 +4,7 @@
 // move is identified by its fencing token, so duplicate and late frames are harmless.
 import { messageOf } from '../../common/errors/thrown.js';
 import { isSameList } from '../../common/collections/same-list.js';
-import { Deadlines, DeadlineTask } from '../../common/runtime/deadlines.js';
+import { Deadlines } from '../../common/runtime/deadlines.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { type Row, RowStatus, UntrackReason } from '../tracker/row.js';
 import {
@@ -28,6 +28,7 @@ import {
   type IncomingMovePhase,
 } from './incoming-move-phase.js';
 import { protocolHas } from '../../protocol/versions.js';
+import { setStartTimeout } from '../registration/start-timeout.js';
 
 /** How long to wait before asking the source for its decision, and between repeated requests. */
 const DECISION_TIMEOUT_MS = 1_000;
@@ -245,18 +246,16 @@ export class IncomingMoves {
   }
 
   private awaitStart(starting: Promise<void>, move: IncomingMove, deadline: number): void {
-    const timeout = new DeadlineTask(() => {
-      this.startFailed(move, `starting it on the target timed out after ${deadline - move.startedAt} ms`);
-    });
-    this.deadlines.set(timeout, deadline, this.parts.runtime.now());
+    const ended = setStartTimeout(this.parts, this.deadlines, move.row.name, deadline, (at) =>
+      this.startFailed(move, `starting it on the target timed out after ${at - move.startedAt} ms`),
+    );
     starting.then(
       () => {
-        this.deadlines.clear(timeout);
         move.startMs = Math.round(this.parts.runtime.now() - move.startedAt);
-        this.workerReady(move, deadline);
+        this.workerReady(move, ended());
       },
       (error: unknown) => {
-        this.deadlines.clear(timeout);
+        ended();
         this.startFailed(move, messageOf(error));
       },
     );

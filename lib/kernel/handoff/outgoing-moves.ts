@@ -21,7 +21,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
 import { joinState } from '../../protocol/moved-state.js';
 import { payloadSizeError } from '../../protocol/payload-limit.js';
-import { takesFields } from '../../protocol/versions.js';
+import { takesEntries, takesFields } from '../../protocol/versions.js';
 import { type RequestParts, sendRequest } from '../registration/requests.js';
 import type { PackedDecision, PackedFields } from '../workers/worker-host.interface.js';
 import { FrameBatches } from '../tracker/frame-batches.js';
@@ -95,6 +95,8 @@ interface Move {
   /** True while group changes are being sent to the target. */
   isSendingGroups: boolean;
   startMs: number;
+  /** See `SavedStateSource.extraTimeMs`. */
+  extraTimeMs: number;
   /** Aborts the move if the target doesn't reply in time. */
   timeout: DeadlineTask | undefined;
   /** Called once with the outcome, after the rows have been updated. */
@@ -204,6 +206,7 @@ export class OutgoingMoves {
       groups: row.groups,
       isSendingGroups: false,
       startMs: 0,
+      extraTimeMs: 0,
       timeout: undefined,
       onSettled,
     };
@@ -342,10 +345,17 @@ export class OutgoingMoves {
   private sendState(move: Move, state: Uint8Array | undefined, withoutFields?: MoveOutcome): void {
     const { host, membership, maxPayloadBytesFor, logger } = this.parts;
     const { to, row, rules } = move;
-    this.parts.durability.prepareMove(row.name, membership.members.get(to)?.protocol ?? 0);
+    const protocol = membership.members.get(to)?.protocol;
+    if (protocol !== undefined && !takesFields(protocol) && host.hasCollections(row.type))
+      return this.abort(move, {
+        kind: 'unmovable',
+        reason: `${to} runs release 0.1, which would drop its collections`,
+      });
+    this.parts.durability.prepareMove(row.name, protocol ?? 0);
     let fields: PackedFields | undefined;
     try {
-      if (takesFields(membership.members.get(to)?.protocol)) fields = host.packFields(row.name);
+      const receiver = { takesEntries: takesEntries(protocol), maxBytes: maxPayloadBytesFor(to) };
+      if (takesFields(protocol)) fields = host.packFields(row.name, false, receiver);
     } catch (error) {
       return this.abort(move, failureOf(error));
     }
@@ -356,6 +366,7 @@ export class OutgoingMoves {
       logger.warn(
         `${row.type} "${row.name}" is moving with only its @SwarmState fields: ${withoutFields.reason}`,
       );
+    move.extraTimeMs = fields?.extraTimeMs ?? 0;
     const packed = joinState({ state, ...fields });
     if (packed === null) return this.prepare(move, null);
     const tooLarge = payloadSizeError(
@@ -396,7 +407,7 @@ export class OutgoingMoves {
     const arriving = { ...rowContentOf(row), replicaNodes, fence: move.fence, status: RowStatus.prepared };
     this.moveBatches.add(to, [arriving, state]);
     // Half of this time is for starting the worker on the target, and half is for the transfer.
-    const timeoutMs = 2 * handoff.timeoutMs;
+    const timeoutMs = 2 * (handoff.timeoutMs + move.extraTimeMs);
     move.timeout = new DeadlineTask(() =>
       this.abort(move, { kind: 'refused', reason: `${to} didn't reply within ${timeoutMs} ms` }),
     );

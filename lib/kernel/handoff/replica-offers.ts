@@ -75,8 +75,14 @@ export class ReplicaOffers {
     if (to !== self && !protocolHas(protocol ?? 0, 'ReplicaOffer')) return false;
     if (this.offers.has(name)) return true;
     this.offers.set(name, { to, replica, isSent: true });
-    const { registration, fence, revision, state } = replica;
-    const offered: SavedState = [name, registration, fence, revision, state];
+    const { registration, fence, revision } = replica;
+    const offered: SavedState = [
+      name,
+      registration,
+      fence,
+      revision,
+      this.parts.hostedReplicas.stateOf(replica),
+    ];
     if (to === self) void this.take(offered).then((isTaken) => this.settle(self, name, fence, isTaken));
     else this.offerBatches.add(to, offered);
     return true;

@@ -36,7 +36,7 @@ export class KernelMonitor {
 
   /** Returns the state fields of a worker on this node as text for people to read. */
   workerState(name: string): StateText {
-    return stateTextOf(() => this.node().host.peekFields(name));
+    return stateTextOf((maxBytes) => this.node().host.peekFields(name, maxBytes));
   }
 
   /** Returns the average size of the saved state for each worker type, estimated from a sample of local workers. */

@@ -4,6 +4,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS } from '../../stores/index.js';
 import { decodeStored } from '../../stores/readable-payload.js';
+import { COLLECTIONS, KEYS, RECORDS, summaryOf } from '../../common/entries/index.js';
 
 /** The size of the largest state that is formatted. An open page asks every second, and decoding blocks the node. */
 const MAX_STATE_BYTES = 256 * 1024;
@@ -14,12 +15,14 @@ const FORMAT = { depth: 12, maxArrayLength: 100, maxStringLength: 2_000, breakLe
 export type StateText = { readonly text: string | null } | { readonly fault: string };
 
 /** Formats the state that `read` returns. Long collections, strings, and results are truncated. */
-export function stateTextOf(read: () => StateBytes | undefined): StateText {
+export function stateTextOf(read: (maxBytes: number) => StateBytes | undefined): StateText {
   try {
-    const bytes = read();
+    const bytes = read(MAX_STATE_BYTES);
     if (bytes === undefined) return { text: null };
     if (bytes.length > MAX_STATE_BYTES) return { fault: `it is larger than ${MAX_STATE_BYTES / 1024} KiB` };
-    const { [REMINDERS]: _, ...fields } = asStateObject(decodeStored(bytesOf(bytes)));
+    const state = asStateObject(decodeStored(bytesOf(bytes)));
+    const fields = { ...state, ...placeholdersOf(state) };
+    for (const key of [REMINDERS, RECORDS, KEYS, COLLECTIONS]) Reflect.deleteProperty(fields, key);
     if (Object.keys(fields).length === 0) return { text: null };
     const text = inspect(fields, FORMAT);
     return {
@@ -28,4 +31,13 @@ export function stateTextOf(read: () => StateBytes | undefined): StateText {
   } catch (error) {
     return { fault: messageOf(error) };
   }
+}
+
+/** Stands in for the collections of a head, whose entries are too large to show or weren't loaded. */
+function placeholdersOf(head: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  const collections = Object.entries(summaryOf(head)?.fields ?? {}).map(([name, { kind, size }]) => {
+    const text = `${kind === 'map' ? 'SwarmMap' : 'SwarmList'}(${size})`;
+    return [name, { [inspect.custom]: () => text }] as const;
+  });
+  return Object.fromEntries(collections);
 }

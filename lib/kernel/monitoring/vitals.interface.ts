@@ -82,6 +82,8 @@ export interface WorkerVitals {
   readonly waitingMessages: number;
   /** The size of the serialized state, or `null` if it's neither replicated nor persisted. */
   readonly stateBytes: number | null;
+  /** The number of entries in each collection. Absent in reports from older releases. */
+  readonly collections?: ReadonlyArray<{ readonly field: string; readonly entries: number }>;
   /** When the state was last saved, in milliseconds since the Unix epoch. */
   readonly savedAt: number | null;
   /** The next few reminders, earliest first. */

@@ -47,7 +47,8 @@ export function workerVitalsOf({ host, runtime }: MonitoredNode, name: string): 
   const reminders = listOf(name, host.remindersOf(name));
   return {
     waitingMessages: host.waitingFor(name),
-    stateBytes: state ? state.bytes.length : null,
+    stateBytes: state ? state.byteLength : null,
+    collections: host.collectionsOf(name),
     savedAt:
       lastSavedAt === undefined ? null : Math.floor(runtime.wallClock() - (runtime.now() - lastSavedAt)),
     reminders: earliest(reminders),
@@ -68,7 +69,7 @@ export function stateSizesOf({ rows, host }: MonitoredNode): ReadonlyMap<string,
     if (!state) continue;
     const sum = sums.get(type) ?? { count: 0, bytes: 0 };
     sum.count++;
-    sum.bytes += state.bytes.length;
+    sum.bytes += state.byteLength;
     sums.set(type, sum);
   }
   return new Map(Array.from(sums, ([type, { count, bytes }]) => [type, Math.round(bytes / count)]));

@@ -9,7 +9,7 @@ import {
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { EndedAsleepError, type StartOrigin, StoredNameError } from '../durability/store-saver.js';
-import { Deadlines, DeadlineTask } from '../../common/runtime/deadlines.js';
+import { Deadlines } from '../../common/runtime/deadlines.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { blockedError } from '../tracker/blocked-worker.js';
@@ -22,6 +22,7 @@ import type { NameCoordinator } from './name-coordinator.js';
 import type { RowAcks } from './row-acks.js';
 import { type RequestParts, sendRequest } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
+import { setStartTimeout } from './start-timeout.js';
 
 /**
  * The delay before a name is claimed again, with ±50% jitter. It applies if the coordinator was unreachable
@@ -380,8 +381,10 @@ export class WorkerStarts {
     const starting = durability.start(activation, row, spec);
     if (!starting && !needsAcks) return this.workerStarted(row, spec.isRestart, ringVersion);
     const ready = async (): Promise<void> => {
-      if (starting) await this.withinDeadline(starting, row, spec.isRestart, deadline, timeoutMs);
-      if (needsAcks) await this.awaitAcknowledgements(row, spec.isRestart, deadline);
+      const until = starting
+        ? await this.withinDeadline(starting, row, spec.isRestart, deadline, timeoutMs)
+        : deadline;
+      if (needsAcks) await this.awaitAcknowledgements(row, spec.isRestart, until);
     };
     return ready().then(
       () => this.workerStarted(row, spec.isRestart, ringVersion),
@@ -458,33 +461,31 @@ export class WorkerStarts {
     return row;
   }
 
-  /** Enforces the deadline on a start, and stops the worker if it times out. */
+  /** Enforces the deadline on a start, and stops the worker if it times out. Resolves to the extended deadline. */
   private withinDeadline(
     starting: Promise<void>,
     row: Row,
     isRestart: boolean,
     deadline: number,
     timeoutMs: number,
-  ): Promise<void> {
+  ): Promise<number> {
     const { rows, host, runtime } = this.parts;
     const { name } = row;
-    const now = runtime.now();
+    // No caller is waiting for a restart, so it gets the full timeout.
+    const due = isRestart ? runtime.now() + timeoutMs : deadline;
     return new Promise((resolve, reject) => {
-      const timeout = new DeadlineTask(() => {
+      const ended = setStartTimeout(this.parts, this.deadlines, name, due, (at) => {
         const why = this.parts.durability.storeFailureOf(name);
         // If the row is gone, the worker was already stopped, and the name may belong to another one by now.
         if (rows.has(row)) host.stop(name, 'stopped');
-        reject(new OperationTimeoutError(`starting "${name}"`, timeoutMs, why));
+        reject(new OperationTimeoutError(`starting "${name}"`, timeoutMs + Math.round(at - due), why));
       });
-      // No caller is waiting for a restart, so it gets the full timeout.
-      this.deadlines.set(timeout, isRestart ? now + timeoutMs : deadline, now);
       starting.then(
         () => {
-          this.deadlines.clear(timeout);
-          resolve();
+          resolve(deadline + ended() - due);
         },
         (error: unknown) => {
-          this.deadlines.clear(timeout);
+          ended();
           reject(this.workerError(row, error));
         },
       );

@@ -5,7 +5,7 @@ import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
 import { type CallScope, scopeStorage } from './handlers/call-scope.js';
 import { Checkpoint, logRollback, type RevertibleState } from './fields/checkpoint.js';
-import { DurableState, type DurableStateOwner } from './state/durable-state.js';
+import { DurableState, type DurableStateOwner, type StateReceiver } from './state/durable-state.js';
 import { copyOfReply, EndedMessage, unsavedOutcome } from './fields/ended-message.js';
 import { FieldSerializer, type Snapshot } from './fields/field-serializer.js';
 import type { Body, Message } from './mailbox/message.js';
@@ -22,6 +22,8 @@ import { type Lineage, OwnLineage, readLineage } from './state/lineage.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { TurnState } from './reminders/turn-state.interface.js';
 import { needsClaimCheck } from './handlers/hosted-type.js';
+import type { WorkerCollections } from './collections/worker-collections.js';
+import type { LoadedState } from './load-collections.js';
 
 /**
  * Maximum time that a `fail()` call in a reminder's handler waits for the handler to return and for the
@@ -58,11 +60,13 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     private readonly owner: OwningActivation,
     instance: object,
     spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'mayLackRecords'>,
+    loaded?: LoadedState,
   ) {
-    const { fields, revision = 0, isSaved = false, mayLackRecords = false } = spec;
+    const { revision = 0, isSaved = false, mayLackRecords = false } = spec;
+    const { fields } = loaded ?? spec;
     const { definition, parts, isDurable, isStored } = owner.hosted;
     const split = fields && splitRecords(parts.codec, fields);
-    this.serializer = new FieldSerializer(owner, instance);
+    this.serializer = new FieldSerializer(owner, instance, loaded?.collections);
     const reminders = split && this.serializer.setFields(bytesOf(split.fields));
     if (reminders) this.reminders.adopt(reminders);
     if (!isDurable) return;
@@ -73,11 +77,16 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
         split && readLineage(split.lineage, revision),
       );
     const { fields: found = this.encodeFields(), records } = split ?? {};
-    const bytes = records === undefined ? found : withRecords(found, records);
+    const bytes = withRecords(found, records, this.collections?.keys.count);
     this.durable = new DurableState(this, bytes, revision, isSaved || revision === 0, found);
-    if (records !== undefined || definition.retryCalls) this.keepRecords();
-    if (records !== undefined) this.records?.restore(records);
+    const hasRecords = records !== undefined || loaded?.keys !== undefined;
+    if (hasRecords || definition.retryCalls) this.keepRecords();
+    if (hasRecords) this.records?.restore(records, loaded?.keys);
     else this.awaitsRecords = mayLackRecords && isStored && !this.durable.isSaved;
+  }
+
+  get collections(): WorkerCollections | undefined {
+    return this.serializer.collections;
   }
 
   get runsHandler(): boolean {
@@ -102,7 +111,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   }
 
   keepRecords(): void {
-    if (this.durable) this.records ??= new CallRecords(this.owner, this.durable);
+    if (this.durable) this.records ??= new CallRecords(this.owner, this.durable, this.collections);
   }
 
   adoptRecords(stored: Uint8Array | null): boolean {
@@ -143,6 +152,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   restoreFields(bytes: Uint8Array): void {
     this.records?.rollBack();
+    this.collections?.rollBack();
     const reminders = this.serializer.setFields(bytes);
     if (reminders || this.ownReminders) this.reminders.restore(reminders ?? []);
     if (this.outsideReminders)
@@ -178,16 +188,30 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
    * Serializes the state for a move or a name conflict. If the state is durable, the result excludes an
    * unfinished handler's changes.
    */
-  pack(isAcknowledgedOnly: boolean): PackedFields {
-    const { durable } = this;
-    if (!durable) return { fields: bytesOf(this.encodeFields()), revision: 0 };
+  pack(isAcknowledgedOnly: boolean, receiver: StateReceiver | undefined): PackedFields {
+    const { durable, collections } = this;
+    const extraTimeMs = collections?.extraTimeMs ?? 0;
+    if (!durable) return { fields: bytesOf(this.encodePlainForm()), revision: 0, extraTimeMs };
     if (!this.isMidHandler) durable.capture();
-    const bytes = durable.replicaBytes(isAcknowledgedOnly);
+    const bytes = durable.replicaBytes(isAcknowledgedOnly, receiver);
+    const stateBytes = durable.fields.length + (collections?.committedBytes ?? 0);
     return {
       fields: bytesOf(bytes),
       revision: durable.revision,
-      recordBytes: bytes.length - durable.fields.length,
+      recordBytes: Math.max(bytes.length - stateBytes, 0),
+      extraTimeMs,
     };
+  }
+
+  /** See `WorkerHost.peekFields`. */
+  peek(maxBytes: number): StateBytes {
+    const { durable, collections } = this;
+    if (!collections || collections.bytes > maxBytes) return durable?.fields ?? this.encodeFields();
+    return durable ? collections.plainForm(durable.fields) : this.encodePlainForm();
+  }
+
+  private encodePlainForm(): StateBytes {
+    return this.serializer.encodePlainForm(this.ownReminders?.kept);
   }
 
   /**
@@ -237,6 +261,8 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   handlerEnded(message: Message, thrown: SwarmError | undefined, returned: Body | undefined): void {
     const { durable, owner, records } = this;
     const replay = records?.takeReplay();
+    const modified = this.collections?.checkLoans();
+    if (modified && !durable) return this.failUnsaved(message, modified);
     const error = replay ? replay.error : thrown;
     const answer = replay ? replay.answer : returned;
     const isCall = message.kind === 'call';
@@ -256,7 +282,15 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     if (isCall) message.delayReason = "the worker handled it, but its state changes haven't been saved yet";
     else owner.reply(message, error, undefined);
     // A replay is final, so it must not share a capture that a later handler could make fail.
-    return durable.handlerEnded(ended, owner.hosted.hasUnserializableFields || replay !== undefined);
+    const isAlone = owner.hosted.hasUnserializableFields || replay !== undefined || modified !== undefined;
+    return durable.handlerEnded(ended, isAlone);
+  }
+
+  /** Fails a message whose changes can't be rolled back, because the state has no revisions. */
+  private failUnsaved(message: Message, error: SwarmError): void {
+    const { hosted, name } = this.owner;
+    hosted.parts.handlerFailed(hosted.definition.type, name, message.pattern, error);
+    this.owner.reply(message, message.kind === 'call' ? error : undefined, undefined);
   }
 
   /** Saves the state for `WorkerContext.save()`. */
@@ -361,6 +395,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   closeCheckpoint(): Checkpoint | undefined {
     const { checkpoint } = this;
     this.checkpoint = undefined;
+    this.collections?.closeCheckpoint();
     return checkpoint;
   }
 

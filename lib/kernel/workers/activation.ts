@@ -29,8 +29,12 @@ import { ActivationReaders } from './readers/activation-readers.js';
 import { Sleep } from './sleep.js';
 import type { DurableState } from './state/durable-state.js';
 import type { ActivationSpec } from './worker-host.interface.js';
+import { loadCollections, type LoadedState } from './load-collections.js';
+import { withProperties } from '../../common/collections/with-properties.js';
 
 const NO_CALLERS: readonly string[] = [];
+
+type StartedSpec = ActivationSpec & Partial<Pick<LoadedState, 'isConverted'>>;
 
 export class Activation implements ActivationInternals, MailboxOwner {
   readonly mailbox: Mailbox;
@@ -367,9 +371,19 @@ export class Activation implements ActivationInternals, MailboxOwner {
   }
 
   private startInstance(instance: object, spec: ActivationSpec): Promise<void> | void {
+    const loading = loadCollections(this, instance, spec);
+    if (!(loading instanceof Promise)) return this.startLoaded(instance, spec, loading);
+    return loading.then((loaded) => {
+      this.assertNotEnded();
+      return this.startLoaded(instance, spec, loaded);
+    });
+  }
+
+  private startLoaded(instance: object, given: ActivationSpec, loaded?: LoadedState): Promise<void> | void {
     const { definition, parts } = this.hosted;
+    const spec: StartedSpec = loaded?.isConverted ? withProperties(given, { isConverted: true }) : given;
     if (spec.fields || alwaysHasState(definition)) {
-      this.fields = new ActivationFields(this, instance, spec);
+      this.fields = new ActivationFields(this, instance, spec, loaded);
       if (!this.durable?.isSaved) this.fields.stateChanged();
     }
     if (!definition.start) return this.instanceStarted(instance, spec);
@@ -381,26 +395,29 @@ export class Activation implements ActivationInternals, MailboxOwner {
     return Promise.resolve(starting).then(() => this.instanceStarted(instance, spec));
   }
 
-  private instanceStarted(instance: object, { pinned, state, fields }: ActivationSpec): Promise<void> | void {
+  private instanceStarted(instance: object, spec: StartedSpec): Promise<void> | void {
+    const { pinned, state, fields } = spec;
     this.instance = instance;
     this.assertNotEnded();
-    if (pinned || !state) return this.open();
+    if (pinned || !state) return this.open(spec);
     // The source node's version of the class has both state fields and `begin`/`end` hooks, for compatibility
     // with nodes that don't accept fields. This version has no `end` hook, so the fields are enough.
-    if (fields && !this.hosted.definition.end) return this.open();
+    if (fields && !this.hosted.definition.end) return this.open(spec);
     const unpacking = new HandoffHooks(this).unpackState(instance, state);
-    if (!isThenable(unpacking)) return this.stateUnpacked();
-    return Promise.resolve(unpacking).then(() => this.stateUnpacked());
+    if (!isThenable(unpacking)) return this.stateUnpacked(spec);
+    return Promise.resolve(unpacking).then(() => this.stateUnpacked(spec));
   }
 
-  private stateUnpacked(): void {
+  private stateUnpacked(spec: StartedSpec): void {
     this.assertNotEnded();
-    this.open();
+    this.open(spec);
   }
 
-  private open(): void {
+  private open({ isConverted }: StartedSpec): void {
     const { definition, isStored } = this.hosted;
-    this.durable?.capture(undefined, true);
+    const { durable } = this;
+    durable?.capture(undefined, true);
+    if (isConverted && durable && durable.revision === durable.foundRevision) durable.renew();
     if (definition.feeds && this.instance) this.ensureReaders().topics.listen(this.instance);
     this.transition('started');
     if (isStored && definition.idleMs !== undefined) this.sleep = new Sleep(this, definition.idleMs);

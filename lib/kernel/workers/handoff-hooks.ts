@@ -11,6 +11,9 @@ import { type StateValues, unpackedFields } from './fields/state-field.js';
 import type { Lineage } from './state/lineage.js';
 import { StayHook } from './stay-hook.js';
 import type { PackedDecision, PackedFields } from './worker-host.interface.js';
+import type { StateReceiver } from './state/durable-state.js';
+import { headOf, toPlainForm } from '../../common/entries/index.js';
+import { bytesOf } from '../../common/payload/state-bytes.js';
 
 export class HandoffHooks {
   /** Set on the first move attempt, if the class has a `stay` hook. */
@@ -56,10 +59,10 @@ export class HandoffHooks {
   }
 
   /** See `WorkerHost.packFields`. */
-  packFields(isAcknowledgedOnly: boolean): PackedFields | undefined {
+  packFields(isAcknowledgedOnly: boolean, receiver: StateReceiver | undefined): PackedFields | undefined {
     if (!this.owner.hasStarted) throw this.owner.refusal();
     if (this.owner.hosted.isPinned) return undefined;
-    return this.owner.fields?.pack(isAcknowledgedOnly);
+    return this.owner.fields?.pack(isAcknowledgedOnly, receiver);
   }
 
   /** See `WorkerHost.mergeState`. */
@@ -68,7 +71,9 @@ export class HandoffHooks {
     const { definition, parts, isPinned } = this.owner.hosted;
     const { type, begin, conflict } = definition;
     if (!this.owner.hasStarted || !instance) throw this.owner.refusal();
-    const saved = (fields ? parts.codec.decode(fields) : {}) as StateValues;
+    // Only a hook needs the entries.
+    const bytes = fields && (conflict ? bytesOf(toPlainForm(parts.codec, fields)) : headOf(fields));
+    const saved = (bytes ? parts.codec.decode(bytes) : {}) as StateValues;
     const { [REMINDERS]: reminders, [RECORDS]: records } = saved;
     const mergeReminders = (): void => {
       if (reminders === undefined && !lineage) return;

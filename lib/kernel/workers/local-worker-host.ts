@@ -19,7 +19,7 @@ import type { ErrorListener } from './handlers/error-listener.js';
 import { FailureLog } from './handlers/failure-log.js';
 import { LeaseGate } from './leases/lease-gate.js';
 import { LeasedReplies } from './leases/leased-replies.js';
-import type { SavedStateSource } from './state/durable-state.js';
+import type { SavedStateSource, StateReceiver } from './state/durable-state.js';
 import type {
   ActivationParts,
   DispatchObserver,
@@ -43,6 +43,8 @@ import { NotHandledError } from './api/not-handled.error.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import type { MovedState } from '../../protocol/moved-state.js';
 import type { Lineage } from './state/lineage.js';
+import { LargeStarts } from './handlers/large-starts.js';
+import type { CollectionSize } from './collections/worker-collections.js';
 
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -114,6 +116,7 @@ export class LocalWorkerHost implements WorkerHost {
       onError,
       mailboxScheduler: new MailboxScheduler(runtime, newContext()),
       mailboxMemory: new MailboxMemory(),
+      largeStarts: new LargeStarts(runtime),
       evictionWarnings: new WarningThrottle(),
       rollbackWarnings: new WarningThrottle(),
       isStopping: () => this.isStopping,
@@ -178,6 +181,14 @@ export class LocalWorkerHost implements WorkerHost {
     }
   }
 
+  extendStart(name: string, ms: number): void {
+    this.shared?.largeStarts.extend(name, ms);
+  }
+
+  takeStartExtension(name: string): number {
+    return this.shared?.largeStarts.takeExtension(name) ?? 0;
+  }
+
   has(name: string): boolean {
     return this.activations.get(name)?.isEnded === false;
   }
@@ -219,8 +230,16 @@ export class LocalWorkerHost implements WorkerHost {
     }
   }
 
-  packFields(name: string, isAcknowledgedOnly = false): PackedFields | undefined {
-    return this.activationOf(name).hooks.packFields(isAcknowledgedOnly);
+  packFields(name: string, isAcknowledgedOnly = false, receiver?: StateReceiver): PackedFields | undefined {
+    return this.activationOf(name).hooks.packFields(isAcknowledgedOnly, receiver);
+  }
+
+  collectionsOf(name: string): readonly CollectionSize[] {
+    return (this.has(name) ? this.activations.get(name)?.fields?.collections?.sizes : undefined) ?? [];
+  }
+
+  hasCollections(type: string): boolean {
+    return this.hostedTypes.get(type)?.hasCollections === true;
   }
 
   stateOf(name: string): SavedStateSource | undefined {
@@ -228,10 +247,10 @@ export class LocalWorkerHost implements WorkerHost {
     return activation?.isEnded ? undefined : activation?.durable;
   }
 
-  peekFields(name: string): StateBytes | undefined {
+  peekFields(name: string, maxEntryBytes = Infinity): StateBytes | undefined {
     const activation = this.activations.get(name);
     const fields = activation?.isEnded ? undefined : activation?.fields;
-    return fields && (fields.durable?.fields ?? fields.encodeFields());
+    return fields?.peek(maxEntryBytes);
   }
 
   async mergeState(name: string, state: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void> {

@@ -1,11 +1,13 @@
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
-import type { SavedStateSource } from './state/durable-state.js';
+import type { SavedStateSource, StateReceiver } from './state/durable-state.js';
 import type { Message } from './mailbox/message.js';
 import type { DieReason, WorkerDefinition } from './api/worker-definition.interface.js';
 import type { MovedState } from '../../protocol/moved-state.js';
 import type { Lineage } from './state/lineage.js';
 import type { WorkerServices } from './handlers/worker-services.interface.js';
+import type { EntryLog } from '../../common/entries/index.js';
+import type { CollectionSize } from './collections/worker-collections.js';
 
 /** Describes an activation to start. */
 export interface ActivationSpec {
@@ -19,8 +21,10 @@ export interface ActivationSpec {
    * `onWorkerStart`.
    */
   readonly state?: Uint8Array | undefined;
-  /** An earlier activation's serialized state fields. They're restored before `onWorkerStart`. */
+  /** An earlier activation's serialized state fields, or a full state. They're restored before `onWorkerStart`. */
   readonly fields?: Uint8Array | undefined;
+  /** The entries that belong to `fields`, if that's a head from the store. The activation takes the log over. */
+  readonly entries?: EntryLog | undefined;
   /** The revision of `fields`. */
   readonly revision?: number | undefined;
   /**
@@ -52,8 +56,10 @@ export interface ActivationSpec {
 export interface PackedFields {
   readonly fields: Uint8Array;
   readonly revision: number;
-  /** How many bytes of `fields` are call records and lineage, which don't count toward `maxPayloadBytes`. */
+  /** How many bytes of `fields` don't count toward `maxPayloadBytes`, such as call records and lineage. */
   readonly recordBytes?: number;
+  /** See `SavedStateSource.extraTimeMs`. */
+  readonly extraTimeMs?: number;
 }
 
 /** The decision returned by `@OnHandoff('begin')`, with its state serialized. */
@@ -107,6 +113,10 @@ export interface WorkerHost {
    * that has no row.
    */
   startLater(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<void>): Promise<void>;
+  /** Gives a start more time than its timeout, because the worker has many entries to load. Calls add up. */
+  extendStart(name: string, ms: number): void;
+  /** Returns the time that a start has been given since the last call. Call it when its timeout expires. */
+  takeStartExtension(name: string): number;
   /** True if the worker is starting or running on this node. */
   has(name: string): boolean;
   /**
@@ -157,16 +167,21 @@ export interface WorkerHost {
    * @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function
    * @throws WorkerNotFoundError or NodeUnavailableError if the worker has stopped
    */
-  packFields(name: string, isAcknowledgedOnly?: boolean): PackedFields | undefined;
+  packFields(name: string, isAcknowledgedOnly?: boolean, receiver?: StateReceiver): PackedFields | undefined;
+  /** Returns the size of each collection of a starting or running worker. */
+  collectionsOf(name: string): readonly CollectionSize[];
+  /** True if this node has created a worker of this type, and it had a collection. */
+  hasCollections(type: string): boolean;
   /** Returns the durable state of a starting or running worker, or `undefined` if it has none. */
   stateOf(name: string): SavedStateSource | undefined;
   /**
    * Returns a worker's serialized state fields and reminders without saving them, or `undefined` if it has
    * none. For durable state, the result is the latest revision.
    *
+   * @param maxEntryBytes the largest collections to include, in plain form. For larger ones, the result is the head.
    * @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function
    */
-  peekFields(name: string): StateBytes | undefined;
+  peekFields(name: string, maxEntryBytes?: number): StateBytes | undefined;
   /**
    * Passes the state of an activation that lost a name conflict to the worker's `@OnHandoff('conflict')`
    * hook, between two messages, and takes over its reminders. The hook gets the result of `@OnHandoff('begin')`,

@@ -161,6 +161,11 @@ export interface SwarmWorkerOptions {
          * It runs after the guards, in the message's async context.
          */
         readonly scope?: (() => string | undefined) | undefined;
+        /**
+         * Saves only the keys that changed, instead of all keys with every change. The default limits are then 100,000
+         * keys and 16 MiB. As with a `SwarmMap`, releases before 0.4 can't wake such a worker from the store.
+         */
+        readonly incremental?: boolean | undefined;
       }
     | undefined;
 }

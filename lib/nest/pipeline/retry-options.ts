@@ -1,4 +1,4 @@
-import { DEFAULT_KEY_LIMITS } from '../../kernel/workers/retries/key-records.js';
+import { DEFAULT_KEY_LIMITS, INCREMENTAL_KEY_LIMITS } from '../../kernel/workers/retries/key-records.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import type { HandlerMethod } from './worker-methods.js';
@@ -8,12 +8,14 @@ export function retryOptionsOf(
   { retryCalls = false, idempotency = {} }: SwarmWorkerOptions,
   handlers: readonly HandlerMethod[],
 ): Pick<WorkerDefinition, 'retryCalls' | 'retryable' | 'idempotency'> {
+  const defaults = idempotency.incremental ? INCREMENTAL_KEY_LIMITS : DEFAULT_KEY_LIMITS;
   const {
-    ttlMs = DEFAULT_KEY_LIMITS.ttlMs,
-    maxKeys = DEFAULT_KEY_LIMITS.maxKeys,
-    maxBytes = DEFAULT_KEY_LIMITS.maxBytes,
+    ttlMs = defaults.ttlMs,
+    maxKeys = defaults.maxKeys,
+    maxBytes = defaults.maxBytes,
     whenFull,
     scope,
+    incremental,
   } = idempotency;
   const patterns = (isReadOnly: boolean): string[] =>
     handlers
@@ -22,6 +24,6 @@ export function retryOptionsOf(
   return {
     retryCalls,
     retryable: { readOnly: patterns(true), recorded: retryCalls ? patterns(false) : [] },
-    idempotency: { ttlMs, maxKeys, maxBytes, whenFull, scope },
+    idempotency: { ttlMs, maxKeys, maxBytes, whenFull, scope, incremental },
   };
 }

@@ -5,10 +5,11 @@ import { isForbiddenKey } from '../../common/payload/payload-tag.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
+import { COLLECTIONS, KEYS } from '../../common/entries/index.js';
 
 const OPTION_NAMES: readonly string[] = ['name', 'pack', 'unpack'];
 /** The keys that the swarm itself uses in a saved state. A field with such a name is saved with a prefix. */
-const RESERVED_NAMES: ReadonlySet<string> = new Set([REMINDERS, RECORDS, LINEAGE]);
+const RESERVED_NAMES: ReadonlySet<string> = new Set([REMINDERS, RECORDS, LINEAGE, COLLECTIONS, KEYS]);
 
 /**
  * Returns a class's state fields, including inherited ones, and an error message for each invalid use of

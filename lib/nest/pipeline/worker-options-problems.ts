@@ -64,6 +64,7 @@ const IDEMPOTENCY_RULES = new Map<string, Rule>([
     'scope',
     (value) => (typeof value === 'function' ? undefined : 'must be a function that returns a string'),
   ],
+  ['incremental', flag],
 ]);
 
 function idempotencyProblem(value: unknown): string | undefined {

@@ -121,7 +121,7 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
   [FrameKind.MoveDecision]: { decisions: list(tuple(text, uint, boolAsNumber, texts)) },
   [FrameKind.MoveDecisionRequest]: { workers: list(tuple(text, uint)) },
   [FrameKind.StateOfferResult]: { results: list(tuple(text, uint, boolAsNumber)) },
-  [FrameKind.StatesSaved]: { id: uint, refused: texts },
+  [FrameKind.StatesSaved]: { id: uint, refused: texts, mismatched: versioned('State.entries', texts, []) },
   [FrameKind.FindStates]: { workers: list(tuple(text, text)) },
   [FrameKind.Query]: { id: uint, topic: text, body: viewedBytes },
   [FrameKind.QueryAnswer]: { id: uint, body: viewedBytes, error: nullable(wireError) },

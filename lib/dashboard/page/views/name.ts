@@ -176,9 +176,18 @@ function facts(one: NameView, { head, isLost }: Situation): Content {
           : counted(waitingMessages, 'message'),
     ],
     ['State', state.bytes === null ? durability : `${size(state.bytes)}, ${durability}`],
+    ...(state.collections ? [['Collections', collectionSizes(state.collections)] as const] : []),
     ['Last saved', state.savedAt === null ? '–' : moment(state.savedAt, head.at)],
     ['Fencing token', fence === null ? '–' : String(fence)],
     ['Groups', groups.length === 0 ? 'none' : groups.map((group, index) => [index > 0 && ', ', own(group)])],
+  ]);
+}
+
+function collectionSizes(collections: NonNullable<NameView['state']['collections']>): Content {
+  return collections.map(({ field, entries }, index) => [
+    index > 0 && ', ',
+    own(field),
+    ` (${counted(entries, 'entry', 'entries')})`,
   ]);
 }
 

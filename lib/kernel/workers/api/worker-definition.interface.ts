@@ -37,8 +37,13 @@ export type DieReason = keyof typeof DieReason;
  * True if every worker of this type has state. Workers of other types have state only once they set a
  * reminder.
  */
-export function alwaysHasState({ fields, idleMs }: Pick<WorkerDefinition, 'fields' | 'idleMs'>): boolean {
-  return (fields !== undefined && fields.length > 0) || idleMs !== undefined;
+export function alwaysHasState(
+  definition: Pick<WorkerDefinition, 'fields' | 'idleMs' | 'idempotency'>,
+): boolean {
+  const { fields, idleMs, idempotency } = definition;
+  return (
+    (fields !== undefined && fields.length > 0) || idleMs !== undefined || idempotency?.incremental === true
+  );
 }
 
 /**
@@ -82,6 +87,11 @@ export interface StateField {
   readonly unpack?: ((saved: unknown) => unknown) | undefined;
 }
 
+/** Formats a field for error messages, such as `Counter.total` or `Counter[Symbol(total)]`. */
+export function placeOf(type: string, { key }: Pick<StateField, 'key'>): string {
+  return typeof key === 'symbol' ? `${type}[${String(key)}]` : `${type}.${key}`;
+}
+
 /** How long a worker remembers idempotency keys, and how many. */
 export interface KeyLimits {
   readonly ttlMs: number;
@@ -91,6 +101,8 @@ export interface KeyLimits {
   readonly whenFull?: 'evict' | 'reject' | undefined;
   /** Returns the scope of the running call's key. */
   readonly scope?: (() => unknown) | undefined;
+  /** True to save the keys as entries, even if the class has no collection. */
+  readonly incremental?: boolean | undefined;
 }
 
 /** A `@SwarmFeed()` property. */

@@ -9,6 +9,7 @@ import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
 import type { FieldSerializer, Snapshot } from './field-serializer.js';
 import type { StateField } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { ChangeSet } from '../collections/change-set.js';
 
 /** The state that a `Checkpoint` rolls back. Implemented by `ActivationFields`. */
 export interface RevertibleState {
@@ -19,6 +20,7 @@ export interface RevertibleState {
 
 export class Checkpoint {
   private isRolledBack = false;
+  private readonly entryChanges: ChangeSet | undefined;
   /** Rejects the `save()` calls from outside the handler. */
   private waitingSaves: Array<(error: Error) => void> | undefined;
 
@@ -32,7 +34,9 @@ export class Checkpoint {
     readonly scope: CallScope,
     readonly fields: Snapshot | StateBytes | undefined,
     readonly hasSaved: boolean,
-  ) {}
+  ) {
+    this.entryChanges = state.serializer.collections?.openCheckpoint();
+  }
 
   /** True if the calling code is part of the handler. */
   get isInHandler(): boolean {
@@ -62,7 +66,7 @@ export class Checkpoint {
     owner.readers?.stateReplaced();
     let restored: readonly StateField[] = [];
     try {
-      if (this.fields !== undefined) restored = state.serializer.restoreSnapshot(this.fields);
+      if (this.fields !== undefined) restored = this.restore(this.fields);
     } catch (error) {
       for (const reject of waitingSaves) reject(this.unsaved(cause));
       // `unpack` threw, so only a restart can discard the handler's changes.
@@ -71,6 +75,12 @@ export class Checkpoint {
     if (!hasAwaited || restored.length + reminders.length === 0) return undefined;
     for (const reject of waitingSaves) reject(this.unsaved(cause));
     return logRollback(owner, cause, restored, reminders, waitingSaves.length > 0);
+  }
+
+  private restore(fields: Snapshot | StateBytes): StateField[] {
+    const { entryChanges, state } = this;
+    const collections = (entryChanges && state.serializer.collections?.undo(entryChanges)) ?? [];
+    return [...state.serializer.restoreSnapshot(fields), ...collections];
   }
 
   private unsaved(cause: string): NodeUnavailableError {

@@ -2,10 +2,12 @@
 // roll back a handler.
 import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/index.js';
-import { encodeFields, placeOf, setFields, type StateValues, unpackedFields } from './state-field.js';
-import type { StateField } from '../api/worker-definition.interface.js';
+import { encodeFields, setFields, type StateValues, unpackedFields } from './state-field.js';
+import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { fieldsSharingObject } from './shared-objects.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import { COLLECTIONS, type CollectionsSummary } from '../../../common/entries/index.js';
+import type { WorkerCollections } from '../collections/worker-collections.js';
 
 /** The rules for values that come from a revision, and have therefore passed the checks. */
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -19,27 +21,50 @@ export class FieldSerializer {
    * runs on a version that declares them.
    */
   private unknownFields: StateValues | undefined;
+  /** The fields that are collections. They're loaded, saved, and rolled back separately. */
+  declare readonly collections: WorkerCollections | undefined;
 
   constructor(
     private readonly owner: OwningActivation,
     private readonly instance: object,
-  ) {}
+    collections?: WorkerCollections,
+  ) {
+    if (collections) this.collections = collections;
+  }
 
   /** Sets the fields, and returns the reminders that were serialized with them. */
   setFields(bytes: Uint8Array): readonly SavedReminder[] | undefined {
     const { definition, parts } = this.owner.hosted;
-    const { type, fields = [], removedFields = [] } = definition;
-    const { [REMINDERS]: reminders, ...values } = asStateObject(parts.codec.decode(bytes));
+    const { type, removedFields = [] } = definition;
+    const {
+      [REMINDERS]: reminders,
+      [COLLECTIONS]: summary,
+      ...values
+    } = asStateObject(parts.codec.decode(bytes));
+    if (summary !== undefined && !this.collections)
+      throw new TypeError(
+        `its saved state has collections, but no entries. If its row has format 1, set that to 2`,
+      );
     for (const name of removedFields) Reflect.deleteProperty(values, name);
-    this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, fields, values));
+    this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, this.stateFields, values));
     return reminders as readonly SavedReminder[] | undefined;
   }
 
   /** @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function */
   encodeFields(reminders: readonly SavedReminder[] | undefined): StateBytes {
-    const bytes = this.encode(this.stateFields, this.unknownFields, reminders);
+    const { collections } = this;
+    collections?.assertUnmodified();
+    const bytes = this.encode(this.stateFields, this.unknownFields, reminders, collections?.summary);
+    collections?.headEncoded(bytes);
     if (this.owner.hosted.checksSharedObjects) this.warnAboutSharedObject();
     return bytes;
+  }
+
+  /** Like `encodeFields`, but returns the plain form. */
+  encodePlainForm(reminders: readonly SavedReminder[] | undefined): StateBytes {
+    const { collections, stateFields, unknownFields } = this;
+    if (!collections) return this.encodeFields(reminders);
+    return this.encode(stateFields, { ...unknownFields, ...collections.toPlain() }, reminders);
   }
 
   private warnAboutSharedObject(): void {
@@ -55,7 +80,7 @@ export class FieldSerializer {
   }
 
   private get stateFields(): readonly StateField[] {
-    return this.owner.hosted.definition.fields ?? [];
+    return this.collections?.plainFields ?? this.owner.hosted.definition.fields ?? [];
   }
 
   /** Serializes each state field separately. Throws the same errors as `encodeFields`. */
@@ -116,6 +141,7 @@ export class FieldSerializer {
     fields: readonly StateField[],
     unknown?: StateValues,
     reminders?: readonly SavedReminder[],
+    summary?: CollectionsSummary,
   ): StateBytes {
     const { definition, parts } = this.owner.hosted;
     const encode = (): StateBytes =>
@@ -125,6 +151,7 @@ export class FieldSerializer {
         fields,
         unknown,
         reminders,
+        summary,
         parts.codec,
         parts.maxPayloadBytes,
       );

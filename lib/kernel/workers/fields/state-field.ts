@@ -5,7 +5,8 @@ import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
 import { isThenable } from '../api/is-thenable.js';
-import type { StateField } from '../api/worker-definition.interface.js';
+import { placeOf, type StateField } from '../api/worker-definition.interface.js';
+import { COLLECTIONS, type CollectionsSummary } from '../../../common/entries/index.js';
 
 /** State as plain data, keyed by each field's saved name. */
 export type StateValues = Readonly<Record<string, unknown>>;
@@ -16,6 +17,7 @@ type Instance = Record<PropertyKey, unknown>;
  * Serializes an instance's state fields together with its reminders.
  *
  * @param unknown saved values of fields that this version of the class doesn't declare, which are preserved
+ * @param summary describes the collections, which aren't among `fields`
  * @throws UnserializableError with the field's path, PayloadTooLargeError, or an error from a `pack` function
  */
 export function encodeFields(
@@ -24,12 +26,14 @@ export function encodeFields(
   fields: readonly StateField[],
   unknown: StateValues | undefined,
   reminders: readonly SavedReminder[] | undefined,
+  summary: CollectionsSummary | undefined,
   codec: PayloadCodec,
   maxBytes: number,
 ): StateBytes {
   const values: Record<string, unknown> = { ...unknown };
   for (const field of fields) values[field.name] = packed(type, field, (instance as Instance)[field.key]);
   if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
+  if (summary) values[COLLECTIONS] = summary;
   const rules = { instances: 'refuse', maxBytes } as const;
   try {
     return codec.encodeState(values, { root: `the state of ${type}`, ...rules });
@@ -105,9 +109,4 @@ function converted(
   if (isThenable(result))
     throw new TypeError(`${placeOf(type, field)}: ${what}() returned a promise, but must be synchronous`);
   return result;
-}
-
-/** Formats a field for error messages, such as `Counter.total` or `Counter[Symbol(total)]`. */
-export function placeOf(type: string, { key }: StateField): string {
-  return typeof key === 'symbol' ? `${type}[${String(key)}]` : `${type}.${key}`;
 }

@@ -17,6 +17,8 @@ export interface ActingWorker {
   readonly name: string;
   /** The activation's context. A job's method has none, because it can outlive its worker's activation. */
   readonly context?: WorkerContext;
+  /** True in a `@ReadOnly()` handler. */
+  readonly isReadOnly?: boolean;
   /** @throws NodeUnavailableError if the activation is stale (see `whyStale`) */
   assertMayAct(effect: Effect, isDying: boolean): void;
   /** Calls `send` once the worker's state is saved, so that a cast or publish can't expose unsaved state. */

@@ -11,6 +11,7 @@ import type { Message } from '../mailbox/message.js';
 import type { WorkerDefinition } from '../api/worker-definition.interface.js';
 import type { WorkerServices } from './worker-services.interface.js';
 import type { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
+import type { LargeStarts } from './large-starts.js';
 
 /** Dependencies and settings that all activations on a node share. */
 export interface ActivationParts {
@@ -25,6 +26,7 @@ export interface ActivationParts {
    */
   readonly context: IsolatedContexts;
   readonly mailboxMemory: MailboxMemory;
+  readonly largeStarts: LargeStarts;
   /** Yields to the event loop between workers' `join()` and `leave()` calls. */
   readonly eventLoopYielder: EventLoopYielder;
   readonly mailboxLimit: number;
@@ -112,6 +114,8 @@ export interface HostedType {
    * after every handler, so that only the offending message fails.
    */
   hasUnserializableFields: boolean;
+  /** True if the class has a `SwarmMap` or `SwarmList`. It's unknown until this node has created an instance. */
+  hasCollections?: boolean;
   /**
    * True if each save checks whether two state fields share an object. Enabled in debug mode and in tests,
    * until the first warning.

@@ -51,6 +51,10 @@ export class ReadOnlyRun implements ActingWorker {
     );
   }
 
+  get isReadOnly(): boolean {
+    return true;
+  }
+
   get context(): WorkerContext {
     return this.parts.owner.context;
   }

@@ -102,6 +102,7 @@ export class ReminderAttempt implements ActingWorker {
       // Serialize now, so that an unserializable value fails only this reminder, not the others in the same
       // `ReminderTurn`.
       if (state.durable && state.checkpoint?.fields !== undefined) state.serializer.snapshot();
+      state.serializer.collections?.assertUnmodified();
       next = nextOccurrence(reminder, parts.runtime.calendar.wallClock());
     } catch (thrown) {
       if (messageContext.isCutOff) messageContext.log(thrown);

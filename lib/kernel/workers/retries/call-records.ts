@@ -37,6 +37,9 @@ import {
 } from '../state/record-format.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { WorkerCollections } from '../collections/worker-collections.js';
+import { LoggedKeyTexts } from './logged-key-texts.js';
+import type { HostedType } from '../handlers/hosted-type.js';
 
 /**
  * The space for the outcomes of pending calls, and again for keys, in addition to half of `maxPayloadBytes`.
@@ -51,12 +54,29 @@ const LONGEST_TIMER_MS = 24 * 60 * 60_000;
 /** How long expired records wait for the next revision, so that deleting them costs an active worker no write. */
 const QUIET_MS = 10 * 60_000;
 
+const NO_CALLERS = `${RECORDS_VERSION},0,`;
+
 const SKIP_HANDLER: HandlerEntry['invoke'] = () => undefined;
+
+/** Returns the room that a revision has for the outcomes of pending calls, and again for keys. */
+function capacityOf({ parts }: HostedType): number {
+  return RESERVED_BYTES + Math.floor(parts.maxPayloadBytes / 2);
+}
+
+/** Creates a worker's keys. If it has an entry log, they're saved there. */
+export function newKeyRecords(hosted: HostedType, collections: WorkerCollections | undefined): KeyRecords {
+  const { idempotency: limits = DEFAULT_KEY_LIMITS } = hosted.definition;
+  // The records of entries are up to twice as long as their keys.
+  return collections
+    ? new KeyRecords(limits, capacityOf(hosted) / 2, new LoggedKeyTexts(collections))
+    : new KeyRecords(limits, capacityOf(hosted));
+}
 
 export class CallRecords implements RevisionRecords {
   mustSave = false;
   private callers: CallerRecords[] = [];
   private keys: KeyRecords | undefined;
+  declare private readonly collections: WorkerCollections | undefined;
   /** The key of the last call, until a revision includes it. */
   private newKey: KeyRecord | undefined;
   /** Like `newKey`, if the last call was a repeat. */
@@ -79,19 +99,24 @@ export class CallRecords implements RevisionRecords {
   constructor(
     private readonly owner: OwningActivation,
     private readonly durable: DurableState,
-  ) {}
+    collections?: WorkerCollections,
+  ) {
+    if (collections) this.collections = collections;
+  }
 
   /**
    * Takes over the records of an earlier activation.
    *
+   * @param keys the keys that it saved as entries
    * @throws TypeError if they're corrupt
    */
-  restore(saved: string): void {
+  restore(saved = NO_CALLERS, keys?: KeyRecords): void {
+    this.keys ??= keys;
     const reader = new RecordReader(saved);
     if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
     for (let count = reader.number(); count > 0; count--) this.callers.push(CallerRecords.read(reader));
     if (!reader.isDone) this.ownKeys().read(reader);
-    this.noteSaved(saved);
+    this.noteSaved();
     this.sweep();
   }
 
@@ -178,9 +203,11 @@ export class CallRecords implements RevisionRecords {
     for (const caller of this.callers) if (caller.isTouched) caller.save();
     if (this.keys || this.newKey) this.saveKeys();
     this.mustSave = false;
-    const records = this.savedForm();
-    this.noteSaved(records);
-    return records === '' ? fields : withRecords(fields, records);
+    const callers = this.savedCallers();
+    const keys = this.keys?.save() ?? '';
+    this.noteSaved(callers);
+    const records = callers === NO_CALLERS && keys === '' ? undefined : callers + keys;
+    return withRecords(fields, records, this.collections?.keys.count);
   }
 
   /** Makes the next capture delete expired records from the store, even if the state hasn't changed. */
@@ -275,25 +302,20 @@ export class CallRecords implements RevisionRecords {
     return caller;
   }
 
-  private get maxBytes(): number {
-    return RESERVED_BYTES + Math.floor(this.owner.hosted.parts.maxPayloadBytes / 2);
-  }
-
   /**
    * Returns the outcome if there is room for it, and otherwise an error that says that the reply was too large.
    * The call is recorded either way.
    */
   private fitted(outcome: string): string {
     if (outcome.length <= SMALL_OUTCOME_BYTES) return outcome;
-    const left = this.maxBytes - this.callers.reduce((sum, { size }) => sum + size, 0);
+    const left = capacityOf(this.owner.hosted) - this.callers.reduce((sum, { size }) => sum + size, 0);
     if (outcome.length <= left) return outcome;
     const error = new PayloadTooLargeError('the recorded reply', outcome.length, Math.max(left, 0));
     return encodeOutcome(this.owner.hosted.parts.codec, error, undefined);
   }
 
   private ownKeys(): KeyRecords {
-    const { idempotency: limits = DEFAULT_KEY_LIMITS } = this.owner.hosted.definition;
-    return (this.keys ??= new KeyRecords(limits, this.maxBytes));
+    return (this.keys ??= newKeyRecords(this.owner.hosted, this.collections));
   }
 
   /** Adds the last call's key, and applies the limits. */
@@ -316,8 +338,8 @@ export class CallRecords implements RevisionRecords {
       logger.warn(`${type} "${name}" evicted ${loss} in @SwarmWorker, or lower idempotency.ttlMs`);
   }
 
-  /** Returns the saved form of all records, or an empty string if there are none. */
-  private savedForm(): string {
+  /** Returns the saved form of the records up to the keys. */
+  private savedCallers(): string {
     let count = 0;
     let callers = '';
     for (const caller of this.callers) {
@@ -325,12 +347,11 @@ export class CallRecords implements RevisionRecords {
       count++;
       callers += caller.text;
     }
-    const keys = this.keys?.text ?? '';
-    return count === 0 && keys === '' ? '' : `${RECORDS_VERSION},${count},${callers}${keys}`;
+    return count === 0 ? NO_CALLERS : `${RECORDS_VERSION},${count},${callers}`;
   }
 
-  private noteSaved(records: string): void {
-    this.savedLength = records.length;
+  private noteSaved(callers = this.savedCallers()): void {
+    this.savedLength = callers.length + (this.keys?.length ?? 0);
     this.savedAt = this.owner.hosted.parts.runtime.calendar.wallClock();
   }
 
@@ -341,7 +362,7 @@ export class CallRecords implements RevisionRecords {
     // A touched caller has a call that is still running, or that no revision includes yet.
     this.callers = this.callers.filter((caller) => caller.isTouched || !caller.expire(now));
     this.keys?.expire(now);
-    return isStored && this.savedForm().length < this.savedLength;
+    return isStored && this.savedCallers().length + (this.keys?.length ?? 0) < this.savedLength;
   }
 
   /** Frees expired records, and deletes them from the store if no other revision has done so for a while. */

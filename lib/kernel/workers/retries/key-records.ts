@@ -2,11 +2,19 @@
 import { EVICTED_OUTCOME, RecordReader, sized, sizedName } from '../state/record-format.js';
 import type { KeyLimits } from '../api/worker-definition.interface.js';
 import type { Evictions } from '../handlers/hosted-type.js';
+import { JoinedKeyTexts, type KeyEntry, type KeyTexts } from './key-texts.js';
 
 export const DEFAULT_KEY_LIMITS: KeyLimits = {
   ttlMs: 24 * 60 * 60_000,
   maxKeys: 1_000,
   maxBytes: 256 * 1024,
+};
+
+/** The default limits with `incremental: true`. */
+export const INCREMENTAL_KEY_LIMITS: KeyLimits = {
+  ...DEFAULT_KEY_LIMITS,
+  maxKeys: 100_000,
+  maxBytes: 16 * 1024 * 1024,
 };
 
 export interface KeyRecord {
@@ -20,44 +28,65 @@ export interface KeyRecord {
   readonly outcome: string;
 }
 
-interface Entry {
-  readonly at: number;
-  /** The length of the entry's saved form. */
-  length: number;
-  /** The length without the outcome. */
-  readonly headLength: number;
-}
-
 const EVICTED = sized(EVICTED_OUTCOME);
+/** Choosing replies sorts all keys, so if there can be very many, each eviction frees this much more of `maxBytes`. */
+const LOGGED_EVICTION_SHARE = 1 / 64;
 
 export class KeyRecords {
-  /** The saved form of all keys. */
-  text = '';
-  /** The entries in the order of `text`. */
-  private readonly byKey = new Map<string, Entry>();
-  private newest: Entry | undefined;
+  private readonly byKey = new Map<string, KeyEntry>();
+  private newest: KeyEntry | undefined;
   /** The space that evicting all replies would free. */
   private replyBytes = 0;
+  /** Follows the oldest of very many keys. A new iterator would have to skip all the deleted ones. */
+  declare private cursor:
+    { readonly iterator: Iterator<[string, KeyEntry]>; current: [string, KeyEntry] } | undefined;
 
   /** @param capacity the most that a revision has room for, whatever the limits are */
   constructor(
     private readonly limits: KeyLimits,
     private readonly capacity = Infinity,
+    private readonly texts: KeyTexts = new JoinedKeyTexts(),
   ) {}
+
+  /** The saved form of all keys. */
+  get text(): string {
+    return this.texts.joined();
+  }
+
+  /** The length of `text`. */
+  get length(): number {
+    return this.texts.length;
+  }
+
+  /** See `KeyTexts.save`. */
+  save(): string {
+    return this.texts.save();
+  }
 
   /** When the oldest key expires, in milliseconds since the Unix epoch. */
   get nextExpiry(): number {
-    const [oldest] = this.byKey.values();
-    return oldest ? oldest.at + this.limits.ttlMs : Infinity;
+    return (this.oldest()?.[1].at ?? Infinity) + this.limits.ttlMs;
+  }
+
+  private oldest(): [string, KeyEntry] | undefined {
+    const { byKey } = this;
+    if (!this.texts.isLogged) return byKey.entries().next().value;
+    if (byKey.size === 0) return (this.cursor = undefined);
+    const iterator = this.cursor?.iterator ?? byKey.entries();
+    let current = this.cursor?.current;
+    while (!current || byKey.get(current[0]) !== current[1])
+      current = iterator.next().value as [string, KeyEntry];
+    this.cursor = { iterator, current };
+    return current;
   }
 
   private get maxBytes(): number {
     return Math.min(this.limits.maxBytes, this.capacity);
   }
 
-  /** Adds the keys that make up the rest of saved records. */
-  read(reader: RecordReader): void {
-    while (!reader.isDone) this.add(readKey(reader));
+  /** Adds the keys that make up the rest of saved records, or the key in the entry `savedId`. */
+  read(reader: RecordReader, savedId?: number): void {
+    while (!reader.isDone) this.add(readKey(reader), savedId);
   }
 
   /** Like `read`, but for another activation's records. Keys that are in use here keep their outcomes. */
@@ -69,10 +98,7 @@ export class KeyRecords {
         const at = Math.max(record.at, records.get(record.key)?.at ?? 0);
         if (now - record.at < this.limits.ttlMs) records.set(record.key, { ...record, at });
       }
-    this.text = '';
-    this.byKey.clear();
-    this.newest = undefined;
-    this.replyBytes = 0;
+    for (const key of this.byKey.keys()) this.remove(key);
     for (const record of [...records.values()].sort((one, other) => one.at - other.at)) this.add(record);
   }
 
@@ -80,17 +106,16 @@ export class KeyRecords {
   find(key: string, now: number): KeyRecord | undefined {
     const entry = this.byKey.get(key);
     if (!entry || now - entry.at >= this.limits.ttlMs) return undefined;
-    const start = this.startOf(entry);
-    return readKey(new RecordReader(this.text.slice(start, start + entry.length)));
+    return readKey(new RecordReader(this.texts.textOf(entry, this.byKey.values())));
   }
 
   /** Adds a key as the newest, in place of any earlier record of it. */
-  add({ key, at, fingerprint, outcome }: KeyRecord): void {
+  add({ key, at, fingerprint, outcome }: KeyRecord, savedId?: number): void {
     this.remove(key);
     const head = `${sizedName(key)}${at},${sized(fingerprint)}`;
     const text = head + sized(outcome);
-    this.text += text;
     this.newest = { at, length: text.length, headLength: head.length };
+    this.texts.add(this.newest, text, savedId);
     this.byKey.set(key, this.newest);
     this.replyBytes += replyBytesOf(this.newest);
   }
@@ -100,14 +125,16 @@ export class KeyRecords {
     const { whenFull, maxKeys } = this.limits;
     if (whenFull !== 'reject') return false;
     this.expire(now);
-    return this.byKey.size >= maxKeys || this.text.length - this.replyBytes >= this.maxBytes;
+    return this.byKey.size >= maxKeys || this.length - this.replyBytes >= this.maxBytes;
   }
 
   expire(now: number): void {
-    for (const [key, { at }] of this.byKey) {
-      if (now - at < this.limits.ttlMs) break;
-      this.remove(key);
-    }
+    for (
+      let oldest = this.oldest();
+      oldest && now - oldest[1].at >= this.limits.ttlMs;
+      oldest = this.oldest()
+    )
+      this.remove(oldest[0]);
   }
 
   /**
@@ -121,25 +148,26 @@ export class KeyRecords {
     let keys = 0;
     // With 'reject', the keys are over a limit only by the last key's length, or because the limit was lowered.
     if (limits.whenFull !== 'reject')
-      for (const key of byKey.keys()) {
-        const fits = byKey.size <= limits.maxKeys && this.text.length - this.replyBytes <= maxBytes;
-        if (fits || byKey.size === 1) break;
-        this.remove(key);
-        keys++;
-      }
+      for (
+        ;
+        byKey.size > 1 && (byKey.size > limits.maxKeys || this.length - this.replyBytes > maxBytes);
+        keys++
+      )
+        this.remove(this.oldest()![0]);
     return { keys, replies: this.evictReplies(maxBytes, spared) };
   }
 
   /** Evicts replies until the rest fits. A reply that is twice as large goes at half the age. */
-  private evictReplies(maxBytes: number, spared: Entry | undefined): number {
+  private evictReplies(maxBytes: number, spared: KeyEntry | undefined): number {
     const sparedBytes = spared ? replyBytesOf(spared) : 0;
-    let excess = this.text.length - sparedBytes - maxBytes;
+    let excess = this.length - sparedBytes - maxBytes;
     if (excess <= 0 || this.replyBytes === sparedBytes) return 0;
+    if (this.texts.isLogged) excess += maxBytes * LOGGED_EVICTION_SHARE;
     const candidates = Array.from(this.byKey.values(), (entry, index) => ({
       entry,
       weight: entry === spared ? 0 : replyBytesOf(entry) * (this.byKey.size - index),
     })).sort((one, other) => other.weight - one.weight);
-    const evicted = new Set<Entry>();
+    const evicted = new Set<KeyEntry>();
     for (const { entry, weight } of candidates) {
       if (excess <= 0 || weight === 0) break;
       evicted.add(entry);
@@ -149,45 +177,26 @@ export class KeyRecords {
     return evicted.size;
   }
 
-  private replaceOutcomes(evicted: ReadonlySet<Entry>): void {
-    let text = '';
-    let copied = 0;
-    let start = 0;
-    for (const entry of this.byKey.values()) {
-      const end = start + entry.length;
-      if (evicted.has(entry)) {
-        text += this.text.slice(copied, start + entry.headLength) + EVICTED;
-        copied = end;
-        this.replyBytes -= replyBytesOf(entry);
-        entry.length = entry.headLength + EVICTED.length;
-      }
-      start = end;
+  private replaceOutcomes(evicted: ReadonlySet<KeyEntry>): void {
+    this.texts.replaceOutcomes(evicted, EVICTED, this.byKey.values());
+    for (const entry of evicted) {
+      this.replyBytes -= replyBytesOf(entry);
+      entry.length = entry.headLength + EVICTED.length;
     }
-    this.text = text + this.text.slice(copied);
   }
 
   private remove(key: string): void {
     const entry = this.byKey.get(key);
     if (!entry) return;
-    const start = this.startOf(entry);
-    this.text = this.text.slice(0, start) + this.text.slice(start + entry.length);
+    this.texts.remove(entry, this.byKey.values());
     this.byKey.delete(key);
     this.replyBytes -= replyBytesOf(entry);
     if (entry === this.newest) this.newest = undefined;
   }
-
-  private startOf(wanted: Entry): number {
-    let start = 0;
-    for (const entry of this.byKey.values()) {
-      if (entry === wanted) break;
-      start += entry.length;
-    }
-    return start;
-  }
 }
 
 /** Returns the space that evicting an entry's reply would free. A short reply takes less than the note that it's gone. */
-function replyBytesOf({ length, headLength }: Entry): number {
+function replyBytesOf({ length, headLength }: KeyEntry): number {
   return Math.max(0, length - headLength - EVICTED.length);
 }
 

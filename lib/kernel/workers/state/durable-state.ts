@@ -16,6 +16,8 @@
 import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import type { OwnLineage } from './lineage.js';
 import { withLineage } from './record-format.js';
+import { deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
+import type { RevisionEntries } from './revision-entries.interface.js';
 
 /** Data that is saved with each revision, but doesn't count as a state change. See `CallRecords`. */
 export interface RevisionRecords {
@@ -40,6 +42,8 @@ export interface DurableStateOwner {
   readonly isMidHandler: boolean;
   readonly records?: RevisionRecords | undefined;
   readonly lineage?: OwnLineage | undefined;
+  /** Set if the state has an entry log. */
+  readonly collections?: RevisionEntries | undefined;
   /** Takes over the records of a stored state, if this activation lacks them. Returns true if it did. */
   adoptRecords?(stored: Uint8Array | null): boolean;
   /** Returns monotonic time in milliseconds. */
@@ -76,6 +80,14 @@ export interface Outgoing {
   followsChange?(lineage: OwnLineage): void;
 }
 
+/** The node that a state is sent to. */
+export interface StateReceiver {
+  /** False if it needs the plain form. */
+  readonly takesEntries: boolean;
+  /** Its `maxPayloadBytes`, if that's known. */
+  readonly maxBytes?: number | undefined;
+}
+
 /** A worker's state as seen by the code that replicates or persists it. */
 export interface SavedStateSource {
   /**
@@ -85,8 +97,21 @@ export interface SavedStateSource {
   readonly revision: number;
   /** The revision this activation started from. */
   readonly foundRevision: number;
-  /** The latest revision without its lineage. */
+  /** The latest revision without its lineage. If it has `entries`, this is its head. */
   readonly bytes: StateBytes;
+  /** The latest revision's entry log. Set for the whole activation if the class has collections or incremental keys. */
+  readonly entries: SavedEntries | undefined;
+  /**
+   * The position in `entries` of `foundRevision`, or `undefined` if that had no entries or other ones, because the
+   * worker is new or its state was converted.
+   */
+  readonly foundPosition: number | undefined;
+  /** The size of the latest revision, including its entries. */
+  readonly byteLength: number;
+  /** How much longer than usual the state may take to save or move, because of its entries. */
+  readonly extraTimeMs: number;
+  /** Returns `bytes` in plain form. */
+  plainBytes(): StateBytes;
   /** Set if the class has state fields, and they're replicated. */
   readonly lineage: OwnLineage | undefined;
   /** True from `reject()` until a revision is saved. */
@@ -95,8 +120,14 @@ export interface SavedStateSource {
    * Returns the latest revision with its lineage, as it's sent to other nodes.
    *
    * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
+   * @param receiver defaults to a node like this one
    */
-  replicaBytes(isAcknowledgedOnly?: boolean): StateBytes;
+  replicaBytes(isAcknowledgedOnly?: boolean, receiver?: StateReceiver): StateBytes;
+  /**
+   * Like `replicaBytes`, but only with the entries that have changed since an earlier revision, which had this
+   * position. Returns `undefined` if the log has been compacted beyond that.
+   */
+  deltaBytes(baseRevision: number, position: number): StateBytes | undefined;
   /**
    * True if the latest revision is saved, no state changes are waiting to be serialized, and at most reads are
    * waiting for a claim check.
@@ -178,7 +209,47 @@ export class DurableState implements SavedStateSource {
     return this.owner.lineage;
   }
 
-  replicaBytes(isAcknowledgedOnly = false): StateBytes {
+  get entries(): SavedEntries | undefined {
+    return this.owner.collections?.log;
+  }
+
+  get foundPosition(): number | undefined {
+    return this.owner.collections?.foundPosition;
+  }
+
+  get byteLength(): number {
+    return this.bytes.length + (this.owner.collections?.liveBytes ?? 0);
+  }
+
+  get extraTimeMs(): number {
+    return this.owner.collections?.extraTimeMs ?? 0;
+  }
+
+  plainBytes(): StateBytes {
+    return this.owner.collections?.plainForm(this.bytes) ?? this.bytes;
+  }
+
+  replicaBytes(isAcknowledgedOnly = false, receiver?: StateReceiver): StateBytes {
+    const head = this.replicaHead(isAcknowledgedOnly);
+    const { collections } = this.owner;
+    if (!collections) return head;
+    if (receiver?.takesEntries === false) return collections.plainForm(head);
+    const { log, liveBytes, maxBytes } = collections;
+    return fullStateOf({ head, records: log.records, liveBytes }, receiver?.maxBytes ?? maxBytes);
+  }
+
+  deltaBytes(baseRevision: number, position: number): StateBytes | undefined {
+    const { collections } = this.owner;
+    const records = collections?.log.since(position);
+    // After a burst of changes, a delta can be larger than a compacted full state, and than a frame.
+    if (!collections || !records || records.length > collections.maxBytes) return undefined;
+    return deltaOf(
+      { head: this.replicaHead(false), records, liveBytes: collections.liveBytes },
+      baseRevision,
+    );
+  }
+
+  private replicaHead(isAcknowledgedOnly: boolean): StateBytes {
     const { bytes, lineage, revision } = this;
     return lineage ? withLineage(bytes, lineage.textAt(revision, isAcknowledgedOnly)) : bytes;
   }
@@ -279,6 +350,7 @@ export class DurableState implements SavedStateSource {
       const isChange = !areSameBytes(this.fields, fields) || records?.addsKey === true;
       const isNew = isChange || (isExposed && this.revision === 0) || records?.mustSave;
       if (isNew) {
+        this.owner.collections?.commit();
         this.fields = fields;
         this.bytes = records ? records.addTo(fields) : fields;
       }
@@ -329,6 +401,7 @@ export class DurableState implements SavedStateSource {
     this.isRejected = false;
     this.savedRevision = revision;
     this.lineage?.revisionSaved(revision, this.foundRevision);
+    this.owner.collections?.revisionSaved(revision, this.isLatestRevisionSaved);
     this.lastSavedAt = this.owner.now();
     this.flushOutbox(this.lastSavedAt);
   }
@@ -426,6 +499,7 @@ export class DurableState implements SavedStateSource {
     if (this.isLatestRevisionSaved) this.waitingSince = Math.min(this.waitingSince, this.owner.now());
     this.revision++;
     this.lineage?.revisionAdded(this.revision, isChange);
+    this.owner.collections?.revisionAdded(this.revision);
     this.owner.stateChanged();
   }
 

@@ -26,6 +26,7 @@ import {
 } from '../../../common/payload/state-bytes.js';
 import { asStateObject, LINEAGE, RECORDS } from '../../../stores/index.js';
 import type { Body } from '../mailbox/message.js';
+import { headOf, KEYS } from '../../../common/entries/index.js';
 
 export const RECORDS_VERSION = 1;
 
@@ -45,8 +46,8 @@ const REPLY = 'r';
 const ERROR = 'e';
 const RULES = { root: 'the call records', instances: 'flatten', maxBytes: Infinity } as const;
 
-const RECORDS_HEAD = headOf(RECORDS);
-const LINEAGE_HEAD = headOf(LINEAGE);
+const RECORDS_HEAD = bufferKeyOf(RECORDS);
+const LINEAGE_HEAD = bufferKeyOf(LINEAGE);
 const MAX_SHORT_OBJECT = PayloadTag.ShortObject | 0x0f;
 
 const ONE_PROPERTY = String.fromCharCode(PayloadTag.ShortObject | 1);
@@ -58,7 +59,7 @@ function shortString(text: string): string {
 }
 
 /** Returns a reserved key of a state object in its encoded form, followed by the tag of its value. */
-function headOf(key: string): string {
+function bufferKeyOf(key: string): string {
   return shortString(key) + String.fromCharCode(PayloadTag.Buffer);
 }
 
@@ -141,21 +142,36 @@ function savedErrorOf(error: SwarmError): SavedError {
     : { remote };
 }
 
-/** Adds call records to an encoded state. */
-export function withRecords(fields: StateBytes, records: string): StateBytes {
-  return withKey(fields, RECORDS_HEAD, records);
+/**
+ * Adds call records to an encoded state.
+ *
+ * @param keyCount the number of idempotency keys that are saved as entries
+ */
+export function withRecords(fields: StateBytes, records: string | undefined, keyCount = 0): StateBytes {
+  const state =
+    records === undefined ? fields : withKey(fields, RECORDS_HEAD + varint(records.length) + records);
+  if (keyCount === 0) return state;
+  const bytes = [keyCount, keyCount >> 8, keyCount >> 16, keyCount >> 24].map((byte) => byte & 0xff);
+  return withKey(state, shortString(KEYS) + String.fromCharCode(PayloadTag.Int32, ...bytes));
+}
+
+/** Returns the encoded form of a `Buffer`, given its bytes as Latin-1 text. */
+export function encodedBuffer(text: string): string {
+  return String.fromCharCode(PayloadTag.Buffer) + varint(text.length) + text;
 }
 
 /** Adds a lineage to an encoded state. */
 export function withLineage(state: StateBytes, lineage: string): StateBytes {
-  return withKey(state, LINEAGE_HEAD, lineage);
+  return withKey(state, LINEAGE_HEAD + varint(lineage.length) + lineage);
 }
 
 /**
  * Appends a key to an encoded state object, without decoding it. A node that doesn't know the key preserves it like
  * any field that its class doesn't declare.
+ *
+ * @param tail the encoded key and value
  */
-function withKey(fields: StateBytes, keyHead: string, text: string): StateBytes {
+function withKey(fields: StateBytes, tail: string): StateBytes {
   const start = typeof fields === 'string' ? fields : latin1Of(fields.subarray(0, 8));
   let count = start.charCodeAt(0) - PayloadTag.ShortObject;
   let headLength = 1;
@@ -171,7 +187,6 @@ function withKey(fields: StateBytes, keyHead: string, text: string): StateBytes 
     tag <= MAX_SHORT_OBJECT
       ? String.fromCharCode(tag)
       : String.fromCharCode(PayloadTag.Object) + varint(count + 1);
-  const tail = keyHead + varint(text.length) + text;
   if (typeof fields !== 'string')
     return Buffer.concat([bytesOf(head), fields.subarray(headLength), bytesOf(tail)]);
   const state = head + fields.slice(headLength) + tail;
@@ -202,7 +217,8 @@ export function splitRecords(codec: PayloadCodec, state: Uint8Array): SplitState
 
 /** Like `splitRecords`, but returns only the lineage. */
 export function lineageTextOf(codec: PayloadCodec, state: Uint8Array): string | undefined {
-  return hasKey(state, LINEAGE_HEAD) ? textOf(asStateObject(codec.decode(state))[LINEAGE]) : undefined;
+  const head = headOf(state);
+  return hasKey(head, LINEAGE_HEAD) ? textOf(asStateObject(codec.decode(head))[LINEAGE]) : undefined;
 }
 
 function hasKey(state: Uint8Array, keyHead: string): boolean {

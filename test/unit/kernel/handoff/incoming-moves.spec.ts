@@ -65,6 +65,7 @@ class Target {
       },
       tombstones: { has: () => false },
       host: {
+        takeStartExtension: () => 0,
         start: () => new Promise<void>((resolve, reject) => (this.settleStart = { resolve, reject })),
         stop: ignore,
         resume: ignore,

@@ -250,7 +250,7 @@ export function frames(random: Random): Frame[] {
       states: random.list(3, savedState),
     },
     { kind: FrameKind.ReplicaOffer, states: random.list(3, savedState) },
-    { kind: FrameKind.StatesSaved, id: whole(), refused: names() },
+    { kind: FrameKind.StatesSaved, id: whole(), refused: names(), mismatched: names() },
     {
       kind: FrameKind.FindStates,
       workers: random.list(3, () => [random.name(), random.name()] as const),

@@ -8,6 +8,7 @@ import type { WorkerContext } from '../../../../../lib/kernel/workers/api/worker
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { hostOf } from './host.js';
 import type { MessageFields } from './message.js';
+import { toPlainForm } from '../../../../../lib/common/entries/index.js';
 
 export interface Account {
   checking: number;
@@ -35,7 +36,7 @@ export async function durableAccount(
   let saved: { fields: Uint8Array; revision: number } | undefined;
   let context: WorkerContext;
   const save = (name: string, state: SavedStateSource): void => {
-    const latest = { fields: bytesOf(state.bytes), revision: state.revision };
+    const latest = { fields: bytesOf(state.replicaBytes()), revision: state.revision };
     revisions.push(latest.fields);
     made.runtime.after(SAVE_MS, () => {
       if (made.host.stateOf(name) !== state) return;
@@ -64,7 +65,8 @@ export async function durableAccount(
       workerIdle: (name) => void made.host.stop(name, 'stopped'),
     },
   );
-  const decode = (bytes: Uint8Array): SavedAccount => made.codec.decode(bytes) as SavedAccount;
+  const decode = (bytes: Uint8Array): SavedAccount =>
+    made.codec.decode(bytesOf(toPlainForm(made.codec, bytes))) as SavedAccount;
   const restart = (): Promise<void> => made.start('lamp', undefined, { ...saved, isSaved: true });
   await made.start();
   return {

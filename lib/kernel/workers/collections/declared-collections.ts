@@ -1,0 +1,58 @@
+// Finds the collections of a new instance. Decorator metadata can't tell, because a collection is a field's initial
+// value.
+import { placeOf, type StateField } from '../api/worker-definition.interface.js';
+import type { HostedType } from '../handlers/hosted-type.js';
+import { type EntryTable, tableOf } from './entry-table.js';
+
+/**
+ * Returns an instance's collections, or `undefined` if it has none.
+ *
+ * @throws TypeError if a collection isn't the initial value of exactly one state field
+ */
+export function declaredCollections(
+  hosted: HostedType,
+  instance: object,
+): Map<StateField, EntryTable> | undefined {
+  const { type, fields = [] } = hosted.definition;
+  let declared: Map<StateField, EntryTable> | undefined;
+  for (const field of fields) {
+    const table = tableOf((instance as Record<PropertyKey, unknown>)[field.key]);
+    if (!table) continue;
+    if (field.pack ?? field.unpack)
+      throw new TypeError(
+        `${placeOf(type, field)} is a collection, so it can't have pack or unpack; remove them`,
+      );
+    declared ??= new Map();
+    if (table.hasWorker || [...declared.values()].includes(table))
+      throw new TypeError(
+        `${placeOf(type, field)} shares its collection with another field or worker; give it a new one as its initial value`,
+      );
+    declared.set(field, table);
+  }
+  if (hosted.hasCollections === undefined) assertDecorated(type, instance, fields);
+  hosted.hasCollections ||= declared !== undefined;
+  return declared;
+}
+
+function assertDecorated(type: string, instance: object, fields: readonly StateField[]): void {
+  for (const key of Reflect.ownKeys(instance))
+    if (
+      tableOf(Object.getOwnPropertyDescriptor(instance, key)?.value) &&
+      !fields.some((field) => field.key === key)
+    )
+      throw new TypeError(
+        `${placeOf(type, { key })} is a collection that wouldn't be saved; add @SwarmState() to it`,
+      );
+}
+
+/** Makes assigning to a collection's field throw, even outside strict mode. */
+export function lockField(instance: object, { key }: StateField, place: string): void {
+  const collection = (instance as Record<PropertyKey, unknown>)[key];
+  Object.defineProperty(instance, key, {
+    configurable: false,
+    get: () => collection,
+    set: () => {
+      throw new TypeError(`${place} is a collection, so it can't be reassigned; use clear() to empty it`);
+    },
+  });
+}

@@ -1,0 +1,251 @@
+// What `SwarmMap` and `SwarmList` have in common: serializing and freezing each value, and reporting each write to
+// the worker. A collection without a worker, for example in a unit test, follows the same rules and saves nothing.
+import { type CollectionKind, type Entry, freeze, recordBytesOf } from '../../../common/entries/index.js';
+import { describeValue } from '../../../common/errors/describe-value.js';
+import { PayloadTooLargeError } from '../../../common/errors/index.js';
+import { createPayloadCodec } from '../../../common/payload/payload-codec.js';
+import type { PayloadCodec, PayloadRules } from '../../../common/payload/payload.interface.js';
+import { areSameBytes, bytesOf, type StateBytes, toStateBytes } from '../../../common/payload/state-bytes.js';
+import type { MapKey, Slot, Slots } from './slots.js';
+
+/** What a table needs from its worker. */
+export interface TableOwner {
+  readonly codec: PayloadCodec;
+  readonly maxBytes: number;
+  /** The ID for the next new entry. Each call of `changed` increments it. */
+  readonly nextId: number;
+  /** @throws TypeError if the running code must not change the state */
+  assertWritable(table: EntryTable): void;
+  /** @throws PayloadTooLargeError if the state can't grow by this much */
+  assertRoom(entries: number, bytes: number): void;
+  changed(table: EntryTable, before: Slot | undefined, after: Slot | undefined): void;
+  /** Called when the running code has an entry's value, and could modify the bytes in it. */
+  lend(table: EntryTable, slot: Slot, value: unknown): void;
+}
+
+const DETACHED_CODEC = createPayloadCodec({
+  refs: { describe: () => undefined, make: (name, type) => ({ name, type }) },
+});
+
+class NoWorker implements TableOwner {
+  readonly codec = DETACHED_CODEC;
+  readonly maxBytes = Infinity;
+  nextId = 1;
+
+  assertWritable(): void {}
+
+  assertRoom(): void {}
+
+  changed(): void {
+    this.nextId++;
+  }
+
+  lend(): void {}
+}
+
+const tables = new WeakMap<object, EntryTable>();
+
+/** Returns the table of a `SwarmMap` or `SwarmList`, or `undefined` for any other value. */
+export function tableOf(value: unknown): EntryTable | undefined {
+  return typeof value === 'object' && value !== null ? tables.get(value) : undefined;
+}
+
+export class EntryTable<S extends Slots = Slots> {
+  /** The saved name of the collection's state field. */
+  field = '';
+  private owner: TableOwner = new NoWorker();
+  private rules: PayloadRules;
+
+  /** @param place names the collection in error messages */
+  constructor(
+    collection: object,
+    public place: string,
+    readonly kind: CollectionKind,
+    readonly slots: S,
+  ) {
+    this.rules = this.rulesFor(this.owner);
+    tables.set(collection, this);
+  }
+
+  get hasWorker(): boolean {
+    return !(this.owner instanceof NoWorker);
+  }
+
+  /** Makes the collection part of a worker's state. Empties it, and returns its initial entries. */
+  attach(owner: TableOwner, field: string, place: string): Array<readonly [MapKey | undefined, unknown]> {
+    const initial = Array.from(this.slots, (slot) => [slot.key, this.valueOf(slot)] as const);
+    this.slots.clear();
+    this.owner = owner;
+    this.field = field;
+    this.place = place;
+    this.rules = this.rulesFor(owner);
+    return initial;
+  }
+
+  /** Returns an entry's value for the application. */
+  read(slot: Slot): unknown {
+    if (!slot.isBinary) return slot.value;
+    const value = this.valueOf(slot);
+    this.owner.lend(this, slot, value);
+    return value;
+  }
+
+  /** Like `read`, but doesn't check what happens to the value's bytes. */
+  valueOf(slot: Slot): unknown {
+    return slot.isBinary ? this.decode(slot.bytes!) : slot.value;
+  }
+
+  /** Adds or replaces one entry. `find` runs after the value's getters, which could have changed the collection. */
+  put(key: MapKey | undefined, value: unknown, find: () => Slot | undefined): void {
+    this.owner.assertWritable(this);
+    const bytes = this.encode(value);
+    const before = find();
+    const id = before?.id ?? this.owner.nextId;
+    const size = this.sizeOf(id, key, bytes);
+    this.owner.assertRoom(before ? 0 : 1, size - (before?.size ?? 0));
+    this.store(before, this.slotOf(id, key, value, bytes, size), value);
+  }
+
+  /** Adds all of these values to a list, or none. */
+  append(values: readonly unknown[]): void {
+    const { owner } = this;
+    owner.assertWritable(this);
+    const encoded = values.map((value) => this.encode(value));
+    const { nextId } = owner;
+    const sizes = encoded.map((bytes, index) => this.sizeOf(nextId + index, undefined, bytes));
+    owner.assertRoom(
+      values.length,
+      sizes.reduce((sum, size) => sum + size, 0),
+    );
+    const slots = values.map((value, index) =>
+      this.slotOf(nextId + index, undefined, value, encoded[index]!, sizes[index]!),
+    );
+    for (const [index, slot] of slots.entries()) this.store(undefined, slot, values[index]);
+  }
+
+  /** Replaces an entry with a copy that `change` has modified. */
+  update(slot: Slot, change: (draft: never) => unknown): void {
+    const { owner, place } = this;
+    owner.assertWritable(this);
+    const draft = slot.isBinary
+      ? owner.codec.decode(bytesOf(slot.bytes!))
+      : owner.codec.copy(slot.value, this.rules);
+    const result = change(draft as never);
+    if (result !== undefined)
+      throw new TypeError(
+        `${place}: the function passed to update() must be synchronous and return nothing, but it returned ${describeValue(result)}. Modify its argument, or use set()`,
+      );
+    this.put(slot.key, draft, () => {
+      if (this.slots.has(slot)) return slot;
+      throw new TypeError(`${place}: the function passed to update() replaced or removed its own entry`);
+    });
+  }
+
+  remove(slot: Slot): void {
+    this.owner.assertWritable(this);
+    this.slots.remove(slot);
+    this.owner.changed(this, slot, undefined);
+  }
+
+  clear(): void {
+    this.owner.assertWritable(this);
+    for (const slot of this.slots) this.owner.changed(this, slot, undefined);
+    this.slots.clear();
+  }
+
+  /**
+   * Adds an entry from the log, which isn't a change.
+   *
+   * @throws TypeError or UnserializableError if the entry is corrupt
+   */
+  load({ id, key: savedKey, value: bytes }: Entry, size: number): void {
+    const { codec } = this.owner;
+    const key = savedKey && codec.decode(savedKey);
+    const isValid = this.kind === 'list' ? !savedKey : isMapKey(key);
+    if (!isValid)
+      throw new TypeError(`${this.place}: the saved entry ${id} has an invalid key, ${describeValue(key)}`);
+    const value = codec.decode(bytes);
+    const isBinary = freeze(value, true) === 'binary';
+    const { size: count } = this.slots;
+    this.slots.append({
+      id,
+      key: key as MapKey | undefined,
+      value: isBinary ? undefined : value,
+      size,
+      isBinary,
+      bytes: isBinary ? toStateBytes(bytes) : undefined,
+    });
+    if (this.slots.size === count)
+      throw new TypeError(`${this.place}: two saved entries have the key ${describeValue(key)}`);
+  }
+
+  /** Returns the record of a slot that isn't in the log yet. */
+  entryOf({ id, key, bytes }: Pick<Slot, 'id' | 'key' | 'bytes'>): Entry<StateBytes> {
+    const savedKey = key === undefined ? undefined : this.owner.codec.encodeState(key, this.rules);
+    return { id, field: this.field, key: savedKey, value: bytes! };
+  }
+
+  /** True if a value that `lend` was called with still equals its entry. */
+  isUnmodified(slot: Slot, value: unknown): boolean {
+    try {
+      return areSameBytes(bytesOf(slot.bytes!), bytesOf(this.encode(value)));
+    } catch {
+      // It could be serialized before, so it has changed.
+      return false;
+    }
+  }
+
+  /** Returns a `Map` or an array with the same entries. */
+  toPlain(): Map<MapKey | undefined, unknown> | unknown[] {
+    const slots = [...this.slots];
+    if (this.kind === 'list') return slots.map((slot) => this.valueOf(slot));
+    return new Map(slots.map((slot) => [slot.key, this.valueOf(slot)]));
+  }
+
+  private store(before: Slot | undefined, slot: Slot, value: unknown): void {
+    if (before) this.slots.replace(slot);
+    else this.slots.append(slot);
+    if (slot.isBinary) this.owner.lend(this, slot, value);
+    this.owner.changed(this, before, slot);
+  }
+
+  private slotOf(id: number, key: MapKey | undefined, value: unknown, bytes: StateBytes, size: number): Slot {
+    let frozen = freeze(value);
+    let kept = value;
+    // A copy also reveals bytes behind a getter.
+    if (frozen === 'inexact') frozen = freeze((kept = this.owner.codec.decode(bytesOf(bytes))), true);
+    const isBinary = frozen === 'binary';
+    return { id, key, value: isBinary ? undefined : kept, size, isBinary, bytes };
+  }
+
+  private sizeOf(id: number, key: MapKey | undefined, bytes: StateBytes): number {
+    return recordBytesOf(this.entryOf({ id, key, bytes }));
+  }
+
+  private encode(value: unknown): StateBytes {
+    const { codec } = this.owner;
+    try {
+      // The plain form nests each value two levels deep, which counts toward the depth limit.
+      const bytes = codec.encodeState([[value]], this.rules);
+      return typeof bytes === 'string' ? bytes.slice(2) : bytes.subarray(2);
+    } catch (error) {
+      // This throws the same error, but with the right path.
+      if (!(error instanceof PayloadTooLargeError)) codec.encodeState(value, this.rules);
+      throw error;
+    }
+  }
+
+  private decode(bytes: StateBytes): unknown {
+    const value = this.owner.codec.decode(bytesOf(bytes));
+    freeze(value, true);
+    return value;
+  }
+
+  private rulesFor({ maxBytes }: TableOwner): PayloadRules {
+    return { root: `${this.place}[…]`, instances: 'refuse', maxBytes };
+  }
+}
+
+export function isMapKey(key: unknown): key is MapKey {
+  return typeof key === 'string' || typeof key === 'number';
+}

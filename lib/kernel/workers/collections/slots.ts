@@ -1,0 +1,139 @@
+// The in-memory order of a collection's entries. Both kinds keep their entries sorted by ID, which is how a rollback
+// finds their places again.
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+
+export type MapKey = string | number;
+
+/** One version of an entry. A write replaces the slot instead of changing it. */
+export interface Slot {
+  readonly id: number;
+  readonly key: MapKey | undefined;
+  /** The frozen value, or `undefined` if it contains binary data. */
+  readonly value: unknown;
+  /** The size of the entry's record. */
+  readonly size: number;
+  readonly isBinary: boolean;
+  /** The encoded value. It's dropped once it's in the entry log, unless reads need it because it's binary. */
+  bytes: StateBytes | undefined;
+}
+
+export interface Slots extends Iterable<Slot> {
+  readonly size: number;
+  /** True if this is the current version of its entry. */
+  has(slot: Slot): boolean;
+  /** Adds an entry whose ID is higher than all others. */
+  append(slot: Slot): void;
+  /** Replaces the entry with the same ID. */
+  replace(slot: Slot): void;
+  remove(slot: Slot): void;
+  /** Puts removed entries back in their places. */
+  reinsert(slots: readonly Slot[]): void;
+  clear(): void;
+}
+
+function byId(one: Slot, other: Slot): number {
+  return one.id - other.id;
+}
+
+export class MapSlots implements Slots {
+  private readonly byKey = new Map<MapKey | undefined, Slot>();
+
+  get size(): number {
+    return this.byKey.size;
+  }
+
+  get(key: MapKey): Slot | undefined {
+    return this.byKey.get(key);
+  }
+
+  has(slot: Slot): boolean {
+    return this.byKey.get(slot.key) === slot;
+  }
+
+  append(slot: Slot): void {
+    this.byKey.set(slot.key, slot);
+  }
+
+  replace(slot: Slot): void {
+    this.byKey.set(slot.key, slot);
+  }
+
+  remove(slot: Slot): void {
+    this.byKey.delete(slot.key);
+  }
+
+  reinsert(slots: readonly Slot[]): void {
+    const all = [...this, ...slots].sort(byId);
+    this.clear();
+    for (const slot of all) this.append(slot);
+  }
+
+  clear(): void {
+    this.byKey.clear();
+  }
+
+  [Symbol.iterator](): Iterator<Slot> {
+    return this.byKey.values();
+  }
+}
+
+export class ListSlots implements Slots {
+  /** The entries from `start` on. The gap before them makes removing the first one cheap. */
+  private items: Array<Slot | undefined> = [];
+  private start = 0;
+
+  get size(): number {
+    return this.items.length - this.start;
+  }
+
+  get(index: number): Slot | undefined {
+    return index >= 0 ? this.items[this.start + index] : undefined;
+  }
+
+  has(slot: Slot): boolean {
+    return this.items[this.offsetOf(slot)] === slot;
+  }
+
+  append(slot: Slot): void {
+    this.items.push(slot);
+  }
+
+  replace(slot: Slot): void {
+    this.items[this.offsetOf(slot)] = slot;
+  }
+
+  remove(slot: Slot): void {
+    if (this.items[this.start] !== slot) return void this.items.splice(this.offsetOf(slot), 1);
+    this.items[this.start++] = undefined;
+    if (this.start > this.size) {
+      this.items = this.items.slice(this.start);
+      this.start = 0;
+    }
+    return undefined;
+  }
+
+  reinsert(slots: readonly Slot[]): void {
+    this.items = [...this, ...slots].sort(byId);
+    this.start = 0;
+  }
+
+  clear(): void {
+    this.items = [];
+    this.start = 0;
+  }
+
+  *[Symbol.iterator](): Iterator<Slot> {
+    for (let index = 0; index < this.size; index++) yield this.items[this.start + index]!;
+  }
+
+  /** Returns the offset of the first entry whose ID isn't lower. */
+  private offsetOf({ id }: Slot): number {
+    let [low, high] = [this.start, this.items.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.items[middle]!.id < id) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}

@@ -1,0 +1,118 @@
+import { describeValue } from '../../../common/errors/describe-value.js';
+import type { DeepReadonly } from './deep-readonly.js';
+import { EntryTable, isMapKey } from './entry-table.js';
+import { MapSlots } from './slots.js';
+
+/**
+ * A map for a state field that saves only the entries that changed. Keys are strings or numbers, and their insertion
+ * order survives a restart.
+ *
+ * Values are frozen when you store them, so change an entry with `update()` or `set()`. A write that throws changes
+ * nothing.
+ *
+ * @example
+ * ```ts
+ * @SwarmState() private readonly members = new SwarmMap<string, { posts: number }>();
+ * ```
+ */
+export class SwarmMap<K extends string | number, V> implements Iterable<[K, DeepReadonly<V>]> {
+  readonly #table: EntryTable<MapSlots> = new EntryTable(this, 'SwarmMap', 'map', new MapSlots());
+
+  /** @param entries the entries of a new worker. A saved state replaces them. */
+  constructor(entries: Iterable<readonly [K, V]> = []) {
+    for (const [key, value] of entries) this.set(key, value);
+  }
+
+  /** The number of entries. */
+  get size(): number {
+    return this.#table.slots.size;
+  }
+
+  /** True if the key has an entry. */
+  has(key: K): boolean {
+    return this.#table.slots.get(key) !== undefined;
+  }
+
+  /** Returns the key's frozen value, or `undefined` if it has no entry. Binary data is copied. */
+  get(key: K): DeepReadonly<V> | undefined {
+    const slot = this.#table.slots.get(key);
+    return slot && (this.#table.read(slot) as DeepReadonly<V>);
+  }
+
+  /**
+   * Adds or replaces an entry, and deep-freezes its value.
+   *
+   * @throws TypeError if the key isn't a string or a number
+   * @throws UnserializableError if the value can't be serialized
+   * @throws PayloadTooLargeError if the state would exceed `maxPayloadBytes` or 250,000 entries
+   */
+  set(key: K, value: V | DeepReadonly<V>): this {
+    const table = this.#table;
+    if (!isMapKey(key))
+      throw new TypeError(`${table.place}: a key must be a string or a number, not ${describeValue(key)}`);
+    // Like a `Map`, treat -0 as 0.
+    table.put(key === 0 ? 0 : key, value, () => table.slots.get(key));
+    return this;
+  }
+
+  /**
+   * Changes an entry. `change` receives a mutable copy of the value, which then replaces it.
+   *
+   * @throws RangeError if the key has no entry
+   * @throws TypeError if `change` is async or returns a value
+   */
+  update(key: K, change: (value: V) => undefined | void): void {
+    const table = this.#table;
+    const slot = table.slots.get(key);
+    if (!slot)
+      throw new RangeError(`${table.place} has no entry ${describeValue(key)} to update; add it with set()`);
+    table.update(slot, change);
+  }
+
+  /** Removes an entry. Returns true if there was one. */
+  delete(key: K): boolean {
+    const slot = this.#table.slots.get(key);
+    if (slot) this.#table.remove(slot);
+    return slot !== undefined;
+  }
+
+  /** Removes all entries. */
+  clear(): void {
+    this.#table.clear();
+  }
+
+  /** Calls `visit` for each entry, in insertion order. */
+  forEach(visit: (value: DeepReadonly<V>, key: K, map: this) => void, thisArg?: unknown): void {
+    for (const [key, value] of this) visit.call(thisArg, value, key, this);
+  }
+
+  /** Iterates over the keys, in insertion order. */
+  *keys(): Generator<K, undefined> {
+    for (const { key } of this.#table.slots) yield key as K;
+  }
+
+  /** Iterates over the values, in insertion order. */
+  *values(): Generator<DeepReadonly<V>, undefined> {
+    for (const slot of this.#table.slots) yield this.#table.read(slot) as DeepReadonly<V>;
+  }
+
+  /** Iterates over the keys and values, in insertion order. */
+  *entries(): Generator<[K, DeepReadonly<V>], undefined> {
+    for (const slot of this.#table.slots) yield [slot.key as K, this.#table.read(slot) as DeepReadonly<V>];
+  }
+
+  /** Same as `entries()`. */
+  [Symbol.iterator](): Generator<[K, DeepReadonly<V>], undefined> {
+    return this.entries();
+  }
+
+  /** Always `'SwarmMap'`. */
+  get [Symbol.toStringTag](): string {
+    return 'SwarmMap';
+  }
+
+  /** Makes `console.log()` show the entries. */
+  [Symbol.for('nodejs.util.inspect.custom')](): unknown {
+    return this.#table.toPlain();
+  }
+}

@@ -1,0 +1,217 @@
+// The collections of one activation. Each write passes through here, which enforces the limits and notes the change.
+// A capture then appends the changes to the entry log, and a rollback undoes them.
+import {
+  type CollectionsSummary,
+  EntryLog,
+  extraTimeMs,
+  plainFormOf,
+} from '../../../common/entries/index.js';
+import { PayloadTooLargeError, type UnserializableError } from '../../../common/errors/index.js';
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+import type { StateField } from '../api/worker-definition.interface.js';
+import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { RevisionEntries } from '../state/revision-entries.interface.js';
+import { ChangeSet } from './change-set.js';
+import type { EntryTable, TableOwner } from './entry-table.js';
+import { Loans } from './loans.js';
+import type { Slot } from './slots.js';
+
+const MAX_ENTRIES = 250_000;
+
+/** The size of one collection, for monitoring. */
+export interface CollectionSize {
+  readonly field: string;
+  readonly entries: number;
+}
+
+export class WorkerCollections implements TableOwner, RevisionEntries {
+  /** The state fields that aren't collections. */
+  readonly plainFields: readonly StateField[];
+  foundPosition: number | undefined;
+  /** The number of writes so far, including those of earlier activations. */
+  writes = 0;
+  /** The number of entries, and the size of their records. */
+  count = 0;
+  bytes = 0;
+  /** The same for idempotency keys, which have limits of their own. */
+  readonly keys = { count: 0, bytes: 0 };
+  /** The size of the other state fields when they were last serialized. */
+  private headBytes = 0;
+  /** `bytes` in the latest revision. */
+  committedBytes = 0;
+  private pending: ChangeSet | undefined;
+  private sinceCheckpoint: ChangeSet | undefined;
+  private loans: Loans | undefined;
+  /** The oldest unsaved revision whose position is known. */
+  private unsaved: { readonly revision: number; readonly position: number } | undefined;
+
+  /** @param log stays empty if the state is neither replicated nor persisted */
+  constructor(
+    private readonly owner: OwningActivation,
+    readonly tables: ReadonlyMap<StateField, EntryTable>,
+    readonly log = new EntryLog(),
+  ) {
+    this.plainFields = (owner.hosted.definition.fields ?? []).filter((field) => !tables.has(field));
+  }
+
+  get codec(): PayloadCodec {
+    return this.owner.hosted.parts.codec;
+  }
+
+  get maxBytes(): number {
+    return this.owner.hosted.parts.maxPayloadBytes;
+  }
+
+  get nextId(): number {
+    return this.writes + 1;
+  }
+
+  get liveBytes(): number {
+    return this.committedBytes + this.keys.bytes;
+  }
+
+  get extraTimeMs(): number {
+    return extraTimeMs(this.count + this.keys.count, this.bytes + this.keys.bytes);
+  }
+
+  get summary(): CollectionsSummary {
+    const fields: Record<string, CollectionsSummary['fields'][string]> = {};
+    for (const { field, kind, slots } of this.tables.values()) fields[field] = { kind, size: slots.size };
+    return { changes: this.writes, fields };
+  }
+
+  get sizes(): CollectionSize[] {
+    return Array.from(this.tables.values(), ({ field, slots }) => ({ field, entries: slots.size }));
+  }
+
+  assertWritable({ place }: EntryTable): void {
+    if (this.runningScope()?.actor.isReadOnly)
+      throw new TypeError(`${place} can't be changed in a @ReadOnly() handler; remove the decorator`);
+  }
+
+  /** Returns the scope of the calling code, if that's one of this worker's running methods. */
+  private runningScope(): CallScope | undefined {
+    const scope = scopeStorage.getStore();
+    return scope?.isRunning && scope.worker === this.owner.name ? scope : undefined;
+  }
+
+  assertRoom(entries: number, bytes: number): void {
+    const size = this.headBytes + this.bytes + bytes;
+    if (bytes > 0 && size > this.maxBytes) throw new PayloadTooLargeError(this.what, size, this.maxBytes);
+    if (this.count + entries > MAX_ENTRIES)
+      throw new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries');
+  }
+
+  /** @throws PayloadTooLargeError if the other state fields leave no room for the entries */
+  headEncoded(head: StateBytes): void {
+    const size = head.length + this.bytes;
+    if (size > this.maxBytes) throw new PayloadTooLargeError(this.what, size, this.maxBytes);
+    this.headBytes = head.length;
+  }
+
+  private get what(): string {
+    return `the state of ${this.owner.hosted.definition.type}`;
+  }
+
+  changed(table: EntryTable, before: Slot | undefined, after: Slot | undefined): void {
+    this.note(table, before, after);
+    this.sinceCheckpoint?.add(table, before, after);
+    this.writes++;
+  }
+
+  private note(table: EntryTable, before: Slot | undefined, after: Slot | undefined): void {
+    this.recount(before, after);
+    if (this.owner.hosted.isDurable) (this.pending ??= new ChangeSet(this.writes)).add(table, before, after);
+    else if (after?.isBinary === false) after.bytes = undefined;
+  }
+
+  private recount(before: Slot | undefined, after: Slot | undefined): void {
+    this.count += (after ? 1 : 0) - (before ? 1 : 0);
+    this.bytes += (after?.size ?? 0) - (before?.size ?? 0);
+  }
+
+  lend(table: EntryTable, slot: Slot, value: unknown): void {
+    const scope = this.runningScope();
+    // No capture follows other code, so nothing would check or release its loans.
+    if (!scope || scope.actor.isReadOnly) return;
+    if (this.owner.hosted.isDurable || this.owner.mailbox.isBusy)
+      (this.loans ??= new Loans(this.maxBytes)).add({ scope, table, slot, value });
+  }
+
+  /** Returns an error if a handler has modified bytes that it stored or read. It lasts until the next rollback. */
+  checkLoans(): UnserializableError | undefined {
+    const error = this.loans?.check();
+    if (error && !this.owner.hosted.isDurable) this.loans?.clear();
+    return error;
+  }
+
+  /** @throws the error of `checkLoans` */
+  assertUnmodified(): void {
+    const error = this.checkLoans();
+    if (error) throw error;
+  }
+
+  commit(): void {
+    const { pending, log } = this;
+    this.pending = undefined;
+    this.committedBytes = this.bytes;
+    for (const [id, { table, after }] of pending?.byId ?? []) {
+      if (after) log.put(table.entryOf(after));
+      else log.delete(id);
+      if (after?.isBinary === false) after.bytes = undefined;
+    }
+  }
+
+  /** Undoes all changes since the latest revision. */
+  rollBack(): void {
+    const { pending } = this;
+    this.pending = this.sinceCheckpoint = undefined;
+    this.loans?.clear();
+    if (!pending) return;
+    pending.undo();
+    for (const { before, after } of pending.byId.values()) this.recount(after, before);
+    this.writes = pending.writes;
+  }
+
+  /** Starts collecting the changes that `undo` can revert. */
+  openCheckpoint(): ChangeSet {
+    return (this.sinceCheckpoint = new ChangeSet(this.writes));
+  }
+
+  closeCheckpoint(): void {
+    this.sinceCheckpoint = undefined;
+  }
+
+  /** Undoes the changes since a checkpoint, and returns the fields that had any. */
+  undo(changes: ChangeSet): StateField[] {
+    const tables = changes.undo();
+    this.loans?.clear();
+    for (const { table, before, after } of changes.byId.values()) this.note(table, after, before);
+    this.writes = changes.writes;
+    return [...this.tables].filter(([, table]) => tables.includes(table)).map(([field]) => field);
+  }
+
+  revisionAdded(revision: number): void {
+    this.unsaved ??= { revision, position: this.log.position };
+  }
+
+  revisionSaved(revision: number, isLatest: boolean): void {
+    const { log, unsaved } = this;
+    if (!isLatest && revision < (unsaved?.revision ?? Infinity)) return;
+    this.unsaved = undefined;
+    // Later records must stay available for a delta.
+    if (log.isWasteful(this.liveBytes))
+      log.compact(this.owner.hosted.parts.runtime, isLatest ? log.position : unsaved?.position);
+  }
+
+  plainForm(head: StateBytes): StateBytes {
+    return plainFormOf(this.codec, head, this.log.records);
+  }
+
+  /** Returns a `Map` or an array for each collection, by saved name. */
+  toPlain(): Record<string, unknown> {
+    return Object.fromEntries(Array.from(this.tables.values(), (table) => [table.field, table.toPlain()]));
+  }
+}

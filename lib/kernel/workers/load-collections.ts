@@ -1,0 +1,227 @@
+// Fills a new instance's collections before its other state fields are restored. The saved state and the class may
+// disagree about which fields are collections, for example during a migration or after a move from an older release.
+// The state is then converted to the form that the class declares.
+import { Buffer } from 'node:buffer';
+import {
+  COLLECTIONS,
+  type CollectionsSummary,
+  type Entry,
+  EntryLog,
+  extraTimeMs,
+  forEachEntry,
+  hasEntries,
+  headOf,
+  KEYS,
+  RECORDS,
+  splitEntries,
+  summaryOf,
+  withKeys,
+} from '../../common/entries/index.js';
+import { describeValue } from '../../common/errors/describe-value.js';
+import { WorkerStartError } from '../../common/errors/index.js';
+import type { Steps } from '../../common/runtime/steps.js';
+import { asStateObject } from '../../stores/index.js';
+import { placeOf, type StateField } from './api/worker-definition.interface.js';
+import { declaredCollections, lockField } from './collections/declared-collections.js';
+import { type EntryTable, isMapKey } from './collections/entry-table.js';
+import { WorkerCollections } from './collections/worker-collections.js';
+import type { OwningActivation } from './handlers/owning-activation.interface.js';
+import { newKeyRecords } from './retries/call-records.js';
+import { RecordReader } from './state/record-format.js';
+import type { KeyRecords } from './retries/key-records.js';
+import type { ActivationSpec } from './worker-host.interface.js';
+
+const RULES = { root: 'state', instances: 'flatten', maxBytes: Infinity } as const;
+
+/** The result of loading. */
+export interface LoadedState {
+  /** Replaces `ActivationSpec.fields`. It's the head, or a plain state if the class has no collections. */
+  readonly fields: Uint8Array | undefined;
+  readonly collections: WorkerCollections | undefined;
+  /** The idempotency keys that were saved as entries. */
+  readonly keys: KeyRecords | undefined;
+  /** True if the saved state has another form, so it must be saved again even if nothing changes. */
+  readonly isConverted: boolean;
+}
+
+/**
+ * Loads a starting worker's collections, in time slices. Returns `undefined` if neither its class nor its saved state
+ * has any.
+ *
+ * @throws TypeError, UnserializableError, or PayloadTooLargeError if the class or its saved state is invalid
+ */
+export function loadCollections(
+  owner: OwningActivation,
+  instance: object,
+  { fields, entries }: Pick<ActivationSpec, 'fields' | 'entries'>,
+): LoadedState | Promise<LoadedState> | undefined {
+  const { definition, isDurable, parts } = owner.hosted;
+  const tables =
+    declaredCollections(owner.hosted, instance) ??
+    (isDurable && definition.idempotency?.incremental ? new Map<StateField, EntryTable>() : undefined);
+  const isFullState = fields !== undefined && hasEntries(fields);
+  if (!tables && !entries && !isFullState) return undefined;
+  const head = fields && asStateObject(parts.codec.decode(headOf(fields)));
+  const log = entries ?? new EntryLog();
+  if (isFullState) log.append(splitEntries(fields).records);
+  const load = new CollectionsLoad(owner, instance, tables, head, log);
+  const extraMs = extraTimeMs(load.savedCount, Math.max(log.length, fields?.length ?? 0));
+  return parts.largeStarts.load(owner.name, extraMs, load.run());
+}
+
+class CollectionsLoad {
+  private readonly collections: WorkerCollections | undefined;
+  /** The saved state, which becomes the head. */
+  private readonly values: Record<string, unknown>;
+  private readonly summary: CollectionsSummary | undefined;
+  /** The saved collections that the class doesn't declare as such, in plain form. */
+  private readonly undeclared = new Map<string, Map<unknown, unknown> | unknown[]>();
+  private keys: KeyRecords | undefined;
+  private isConverted = false;
+
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly instance: object,
+    tables: ReadonlyMap<StateField, EntryTable> | undefined,
+    private readonly head: Readonly<Record<string, unknown>> | undefined,
+    private readonly log: EntryLog,
+  ) {
+    this.values = { ...head };
+    this.summary = summaryOf(this.values);
+    this.collections =
+      tables && new WorkerCollections(owner, tables, owner.hosted.isDurable ? log : undefined);
+  }
+
+  /** The number of entries that the head announces, or that a conversion will create. */
+  get savedCount(): number {
+    const sizes = Object.values(this.summary?.fields ?? {}).map(({ size }) => size);
+    for (const { name } of this.collections?.tables.keys() ?? []) {
+      const plain = this.values[name];
+      sizes.push(plain instanceof Map ? plain.size : Array.isArray(plain) ? plain.length : 0);
+    }
+    return sizes.reduce((sum, size) => sum + size, this.savedKeyCount);
+  }
+
+  private get savedKeyCount(): number {
+    const count = this.values[KEYS];
+    return typeof count === 'number' ? count : 0;
+  }
+
+  *run(): Steps<LoadedState> {
+    const { collections, values, summary, owner, log } = this;
+    const { definition, parts } = owner.hosted;
+    const initial = new Map<EntryTable, ReadonlyArray<readonly [unknown, unknown]>>();
+    for (const [field, table] of collections?.tables ?? []) {
+      const place = placeOf(definition.type, field);
+      initial.set(table, table.attach(collections!, field.name, place));
+      lockField(this.instance, field, place);
+    }
+    this.isConverted = !summary || !collections;
+    yield* this.readLog();
+    Reflect.deleteProperty(values, KEYS);
+    Reflect.deleteProperty(values, COLLECTIONS);
+    for (const [name, plain] of this.undeclared) values[name] = plain;
+    if (collections) {
+      for (const [table, entries] of initial) {
+        if (!this.isSaved(table)) yield* this.fill(table, entries);
+        Reflect.deleteProperty(values, table.field);
+      }
+      collections.commit();
+      collections.assertRoom(0, 0);
+      collections.foundPosition = this.isConverted ? undefined : log.position;
+      values[COLLECTIONS] = collections.summary;
+    }
+    const fields = this.head && parts.codec.encode(values, RULES);
+    return { fields, collections, keys: this.keys, isConverted: this.isConverted && fields !== undefined };
+  }
+
+  private isSaved({ field, kind }: EntryTable): boolean {
+    const { fields = {} } = this.summary ?? {};
+    return Object.hasOwn(fields, field) && fields[field]?.kind === kind;
+  }
+
+  /** Reads the saved entries, and checks that none are missing. */
+  private *readLog(): Steps<void> {
+    const { collections, owner, log, values } = this;
+    const { definition, parts, isDurable } = owner.hosted;
+    const expected = new Map([[KEYS, this.savedKeyCount]]);
+    const tables = new Map<string, EntryTable>();
+    for (const table of collections?.tables.values() ?? [])
+      if (this.isSaved(table)) tables.set(table.field, table);
+    for (const [name, { kind, size }] of Object.entries(this.summary?.fields ?? {})) {
+      expected.set(name, size);
+      if (!tables.has(name)) this.undeclared.set(name, kind === 'map' ? new Map() : []);
+    }
+    this.isConverted ||= this.undeclared.size > 0;
+    const found = new Map<string, number>();
+    const plainKeys: Buffer[] = [];
+    if (collections && isDurable && this.savedKeyCount > 0)
+      this.keys = newKeyRecords(owner.hosted, collections);
+    let lastId = 0;
+    yield* forEachEntry(log.records, (entry, size) => {
+      const { id, field } = entry;
+      this.assertWanted();
+      found.set(field, (found.get(field) ?? 0) + 1);
+      const table = tables.get(field);
+      if (table && collections) {
+        table.load(entry, size);
+        collections.count++;
+        collections.bytes += size;
+        lastId = id;
+      } else if (field === KEYS) {
+        const text = parts.codec.decode(entry.value);
+        if (!Buffer.isBuffer(text)) throw new TypeError(`its saved entry ${id} isn't an idempotency key`);
+        if (this.keys) this.keys.read(new RecordReader(text.toString('latin1')), id);
+        else plainKeys.push(text);
+      } else this.addUndeclared(entry);
+    });
+    for (const field of new Set([...expected.keys(), ...found.keys()])) {
+      const [wanted, count] = [expected.get(field) ?? 0, found.get(field) ?? 0];
+      if (wanted !== count)
+        throw new TypeError(
+          `"${field}" of ${definition.type} has ${count} saved entries, but should have ${wanted}. Was a backup partly restored? Restore its row and its entries together, or correct the size in its row`,
+        );
+    }
+    if (plainKeys.length > 0) values[RECORDS] = withKeys(values[RECORDS], plainKeys);
+    // An entry that was added by hand can have a higher ID.
+    if (collections) collections.writes = Math.max(this.summary?.changes ?? 0, lastId);
+  }
+
+  private addUndeclared({ id, field, key, value }: Entry): void {
+    const { codec } = this.owner.hosted.parts;
+    const plain = this.undeclared.get(field);
+    if (Array.isArray(plain)) plain.push(codec.decode(value));
+    else plain?.set(key && codec.decode(key), codec.decode(value));
+    this.log.delete(id);
+  }
+
+  /** Fills a collection that has no saved entries, from its saved plain value or else from its initial entries. */
+  private *fill(table: EntryTable, initial: ReadonlyArray<readonly [unknown, unknown]>): Steps<void> {
+    const saved = this.values[table.field];
+    this.isConverted = true;
+    for (const [key, value] of saved === undefined ? initial : entriesOf(table, saved)) {
+      this.assertWanted();
+      if (table.kind === 'list') table.append([value]);
+      else if (isMapKey(key)) table.put(key, value, () => undefined);
+      else
+        throw new TypeError(
+          `${table.place}: a key must be a string or a number, but its saved Map has ${describeValue(key)}`,
+        );
+      this.collections?.commit();
+      yield;
+    }
+  }
+
+  private assertWanted(): void {
+    if (this.owner.isEnded) throw new WorkerStartError(this.owner.name, 'it was stopped while starting');
+  }
+}
+
+function entriesOf({ kind, place }: EntryTable, saved: unknown): Iterable<readonly [unknown, unknown]> {
+  if (kind === 'map' ? saved instanceof Map : Array.isArray(saved))
+    return (saved as Map<unknown, unknown> | unknown[]).entries();
+  const found = saved instanceof Map ? 'a Map' : describeValue(saved);
+  throw new TypeError(
+    `${place} is a ${kind === 'map' ? 'SwarmMap' : 'SwarmList'}, but its saved value is ${found}. Restore the field's type, or give the collection another name and copy the entries in onWorkerStart`,
+  );
+}

@@ -1,0 +1,84 @@
+// Saves each idempotency key as an entry, so that a call writes only its own key. Keys expire between revisions, so
+// their changes wait here until the next revision is made.
+import { type Entry, KEYS, recordBytesOf } from '../../../common/entries/index.js';
+import type { WorkerCollections } from '../collections/worker-collections.js';
+import { encodedBuffer } from '../state/record-format.js';
+import type { KeyEntry, KeyTexts } from './key-texts.js';
+
+/** Keys have a range of IDs to themselves, because they don't count as writes to the state. */
+const FIRST_ID = 2 ** 48;
+
+interface LoggedKey {
+  readonly id: number;
+  text: string;
+  /** The size of the key's record in the log, or 0 if it has none yet. */
+  size: number;
+}
+
+export class LoggedKeyTexts implements KeyTexts {
+  readonly isLogged = true;
+  length = 0;
+  private readonly keys = new Map<KeyEntry, LoggedKey>();
+  /** The keys that differ from the log. Each maps to false if it was removed. */
+  private readonly changed = new Map<LoggedKey, boolean>();
+  private nextId = FIRST_ID;
+
+  constructor(private readonly collections: Pick<WorkerCollections, 'log' | 'keys'>) {}
+
+  save(): string {
+    const { log, keys: totals } = this.collections;
+    for (const [key, exists] of this.changed) {
+      const entry = exists ? entryOf(key) : undefined;
+      if (entry) log.put(entry);
+      else log.delete(key.id);
+      totals.bytes -= key.size;
+      key.size = entry ? recordBytesOf(entry) : 0;
+      totals.bytes += key.size;
+    }
+    this.changed.clear();
+    totals.count = this.keys.size;
+    return '';
+  }
+
+  joined(): string {
+    return Array.from(this.keys.values(), ({ text }) => text).join('');
+  }
+
+  textOf(entry: KeyEntry): string {
+    return this.keys.get(entry)!.text;
+  }
+
+  add(entry: KeyEntry, text: string, savedId?: number): void {
+    const key = { id: savedId ?? this.nextId, text, size: 0 };
+    this.nextId = Math.max(this.nextId, key.id + 1);
+    this.keys.set(entry, key);
+    this.length += text.length;
+    if (savedId === undefined) return void this.changed.set(key, true);
+    key.size = recordBytesOf(entryOf(key));
+    this.collections.keys.count++;
+    this.collections.keys.bytes += key.size;
+    return undefined;
+  }
+
+  remove(entry: KeyEntry): void {
+    const key = this.keys.get(entry)!;
+    this.keys.delete(entry);
+    this.length -= key.text.length;
+    if (key.size > 0) this.changed.set(key, false);
+    else this.changed.delete(key);
+  }
+
+  replaceOutcomes(entries: ReadonlySet<KeyEntry>, outcome: string): void {
+    for (const entry of entries) {
+      const key = this.keys.get(entry)!;
+      this.length -= key.text.length;
+      key.text = key.text.slice(0, entry.headLength) + outcome;
+      this.length += key.text.length;
+      this.changed.set(key, true);
+    }
+  }
+}
+
+function entryOf({ id, text }: LoggedKey): Entry<string> {
+  return { id, field: KEYS, key: undefined, value: encodedBuffer(text) };
+}
