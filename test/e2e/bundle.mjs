@@ -14,6 +14,8 @@ const folder = fileURLToPath(new URL('../../build/test/e2e/apps', import.meta.ur
 const UPGRADED = ['load.app.js', 'state.app.js'];
 /** Upgrade tests also run this with the releases that have stores. */
 const STORED = 'stored.app.js';
+/** History tests run this with the latest release too. */
+const HISTORY = 'history.app.js';
 const STORES = ['postgres', 'redis', 'sqlite'];
 /**
  * This application stays unbundled, because a test inspects its hidden classes and the bundler rewrites
@@ -69,7 +71,9 @@ async function bundle(apps, library, target) {
 // These come first, because the last bundle overwrites its inputs.
 for (const library of Object.keys(LIBRARIES))
   await bundle(
-    ['current', '0.1.0'].includes(library) ? UPGRADED : [...UPGRADED, STORED],
+    ['current', '0.1.0'].includes(library)
+      ? UPGRADED
+      : [...UPGRADED, STORED, ...(library === '0.3.0' ? [HISTORY] : [])],
     library,
     join(folder, library),
   );

@@ -13,6 +13,7 @@ const TIMEOUTS = { suspectAfterMs: 8_000, callTimeoutMs: PATIENCE_MS, registerTi
 const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Fault[]]> = [
   ['ring, pauses', ['pause', 'kill']],
   ['quorum of 3 nodes', ['partition', 'kill']],
+  ['linearizable, Redis', ['partition with resets', 'kill']],
   ['ring, late discovery', ['late discovery']],
   ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
 ];

@@ -101,7 +101,7 @@ async function player() {
       markPlayed();
     }
     if (said.broken) fail(said);
-    else costsOf(said.cost.kind).push(said.cost.ms);
+    else for (const { kind, ms } of said.costs) costsOf(kind).push(ms);
     hasTold = said.dies ?? false;
   });
   give();

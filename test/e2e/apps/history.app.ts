@@ -34,6 +34,7 @@ export interface NodeStatus {
 }
 
 const workerOptions = JSON.parse(process.env['WORKER'] ?? '{}') as SwarmWorkerOptions;
+const host = process.env['IS_OLDER'] === 'true' ? { isFromOlderHost: true } : {};
 
 @SwarmWorker(workerOptions)
 class List {
@@ -56,13 +57,13 @@ class List {
   @ReadOnly()
   @MessagePattern('read')
   read(): Version {
-    return this.version;
+    return { ...this.version, ...host };
   }
 
   /** An ordinary handler that happens to change nothing, such as a rejected withdrawal. */
   @MessagePattern('peek')
   peek(): Version {
-    return this.version;
+    return { ...this.version, ...host };
   }
 
   @MessagePattern('dump')

@@ -16,8 +16,10 @@ export interface ClusterOptions {
   readonly nodes?: number;
   /** The size for `staticQuorumRing()`. Without it, the strategy is `ring()`. */
   readonly quorum?: number;
-  /** True to persist the state in PostgreSQL. */
-  readonly hasStore?: boolean;
+  /** The database that persists the state, if any. */
+  readonly store?: 'postgres' | 'redis';
+  /** True if every other process runs 0.3.0. */
+  readonly hasOlderNodes?: boolean;
   readonly worker: SwarmWorkerOptions;
   /** Module options that can be serialized as JSON. */
   readonly module?: SwarmModuleOptions;
@@ -60,6 +62,7 @@ export class Cluster {
   readonly databaseMachine: number;
   private readonly processes: ClusterNode[] = [];
   private lastPort = FIRST_PORT;
+  private loaded = 0;
 
   private constructor(
     readonly network: Laboratory,
@@ -81,8 +84,8 @@ export class Cluster {
   /** Starts the database and the nodes. */
   async boot(): Promise<void> {
     const { network, databaseMachine: machine } = this;
-    if (this.options.hasStore)
-      this.database = await DatabaseServer.postgres({
+    if (this.options.store)
+      this.database = await DatabaseServer[this.options.store]({
         host: network.address(machine),
         launcher: network.launcher(machine),
       });
@@ -101,14 +104,17 @@ export class Cluster {
     port = ++this.lastPort,
   ): Promise<ClusterNode> {
     const { network, database, options } = this;
+    const isOlder = options.hasOlderNodes === true && this.loaded++ % 2 === 1;
     const env = {
       CLUSTER: 'history',
-      WORKER: JSON.stringify(options.worker),
+      IS_OLDER: String(isOlder),
+      WORKER: JSON.stringify({ ...options.worker, ...(isOlder && { linearizable: undefined }) }),
       OPTIONS: JSON.stringify(options.module ?? {}),
       QUORUM: String(options.quorum ?? ''),
-      DATABASE: database ? `postgres:${database.host}:${database.port}` : '',
+      DATABASE: database ? `${options.store}:${database.host}:${database.port}` : '',
     };
-    const app = await AppProcess.start('history.app', env, [], network.launcher(machine));
+    const program = isOlder ? '0.3.0/history.app' : 'history.app';
+    const app = await AppProcess.start(program, env, [], network.launcher(machine));
     const node = new ClusterNode(app, machine, { host: network.address(machine), port });
     this.processes.push(node);
     return node;

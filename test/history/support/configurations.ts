@@ -36,8 +36,15 @@ const STORE_FAULTS: readonly Fault[] = [
   'database partition',
   'database crash during a partition',
 ];
+const ALL_FAULTS: readonly Fault[] = [
+  ...STORE_FAULTS,
+  'partition that starts in one direction',
+  'partition with resets',
+  'late discovery',
+];
 
 const worker = { retryCalls: true };
+const linearizable = { ...worker, linearizable: true };
 const guarantee = 'linearizable';
 
 function times(count: number, ...faults: readonly Fault[]): Fault[] {
@@ -71,8 +78,17 @@ export const CONFIGURATIONS = {
     failsNoCall: true,
     faults: times(2, 'deploy', 'restart'),
   },
-  // A partitioned node replies to reads until it learns that it has lost its claim.
-  'ring, store': { worker, hasStore: true, guarantee: 'durable', faults: STORE_FAULTS },
+  // A node checks its claims only once it has noticed that something is wrong.
+  'ring, store': { worker, store: 'postgres', guarantee: 'durable', faults: STORE_FAULTS },
+  'linearizable, PostgreSQL': { worker: linearizable, store: 'postgres', guarantee, faults: ALL_FAULTS },
+  'linearizable, Redis': { worker: linearizable, store: 'redis', guarantee, faults: ALL_FAULTS },
+  'linearizable, beside 0.3.0': {
+    worker: linearizable,
+    store: 'postgres',
+    hasOlderNodes: true,
+    guarantee,
+    faults: ALL_FAULTS,
+  },
   'quorum of 3 nodes': { worker, quorum: 2, guarantee, faults: QUORUM_FAULTS },
   'quorum of 5 nodes': { worker, quorum: 3, nodes: 5, guarantee, faults: QUORUM_FAULTS },
   'quorum, restarts during partitions': {
@@ -90,7 +106,7 @@ export const CONFIGURATIONS = {
     failsNoCall: true,
     faults: times(2, 'deploy'),
   },
-  'quorum, store': { worker, quorum: 2, hasStore: true, guarantee, faults: STORE_FAULTS },
+  'quorum, store': { worker, quorum: 2, store: 'postgres', guarantee, faults: STORE_FAULTS },
 } satisfies Record<string, Configuration>;
 
 /** Saves state only when a worker moves, so a crash must fail the check. */

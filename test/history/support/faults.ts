@@ -85,6 +85,20 @@ export const FAULTS = {
     await stage.cluster.network.heal();
   },
 
+  /** A firewall resets connections, so each side looks to the other as if its processes had exited. */
+  async 'partition with resets'(stage) {
+    const { network, nodes } = stage.cluster;
+    const victims = minority(stage);
+    const others = nodes.filter((node) => !victims.includes(node));
+    await Promise.all(
+      victims.flatMap(({ machine }) =>
+        others.map((other) => network.separate(machine, other.machine, 'reset')),
+      ),
+    );
+    await failover(stage, victims);
+    await network.heal();
+  },
+
   /** Only the clients on the larger side write, and none of their writes is in flight when the partition starts. */
   'partition with one writing side': (stage) =>
     partitionReaders(stage, (victims) => stage.clients.betweenWrites(() => split(stage, victims))),
@@ -135,11 +149,13 @@ export const FAULTS = {
     const [oldest] = cluster.nodes;
     const late = await cluster.load();
     late.isUndiscovered = true;
-    // Without `minNodes`, a write on the lone node could cause a loss.
-    late.isReadOnly = cluster.options.module?.minNodes === undefined;
+    const { store, module } = cluster.options;
+    // Without `minNodes` or a store, a write on the lone node could cause a loss.
+    late.isReadOnly = module?.minNodes === undefined && !store;
     const discover = async (): Promise<void> => {
       await lasts(DISCOVERY_DELAY_MS);
-      if (late.isServing) await clients.reachAll('read', [late]);
+      // With a store, the lone node may stand by instead of replying.
+      if (late.isServing && !store) await clients.reachAll('read', [late]);
       await cluster.stop(oldest!);
       late.isUndiscovered = false;
       await cluster.publish();

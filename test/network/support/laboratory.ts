@@ -99,19 +99,23 @@ export class Laboratory {
     await ip(moves, this.hub);
   }
 
-  /** Drops all packets sent from one node to another until `heal` is called. */
-  async block(from: number, to: number): Promise<void> {
+  /** Drops all packets sent from one node to another until `heal` is called, and optionally resets their connections. */
+  async block(from: number, to: number, how: 'drop' | 'reset' = 'drop'): Promise<void> {
     this.blocked.add(to);
+    const rule = `add rule inet cut in ip saddr ${this.address(from)}`;
     await this.nft(to, [
       'add table inet cut',
       'add chain inet cut in { type filter hook input priority 0; }',
-      `add rule inet cut in ip saddr ${this.address(from)} drop`,
+      ...(how === 'reset'
+        ? [`${rule} tcp flags & rst == rst accept`, `${rule} meta l4proto tcp reject with tcp reset`]
+        : []),
+      `${rule} drop`,
     ]);
   }
 
   /** Drops all packets between two nodes. Other nodes can still reach both. */
-  async separate(one: number, other: number): Promise<void> {
-    await Promise.all([this.block(one, other), this.block(other, one)]);
+  async separate(one: number, other: number, how?: 'drop' | 'reset'): Promise<void> {
+    await Promise.all([this.block(one, other, how), this.block(other, one, how)]);
   }
 
   /** Removes all partitions and blocks. */

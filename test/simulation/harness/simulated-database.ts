@@ -5,6 +5,7 @@ import type { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runti
 /** Maximum one-way latency for a statement or its result. */
 const LONGEST_WAY_MS = 3;
 const REFUSED_AFTER_MS = 1;
+const CLUSTER = 'simulation';
 
 type Rows = Pick<
   StoreBackend,
@@ -19,15 +20,24 @@ export class SimulatedDatabase {
   isAway = false;
   /** The statements that are held up on their way to the database, by node. */
   private readonly stalled = new Map<string, Array<() => void>>();
+  /** The results that are held up on their way back, by node. */
+  private readonly heldResults = new Map<string, Array<() => void>>();
 
   constructor(
     private readonly scheduler: VirtualScheduler,
     private readonly random: () => number,
+    /** True to reject the roster's statements, as a policy on the table might. */
+    readonly rejectsRoster = false,
   ) {}
 
   /** The rows by name, for tests that edit the table as an operator would. */
   get table(): Map<string, object> {
     return this.rows.table;
+  }
+
+  /** The rows that belong to no worker of the cluster, such as the roster. */
+  get otherRows(): object[] {
+    return this.rows.otherRows;
   }
 
   /** Takes the database down and discards everything that wasn't flushed to disk. */
@@ -38,12 +48,12 @@ export class SimulatedDatabase {
 
   /** Holds up a node's statements, as TCP does during a partition, until the returned function is called. */
   stall(key: string): () => void {
-    const statements: Array<() => void> = [];
-    this.stalled.set(key, statements);
-    return () => {
-      this.stalled.delete(key);
-      for (const send of statements.splice(0)) send();
-    };
+    return hold(this.stalled, key);
+  }
+
+  /** Runs a node's statements, but holds up their results until the returned function is called. */
+  holdResults(key: string): () => void {
+    return hold(this.heldResults, key);
   }
 
   /** Returns a database client for one node. */
@@ -69,11 +79,25 @@ export class SimulatedDatabase {
         // The client finds out about a lost statement or result only by timing out.
         if (this.isAway) return;
         void statement(this.rows).then((result) => {
-          if (!this.unreachable.has(key)) runtime.after(way(), () => resolve(result));
+          if (this.unreachable.has(key)) return;
+          const deliver = (): void => void runtime.after(way(), () => resolve(result));
+          const held = this.heldResults.get(key);
+          if (held) held.push(deliver);
+          else deliver();
         });
       });
     });
   }
+}
+
+/** Opens a node's queue, unless it has one. Returns a function that closes the queue and runs what it holds. */
+function hold(queues: Map<string, Array<() => void>>, key: string): () => void {
+  const queue = queues.get(key) ?? [];
+  queues.set(key, queue);
+  return () => {
+    queues.delete(key);
+    for (const send of queue.splice(0)) send();
+  };
 }
 
 /** A table whose claims are flushed to disk only with the next write, as in the PostgreSQL store. */
@@ -90,7 +114,13 @@ class CrashingRows implements Rows {
   readonly read = this.rows.read.bind(this.rows);
 
   get table(): Map<string, object> {
-    return this.rows.clusters.get('simulation')!;
+    return this.rows.clusters.get(CLUSTER)!;
+  }
+
+  get otherRows(): object[] {
+    return [...this.rows.clusters].flatMap(([cluster, rows]) =>
+      cluster === CLUSTER ? [] : Array.from(rows.values()),
+    );
   }
 
   async claim(...[cluster, requests]: Parameters<Rows['claim']>): ReturnType<Rows['claim']> {
@@ -169,6 +199,8 @@ class SimulatedClient extends StoreBackend {
   }
 
   read(...request: Parameters<Rows['read']>): ReturnType<Rows['read']> {
+    if (this.server.rejectsRoster && request[0] !== CLUSTER)
+      return Promise.reject(new Error('permission denied'));
     return this.run((rows) => rows.read(...request));
   }
 

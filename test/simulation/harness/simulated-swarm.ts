@@ -19,12 +19,14 @@ import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-de
 import { QuietLogger } from '../../support/quiet.logger.js';
 import { CURRENT, LATEST_RELEASE, RELEASED, type SimulatedBuild, type SimulatedRelease } from './builds.js';
 import { FenceLog } from './fence-log.js';
+import { Firewall } from './firewall.js';
 import { onceWorker } from './simulated-once.js';
 import { Activations, simulatedWorkers, type OwnRow } from './simulated-worker.js';
 import { registryOf } from './node-registry.js';
 import { SimulatedDatabase } from './simulated-database.js';
 import { StateHistories } from './state-histories.js';
 import { StateLosses } from './state-losses.js';
+import { SuspendableRuntime } from './suspendable-runtime.js';
 
 /** Many runs use the same node IDs, so each ring is computed only once. */
 const STRATEGY = remembered(ring());
@@ -48,6 +50,8 @@ export interface SimulationOptions {
   readonly quorum?: number;
   /** Returns the clocks for the node at a port. By default, all clocks run at the same rate. */
   readonly clocks?: (port: number) => VirtualClocks;
+  /** True if nodes can be suspended. Their timers then cost more. */
+  readonly canSuspend?: boolean;
   /** Returns the options for the node at a port, unless they're passed to `boot`. */
   readonly nodesAt?: (port: number) => SimulatedNodeOptions;
   /** Returns true if the node with this index should run the released build. By default, none does. */
@@ -61,6 +65,8 @@ export interface SimulationOptions {
   readonly protocolOf?: (index: number) => Hello['protocol'] | undefined;
   /** True if nodes persist worker state to a database. */
   readonly hasDatabase?: boolean;
+  /** True if the database rejects the roster, so that the sides of a partition compete for stored workers. */
+  readonly rejectsRoster?: boolean;
   /** Returns a node's worker types, replacing `simulatedWorkers`. */
   readonly definitions?: (node: SimulatedApp) => ReadonlyMap<string, WorkerDefinition>;
 }
@@ -105,6 +111,7 @@ export class SimulatedSwarm {
   /** The random number source. Each step of a plan installs its own. */
   random: () => number;
   readonly network: MemoryNetwork;
+  readonly firewall: Firewall;
   readonly nodes: SimulatedNode[] = [];
   readonly activations: Activations;
   /** Records the messages that `Once` workers have started and the replies that callers have accepted. */
@@ -132,13 +139,14 @@ export class SimulatedSwarm {
       ...(resendMs && { resendMs }),
       ...(bytesPerMs !== undefined && { transmitMs: (frame) => bytesOf(frame) / bytesPerMs }),
     });
+    this.firewall = new Firewall(this.network);
     this.activations = new Activations(
       () => this.scheduler.now,
       (name) => this.ownRows(name),
     );
     this.fences = new FenceLog(() => this.scheduler.now);
     this.states = new StateHistories(() => this.scheduler.now);
-    this.database = new SimulatedDatabase(this.scheduler, seededRandom(seed ^ 0xdb));
+    this.database = new SimulatedDatabase(this.scheduler, seededRandom(seed ^ 0xdb), options.rejectsRoster);
   }
 
   get now(): number {
@@ -172,7 +180,8 @@ export class SimulatedSwarm {
     { weight = 1, labels = {}, zone, hosting = true }: SimulatedNodeOptions = this.options.nodesAt?.(port) ??
       {},
   ): { node: SimulatedNode; started: Promise<void> } {
-    const runtime = new VirtualRuntime(this.scheduler, this.options.clocks?.(port));
+    const Runtime = this.options.canSuspend ? SuspendableRuntime : VirtualRuntime;
+    const runtime = new Runtime(this.scheduler, this.options.clocks?.(port));
     const index = this.nodes.length;
     const build = this.options.isReleased?.(index)
       ? RELEASED[this.options.release ?? LATEST_RELEASE]
@@ -203,7 +212,9 @@ export class SimulatedSwarm {
       debug: false,
       logger,
     });
-    const transport = build.transport(this.network.transport({ host: HOST, port }, runtime));
+    const transport = build.transport(
+      this.firewall.guard(key, this.network.transport({ host: HOST, port }, runtime)),
+    );
     const discovery: DiscoveryProvider = {
       name: 'simulated',
       candidates: async () =>
@@ -293,6 +304,13 @@ export class SimulatedSwarm {
     node.pausedAt = this.now;
     node.runtime.pause();
     this.network.pause(node.key);
+  }
+
+  /** Like `pause`, but for the whole machine, whose monotonic clock stops too. */
+  suspend(node: SimulatedNode): void {
+    if (!(node.runtime instanceof SuspendableRuntime)) throw new TypeError('suspend() needs `canSuspend`');
+    this.pause(node);
+    node.runtime.suspend();
   }
 
   /**

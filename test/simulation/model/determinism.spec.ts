@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
+import { linearizableCalls } from '../runs/linearizable-calls.run.js';
 import { retriedCalls } from '../runs/retried-calls.run.js';
 import { gentle, lossy, mixed, narrow, rough, roughMixed } from './models.js';
 import { planOf, type Model } from './promises.js';
@@ -66,10 +67,12 @@ describe.each([
   });
 });
 
-it('replays a run with retries exactly, without a real clock, timer, or random source', async () => {
+it.each([
+  ['retries', () => retriedCalls(SEED, { hasStore: true })],
+  ['claim checks', () => linearizableCalls(SEED)],
+])('replays a run with %s exactly, without a real clock, timer, or random source', async (_, run) => {
   const stories: Array<readonly string[]> = [];
-  const play = async (): Promise<unknown> =>
-    stories.push((await retriedCalls(SEED, { hasStore: true })).story);
+  const play = async (): Promise<unknown> => stories.push((await run()).story);
   expect(await looksDuring(() => play().then(play))).toEqual([]);
   expect(stories[0]!.length).toBeGreaterThan(50);
   expect(stories[1]).toEqual(stories[0]);

@@ -2,15 +2,15 @@
 import 'reflect-metadata';
 
 import { happened } from './models.js';
-import { runKindOf } from './run-kinds.js';
+import { runKindsOf } from './run-kinds.js';
 
 /** The message that a child process sends after each seed. */
 export interface Played {
   readonly seed: number;
   /** A report on the smallest failing run, or `undefined` if no guarantee was violated. */
   readonly broken: string | undefined;
-  /** The kind of run and its CPU time. */
-  readonly cost?: { readonly kind: string; readonly ms: number };
+  /** The kind of each run and its CPU time. */
+  readonly costs?: ReadonlyArray<{ readonly kind: string; readonly ms: number }>;
   /** True if the child process is about to exit because of an uncaught error. */
   readonly dies?: boolean;
 }
@@ -43,11 +43,15 @@ process.on('message', (seeds: readonly number[]) => {
 async function play(seeds: readonly number[]): Promise<void> {
   for (const seed of seeds) {
     playing = seed;
-    const { name, check } = runKindOf(seed);
-    const before = process.cpuUsage();
-    const broken = await check(seed);
-    const { user, system } = process.cpuUsage(before);
-    say({ seed, broken, cost: { kind: name, ms: (user + system) / 1_000 } });
+    const costs = [];
+    let broken: string | undefined;
+    for (const { name, check } of runKindsOf(seed)) {
+      const before = process.cpuUsage();
+      broken ??= await check(seed);
+      const { user, system } = process.cpuUsage(before);
+      costs.push({ kind: name, ms: (user + system) / 1_000 });
+    }
+    say({ seed, broken, costs });
   }
   say({ happened: Object.keys(happened) });
 }

@@ -21,6 +21,7 @@ import {
 } from './models.js';
 import { reportIfViolated, type Model, type Outcome } from './promises.js';
 import { RIVAL_SCHEDULES, rivals } from '../runs/rival-activations.run.js';
+import { linearizableCalls } from '../runs/linearizable-calls.run.js';
 
 export interface RunKind {
   readonly name: string;
@@ -38,7 +39,7 @@ function unplanned(name: string, play: (seed: number) => Promise<Outcome>): RunK
   return {
     name,
     async check(seed) {
-      // Scramble the seed, because both the run and `runKindOf` choose by its remainders.
+      // Scramble the seed, because both the run and `runKindsOf` choose by its remainders.
       const { violations, story } = await play(Math.floor(seededRandom(seed)() * 2 ** 31));
       if (violations.length === 0) return undefined;
       return [`seed ${seed}: ${name}`, ...violations, '', ...story].join('\n');
@@ -133,7 +134,17 @@ const ODD = [
   ...times(5, rivalRuns),
 ];
 
-export function runKindOf(seed: number): RunKind {
+const linearizable = unplanned('linearizable', (seed) => linearizableCalls(seed));
+
+/** Every twelfth seed runs one of these as well. */
+const ADDITIONAL = [
+  ...times(3, linearizable),
+  unplanned('linearizable, upgrading', (seed) => linearizableCalls(seed, { hasOlderNodes: true })),
+  unplanned('linearizable, option off', (seed) => linearizableCalls(seed, { isLinearizable: false })),
+];
+
+export function runKindsOf(seed: number): RunKind[] {
   const kinds = seed % 2 === 0 ? EVEN : ODD;
-  return kinds[Math.floor(seed / 2) % kinds.length]!;
+  const kind = kinds[Math.floor(seed / 2) % kinds.length]!;
+  return seed % 12 === 0 ? [kind, ADDITIONAL[(seed / 12) % ADDITIONAL.length]!] : [kind];
 }

@@ -1,5 +1,6 @@
 import { handlerMutations } from './handler.mutations.js';
 import { handoffMutations } from './handoff.mutations.js';
+import { linearizableMutations } from './linearizable.mutations.js';
 import { messageMutations } from './message.mutations.js';
 import type { Mutation } from './mutation.interface.js';
 import { poisonMutations } from './poison.mutations.js';
@@ -26,6 +27,7 @@ export const mutations: readonly Mutation[] = [
   ...quorumStateMutations,
   ...handlerMutations,
   ...storedMutations,
+  ...linearizableMutations,
   ...subscriptionMutations,
   ...retryMutations,
 ];

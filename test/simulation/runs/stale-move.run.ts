@@ -17,30 +17,45 @@ const TIMEOUT_MS = 30_000;
 export interface StaleMove {
   /** The state of the source's database connection during the move. */
   readonly store: 'slow' | 'down';
+  /**
+   * True to give the newer activation the larger side, so that the stale one's side stands by. By default, the
+   * database rejects the roster, and both sides keep running the worker.
+   */
+  readonly isOutnumbered?: boolean;
   /** The node that runs an older release, if any. */
   readonly older?: { readonly role: 'source' | 'target'; readonly release: SimulatedRelease };
 }
 
-export function staleMove(seed: number, { store, older }: StaleMove): Promise<Outcome> {
+export function staleMove(
+  seed: number,
+  { store, isOutnumbered = false, older }: StaleMove,
+): Promise<Outcome> {
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
+    rejectsRoster: !isOutnumbered,
     ...(older && { release: older.release, isReleased: (index: number) => ROLES[index] === older.role }),
     definitions: (app) => changingOnMove(durableWorkers(app, () => swarm)),
   });
   swarm.states.mayReadOld = true;
-  const name = namesWhere(1, (home) => home(7000, 7001, 7002) === 7000)[0]!;
+  const ports = isOutnumbered ? [7000, 7001, 7002, 7003, 7004] : [7000, 7001, 7002];
+  const name = namesWhere(1, (home) => home(...ports) === 7000)[0]!;
   const add = async ({ kernel }: SimulatedNode, data: string): Promise<void> => {
     const call = { pattern: 'add', data, timeoutMs: TIMEOUT_MS, chain: [] };
     swarm.states.answered(await swarm.settle(kernel.call(name, call)));
   };
 
   async function run(): Promise<void> {
-    await swarm.form(ROLES.length);
+    await swarm.form(ports.length);
     const [source, target, other] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
     await swarm.settle(source.kernel.register(name, 'Counter', undefined, {}));
     await add(source, 'before the partition');
-    for (const { key } of [source, target]) swarm.network.cut(key, other.key);
+    // The roster has to list all nodes.
+    await swarm.advance(2 * SLOW_MS);
+    for (const { key } of [source, target])
+      for (const far of swarm.nodes.slice(2)) swarm.network.cut(key, far.key);
+    // Without the roster's verdict, the source keeps running the worker.
+    if (isOutnumbered) swarm.database.unreachable.add(source.key);
     await advanceUntil(
       swarm,
       'both sides run the worker',
@@ -49,14 +64,20 @@ export function staleMove(seed: number, { store, older }: StaleMove): Promise<Ou
     await add(other, 'on the other side');
 
     if (store === 'down') swarm.database.unreachable.add(source.key);
+    else swarm.database.unreachable.delete(source.key);
     const deliver = store === 'slow' ? swarm.database.stall(source.key) : undefined;
     const stopped = swarm.stop(source);
     await swarm.advance(SLOW_MS);
     deliver?.();
     await swarm.settle(stopped);
-    await advanceUntil(swarm, 'the worker runs on the target', () =>
-      swarm.ownRows(name).some(({ node, status }) => node === target.key && status !== RowStatus.prepared),
-    );
+    if (isOutnumbered) {
+      swarm.network.heal();
+      await advanceUntil(swarm, 'the partition has healed', () => swarm.isFormed);
+    } else {
+      await advanceUntil(swarm, 'the worker runs on the target', () =>
+        swarm.ownRows(name).some(({ node, status }) => node === target.key && status !== RowStatus.prepared),
+      );
+    }
     await add(target, 'after the move');
   }
 

@@ -19,6 +19,9 @@ describe.each(['slow', 'down'] as const)("a stale activation's move while its st
 
   it('overwrites no acknowledged change', () => expectNoLoss({ store }));
 
+  it('overwrites none if the newer activation has the larger side', () =>
+    expectNoLoss({ store, isOutnumbered: true }));
+
   it.each(SIMULATED_RELEASES)('overwrites none if the source runs %s', (release) =>
     expectNoLoss({ store, older: { role: 'source', release } }),
   );
