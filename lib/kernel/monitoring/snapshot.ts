@@ -17,6 +17,8 @@ export function pendingWorkOf(parts: MonitoredNode): string | undefined {
   if (status !== 'up') return `it is ${status}`;
   if (parts.storeConnection?.isConnecting) return 'it is connecting to its store';
   if (!completeness.isComplete) return completeness.whyIncomplete();
+  if (parts.roster?.isActive === false && parts.roster.standby === undefined)
+    return 'it is finding out whether the other nodes in the roster are running';
   if (!logPublisher.isFullySent || !peerRows.isComplete) return 'it is synchronizing the registry';
   if (view.isPending) return 'the cluster membership has just changed';
   const busy = {

@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
-import { SwarmCluster, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from 'nestjs-swarm';
+import { storePeers, SwarmCluster, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from 'nestjs-swarm';
 import { Sensor, SensorWaker } from './state/sensors.js';
 import { serve } from './support/operations.js';
 import { storeOfTest } from './support/store.js';
@@ -19,8 +19,10 @@ class Visit {
   }
 }
 
+const discovery = process.env['STORE_PEERS'] ? { discovery: [storePeers()] } : {};
+
 @Module({
-  imports: [SwarmModule.forRoot({ ...swarmOptions(), store: storeOfTest() })],
+  imports: [SwarmModule.forRoot({ ...swarmOptions(), ...discovery, store: storeOfTest() })],
   providers: [Sensor, SensorWaker, Visit],
 })
 class AppModule {}

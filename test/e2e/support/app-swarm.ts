@@ -20,6 +20,8 @@ export interface AppEnvironment {
   readonly PORT?: string;
   /** A comma-separated list of static peers, which replaces the default discovery. */
   readonly PEERS?: string;
+  /** If set, `sensors.app` uses `storePeers()`. */
+  readonly STORE_PEERS?: string;
   /** `false` for a client-only node. */
   readonly HOSTING?: string;
   /** The cluster's shared secret. */

@@ -31,6 +31,14 @@ it('reports no findings for a healthy cluster', () => {
   expect(found({})).toEqual([]);
 });
 
+it('reports why this node is standing by', () => {
+  const picture = pictureOf(NAMES);
+  Object.assign(picture.vitals, { standby: 'a is standing by: a network partition separates it from d' });
+  const [finding] = found({ picture });
+  expect(finding).toMatchObject({ level: 'act', title: 'This node is standing by' });
+  expect(finding!.text.join('')).toContain('a network partition separates it from d');
+});
+
 it('reports a deploy in progress when nodes run different versions', () => {
   const reports = new Map(
     NAMES.map((name, index) => [idOf(name), reportOf({ version: index === 2 ? '1.10.0' : '1.9.0' })]),
