@@ -8,6 +8,7 @@ import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } fr
 import { codeBelow } from '../../package/support/pages.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
+import { expectWrittenEntries } from './written/format-2.js';
 import { eventually } from '../../support/eventually.js';
 
 const skipReason = whyNoServer('postgres');
@@ -146,6 +147,11 @@ describe.skipIf(skipReason !== undefined)('PostgreSQL', () => {
   it('reads rows written in format 1', async () => {
     await pool.query(writtenFile('format-1.postgres.sql'));
     await expectWritten(postgresStore(pool, { table: 'written.workers' }));
+  });
+
+  it('reads rows written in format 2', async () => {
+    await pool.query(writtenFile('format-2.postgres.sql'));
+    await expectWrittenEntries(postgresStore(pool, { table: 'written_2.workers' }));
   });
 
   it('keeps every acknowledged change when the server is killed', async () => {

@@ -9,6 +9,7 @@ import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { firstSave, isRowErrorOf, stateOf, warningsOf } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
+import { expectWrittenEntries } from './written/format-2.js';
 
 const skipReason = whyNoServer('redis');
 
@@ -64,12 +65,21 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
   });
   afterAll(() => client.disconnect());
 
-  it('reads rows written in format 1', async () => {
-    const hashes = JSON.parse(writtenFile('format-1.redis.json')) as Record<string, Record<string, string>>;
-    const { 'swarm:{written}': dueTimes = {}, ...workers } = hashes;
+  async function restore(file: string, sortedSet: string): Promise<void> {
+    const hashes = JSON.parse(writtenFile(file)) as Record<string, Record<string, string>>;
+    const { [sortedSet]: dueTimes = {}, ...workers } = hashes;
     for (const [key, fields] of Object.entries(workers)) await client.hset(key, fields);
-    for (const [name, due] of Object.entries(dueTimes)) await client.zadd('swarm:{written}', due, name);
+    for (const [name, due] of Object.entries(dueTimes)) await client.zadd(sortedSet, due, name);
+  }
+
+  it('reads rows written in format 1', async () => {
+    await restore('format-1.redis.json', 'swarm:{written}');
     await expectWritten(redisStore(client));
+  });
+
+  it('reads rows written in format 2', async () => {
+    await restore('format-2.redis.json', 'swarm:{written-2}');
+    await expectWrittenEntries(redisStore(client));
   });
 
   it('keeps every acknowledged change when the server is killed', async () => {

@@ -12,6 +12,7 @@ import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-co
 import { openSqlite } from './support/open-sqlite.mjs';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
+import { expectWrittenEntries } from './written/format-2.js';
 
 const WRITER = fileURLToPath(new URL('./support/sqlite-writer.mjs', import.meta.url));
 /** The number of acknowledged changes that each writer makes before it's killed. */
@@ -92,6 +93,13 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     const database = await openSqlite(':memory:');
     database.exec(writtenFile('format-1.sqlite.sql'));
     await expectWritten(sqliteStore(database));
+    database.close();
+  });
+
+  it('reads rows written in format 2', async () => {
+    const database = await openSqlite(':memory:');
+    database.exec(writtenFile('format-2.sqlite.sql'));
+    await expectWrittenEntries(sqliteStore(database));
     database.close();
   });
 
