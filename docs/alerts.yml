@@ -120,3 +120,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A reminder failed
+
+      - alert: SwarmTaskFailed
+        expr: sum by (job) (increase(nestjs_swarm_events_total{event="task-failed"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A task failed

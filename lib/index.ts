@@ -8,6 +8,8 @@ export {
   SwarmState,
   type SwarmStateConversion,
   type SwarmStateOptions,
+  SwarmTask,
+  type SwarmTaskOptions,
   SwarmWorker,
   type SwarmWorkerOptions,
 } from './nest/pipeline/index.js';
@@ -51,6 +53,7 @@ export {
   RemoteError,
   type RemoteFailure,
   ShuttingDownError,
+  StepFailedError,
   SwarmConfigurationError,
   SwarmError,
   UnknownPatternError,
@@ -124,3 +127,5 @@ export type {
   ReminderTime,
 } from './kernel/workers/api/reminder-time.interface.js';
 export { DieReason } from './kernel/workers/api/worker-definition.interface.js';
+export { DurableTask } from './kernel/workers/api/durable-task.js';
+export type { StepContext, StepOptions, TaskContext } from './kernel/workers/api/task-context.interface.js';

@@ -283,6 +283,16 @@ const RULES: { readonly [T in SwarmEventContent['type']]: EventRules<EventOf<T>>
       ` failed: ${event.reason}`,
     ],
   },
+  'task-failed': {
+    kind: 'message',
+    subject: ({ task }) => task,
+    level: 'note',
+    text: ({ event: { task, name, step, reason } }) => [
+      `The “${task}” task of `,
+      worker(name),
+      ` failed${step ? ` in “${step}”` : ''}: ${reason}`,
+    ],
+  },
   'store-unavailable': {
     kind: 'node',
     subject: () => 'store',

@@ -4,8 +4,9 @@ import type { PlacementExplanation } from '../kernel/monitoring/placement-explan
 import type { RegistryRow } from '../kernel/assembly/kernel.interface.js';
 import { node, sentenceOf, withNodes } from './sentences.js';
 import type { SwarmPicture } from './swarm-picture.js';
-import type { NameHit, NameView, ReminderView, Sentence } from './swarm-view.interface.js';
+import type { NameHit, NameView, ReminderView, Sentence, TaskView } from './swarm-view.interface.js';
 import { nodeName } from './text/words.js';
+import { SHOWN_TASKS } from '../kernel/workers/tasks/task-summary.js';
 
 const SHOWN_REMINDERS = 20;
 
@@ -44,19 +45,22 @@ export function sleepingName(
   { name, type, groups, fence }: RegistryRow,
   owner: string | undefined,
   reminders: readonly ReminderView[],
+  tasks: readonly TaskView[],
 ): NameView {
   return {
     ...sleepingHit({ name, type }),
     groups,
     fence,
     answer: owner === undefined ? ['Asleep'] : ['Asleep. It will wake on ', node(owner)],
-    why: ['This worker was idle. The next message or reminder wakes it and restores its state.'],
+    why: ['This worker was idle. The next message, reminder, or task wakes it and restores its state.'],
     runsSince: null,
     waitingMessages: 0,
     state: { bytes: null, keptIn: 'store', savedAt: null },
     history: [],
     reminders: reminders.slice(0, SHOWN_REMINDERS),
     reminderCount: reminders.length,
+    tasks: tasks.slice(0, SHOWN_TASKS),
+    taskCount: tasks.length,
     mayRunOn: owner === undefined ? [] : [{ node: owner, what: 'owner' }],
     moreNodes: 0,
   };

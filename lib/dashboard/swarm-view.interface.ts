@@ -150,6 +150,16 @@ export interface ReminderView {
   readonly due: number;
 }
 
+export interface TaskView {
+  /** The name of the task's field. */
+  readonly task: string;
+  readonly key: string;
+  readonly status: 'running' | 'waiting' | 'sleeping' | 'retrying' | 'quarantined';
+  readonly step?: string | undefined;
+  readonly attempts: number;
+  readonly due: number;
+}
+
 export interface OverviewView {
   readonly at: number;
   readonly cluster: string;
@@ -226,6 +236,9 @@ export interface NameView extends NameHit {
   /** The worker's next reminders. */
   readonly reminders: readonly ReminderView[];
   readonly reminderCount: number;
+  /** The worker's first tasks, without their data or results. */
+  readonly tasks: readonly TaskView[];
+  readonly taskCount: number;
   /** The candidate nodes for this worker, starting with its owner. */
   readonly mayRunOn: ReadonlyArray<{ readonly node: string; readonly what: string }>;
   readonly moreNodes: number;

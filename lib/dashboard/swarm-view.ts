@@ -309,6 +309,8 @@ export class LiveSwarmView implements SwarmView {
       history: historyOf([...explanation.history, ...(report?.history ?? [])], ids),
       reminders: report?.reminders ?? [],
       reminderCount: report?.reminderCount ?? 0,
+      tasks: report?.tasks ?? [],
+      taskCount: report?.taskCount ?? 0,
       mayRunOn: hosts.slice(0, HOSTS_SHOWN).map(({ node: host, refusal }) => ({
         node: host,
         what: refusal !== undefined ? `not eligible: ${refusal}` : host === owner ? 'owner' : 'eligible',

@@ -25,6 +25,7 @@ export {
   REMINDERS,
   remindersOfColumn,
   type SavedReminder,
+  TASK_PREFIX,
 } from './state-columns.js';
 export { addEntries, entryChangesOf, NO_ENTRIES } from './readable-entries.js';
 export { extraMsFor, isLarge, MAX_BATCH_NAMES } from './request-batches.js';

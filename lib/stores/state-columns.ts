@@ -8,6 +8,8 @@ import type { StateColumns } from './store-backend.js';
 
 /** The key that holds the reminders in an encoded state. */
 export const REMINDERS = '@reminders';
+/** Starts the pattern of a reminder that is a task. */
+export const TASK_PREFIX = '@task:';
 
 export { RECORDS };
 

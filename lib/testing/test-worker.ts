@@ -20,6 +20,8 @@ import { pendingWorkIn } from './pending-work.js';
 import { TestNode, type TestNodeSettings } from './test-node.js';
 import { TestWorld } from './test-world.js';
 import { type AdvanceOptions, TimeTravel } from './time-travel.js';
+import { type PendingTask, summariesOf } from '../kernel/workers/tasks/task-summary.js';
+import type { SavedReminder } from '../stores/index.js';
 
 /** A worker under test, as returned by `createTestWorker`. */
 export interface TestWorker<W> {
@@ -31,6 +33,8 @@ export interface TestWorker<W> {
   readonly instance: W | undefined;
   /** Returns the worker's pending reminders, earliest first, without waking it. */
   reminders(): Promise<readonly PendingReminder[]>;
+  /** Returns the worker's pending tasks, earliest first, without waking it. */
+  tasks(): Promise<readonly PendingTask[]>;
   /** Fast-forwards the clock that drives reminders, cron jobs, sleep, and expiry. See `SwarmTestCluster.advance`. */
   advance(ms: number, options?: AdvanceOptions): Promise<void>;
   /**
@@ -158,15 +162,15 @@ class RunningTestWorker<W> implements TestWorker<W> {
   }
 
   async reminders(): Promise<readonly PendingReminder[]> {
-    // Give a cast that was just sent a chance to be handled.
-    await nextTick();
-    if (this.closing) throw new ShuttingDownError();
-    const { name } = this;
-    const { host, kernel } = this.node.parts;
-    const reminders = host.has(name)
-      ? listOf(name, host.remindersOf(name))
-      : await kernel.monitor.pendingReminders().ofSleeping(name);
+    const reminders = listOf(this.name, await this.savedReminders());
     return reminders.map(({ pattern, key, due }) => ({ pattern, key, at: new Date(due) }));
+  }
+
+  async tasks(): Promise<readonly PendingTask[]> {
+    const saved = await this.savedReminders();
+    const { host } = this.node.parts;
+    const tasks = host.has(this.name) ? host.tasksOf(this.name) : summariesOf(saved);
+    return tasks.map(({ due, ...task }) => Object.assign(task, { at: new Date(due) }));
   }
 
   advance(ms: number, options?: AdvanceOptions): Promise<void> {
@@ -183,6 +187,15 @@ class RunningTestWorker<W> implements TestWorker<W> {
   close(): Promise<void> {
     this.closing ??= this.restarting.then(() => this.node.app.close());
     return this.closing;
+  }
+
+  private async savedReminders(): Promise<readonly SavedReminder[]> {
+    // Give a cast that was just sent a chance to be handled.
+    await nextTick();
+    if (this.closing) throw new ShuttingDownError();
+    const { name } = this;
+    const { host, kernel } = this.node.parts;
+    return host.has(name) ? host.remindersOf(name) : kernel.monitor.pendingReminders().ofSleeping(name);
   }
 
   private async crashAndBoot(): Promise<void> {

@@ -132,6 +132,8 @@ export class TimeTravel {
     for (const { parts } of nodes) {
       const worker = parts.host.busyWorker();
       if (worker !== undefined) return `"${worker}" is still running a handler or saving its state`;
+      const [run] = parts.host.runningTasks().keys();
+      if (run) return `the task "${run.task}" of "${run.name}" is still running`;
       if (parts.kernel.dueReminders()?.size) return 'a sleeping worker is still being woken';
       if (parts.kernel.expiry()?.isMarking) return 'the store is still recording that a worker fell asleep';
     }

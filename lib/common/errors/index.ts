@@ -11,6 +11,7 @@ export { OperationTimeoutError } from './operation-timeout.error.js';
 export { PayloadTooLargeError } from './payload-too-large.error.js';
 export { RemoteError, type RemoteFailure } from './remote.error.js';
 export { ShuttingDownError } from './shutting-down.error.js';
+export { StepFailedError } from './step-failed.error.js';
 export { SwarmConfigurationError } from './swarm-configuration.error.js';
 export { SwarmError } from './swarm.error.js';
 export { UnknownPatternError } from './unknown-pattern.error.js';

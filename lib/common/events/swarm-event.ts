@@ -238,6 +238,21 @@ export type SwarmEventContent =
       readonly reason: string;
     }
   | {
+      /** A task's run failed, or crashes have quarantined the task. Unless `isFinal` is true, it's retried with backoff. */
+      readonly type: 'task-failed';
+      readonly name: string;
+      /** The name of the task's field. */
+      readonly task: string;
+      readonly key: string;
+      /** The name of the operation that failed, if the error belongs to one. */
+      readonly step: string | undefined;
+      /** The number of consecutive failed attempts, starting at 1. */
+      readonly attempt: number;
+      readonly reason: string;
+      /** True if the step has used up its `attempts`, so the task gets a `StepFailedError`. */
+      readonly isFinal: boolean;
+    }
+  | {
       /** This node can't reach the store, or can't write to it. `reason` contains the database's error. */
       readonly type: 'store-unavailable';
       readonly reason: string;

@@ -57,6 +57,7 @@ export function workerServices(node: Assembly): WorkerServices {
     stopWorker: (name, fence) => supervisor.requestStop(name, fence),
     workerIdle: (name, fence) => stops.fallAsleep(name, fence),
     reminderFailed: (failure) => node.emit({ type: 'reminder-failed', ...failure }),
+    taskFailed: (failure) => node.emit({ type: 'task-failed', ...failure }),
     isContested: (name) => node.conflicts.rivals.isContested(name),
     isReachable: (id) => id === self || members.get(id)?.linked === true,
     hasOlderHosts: () =>

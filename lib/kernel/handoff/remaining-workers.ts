@@ -70,6 +70,8 @@ export class RemainingWorkers {
     const { runtime, idleWaiters, host, hasQueuedWork } = this.parts;
     await idleWaiters.waitFor(deadline, () => !callers.areExpected || !isNeeded());
     const until = (runtime.now() + deadline) / 2;
+    // Tasks keep sending messages, so the node would never become idle.
+    if (isNeeded()) host.interruptTasks();
     const isBusy = (): boolean =>
       hasQueuedWork() || host.inspect().waiting > 0 || host.busyWorker() !== undefined;
     while ((this.isFinishing = isNeeded()) && isBusy() && runtime.now() < until)
@@ -84,6 +86,7 @@ export class RemainingWorkers {
    */
   async save(rows: readonly Row[], deadline: number): Promise<void> {
     const saves: Array<Promise<void>> = [];
+    this.parts.host.interruptTasks();
     await new Promise<void>((done) =>
       runSliced(this.parts.runtime, rows, (row) => void saves.push(this.saveOne(row, deadline)), done),
     );

@@ -8,6 +8,7 @@ import type { QueryHandler } from './queries.js';
 import { type StateText, stateTextOf } from './state-text.js';
 import type { SwarmVitals, WorkerVitals } from './vitals.interface.js';
 import { stateSizesOf, vitalsOf, workerVitalsOf } from './vitals.js';
+import type { RunningTask } from '../workers/handlers/hosted-type.js';
 
 /** Available as soon as the node is listening, and during shutdown. */
 export class KernelMonitor {
@@ -52,6 +53,11 @@ export class KernelMonitor {
   /** Returns how long the oldest message in a local mailbox has waited, for each worker type that has any. */
   mailboxAges(): ReadonlyMap<string, number> {
     return this.node().host.mailboxAges();
+  }
+
+  /** See `WorkerHost.runningTasks`. */
+  runningTasks(): ReadonlyMap<RunningTask, string> {
+    return this.node().host.runningTasks();
   }
 
   /** Returns an object that lists upcoming reminders. */

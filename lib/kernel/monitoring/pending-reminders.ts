@@ -3,7 +3,7 @@
 import type { StoredWorkers } from '../durability/stored-workers.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
-import { type SavedReminder, MAX_BATCH_NAMES, remindersOfColumn } from '../../stores/index.js';
+import { type SavedReminder, MAX_BATCH_NAMES, remindersOfColumn, TASK_PREFIX } from '../../stores/index.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 
@@ -52,9 +52,8 @@ export class PendingReminders {
         runtime,
         rows.values(),
         ({ name, type }) => {
-          const reminders = isStored(type) ? [] : host.remindersOf(name);
-          if (reminders.length === 0) return;
-          const own = listOf(name, reminders);
+          const own = isStored(type) ? [] : listOf(name, host.remindersOf(name));
+          if (own.length === 0) return;
           if (own[0]!.due <= hour) withinHour += 1;
           next.push(...own);
           if (next.length > 10 * SHOWN) next = earliest(next);
@@ -80,20 +79,23 @@ export class PendingReminders {
   }
 
   /**
-   * Reads a sleeping worker's reminders from the store, earliest first.
+   * Reads a sleeping worker's reminders and tasks from the store.
    *
    * @throws NoNodeAvailableError if the store fails
    */
-  async ofSleeping(name: string): Promise<readonly ListedReminder[]> {
+  async ofSleeping(name: string): Promise<readonly SavedReminder[]> {
     const [record] = (await this.parts.storedWorkers?.records([name])) ?? [];
-    return listOf(name, remindersOfColumn(record?.reminders));
+    return remindersOfColumn(record?.reminders);
   }
 }
 
-/** Converts a worker's saved reminders to `ListedReminder`s, earliest first. */
+/** Converts a worker's saved reminders to `ListedReminder`s, earliest first. Leaves out its tasks. */
 export function listOf(name: string, reminders: readonly SavedReminder[]): ListedReminder[] {
   return reminders
-    .map(({ pattern, key, due }) => ({ name, pattern, ...(key !== '' && { key }), due: due.getTime() }))
+    .filter(({ pattern }) => !pattern.startsWith(TASK_PREFIX))
+    .map(({ pattern, key, due }) =>
+      Object.assign({ name, pattern, due: due.getTime() }, key !== '' && { key }),
+    )
     .sort(byTime);
 }
 

@@ -2,6 +2,7 @@ import type { StoreStatus } from '../durability/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
 import type { ListedReminder } from './pending-reminders.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
+import type { TaskSummary } from '../workers/tasks/task-summary.js';
 
 /**
  * Where a worker type's state is kept: in the store (`store`), in replicas on other nodes (`copies`), only in
@@ -89,4 +90,7 @@ export interface WorkerVitals {
   /** The next few reminders, earliest first. */
   readonly reminders: readonly ListedReminder[];
   readonly reminderCount: number;
+  /** The first few tasks, earliest first. Older releases don't report tasks. */
+  readonly tasks?: readonly TaskSummary[];
+  readonly taskCount?: number;
 }

@@ -7,6 +7,7 @@ import type { MonitoredNode } from './monitored-node.interface.js';
 import { earliest, listOf } from './pending-reminders.js';
 import { snapshotWithoutRows, toSwarmNode } from './snapshot.js';
 import type { StateLocation, SwarmVitals, TypeRows, TypeVitals, WorkerVitals } from './vitals.interface.js';
+import { SHOWN_TASKS } from '../workers/tasks/task-summary.js';
 
 /** The number of workers sampled to estimate state sizes. It's small enough to sample every second. */
 const SAMPLED_WORKERS = 1_000;
@@ -44,6 +45,7 @@ export function workerVitalsOf({ host, runtime }: MonitoredNode, name: string): 
   if (!host.has(name)) return undefined;
   const state = host.stateOf(name);
   const lastSavedAt = state?.lastSavedAt;
+  const tasks = host.tasksOf(name);
   const reminders = listOf(name, host.remindersOf(name));
   return {
     waitingMessages: host.waitingFor(name),
@@ -53,6 +55,8 @@ export function workerVitalsOf({ host, runtime }: MonitoredNode, name: string): 
       lastSavedAt === undefined ? null : Math.floor(runtime.wallClock() - (runtime.now() - lastSavedAt)),
     reminders: earliest(reminders),
     reminderCount: reminders.length,
+    tasks: tasks.slice(0, SHOWN_TASKS),
+    taskCount: tasks.length,
   };
 }
 

@@ -1,6 +1,9 @@
 // Wakes sleeping workers when their reminders are due. One node polls the store for the whole cluster, and
 // each worker starts on its owner. After a full cluster restart, many reminders can be due at once, so
 // concurrent wake-ups are limited.
+//
+// A running task stays overdue, so the list of due workers can start with thousands that are awake. A poll then reads
+// only the end of the list, where new entries appear, and one page of the rest.
 import type { Members } from '../cluster/members.js';
 import type { StoreConnection } from '../durability/store-connection.js';
 import { UnknownWorkerTypeError } from '../../common/errors/index.js';
@@ -54,6 +57,10 @@ export class DueReminders {
   private failures = new Map<string, Failure>();
   /** Worker types already reported as not provided by any node. */
   private readonly missingTypes = new Set<string>();
+  /** The length of the list at the last poll, or 0 if the next poll must read all of it. */
+  private length = 0;
+  /** The start of the page that the next poll reads in addition to the end of the list. */
+  private sweepAt = 0;
   private readonly failureLogger: KernelLogger;
 
   constructor(private readonly parts: DueRemindersParts) {
@@ -72,25 +79,48 @@ export class DueReminders {
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
   async poll(): Promise<void> {
-    const { members, storeConnection, logger, completeness, roster } = this.parts;
+    const { members, logger, completeness, roster } = this.parts;
     if (!members.isReporter || !completeness.isComplete || roster?.isActive === false || this.queue.size > 0)
       return;
     const failed = new Map<string, Failure>();
+    // The overlap covers the entries that have left the list since the last poll.
+    let skip =
+      this.length > MAX_BATCH_NAMES && this.failures.size === 0 ? this.length - MAX_BATCH_NAMES / 2 : 0;
+    this.length = 0;
     try {
-      for (let skip = 0, names: readonly string[]; ; skip += names.length) {
-        names = await storeConnection.due(POLL_MS, skip);
-        for (const name of names) {
-          const failure = this.failures.get(name);
-          if (failure) failed.set(name, failure);
-          this.wakeIfAsleep(name, failure);
-        }
-        if (names.length < MAX_BATCH_NAMES) break;
+      if (this.sweepAt >= skip) this.sweepAt = 0;
+      if (skip > 0) {
+        const { hasSleepers } = await this.readPage(this.sweepAt, failed);
+        this.sweepAt += MAX_BATCH_NAMES;
+        if (hasSleepers) skip = 0;
       }
+      for (let count = MAX_BATCH_NAMES; count >= MAX_BATCH_NAMES; skip += count) {
+        ({ count } = await this.readPage(skip, failed));
+        if (count > 0) this.length = skip + count;
+      }
+      // Workers that have just been woken will leave the list, and may have been most of it.
+      if (this.size > MAX_WAKING) this.length = 0;
       this.failures = failed;
       if (failed.size === 0 && this.size === 0) this.missingTypes.clear();
     } catch (error) {
       logger.debug(`Failed to read due reminders from the store: ${messageOf(error)}`);
     }
+  }
+
+  /** Starts waking the sleeping workers on one page of the list, and adds their earlier failures to `failed`. */
+  private async readPage(
+    skip: number,
+    failed: Map<string, Failure>,
+  ): Promise<{ count: number; hasSleepers: boolean }> {
+    const { storeConnection, index } = this.parts;
+    const names = await storeConnection.due(POLL_MS, skip);
+    const hasSleepers = names.some((name) => !index.get(name));
+    for (const name of names) {
+      const failure = this.failures.get(name);
+      if (failure) failed.set(name, failure);
+      this.wakeIfAsleep(name, failure);
+    }
+    return { count: names.length, hasSleepers };
   }
 
   private wakeIfAsleep(name: string, failure: Failure | undefined): void {

@@ -7,6 +7,7 @@ import type { ActivationInternals } from './activation-internals.interface.js';
 import { handlerFailure } from './handlers/handler-failure.js';
 import type { ActivationParts } from './handlers/hosted-type.js';
 import { ReadOnlyRun } from './readers/read-only-run.js';
+import { assertMaySave, assertStateAccess } from './tasks/task-scope.js';
 
 /** The `WorkerContext` of one activation. Its properties always reflect the activation's current values. */
 export class ActivationContext extends WorkerContext {
@@ -54,6 +55,7 @@ export class ActivationContext extends WorkerContext {
 
   async save(): Promise<void> {
     const { source } = this;
+    assertMaySave(source);
     this.assertWritable('save');
     source.assertMayAct('change', false);
     // For example, a leftover timer called save(). The next activation may be on this node and have newer
@@ -124,6 +126,7 @@ export class ActivationContext extends WorkerContext {
   }
 
   private assertWritable(method: string): void {
+    assertStateAccess(this.source, `${method}()`);
     if (this.source.readers) ReadOnlyRun.assertWritable(this.source, method);
   }
 

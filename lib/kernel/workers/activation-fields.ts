@@ -24,6 +24,8 @@ import type { TurnState } from './reminders/turn-state.interface.js';
 import { needsClaimCheck } from './handlers/hosted-type.js';
 import type { WorkerCollections } from './collections/worker-collections.js';
 import type { LoadedState } from './load-collections.js';
+import { guardStateFields } from './tasks/task-scope.js';
+import { Tasks } from './tasks/tasks.js';
 
 /**
  * Maximum time that a `fail()` call in a reminder's handler waits for the handler to return and for the
@@ -39,6 +41,8 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   readonly lineage: OwnLineage | undefined;
   /** The outcomes of calls that may be retried. Set once the worker has had one, or if its class has `retryCalls`. */
   records: CallRecords | undefined;
+  /** Set if the class has task fields. */
+  readonly tasks: Tasks | undefined;
   /** True until the store has told whether it has records that the move didn't bring. */
   private awaitsRecords = false;
   /** The worker's reminders. Created when the first reminder is set. */
@@ -59,14 +63,16 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   constructor(
     private readonly owner: OwningActivation,
     instance: object,
-    spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'mayLackRecords'>,
+    spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'isMove' | 'mayLackRecords'>,
     loaded?: LoadedState,
   ) {
     const { revision = 0, isSaved = false, mayLackRecords = false } = spec;
     const { fields } = loaded ?? spec;
     const { definition, parts, isDurable, isStored } = owner.hosted;
     const split = fields && splitRecords(parts.codec, fields);
-    this.serializer = new FieldSerializer(owner, instance, loaded?.collections);
+    if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.isMove === true);
+    const values = this.tasks ? guardStateFields(owner, instance) : instance;
+    this.serializer = new FieldSerializer(owner, values, loaded?.collections);
     const reminders = split && this.serializer.setFields(bytesOf(split.fields));
     if (reminders) this.reminders.adopt(reminders);
     if (!isDurable) return;
@@ -132,7 +138,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   get reminders(): Reminders {
     if (!this.ownReminders) {
-      this.ownReminders = new Reminders(this.owner);
+      this.ownReminders = new Reminders(this.owner, this.tasks);
       if (this.checkpoint) this.ownReminders.checkpoint();
     }
     return this.ownReminders;
@@ -221,7 +227,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   mergeReminders(reminders: readonly SavedReminder[], lineage: Lineage | undefined): void {
     const verdict = lineage && this.lineage?.compare(lineage);
     if (verdict?.isLoss !== false) this.reminders.merge(reminders);
-    else if (verdict.keeps === 'other') this.reminders.restore(reminders);
+    else if (verdict.keeps === 'other') {
+      this.tasks?.endRuns();
+      this.reminders.restore(reminders);
+    }
     if (lineage) this.lineage?.absorb(lineage);
   }
 
@@ -341,7 +350,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     if (this.ownReminders?.remove({ pattern, key })) this.reminderChanged(pattern, key);
   }
 
-  private reminderChanged(pattern: string, key: string): void {
+  reminderChanged(pattern: string, key: string): void {
     ReminderAttempt.current(this.owner)?.reminderChanged(pattern, key);
     if (!this.runsHandler) this.saveSoon();
     else if (!this.isInHandler) (this.outsideReminders ??= new Set()).add(pattern);
@@ -356,13 +365,14 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     return this.ownReminders?.pending(ReminderAttempt.current(this.owner)?.reminder) ?? [];
   }
 
-  /** True if the message is the mailbox placeholder for due reminders. */
+  /** True if the message is a mailbox placeholder for due reminders or for tasks. */
   isPlaceholder(message: Message): boolean {
-    return this.ownReminders?.placeholder === message;
+    return this.ownReminders?.placeholder === message || this.tasks?.placeholder === message;
   }
 
-  /** Runs due reminders. Called when the mailbox dispatches their placeholder. */
-  runReminders(): Promise<void> | undefined {
+  /** Called when the mailbox dispatches a placeholder. */
+  runTurn(placeholder: Message): Promise<void> | void {
+    if (this.tasks?.placeholder === placeholder) return this.tasks.runTurn();
     this.durable?.captureIfDue();
     this.reminders.placeholder = undefined;
     if (!this.reminders.peek()) return undefined;
@@ -446,8 +456,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   }
 
   /** Called when the activation stops. Returns the queued messages to pass on to the next activation. */
-  end(waiting: Message[]): Message[] {
+  end(waiting: Message[], endsRegistration: boolean): Message[] {
     this.records?.end();
-    return this.ownReminders?.end(waiting) ?? waiting;
+    this.tasks?.end(endsRegistration);
+    this.ownReminders?.end();
+    return waiting.filter((message) => !this.isPlaceholder(message));
   }
 }

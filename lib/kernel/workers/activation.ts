@@ -234,7 +234,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
   }
 
   get isIdle(): boolean {
-    if (this.isHandling || this.mailbox.size > 0 || this.readers?.isActive) return false;
+    if (this.isHandling || this.mailbox.size > 0 || this.readers?.isActive || this.fields?.tasks?.isRunning)
+      return false;
     return this.currentPause === undefined && this.mayWork();
   }
 
@@ -279,7 +280,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.keptHooks?.activationEnded();
     this.hosted.gate.removeWaiter(this);
     const closed = this.mailbox.close();
-    const queued = this.fields?.end(closed) ?? closed;
+    const queued = this.fields?.end(closed, endsRegistration) ?? closed;
     const isCurrent = !this.isHandling && !this.fields?.needsClaimCheck;
     const isFinal = this.isLastActivation || (endsRegistration && isCurrent);
     const waiting = this.readers ? [...this.readers.end(endsRegistration, isFinal), ...queued] : queued;

@@ -16,7 +16,7 @@ export function handleMessage(
   message: Message,
   now: number,
 ): Promise<void> | void {
-  if (activation.fields?.isPlaceholder(message)) return activation.fields.runReminders();
+  if (activation.fields?.isPlaceholder(message)) return activation.fields.runTurn(message);
   const { definition } = activation.hosted;
   const handler = definition.handler(message.pattern);
   if (!activation.instance || !handler || (message.kind === 'call' && handler.accepts === 'event')) {

@@ -25,6 +25,7 @@ import type {
   DispatchObserver,
   HandlerWrapper,
   HostedType,
+  RunningTask,
 } from './handlers/hosted-type.js';
 import { MailboxMemory } from './mailbox/mailbox-memory.js';
 import { MailboxScheduler } from './mailbox/mailbox-scheduler.js';
@@ -45,6 +46,7 @@ import type { MovedState } from '../../protocol/moved-state.js';
 import type { Lineage } from './state/lineage.js';
 import { LargeStarts } from './handlers/large-starts.js';
 import type { CollectionSize } from './collections/worker-collections.js';
+import type { TaskSummary } from './tasks/task-summary.js';
 
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -89,6 +91,8 @@ export class LocalWorkerHost implements WorkerHost {
   private isStopping = false;
   private shared: ActivationParts | undefined;
   private mayStream = true;
+  private mayRunTasks = true;
+  private readonly taskRuns = new Map<RunningTask, string>();
 
   constructor(private readonly parts: LocalWorkerHostParts) {
     const { definitions, nodeLabels = {} } = parts;
@@ -111,6 +115,8 @@ export class LocalWorkerHost implements WorkerHost {
       ...{ mailboxLimit, maxPayloadBytes, saveTimeoutMs, debug },
       checksState: this.parts.checksState ?? debug,
       mayStream: () => this.mayStream,
+      mayRunTasks: () => this.mayRunTasks,
+      runningTasks: this.taskRuns,
       context: new IsolatedContexts(newContext()),
       wrapper,
       onError,
@@ -300,7 +306,21 @@ export class LocalWorkerHost implements WorkerHost {
 
   interruptReminders(): void {
     this.isStopping = true;
+    this.interruptTasks();
     for (const { fields, isEnded } of this.activations.values()) if (!isEnded) fields?.interruptReminders();
+  }
+
+  interruptTasks(): void {
+    this.mayRunTasks = false;
+    for (const { name } of this.taskRuns.keys()) this.activations.get(name)?.fields?.tasks?.interrupt();
+  }
+
+  runningTasks(): ReadonlyMap<RunningTask, string> {
+    return this.taskRuns;
+  }
+
+  tasksOf(name: string): readonly TaskSummary[] {
+    return this.activations.get(name)?.fields?.tasks?.summaries ?? [];
   }
 
   runsHandler(name: string): boolean {

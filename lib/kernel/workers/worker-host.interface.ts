@@ -8,6 +8,8 @@ import type { Lineage } from './state/lineage.js';
 import type { WorkerServices } from './handlers/worker-services.interface.js';
 import type { EntryLog } from '../../common/entries/index.js';
 import type { CollectionSize } from './collections/worker-collections.js';
+import type { RunningTask } from './handlers/hosted-type.js';
+import type { TaskSummary } from './tasks/task-summary.js';
 
 /** Describes an activation to start. */
 export interface ActivationSpec {
@@ -229,13 +231,22 @@ export interface WorkerHost {
    * reminder that is cut off doesn't count as a crash. Used late in a drain.
    */
   interruptReminders(): void;
+  /**
+   * Ends the runs of all tasks, which then wait for their worker's next activation, and don't count as crashed. Used in
+   * a drain, once the remaining workers are unlikely to move.
+   */
+  interruptTasks(): void;
+  /** Returns the tasks that are running on this node, mapped to their workers' types. */
+  runningTasks(): ReadonlyMap<RunningTask, string>;
+  /** Returns a worker's pending tasks, earliest first. */
+  tasksOf(name: string): readonly TaskSummary[];
   /** True if the worker is in the middle of a message or a reminder. */
   runsHandler(name: string): boolean;
   /** Returns the instance of a running worker. */
   instanceOf(name: string): object | undefined;
   /** Returns the name of any worker that is running a handler, waiting for a save, or stopping. */
   busyWorker(): string | undefined;
-  /** Returns a worker's pending reminders. */
+  /** Returns a worker's pending reminders, including its tasks. */
   remindersOf(name: string): readonly SavedReminder[];
   /** Returns the number of messages in a worker's mailbox. */
   waitingFor(name: string): number;

@@ -9,10 +9,12 @@ export const HANDOFF_METADATA = 'nestjs-swarm:handoff';
 export const STATE_METADATA = 'nestjs-swarm:state';
 /** The metadata key for the `DecoratedField` list of `@SwarmFeed`. */
 export const FEED_METADATA = 'nestjs-swarm:feed';
+/** The metadata key for the `DecoratedField` list of `@SwarmTask`. */
+export const TASK_METADATA = 'nestjs-swarm:task';
 /** The metadata key that marks a `@ReadOnly` method. */
 export const READ_ONLY_METADATA = 'nestjs-swarm:read-only';
 
-/** One use of `@SwarmState` or `@SwarmFeed`, which may be invalid. */
+/** One use of `@SwarmState`, `@SwarmFeed`, or `@SwarmTask`, which may be invalid. */
 export interface DecoratedField {
   /** The member's name, or `undefined` for a constructor parameter. */
   readonly key: string | symbol | undefined;

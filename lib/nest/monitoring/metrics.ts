@@ -24,6 +24,8 @@ export interface MetricsSource {
   readonly loopDelayMs: number;
   /** See `Kernel.mailboxAges`. */
   readonly mailboxAges: ReadonlyMap<string, number>;
+  /** Maps the running tasks to their workers' types. */
+  readonly runningTasks: ReadonlyMap<object, string>;
   readonly jobs: readonly JobLoad[];
   readonly failures: FailureCounts;
   /** The application's version. */
@@ -246,6 +248,26 @@ export const METRICS: readonly Metric[] = [
     labels: ['pattern'],
     help: 'Failed reminder attempts on this node',
     values: ({ failures }) => Array.from(failures.failedReminders, ([pattern, count]) => [count, pattern]),
+  },
+  {
+    name: 'nestjs_swarm_tasks_running',
+    type: 'gauge',
+    labels: ['type'],
+    help: 'Tasks that are running on this node, without those that wait, sleep, or back off',
+    values({ vitals, runningTasks }) {
+      const counts = new Map(
+        vitals.self.types.filter((type) => !isHiddenType(type)).map((type) => [type, 0]),
+      );
+      for (const type of runningTasks.values()) counts.set(type, (counts.get(type) ?? 0) + 1);
+      return Array.from(counts, ([type, count]) => [count, type]);
+    },
+  },
+  {
+    name: 'nestjs_swarm_task_failures_total',
+    type: 'counter',
+    labels: ['task'],
+    help: 'Failed task attempts on this node',
+    values: ({ failures }) => Array.from(failures.failedTasks, ([task, count]) => [count, task]),
   },
   {
     name: 'nestjs_swarm_idempotency_evictions_total',

@@ -79,6 +79,7 @@ export class NodeMonitor {
       meters: this.meters,
       loopDelayMs: this.loopDelayMs(vitals.eventLoopDelayMs),
       mailboxAges: this.observed.monitor.mailboxAges(),
+      runningTasks: this.observed.monitor.runningTasks(),
       jobs: this.parts.jobs?.() ?? [],
       failures: this.failureCounts,
       version: this.parts.version,

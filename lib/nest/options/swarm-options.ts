@@ -383,7 +383,7 @@ export interface SwarmModuleOptions {
    */
   readonly telemetry?: SwarmTelemetry | undefined;
   /**
-   * For error trackers. Called on the worker's node with the original error of a handler, reminder, hook, or job, in
+   * For error trackers. Called on the worker's node with the original error of a handler, reminder, task, hook, or job, in
    * its async context. It isn't called for an `HttpException` below 500, or for an error that an exception filter has
    * handled. If it throws, that's logged, and nothing else changes.
    *

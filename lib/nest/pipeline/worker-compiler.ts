@@ -18,6 +18,7 @@ import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js'
 import { workerOptionProblems } from './worker-options-problems.js';
 import { feedsOf } from './worker-feeds.js';
 import { retryOptionsOf } from './retry-options.js';
+import { tasksOf } from './worker-tasks.js';
 
 /** A worker class and the provider that it was found in. */
 export interface ProvidedWorker {
@@ -52,11 +53,13 @@ export class WorkerCompiler {
     const methods = workerMethodsOf(cls);
     const state = stateFieldsOf(cls);
     const { feeds, problems: feedProblems } = feedsOf(cls, state.fields);
+    const { tasks, problems: taskProblems } = tasksOf(cls, state.fields, workerOptionsOf(declared)!);
     const problems = [
       ...workerOptionProblems(declared.name, workerOptionsOf(declared)!, this.hasStore),
       ...methods.problems,
       ...state.problems,
       ...feedProblems,
+      ...taskProblems,
       ...enhancerScopeProblems(cls, provider),
       ...unknownEnhancerProblems(cls, provider, methods),
       ...requestScopeProblems(cls, provider),
@@ -80,6 +83,7 @@ export class WorkerCompiler {
           fields: state.fields,
           removedFields,
           feeds,
+          tasks,
           isReplicated,
           isStored,
           isLinearizable,
@@ -115,6 +119,11 @@ export class WorkerCompiler {
     if (field)
       problems.push(
         `${cls.name}: @SwarmState() on ${String(field.key)} has no effect, because registerLocal objects never leave their node; use register() with the class, or remove the decorator`,
+      );
+    const [task] = tasksOf(cls, [], {}).tasks ?? [];
+    if (task)
+      problems.push(
+        `${cls.name}: @SwarmTask() on ${String(task.key)} needs saved state, which registerLocal objects don't have; use register() with the class`,
       );
     if (methods.handlers.length === 0) {
       problems.push(

@@ -130,7 +130,11 @@ export function workerOptionProblems(
 }
 
 /** Returns the option that keeps a class from changing its state exactly once per call, and why. */
-function retryConflictOf({ concurrency = 1, durability, restart }: SwarmWorkerOptions): string | undefined {
+export function retryConflictOf({
+  concurrency = 1,
+  durability,
+  restart,
+}: SwarmWorkerOptions): string | undefined {
   if (concurrency > 1) return `concurrency ${concurrency}, because a save could include half of a call`;
   if (restart === 'temporary') return "restart 'temporary', because the worker doesn't survive a crash";
   return durability === 'moves' ? "durability 'moves', because a crash loses the state" : undefined;

@@ -1,13 +1,10 @@
-// Runs the code of docs/delivery.md in a test cluster, which can skip ahead in time and lose a step's result.
+// Runs the code of docs/delivery.md and docs/tasks.md in a test cluster, which can skip ahead in time and lose a step's result.
 import { rm } from 'node:fs/promises';
-import type { NestInterceptor } from '@nestjs/common';
-import { APP_INTERCEPTOR } from '@nestjs/core';
 import { Test } from '@nestjs/testing';
 import { SwarmModule, SwarmRegistry } from 'nestjs-swarm';
-import { SwarmTestCluster } from 'nestjs-swarm/testing';
-import { tap } from 'rxjs';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { loadRecipes, type Recipes } from '../apps/delivery/recipes.js';
+import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEachStep, loadRecipes, type Recipes } from '../apps/delivery/recipes.js';
 import { PATIENCE_MS } from '../support/patience.js';
 import { compileRecipes } from './support/recipes.js';
 
@@ -26,17 +23,9 @@ afterAll(() => rm(folder, { recursive: true, force: true }));
 describe('the recipes', () => {
   let cluster: SwarmTestCluster;
   let swarm: SwarmRegistry;
-  /** A handler, such as `Transfer.deposit`, that fails after its call has been applied. */
+  /** A step, such as `Transfer.deposit`, that fails after its call has been applied. */
   let failing: string | undefined;
 
-  const loseResult: NestInterceptor = {
-    intercept: (context, next) =>
-      next.handle().pipe(
-        tap(() => {
-          if (`${context.getClass().name}.${context.getHandler().name}` === failing) throw new Error('lost');
-        }),
-      ),
-  };
   const account = (id: string) => swarm.ref(`account:${id}`, 'Account');
   const balances = () => Promise.all(['anna', 'ben'].map((id) => account(id).call('read')));
   const transfer = (id: string, from: string, to: string, cents: number) =>
@@ -60,20 +49,18 @@ describe('the recipes', () => {
   beforeEach(async () => {
     const { Account, Transfer, TransfersService, Customer, Loyalty } = recipes;
     failing = undefined;
+    onTestFinished(
+      afterEachStep((step) => {
+        if (step === failing) throw new Error('lost');
+      }),
+    );
     cluster = await SwarmTestCluster.create({
       nodes: 2,
       logger: false,
       module: (options) => ({
         module: class {},
-        imports: [SwarmModule.forRoot({ ...options, callTimeoutMs: PATIENCE_MS, inheritAppConfig: true })],
-        providers: [
-          Account,
-          Transfer,
-          TransfersService,
-          Customer,
-          Loyalty,
-          { provide: APP_INTERCEPTOR, useValue: loseResult },
-        ],
+        imports: [SwarmModule.forRoot({ ...options, callTimeoutMs: PATIENCE_MS })],
+        providers: [Account, Transfer, TransfersService, Customer, Loyalty],
       }),
     });
     swarm = cluster.app(0).get(SwarmRegistry);
@@ -166,6 +153,63 @@ describe('the recipes', () => {
     failing = undefined;
     await advance(10 * MINUTE);
     expect(await swarm.call('loyalty:anna', 'read')).toBe(10);
+  });
+});
+
+describe('the examples of tasks', () => {
+  async function start(worker: Recipes['Expense'], provide: Recipes['Payouts'], useValue: object) {
+    const started = await createTestWorker(worker, { providers: [{ provide, useValue }], logger: false });
+    onTestFinished(() => started.close());
+    return {
+      worker: started,
+      ref: started.ref,
+      advance: (ms: number) => started.advance(ms, { timeoutMs: PATIENCE_MS }),
+    };
+  }
+
+  it.each([
+    { days: 6, status: 'paid: 900' },
+    { days: 8, status: 'rejected' },
+  ])('ends an expense as "$status" if it is approved after $days days', async ({ days, status }) => {
+    const { worker, ref, advance } = await start(recipes.Expense, recipes.Payouts, { pay: String });
+    await ref.call('submit', 900);
+    await advance(days * DAY);
+    await worker.restart();
+    expect(await ref.call('decide', true)).toBe(days < 7);
+    await advance(0);
+    expect(await ref.call('read')).toBe(status);
+  });
+
+  it("releases a seat whose ticket can't be sent", async () => {
+    const send = vi.fn(() => Promise.reject(new Error('no such mailbox')));
+    const { ref, advance } = await start(recipes.Seat, recipes.TicketMailer, { send });
+    expect([await ref.call('book', 'anna'), await ref.call('book', 'ben')]).toEqual([true, false]);
+    await advance(MINUTE);
+    expect(send).toHaveBeenCalledTimes(5);
+    expect(await ref.call('book', 'ben')).toBe(true);
+  });
+
+  it('continues an answer from its draft after a crash, and stops the next one', async () => {
+    const { worker, ref, advance } = await start(recipes.Conversation, recipes.ChatModel, {
+      async *complete(_messages: string[], draft: string) {
+        yield* draft === '' ? ['one ', 'two '] : ['three'];
+        if (draft === '') await new Promise(() => undefined);
+      },
+    });
+    const hasDraft = () => expect.poll(() => ref.call('read')).toMatchObject({ draft: 'one two ' });
+    await ref.call('ask', 'count');
+    await hasDraft();
+    await expect(ref.call('ask', 'faster')).rejects.toThrow('Still answering');
+    await worker.restart();
+    await advance(0);
+    await ref.call('ask', 'again');
+    await hasDraft();
+    await ref.call('stop');
+    await advance(0);
+    expect(await ref.call('read')).toEqual({
+      messages: ['count', 'one two three', 'again', 'one two '],
+      draft: '',
+    });
   });
 });
 

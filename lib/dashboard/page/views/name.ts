@@ -1,11 +1,11 @@
-// A worker's detail view: placement, state, history, reminders, and actions.
+// A worker's detail view: placement, state, history, reminders, tasks, and actions.
 import type { NameHit, NameView, StateContent, UnknownNameView } from '../../swarm-view.interface.js';
 import { clock, count, counted, moment, size, span } from '../../text/quantities.js';
 import { DURABILITY_LABELS } from '../../text/words.js';
 import { action, type Question, tell } from '../actions.js';
 import { type Content, h } from '../dom.js';
 import { sign } from '../levels.js';
-import { feed, none, pairs, reminderRow, section } from '../parts.js';
+import { due, feed, none, pairs, reminderRow, section } from '../parts.js';
 import { view } from '../redraw.js';
 import type { Situation } from '../situation.interface.js';
 import { table } from '../table.js';
@@ -106,6 +106,7 @@ function known(one: NameView, situation: Situation): Content {
         section('Candidate nodes', places(one)),
       ),
     ),
+    one.taskCount > 0 && h('div', { class: 'unfolded' }, section('Tasks', tasks(one, situation))),
     one.errors?.length
       ? h('div', { class: 'unfolded' }, section('Latest errors', errorsTable(one.errors, situation, false)))
       : undefined,
@@ -128,7 +129,7 @@ function copyButton(name: string): Content {
 }
 
 function unregisterButton(one: NameView, situation: Situation): Content {
-  const { name, node, state, reminderCount, cannotUnregister } = one;
+  const { name, node, state, reminderCount, taskCount, cannotUnregister } = one;
   const ask = (): Question => ({
     title: 'Unregister this worker?',
     lines: [
@@ -143,6 +144,7 @@ function unregisterButton(one: NameView, situation: Situation): Content {
         ),
       ],
       reminderCount > 0 && `${counted(reminderCount, 'reminder')} will be canceled.`,
+      taskCount > 0 && `${counted(taskCount, 'task')} will be canceled.`,
     ],
     yes: 'Unregister',
     request: `unregister?${new URLSearchParams({ name })}`,
@@ -211,6 +213,25 @@ function reminders({ reminders: next, reminderCount }: NameView, situation: Situ
     table('remind', 'Reminders', [{ title: 'Pattern' }, { title: 'Due' }], rows, 'keep'),
     more > 0 && none(`${count(more)} more not shown.`),
   ];
+}
+
+function tasks({ tasks: first, taskCount }: NameView, situation: Situation): Content {
+  const columns = ['Task', 'Key', 'Status', 'Step', 'Failed attempts', 'Next run'].map((title) => ({
+    title,
+  }));
+  const rows = first.map(({ task, key, status, step, attempts, due: at }) => ({
+    key: `${task} ${key}`,
+    cells: [
+      h('code', { class: 'split' }, task),
+      h('code', { class: 'split' }, key),
+      status,
+      step === undefined ? '' : h('code', { class: 'split' }, step),
+      count(attempts),
+      status === 'running' ? '' : due(at, situation),
+    ],
+  }));
+  const more = taskCount - first.length;
+  return [table('tasks', 'Tasks', columns, rows, 'keep'), more > 0 && none(`${count(more)} more not shown.`)];
 }
 
 function places({ mayRunOn, moreNodes }: NameView): Content {

@@ -38,11 +38,14 @@ export type DieReason = keyof typeof DieReason;
  * reminder.
  */
 export function alwaysHasState(
-  definition: Pick<WorkerDefinition, 'fields' | 'idleMs' | 'idempotency'>,
+  definition: Pick<WorkerDefinition, 'fields' | 'idleMs' | 'idempotency' | 'tasks'>,
 ): boolean {
-  const { fields, idleMs, idempotency } = definition;
+  const { fields, idleMs, idempotency, tasks } = definition;
   return (
-    (fields !== undefined && fields.length > 0) || idleMs !== undefined || idempotency?.incremental === true
+    (fields !== undefined && fields.length > 0) ||
+    idleMs !== undefined ||
+    idempotency?.incremental === true ||
+    tasks !== undefined
   );
 }
 
@@ -116,6 +119,14 @@ export interface FeedDefinition {
   listen(instance: object, emit: (event: unknown) => void, failed: (error: unknown) => void): () => void;
 }
 
+/** A `@SwarmTask()` field. */
+export interface TaskDefinition {
+  /** The field's property key on the instance. */
+  readonly key: string | symbol;
+  /** The name under which its tasks are saved. Unique within the class. */
+  readonly name: string;
+}
+
 /** Controls whether and how often a worker restarts after a failure. */
 export interface Supervision {
   readonly restart: RestartPolicy;
@@ -153,6 +164,8 @@ export interface WorkerDefinition {
   readonly removedFields?: readonly string[] | undefined;
   /** The class's feeds by property name, if it has any. */
   readonly feeds?: ReadonlyMap<string, FeedDefinition> | undefined;
+  /** The class's task fields, if it has any. They need durable state and a `concurrency` of 1. */
+  readonly tasks?: readonly TaskDefinition[] | undefined;
   /** True to replicate the state to other nodes. */
   readonly isReplicated?: boolean | undefined;
   /** True to persist the state to the application's store, if there is one. */

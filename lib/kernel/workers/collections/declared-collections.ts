@@ -49,7 +49,8 @@ function assertDecorated(type: string, instance: object, fields: readonly StateF
 export function lockField(instance: object, { key }: StateField, place: string): void {
   const collection = (instance as Record<PropertyKey, unknown>)[key];
   Object.defineProperty(instance, key, {
-    configurable: false,
+    // `guardStateFields` wraps this accessor if the class has tasks.
+    configurable: true,
     get: () => collection,
     set: () => {
       throw new TypeError(`${place} is a collection, so it can't be reassigned; use clear() to empty it`);

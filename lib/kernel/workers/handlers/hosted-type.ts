@@ -13,6 +13,14 @@ import type { WorkerServices } from './worker-services.interface.js';
 import type { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
 import type { LargeStarts } from './large-starts.js';
 
+/** A task that has a run. */
+export interface RunningTask {
+  /** The worker's name. */
+  readonly name: string;
+  /** The name of the task's field. */
+  readonly task: string;
+}
+
 /** Dependencies and settings that all activations on a node share. */
 export interface ActivationParts {
   readonly runtime: Runtime;
@@ -50,6 +58,10 @@ export interface ActivationParts {
   mayStream(): boolean;
   /** True once a draining node has interrupted its reminders. */
   isStopping(): boolean;
+  /** False once a draining node has interrupted its tasks. */
+  mayRunTasks(): boolean;
+  /** Maps the running tasks to their workers' types. */
+  readonly runningTasks: Map<RunningTask, string>;
   /** Logs a worker error that has no caller to receive it. */
   handlerFailed(type: string, name: string, pattern: string, error: unknown): void;
 }

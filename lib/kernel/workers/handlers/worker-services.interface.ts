@@ -4,6 +4,8 @@ import type { Channel } from './channel.interface.js';
 
 type ReminderFailure = Omit<Extract<SwarmEventContent, { readonly type: 'reminder-failed' }>, 'type'>;
 
+type TaskFailure = Omit<Extract<SwarmEventContent, { readonly type: 'task-failed' }>, 'type'>;
+
 /** The services that a node provides to its workers. */
 export interface WorkerServices {
   readonly node: string;
@@ -21,6 +23,8 @@ export interface WorkerServices {
   workerIdle(name: string, fence: number): void;
   /** Emits the `reminder-failed` event. */
   reminderFailed(failure: ReminderFailure): void;
+  /** Emits the `task-failed` event. */
+  taskFailed(failure: TaskFailure): void;
   /** True if this type's state is replicated or persisted. */
   isDurable(type: string): boolean;
   /** True if this type's state is persisted to a store. */

@@ -18,8 +18,24 @@ const CRASH_RETRY_MS = 5_000;
  * The number of consecutive crashes after which a reminder is quarantined: it's then retried only every
  * `QUARANTINE_MS`.
  */
-const MAX_CRASHES = 3;
+export const MAX_CRASHES = 3;
 const QUARANTINE_MS = 60 * 60_000;
+/** Maximum length of an error's message in an event. */
+export const MAX_REASON_CHARS = 300;
+
+/** @param earlierAttempts the number of unsuccessful attempts before the one that has just failed */
+export function failureBackoffMs(earlierAttempts: number): number {
+  return backoffMs(RETRY_MS, earlierAttempts, RETRY_MAX_MS);
+}
+
+/** @param random a number from 0 to 1, used for jitter */
+export function crashBackoffMs(crashes: number, random: number): number {
+  return crashes >= MAX_CRASHES ? QUARANTINE_MS : CRASH_RETRY_MS * (0.5 + random);
+}
+
+export function quarantineReason(crashes: number | undefined): string {
+  return `it was interrupted by ${crashes} crashes in a row, and is now retried once an hour`;
+}
 
 /** Returns the number of unsuccessful attempts to run the reminder's current occurrence. */
 export function attemptsOf({ failures, crashes = 0 }: SavedReminder): number {
@@ -34,7 +50,7 @@ export function isQuarantined({ crashes = 0 }: SavedReminder): boolean {
 export function afterFailure(reminder: SavedReminder, now: number): SavedReminder {
   const { crashes: _, ...rest } = reminder;
   const attempts = attemptsOf(reminder);
-  return postponed({ ...rest, failures: attempts + 1 }, now + backoffMs(RETRY_MS, attempts, RETRY_MAX_MS));
+  return postponed({ ...rest, failures: attempts + 1 }, now + failureBackoffMs(attempts));
 }
 
 /**
@@ -44,7 +60,7 @@ export function afterFailure(reminder: SavedReminder, now: number): SavedReminde
  */
 export function afterCrash(reminder: SavedReminder, now: number, random: number): SavedReminder {
   const crashed = { ...withoutMarker(reminder), crashes: (reminder.crashes ?? 0) + 1 };
-  return postponed(crashed, now + (isQuarantined(crashed) ? QUARANTINE_MS : CRASH_RETRY_MS * (0.5 + random)));
+  return postponed(crashed, now + crashBackoffMs(crashed.crashes, random));
 }
 
 /**

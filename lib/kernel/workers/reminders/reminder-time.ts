@@ -5,7 +5,7 @@ import type { SavedReminder } from '../../../stores/index.js';
 import type { ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
 
 /** The latest allowed due time. Databases and ISO dates don't support years after 9999. */
-const LATEST_MS = Date.UTC(9999, 11, 31);
+export const LATEST_MS = Date.UTC(9999, 11, 31);
 const INTERVAL_OPTIONS = ['everyMs', 'inMs', 'at', 'key'];
 const CRON_OPTIONS = ['cron', 'timeZone', 'key'];
 

@@ -5,17 +5,21 @@
 // Due reminders wait here, not in the mailbox, so that they can be canceled until their handler starts and
 // can't overflow the mailbox. A single placeholder message holds their place in line. When the mailbox
 // dispatches the placeholder, a `ReminderTurn` runs the due reminders.
+//
+// Tasks are kept here too, but a `TaskListener` runs them.
 import { UnknownPatternError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { truncate } from '../../../common/errors/truncate.js';
 import type { Clock, Timer } from '../../../common/runtime/runtime.interface.js';
-import type { SavedReminder } from '../../../stores/index.js';
+import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message } from '../mailbox/message.js';
 import {
   afterCrash,
   afterFailure,
   attemptsOf,
   isQuarantined,
+  MAX_REASON_CHARS,
+  quarantineReason,
   withMarker,
   withoutMarker,
 } from './reminder-retry.js';
@@ -23,10 +27,10 @@ import { hasSameSchedule, nextOccurrence, timingOf } from './reminder-time.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
 import { uniqueIdOf } from '../handlers/message-id.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { TaskListener } from './task-listener.interface.js';
 
 /** Maximum timer duration, because the system clock can be adjusted while a timer is running. */
 const LONGEST_TIMER_MS = 60 * 60_000;
-const MAX_REASON_CHARS = 300;
 
 type ReminderName = Pick<SavedReminder, 'pattern' | 'key'>;
 
@@ -56,15 +60,24 @@ export class Reminders {
   private timer: Timer | undefined;
   private timerAt = Infinity;
 
-  constructor(private readonly owner: OwningActivation) {}
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly tasks: TaskListener | undefined,
+  ) {}
 
   get size(): number {
     return this.byId.size;
   }
 
+  get all(): readonly SavedReminder[] {
+    return [...this.byId.values()];
+  }
+
   /** The reminders in the form in which they're saved, including `isRunning` markers. */
   get kept(): readonly SavedReminder[] {
-    return [...this.byId.values()].map((one) => (this.taken.get(one) ? withMarker(one) : one));
+    return this.all.map((one) =>
+      this.taken.get(one) ? withMarker(one) : (this.tasks?.savedForm(one) ?? one),
+    );
   }
 
   private get clock(): Clock {
@@ -77,7 +90,8 @@ export class Reminders {
    * @param running the reminder whose handler is calling, if any. Only its next occurrence is returned.
    */
   pending(running: SavedReminder | undefined): PendingReminder[] {
-    return [...this.byId.values()]
+    return this.all
+      .filter(({ pattern }) => !pattern.startsWith(TASK_PREFIX))
       .flatMap((one) => (one === running ? (nextOccurrence(one, this.clock.wallClock()) ?? []) : one))
       .map(({ pattern, key, due }) => ({ pattern, key: key === '' ? undefined : key, at: new Date(due) }))
       .sort((one, other) => one.at.getTime() - other.at.getTime());
@@ -111,10 +125,21 @@ export class Reminders {
     return this.put(updated);
   }
 
+  /** Adds a reminder as it is, in place of any with the same pattern and key. */
+  put(reminder: SavedReminder): void {
+    const id = idOf(reminder);
+    const time = reminder.due.getTime();
+    this.logChange(id);
+    this.byId.set(id, reminder);
+    if (this.tasks?.owns(reminder) && time <= this.clock.wallClock()) this.tasks.requestTurn();
+    else this.findDueAt(time);
+  }
+
   /** Removes a reminder. Returns false if it doesn't exist. */
   remove(name: ReminderName): boolean {
     const id = idOf(name);
     this.logChange(id);
+    if (name.pattern.startsWith(TASK_PREFIX)) this.tasks?.requestTurn();
     return this.byId.delete(id);
   }
 
@@ -122,12 +147,16 @@ export class Reminders {
   adopt(saved: readonly SavedReminder[]): void {
     const now = this.clock.wallClock();
     for (const found of saved) {
+      if (this.tasks?.owns(found)) {
+        this.put(this.tasks.adopt(found));
+        continue;
+      }
       const { isRunning } = found;
       const reminder = isRunning ? afterCrash(found, now, this.owner.hosted.parts.runtime.random()) : found;
       if (reminder.due.getTime() <= now) (this.overdueAtStart ??= new WeakSet()).add(reminder);
       this.put(reminder);
       if (isRunning && isQuarantined(reminder)) {
-        const reason = `it was interrupted by ${reminder.crashes} crashes in a row, and is now retried once an hour`;
+        const reason = quarantineReason(reminder.crashes);
         const { name, hosted } = this.owner;
         hosted.parts.logger.error(`the reminder "${reminder.pattern}" of "${name}" failed: ${reason}`);
         this.report(reminder, reason);
@@ -144,6 +173,7 @@ export class Reminders {
       if (this.isOccurrencePending(reminder)) this.byId.set(idOf(reminder), reminder);
     this.due = [];
     this.findDueAt(-Infinity);
+    this.tasks?.requestTurn();
   }
 
   /**
@@ -284,13 +314,9 @@ export class Reminders {
     );
   }
 
-  /**
-   * Called when the activation stops. Returns the waiting messages without the reminders' placeholder
-   * message.
-   */
-  end(waiting: Message[]): Message[] {
+  /** Called when the activation stops. */
+  end(): void {
     this.timer?.cancel();
-    return waiting.filter((message) => message !== this.placeholder);
   }
 
   /**
@@ -301,13 +327,6 @@ export class Reminders {
     const mayHaveRun = this.owner.hasStarted && due.getTime() <= this.clock.wallClock();
     const isSame = (existing?.occurrence ?? existing?.due)?.getTime() === due.getTime() && !mayHaveRun;
     return (isSame ? existing?.id : undefined) ?? uniqueIdOf(this.owner);
-  }
-
-  private put(reminder: SavedReminder): void {
-    const id = idOf(reminder);
-    this.logChange(id);
-    this.byId.set(id, reminder);
-    this.findDueAt(reminder.due.getTime());
   }
 
   private logChange(id: string): void {
@@ -330,6 +349,7 @@ export class Reminders {
     for (const reminder of this.byId.values()) {
       const time = reminder.due.getTime();
       if (time > now) next = Math.min(next, time);
+      else if (this.tasks?.owns(reminder)) this.tasks.requestTurn();
       else if (!this.taken.has(reminder)) due.push(reminder);
     }
     // Sorted first and then reversed, so that reminders with the same time run in the order they were set.

@@ -6,7 +6,7 @@ import type { CallRecords } from '../retries/call-records.js';
 import type { DurableState } from '../state/durable-state.js';
 import type { Reminders } from './reminders.js';
 
-/** A worker's state as seen by the code that runs its reminders. Implemented by `ActivationFields`. */
+/** A worker's state as seen by the code that runs its reminders and tasks. Implemented by `ActivationFields`. */
 export interface TurnState {
   readonly reminders: Reminders;
   readonly serializer: FieldSerializer;
@@ -14,6 +14,8 @@ export interface TurnState {
   readonly records: CallRecords | undefined;
   readonly checkpoint: Checkpoint | undefined;
   now(): number;
+  /** Makes sure that a reminder that worker code has set or canceled gets saved. */
+  reminderChanged(pattern: string, key: string): void;
   /** Makes it possible to roll back the handler that runs in `scope`, until `closeCheckpoint()`. */
   openCheckpoint(scope: CallScope, fields: Snapshot | StateBytes | undefined): void;
   /** Returns the finished handler's checkpoint. The handler's timers inherit its scope, but are never rolled back. */

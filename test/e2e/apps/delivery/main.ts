@@ -1,4 +1,5 @@
-// Runs the code of docs/delivery.md, and kills its own process after a chosen handler. The test bundles it
+// Runs the code of docs/delivery.md and docs/tasks.md, and kills its own process after a chosen handler or step.
+// The test bundles it
 // with the page's code.
 import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
@@ -10,11 +11,11 @@ import { tap } from 'rxjs';
 import { serve } from '../support/operations.js';
 import { storeOfTest } from '../support/store.js';
 import { swarmOptions } from '../support/swarm-options.js';
-import { loadRecipes, type TransferOrder } from './recipes.js';
+import { afterEachStep, loadRecipes, type TransferOrder } from './recipes.js';
 
 /** A crash after some runs of a handler, before the last run's changes are saved. */
 export interface Crash {
-  /** The class and method, such as `Account.deposit`. */
+  /** The class and its method or step, such as `Account.deposit`. */
   readonly handler: string;
   runs: number;
   /** A file that the first process to reach the crash creates, so that the other processes survive. */
@@ -35,6 +36,8 @@ function handlerEnded(handler: string): void {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }
 }
+
+afterEachStep(handlerEnded);
 
 const crasher: NestInterceptor = {
   intercept: (context, next) =>

@@ -1,7 +1,8 @@
-// Loads the compiled code of docs/delivery.md.
+// Loads the compiled code of docs/delivery.md and docs/tasks.md.
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Type } from '@nestjs/common';
+import { SwarmRegistry, type WorkerRef } from 'nestjs-swarm';
 
 export interface TransferOrder {
   readonly from: string;
@@ -9,11 +10,17 @@ export interface TransferOrder {
   readonly cents: number;
 }
 
-/** The classes that the page exports. */
+/** The classes that the pages export. */
 export interface Recipes {
   readonly Loyalty: Type<unknown>;
   readonly LoyaltyController: Type<unknown>;
   readonly Customer: Type<unknown>;
+  readonly Expense: Type<unknown>;
+  readonly Payouts: Type<unknown>;
+  readonly Seat: Type<unknown>;
+  readonly TicketMailer: Type<unknown>;
+  readonly Conversation: Type<unknown>;
+  readonly ChatModel: Type<unknown>;
   readonly Account: Type<unknown>;
   readonly Transfer: Type<unknown>;
   readonly TransfersService: Type<{ transfer(id: string, order: TransferOrder): Promise<string> }>;
@@ -22,4 +29,28 @@ export interface Recipes {
 /** @param folder the result of `compileRecipes` or `bundleRecipes` */
 export function loadRecipes(folder: string): Promise<Recipes> {
   return import(pathToFileURL(join(folder, 'index.js')).href) as Promise<Recipes>;
+}
+
+/**
+ * Calls `listener` in each of the recipes' steps once it has its reply, but before that's saved. Returns a function that
+ * stops doing so.
+ *
+ * @param listener receives the step's class and name, such as `Transfer.deposit`. If it throws, the step fails.
+ */
+export function afterEachStep(listener: (step: string) => void): () => void {
+  const prototype = SwarmRegistry.prototype as { ref(name: string, type: unknown): WorkerRef };
+  const { ref } = prototype;
+  prototype.ref = function (name, type) {
+    const real = ref.call(this, name, type);
+    // Only the recipes pass these classes.
+    const sender = { Account: 'Transfer', Loyalty: 'Customer' }[(type as Type).name];
+    if (sender === undefined) return real;
+    const call: WorkerRef['call'] = async (pattern: string, ...args) => {
+      const reply = await real.call(pattern, ...args);
+      listener(`${sender}.${pattern}`);
+      return reply;
+    };
+    return { call } as WorkerRef;
+  };
+  return () => void (prototype.ref = ref);
 }

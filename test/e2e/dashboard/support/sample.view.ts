@@ -398,6 +398,11 @@ export class SampleView implements SwarmView {
       ],
       reminders: [{ name, pattern: 'selfTest', due: NOW + 27 * M }],
       reminderCount: 2,
+      tasks: [
+        { task: 'answer', key: 'q7', status: 'running', step: 'model', attempts: 0, due: 0 },
+        { task: 'award', key: 'order-41', status: 'retrying', step: 'send', attempts: 3, due: 0 },
+      ],
+      taskCount: 2,
       mayRunOn: [
         { node: idOf('eu-1'), what: 'owner' },
         { node: idOf('eu-2'), what: 'eligible' },

@@ -62,7 +62,13 @@ describe('a swarm error sent to another node', () => {
   }
 
   it('has an example in this file for every class that can be sent', () => {
-    const local = new Set(['SwarmError', 'InvalidNameError', 'NotStartedError', 'SwarmConfigurationError']);
+    const local = new Set([
+      'SwarmError',
+      'StepFailedError',
+      'InvalidNameError',
+      'NotStartedError',
+      'SwarmConfigurationError',
+    ]);
     const classes = Object.keys(errors).filter((name) => !local.has(name));
     expect(EXAMPLES.map(({ name }) => name).sort()).toEqual(classes.sort());
   });

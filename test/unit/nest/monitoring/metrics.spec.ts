@@ -67,6 +67,8 @@ describe('SwarmCluster.metrics()', () => {
     };
     const failures = new FailureCounts();
     failures.add({ at: 0, type: 'reminder-failed', name: 'a', pattern: hostile, attempt: 1, reason: '' });
+    const attempt = { step: undefined, attempt: 1, reason: '', isFinal: false };
+    failures.add({ at: 0, type: 'task-failed', name: 'a', task: hostile, key: '', ...attempt });
     const meters = new Meters({ now: () => 3, wallClock: () => 0 }, new Map());
     meters.messages.add(hostile);
     const cast = { kind: 'cast', name: 'a', pattern: hostile, since: 1, cancellation: undefined } as const;
@@ -76,6 +78,10 @@ describe('SwarmCluster.metrics()', () => {
       meters,
       loopDelayMs: 0.5,
       mailboxAges: new Map([['Connection', 1_500]]),
+      runningTasks: new Map([
+        [{}, 'Connection'],
+        [{}, 'Connection'],
+      ]),
       jobs: [{ name: hostile, runningMs: 1 }],
       failures,
       version: undefined,
@@ -94,6 +100,8 @@ describe('SwarmCluster.metrics()', () => {
     expect(valuesIn(text)).toMatchObject({
       'nestjs_swarm_mailbox_age_seconds{type="Connection"}': 1.5,
       'nestjs_swarm_mailbox_age_seconds{type="Worker"}': 0,
+      'nestjs_swarm_tasks_running{type="Connection"}': 2,
+      'nestjs_swarm_tasks_running{type="Worker"}': 0,
     });
     expect(METRICS.filter(({ name }) => !text.includes(`# TYPE ${name} `))).toEqual([]);
   });

@@ -76,6 +76,7 @@ describe('the dispatch channel', () => {
       leaveGroup: async () => undefined,
       failWorker: () => undefined,
       reminderFailed: () => undefined,
+      taskFailed: () => undefined,
       storeFailureOf: () => undefined,
       workerIdle: () => undefined,
       isDurable: () => false,

@@ -206,6 +206,7 @@ describe('a lease', () => {
       leaveGroup: async () => undefined,
       failWorker: () => undefined,
       reminderFailed: () => undefined,
+      taskFailed: () => undefined,
       storeFailureOf: () => undefined,
       workerIdle: () => undefined,
       isDurable: () => false,

@@ -9,6 +9,7 @@ import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/wor
 import { hostOf } from './host.js';
 import type { MessageFields } from './message.js';
 import { toPlainForm } from '../../../../../lib/common/entries/index.js';
+import type { WorkerServices } from '../../../../../lib/kernel/workers/handlers/worker-services.interface.js';
 
 export interface Account {
   checking: number;
@@ -32,6 +33,7 @@ export async function durableAccount(
   /** Every revision, whether or not it has been saved. */
   const revisions: Uint8Array[] = [];
   const failures: Array<{ pattern: string; attempt: number; reason: string }> = [];
+  const taskFailures: Array<Parameters<WorkerServices['taskFailed']>[0]> = [];
   const casts: unknown[] = [];
   let saved: { fields: Uint8Array; revision: number } | undefined;
   let context: WorkerContext;
@@ -61,6 +63,7 @@ export async function durableAccount(
       isStored: () => true,
       stateChanged: save,
       reminderFailed: ({ pattern, attempt, reason }) => void failures.push({ pattern, attempt, reason }),
+      taskFailed: (failure) => void taskFailures.push(failure),
       failWorker: (name) => void made.host.stop(name, 'failed'),
       workerIdle: (name) => void made.host.stop(name, 'stopped'),
     },
@@ -73,6 +76,7 @@ export async function durableAccount(
     ...made,
     send: (pattern: string, fields?: MessageFields) => made.send(pattern, { from: 'here@h:1', ...fields }),
     failures,
+    taskFailures,
     casts,
     restart,
     advance: (ms: number) => made.scheduler.advance(ms),

@@ -83,6 +83,7 @@ export function hostOf(
     leaveGroup: async () => undefined,
     failWorker: (name, fence, error) => void wishes.push(['fail', name, fence, error]),
     reminderFailed: () => undefined,
+    taskFailed: () => undefined,
     storeFailureOf: () => undefined,
     workerIdle: () => undefined,
     isDurable: () => false,

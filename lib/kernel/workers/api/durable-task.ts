@@ -1,0 +1,84 @@
+import type { TaskContext } from './task-context.interface.js';
+
+export type TaskFunction = (task: TaskContext, data: unknown) => unknown;
+
+/** The saved tasks of one `DurableTask` field. Implemented by `TaskField`. */
+export interface TaskControl {
+  start(data: unknown, key: string | undefined): boolean;
+  has(key: string | undefined): boolean;
+  cancel(key: string | undefined): boolean;
+  notify(name: string, value: unknown, key: string | undefined): boolean;
+}
+
+/**
+ * Durable work that a worker runs outside its mailbox. Assign it to a field that has `@SwarmTask()`.
+ *
+ * Tasks are part of the worker's state, so they survive whatever its state fields survive. `start()`, `cancel()`, and
+ * `notify()` are saved and rolled back with the calling handler's changes. In a task, call them inside `task.update()`.
+ * They return false once this activation has stopped.
+ *
+ * @example
+ * ```ts
+ * @SwarmTask() private readonly welcome = new DurableTask(async (task, email: string) => {
+ *   await task.step('send', ({ idempotencyKey }) => this.mailer.send(email, idempotencyKey));
+ *   await task.update('sent', () => (this.isWelcomed = true));
+ * });
+ * ```
+ *
+ * @typeParam D the type of the data that starts a task
+ * @typeParam N the type of the values that `notify()` sends
+ */
+export class DurableTask<D = void, N = unknown> {
+  /** `TaskField` reads the function, and sets `control` when the worker starts. */
+  private readonly binding: { readonly run: TaskFunction; control?: TaskControl };
+
+  /**
+   * @param run runs from the top after each wait, retry, move, or crash. It must start the same operations in the same
+   * order each time, so put I/O, time, and randomness in steps.
+   */
+  constructor(run: (task: TaskContext<N>, data: D) => Promise<unknown>) {
+    this.binding = { run: run as TaskFunction };
+  }
+
+  /**
+   * Starts a task, which first runs once the calling handler's changes are saved. Returns false, and changes nothing,
+   * if a task with this key is pending. By default, each task gets a new key.
+   *
+   * @throws MailboxFullError if the worker has 1,000 tasks
+   * @throws UnserializableError or PayloadTooLargeError if `data` can't be serialized or exceeds 256 KiB
+   */
+  start(data: D, options?: { readonly key?: string | undefined }): boolean {
+    return this.tasks.start(data, options?.key);
+  }
+
+  /** True if the task with this key is pending. Without a key, true if any of this field's tasks is. */
+  has(key?: string): boolean {
+    return this.tasks.has(key);
+  }
+
+  /**
+   * Deletes the task with this key, or all of this field's tasks. Returns true if there were any. A running step's
+   * `signal` is aborted after the calling handler ends, but the step may still take effect.
+   */
+  cancel(key?: string): boolean {
+    return this.tasks.cancel(key);
+  }
+
+  /**
+   * Sends a value to `task.wait(name)` in the task with this key, or in all of this field's tasks. The value is kept if
+   * the task isn't waiting yet. Returns false if no task takes it, because there is none, or the wait already has a
+   * result.
+   *
+   * @throws UnserializableError or PayloadTooLargeError if `value` can't be serialized, or a task would exceed 256 KiB
+   */
+  notify(name: string, value: N, options?: { readonly key?: string | undefined }): boolean {
+    return this.tasks.notify(name, value, options?.key);
+  }
+
+  private get tasks(): TaskControl {
+    if (this.binding.control) return this.binding.control;
+    throw new TypeError(
+      "this DurableTask doesn't belong to a running worker; add @SwarmTask() to its field, and use it in handlers or onWorkerStart, not in the constructor",
+    );
+  }
+}

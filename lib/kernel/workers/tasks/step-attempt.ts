@@ -1,0 +1,68 @@
+// One attempt of a step: its context, its time limit, and its access to the state.
+import { OperationTimeoutError } from '../../../common/errors/index.js';
+import type { Timer } from '../../../common/runtime/runtime.interface.js';
+import type { StepContext } from '../api/task-context.interface.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { TaskRequest } from './task-request.js';
+import type { TaskActor } from './task-scope.js';
+
+export class StepAttempt {
+  private readonly controller = new AbortController();
+  /** Rejects the `withState` calls that are in progress. */
+  private readonly accesses = new Set<(error: unknown) => void>();
+  private timer: Timer | undefined;
+  private isOver = false;
+
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly actor: TaskActor,
+    private readonly name: string,
+    private readonly request: (request: TaskRequest) => void,
+  ) {}
+
+  /** Runs the step's function. Rejects with its error, or with `OperationTimeoutError`. */
+  run(effect: (step: StepContext) => unknown, idempotencyKey: string, timeoutMs: number): Promise<unknown> {
+    const { signal } = this.controller;
+    const withState = ((access) => this.withState(access)) as StepContext['withState'];
+    return new Promise((resolve, reject) => {
+      this.timer = this.owner.hosted.parts.runtime.after(timeoutMs, () => {
+        const error = new OperationTimeoutError(this.place, timeoutMs);
+        reject(error);
+        this.abort(error);
+      });
+      Promise.resolve(effect({ idempotencyKey, signal, withState })).then(resolve, reject);
+    }).finally(() => this.finish());
+  }
+
+  abort(reason?: Error): void {
+    this.finish();
+    this.actor.runOutside(() => this.controller.abort(reason));
+    for (const reject of this.accesses) reject(this.controller.signal.reason);
+  }
+
+  private get place(): string {
+    return `the step "${this.name}" of the task "${this.actor.task}" of "${this.owner.name}"`;
+  }
+
+  private finish(): void {
+    this.isOver = true;
+    this.timer?.cancel();
+  }
+
+  private withState(access: () => unknown): Promise<unknown> {
+    const { signal } = this.controller;
+    const accessed = new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      if (this.isOver) throw new TypeError(`${this.place} called withState() after it had finished`);
+      const settling = (settle: (outcome: unknown) => void) => (outcome: unknown) => {
+        this.accesses.delete(reject);
+        settle(outcome);
+      };
+      this.accesses.add(reject);
+      this.request({ kind: 'access', access, signal, resolve: settling(resolve), reject: settling(reject) });
+    });
+    // A listener may not await it, and an ordinary move must not cause an unhandled rejection there.
+    accessed.catch(() => undefined);
+    return accessed;
+  }
+}

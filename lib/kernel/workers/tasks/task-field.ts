@@ -1,0 +1,108 @@
+// Connects a `@SwarmTask()` field to its saved tasks. Its methods only change reminders, so they're saved and rolled
+// back like `remind()`. The next `TaskTurn` starts or aborts the runs.
+import { MailboxFullError, SwarmConfigurationError } from '../../../common/errors/index.js';
+import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
+import { DurableTask, type TaskControl, type TaskFunction } from '../api/durable-task.js';
+import { assertName } from '../api/name-rules.js';
+import type { TaskDefinition } from '../api/worker-definition.interface.js';
+import { hashOf, uniqueIdOf } from '../handlers/message-id.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import { ReadOnlyRun } from '../readers/read-only-run.js';
+import type { TurnState } from '../reminders/turn-state.interface.js';
+import { changed, checked, copyOf, isSavedTask, MAX_TASKS, newTask, type SavedTask } from './saved-task.js';
+import { assertStateAccess } from './task-scope.js';
+
+export class TaskField implements TaskControl {
+  readonly pattern: string;
+  readonly run: TaskFunction;
+  private readonly place: string;
+
+  /** @throws SwarmConfigurationError if the field has no `DurableTask` of its own */
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly state: TurnState,
+    instance: object,
+    { key, name }: TaskDefinition,
+  ) {
+    this.pattern = TASK_PREFIX + name;
+    this.place = `${owner.hosted.definition.type}.${String(key)}`;
+    const value: unknown = Reflect.get(instance, key);
+    const binding = value instanceof DurableTask ? value['binding'] : undefined;
+    if (typeof binding?.run !== 'function' || binding.control)
+      throw new SwarmConfigurationError(
+        [
+          `${this.place} has @SwarmTask(), but no DurableTask of its own; initialize it with new DurableTask(async (task) => …)`,
+        ],
+        "the worker can't start",
+      );
+    this.run = binding.run;
+    binding.control = this;
+  }
+
+  start(data: unknown, key: string | undefined): boolean {
+    const { owner, state, pattern } = this;
+    const { codec, services, runtime } = owner.hosted.parts;
+    if (!this.mayChange('start')) return false;
+    if (key !== undefined) assertName("the task's key", key);
+    if (key !== undefined && state.reminders.get({ pattern, key })) return false;
+    if (state.reminders.size >= MAX_TASKS && state.reminders.all.filter(isSavedTask).length >= MAX_TASKS)
+      throw new MailboxFullError(owner.name, MAX_TASKS, `"${owner.name}" already has ${MAX_TASKS} tasks`);
+    const id = hashOf('task', owner.name, services.node, uniqueIdOf(owner));
+    const input = copyOf(codec, data, 'data');
+    this.put(checked(codec, newTask(pattern, key ?? id, id, input, runtime.calendar.wallClock())));
+    return true;
+  }
+
+  has(key: string | undefined): boolean {
+    assertStateAccess(this.owner, `${this.place}.has()`);
+    return this.matching(key).length > 0;
+  }
+
+  cancel(key: string | undefined): boolean {
+    const tasks = this.mayChange('cancel') ? this.matching(key) : [];
+    for (const task of tasks) {
+      this.state.reminders.remove(task);
+      this.state.reminderChanged(task.pattern, task.key);
+    }
+    return tasks.length > 0;
+  }
+
+  notify(name: string, value: unknown, key: string | undefined): boolean {
+    const { codec, runtime } = this.owner.hosted.parts;
+    if (!this.mayChange('notify')) return false;
+    assertName("the wait's name", name);
+    const notification = { name, value: copyOf(codec, value, 'value') };
+    // Check all tasks first, so that an error changes none.
+    const notified = this.matching(key)
+      .filter(isSavedTask)
+      .filter(({ data }) => !data.inbox.some((one) => one.name === name))
+      .filter(({ data }) => !data.steps.some((one) => one.kind === 'wait' && one.name === name))
+      .map((task) => {
+        const { inbox, waiting } = task.data;
+        const dueAt = waiting?.name === name ? Math.floor(runtime.calendar.wallClock()) : undefined;
+        return checked(codec, changed(task, { inbox: [...inbox, notification] }, dueAt));
+      });
+    for (const task of notified) this.put(task);
+    return notified.length > 0;
+  }
+
+  private matching(key: string | undefined): readonly SavedReminder[] {
+    const { pattern, state } = this;
+    if (key === undefined) return state.reminders.all.filter((one) => one.pattern === pattern);
+    assertName("the task's key", key);
+    const task = state.reminders.get({ pattern, key });
+    return task ? [task] : [];
+  }
+
+  private put(task: SavedTask): void {
+    this.state.reminders.put(task);
+    this.state.reminderChanged(task.pattern, task.key);
+  }
+
+  /** Returns false once the activation has stopped. */
+  private mayChange(method: string): boolean {
+    assertStateAccess(this.owner, `${this.place}.${method}()`);
+    ReadOnlyRun.assertWritable(this.owner, `${this.place}.${method}`);
+    return !this.owner.isEnded;
+  }
+}

@@ -1,0 +1,31 @@
+import { type DecoratedField, TASK_METADATA } from './worker-metadata.js';
+
+/** Options for `@SwarmTask()`. */
+export interface SwarmTaskOptions {
+  /**
+   * The name under which the field's tasks are saved. Set it to keep pending tasks when you rename the field.
+   *
+   * @default the field's name
+   */
+  readonly name?: string | undefined;
+}
+
+/**
+ * Marks a field that holds a `DurableTask`. The class must handle one message at a time, and its state must be
+ * replicated or persisted, as it is by default.
+ *
+ * @example
+ * ```ts
+ * @SwarmTask() private readonly remind = new DurableTask(async (task, email: string) => {
+ *   await task.sleep(24 * 60 * 60_000);
+ *   await task.step('send', ({ idempotencyKey }) => this.mailer.send(email, idempotencyKey));
+ * });
+ * ```
+ */
+export function SwarmTask(options: SwarmTaskOptions = {}): PropertyDecorator {
+  return (target, key, parameter?: unknown) => {
+    const field: DecoratedField = { key, isParameter: typeof parameter === 'number', options };
+    const others = (Reflect.getOwnMetadata(TASK_METADATA, target) ?? []) as readonly DecoratedField[];
+    Reflect.defineMetadata(TASK_METADATA, [...others, field], target);
+  };
+}

@@ -1,0 +1,188 @@
+import { describe, expect, it, vi } from 'vitest';
+import { DurableTask } from '../../../../../lib/kernel/workers/api/durable-task.js';
+import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
+import { scopeStorage } from '../../../../../lib/kernel/workers/handlers/call-scope.js';
+import { never } from '../support/host.js';
+import { type Clerk, clerkWith, type Job } from '../support/task-worker.js';
+
+const LARGE = 'x'.repeat(256 * 1024);
+
+describe('state access', () => {
+  describe.each<[string, (task: TaskContext, use: () => unknown) => Promise<unknown>]>([
+    ["the task's function", async (_, use) => use()],
+    ['a step', (task, use) => task.step('use', use)],
+    [
+      'code that an update has left behind',
+      async (task, use) => {
+        let later: Promise<unknown> | undefined;
+        await task.update('leave', () => void (later = Promise.resolve().then(use)).catch(() => 0));
+        await later;
+      },
+    ],
+  ])('in %s', (_, place) => {
+    it.each<[string, (clerk: Clerk, task: TaskContext) => unknown]>([
+      ['used Device.log outside', (clerk) => clerk.log.push(1)],
+      ['used Device.notes outside', (clerk) => (clerk.notes = 1)],
+      ['used Device.job.start() outside', ({ job }) => job.start(1)],
+      ['used Device.job.has() outside', ({ job }) => job.has()],
+      ['used Device.job.cancel() outside', ({ job }) => job.cancel()],
+      ['used Device.job.notify() outside', ({ job }) => job.notify('go', 1)],
+      ['used remind() outside', (_clerk, task) => task.worker.remind('run', { inMs: 0 })],
+      ['called save()', (_clerk, task) => task.worker.save()],
+    ])('fails a task that has %s', async (reason, use) => {
+      const worker = await clerkWith((task, clerk) => place(task, () => use(clerk, task)));
+      await worker.begin();
+      expect(worker.reasons()).toEqual([expect.stringContaining(`the task "job" of "lamp" ${reason}`)]);
+      expect(worker.saved()).toMatchObject({ log: [], notes: undefined, '@reminders': [{ key: 'k' }] });
+    });
+  });
+
+  it("doesn't let an update save half of itself", async () => {
+    const errors: unknown[] = [];
+    const worker = await clerkWith((task, clerk) =>
+      task.update('pay', () => {
+        clerk.savings++;
+        task.worker.save().catch((error: unknown) => errors.push(error));
+      }),
+    );
+    await worker.begin();
+    expect(errors).toEqual([expect.any(TypeError)]);
+    expect(worker.revisions().find(({ savings }) => savings > 0)!['@reminders']).toMatchObject([
+      { data: { steps: [{ name: 'pay' }] } },
+    ]);
+  });
+
+  it("serializes the state from a task's async context", async () => {
+    const worker = await clerkWith((task) => task.step('peek', () => void worker.host.packFields('lamp')));
+    await worker.begin();
+    expect([worker.reasons(), worker.savedTasks()]).toEqual([[], []]);
+  });
+
+  it("doesn't count a step's worker as waiting for the step's calls", async () => {
+    const chains: unknown[] = [];
+    const worker = await clerkWith((task) =>
+      task.step('call', () => chains.push(scopeStorage.getStore()!.chain)),
+    );
+    await worker.begin();
+    expect(chains).toEqual([[]]);
+  });
+});
+
+describe('misuse', () => {
+  const effect = vi.fn();
+
+  it.each<[string, Job]>([
+    [
+      'started the step "b" during the step "a"',
+      (task) => Promise.all([task.step('a', effect), task.step('b', effect)]),
+    ],
+    ['started the update "b" during the step "a"', (task) => task.step('a', () => task.update('b', effect))],
+    ['returned during the step "a"', async (task) => void task.step('a', never)],
+    [
+      'has already waited for "go"',
+      (task) => task.wait('go', { timeoutMs: 0 }).then(() => task.wait('go', { timeoutMs: 0 })),
+    ],
+    ["the step's name must not be empty", (task) => task.step('', effect)],
+    ['attempts must be a positive integer, not 0', (task) => task.step('a', effect, { attempts: 0 })],
+    ['timeoutMs must be above 0', (task) => task.step('a', effect, { timeoutMs: Infinity })],
+    ['a sleep needs a non-negative number', (task) => task.sleep(NaN)],
+    ['the wait "go" needs a non-negative number', (task) => task.wait('go', undefined as never)],
+    ['the result of the step "a"', (task) => task.step('a', () => effect, { attempts: 1 })],
+    ['the limit is 262144', (task) => task.step('a', () => LARGE, { attempts: 1 })],
+  ])('keeps the task, and reports: %s', async (reason, job) => {
+    const worker = await clerkWith((task, clerk, data) => job(task, clerk, data).catch(effect));
+    await worker.begin();
+    expect(worker.taskFailures).toMatchObject([{ reason: expect.stringContaining(reason), isFinal: false }]);
+    expect([worker.tasks(), effect.mock.calls]).toMatchObject([[{ status: 'retrying' }], []]);
+  });
+
+  it.each<[string, Job]>([
+    [
+      'started the step "renamed", but its journal has the step "pay" at position 1',
+      (task) => task.step('renamed', effect),
+    ],
+    ['started the update "pay", but its journal has the step "pay"', (task) => task.update('pay', effect)],
+    ['returned, but its journal has a sleep at position 2', (task) => task.step('pay', effect)],
+  ])('continues after a bad deploy is reverted: %s', async (reason, deployed) => {
+    const pay = vi.fn();
+    const job: Job = async (task, clerk) => {
+      await task.step('pay', pay);
+      await task.sleep(500);
+      await task.update('log', () => clerk.log.push('paid'));
+    };
+    const worker = await clerkWith(job);
+    await worker.begin();
+    worker.code.job = deployed;
+    await worker.advance(1_000);
+    expect(worker.reasons()).toEqual([expect.stringContaining(reason)]);
+    worker.code.job = job;
+    await worker.advance(1_000);
+    expect([worker.saved().log, pay.mock.calls.length, effect.mock.calls]).toEqual([['paid'], 1, []]);
+  });
+
+  it('explains a field that has no task of its own, and a task that has no worker', async () => {
+    await expect(clerkWith(never, { create: () => ({ job: never }) })).rejects.toThrow(
+      'Device.job has @SwarmTask(), but no',
+    );
+    const shared = new DurableTask(never);
+    expect(() => shared.start()).toThrow('add @SwarmTask() to its field');
+    const worker = await clerkWith(never, { create: () => ({ job: shared }) });
+    await expect(worker.start('second')).rejects.toThrow('no DurableTask of its own');
+  });
+});
+
+describe('limits', () => {
+  const errorOf = (use: () => unknown): unknown => {
+    try {
+      return use();
+    } catch (error) {
+      return (error as Error).name;
+    }
+  };
+
+  it('rejects the 1,001st task', async () => {
+    const worker = await clerkWith(never);
+    const { value } = await worker.run(({ job }, ctx) => {
+      ctx.worker.remind('run', { inMs: 60_000 });
+      return Array.from({ length: 1_001 }, () => errorOf(() => job.start(0))).slice(-2);
+    });
+    expect([value, worker.savedTasks().length]).toEqual([[true, 'MailboxFullError'], 1_000]);
+  });
+
+  it('fails the 1,001st operation before it starts', async () => {
+    const effect = vi.fn(() => 0);
+    const worker = await clerkWith(async (task) => {
+      for (;;) await task.step('poll', effect);
+    });
+    await worker.begin();
+    await worker.advance(2_500);
+    expect(worker.reasons()).toEqual([expect.stringContaining('the limit of 1000 operations')]);
+    expect(effect).toHaveBeenCalledTimes(1_000);
+  });
+
+  it('changes no task if data or a notification is invalid', async () => {
+    const worker = await clerkWith(never);
+    await worker.begin(0, 'small');
+    await worker.begin(LARGE.slice(1_000), 'large');
+    const before = worker.savedTasks();
+    const { value } = await worker.run(({ job }) =>
+      [
+        () => job.start(LARGE),
+        () => job.start(never),
+        () => job.start(0, { key: '' }),
+        () => job.cancel(null as never),
+        () => job.notify('go', LARGE.slice(0, 2_000)),
+        () => job.notify('go', never),
+      ].map(errorOf),
+    );
+    expect(value).toEqual([
+      'PayloadTooLargeError',
+      'UnserializableError',
+      'InvalidNameError',
+      'InvalidNameError',
+      'PayloadTooLargeError',
+      'UnserializableError',
+    ]);
+    expect(worker.savedTasks()).toEqual(before);
+  });
+});
