@@ -64,6 +64,10 @@ export default defineConfig({
       },
       {
         oxc,
+        test: { name: 'collections', include: ['test/soak/collections.spec.ts'], testTimeout: 900_000 },
+      },
+      {
+        oxc,
         test: { name: 'schedule', include: ['test/soak/schedule.spec.ts'], testTimeout: 1_800_000 },
       },
       {

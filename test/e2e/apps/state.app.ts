@@ -5,10 +5,17 @@ import { SwarmModule } from 'nestjs-swarm';
 import { serveTallies } from './state/serve-tallies.js';
 import { PackedTally, Tally } from './state/tally.worker.js';
 import { swarmOptions } from './support/swarm-options.js';
+import { ItemizedTally } from './state/itemized-tally.worker.js';
 
 @Module({
   imports: [SwarmModule.forRoot(swarmOptions())],
-  providers: [process.env['PACKS'] === 'true' ? PackedTally : Tally],
+  providers: [
+    process.env['PACKS'] === 'true'
+      ? PackedTally
+      : process.env['COLLECTIONS'] === 'true'
+        ? ItemizedTally
+        : Tally,
+  ],
 })
 class AppModule {}
 

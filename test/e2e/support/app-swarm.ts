@@ -34,6 +34,8 @@ export interface AppEnvironment {
   readonly PACKS?: string;
   /** If `true`, the workers in `state.app` and `stored.app` have `retryCalls`. */
   readonly RETRY_CALLS?: string;
+  /** If `true`, those workers also have collections. */
+  readonly COLLECTIONS?: string;
   /** The store, as returned by `startDatabase`. For `outage.app`, the port of its fake database. */
   readonly DATABASE?: string;
   /** How long each PostgreSQL query waits before it's sent, in milliseconds. */

@@ -5,6 +5,7 @@ import type { StoringRelease } from '../../released/support/stores.js';
 import type { Outcome } from '../apps/state/serve-tallies.js';
 import { databaseKinds, startDatabase } from './databases.js';
 import { Tallies, type Version } from './tallies.js';
+import type { AppEnvironment } from './app-swarm.js';
 
 /** Where the workers save their state: in replicas under either strategy, or in a database. */
 export const SETUPS = ['ring()', 'a quorum', ...databaseKinds] as const;
@@ -37,13 +38,15 @@ export async function deployAndRollBack(
   return tallies.finish();
 }
 
-async function prepare(setup: Setup) {
+/** @param env additional environment variables for every process */
+export async function prepare(setup: Setup, env: AppEnvironment = {}) {
   const hasStore = setup !== 'ring()' && setup !== 'a quorum';
   const tallies = new Tallies({
+    ...env,
     ...(setup === 'a quorum' && { QUORUM: '2' }),
     ...(hasStore && { DATABASE: await startDatabase(setup) }),
   });
   onTestFinished(() => tallies.end());
   const verb = hasStore ? 'stores' : 'keeps';
-  return { tallies, verb, current: `${verb} and retries` } as const;
+  return { tallies, verb, hasStore, current: `${verb} and retries` } as const;
 }
