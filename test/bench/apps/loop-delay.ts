@@ -7,6 +7,7 @@ export interface LoopDelay {
   readonly maxMs: number;
   /** Like `p99Ms`, but excludes time spent waiting for a CPU. */
   readonly ownP99Ms: number;
+  readonly ownMaxMs: number;
   /** CPU usage as a fraction of one core. */
   readonly cpu: number;
   readonly tookMs: number;
@@ -37,6 +38,7 @@ export class LoopDelayMeter {
       p99Ms: this.histogram.percentile(99) / 1e6,
       maxMs: this.histogram.max / 1e6,
       ownP99Ms: this.own.stop(),
+      ownMaxMs: this.own.maxMs,
       cpu: (user + system) / 1000 / tookMs,
       tookMs,
     };

@@ -32,6 +32,11 @@ export class OwnDelays {
     return sorted[Math.floor(sorted.length * 0.99)] ?? 0;
   }
 
+  /** The longest delay since the last `start()`, in milliseconds. */
+  get maxMs(): number {
+    return this.delays.reduce((longest, delay) => Math.max(longest, delay), 0);
+  }
+
   private tick(): void {
     const now = performance.now();
     const waited = this.waited();

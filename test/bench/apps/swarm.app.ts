@@ -15,6 +15,8 @@ import {
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { Pool } from 'pg';
 import { BenchWorker } from './bench.worker.js';
+import { collectionOperations } from './collection-operations.js';
+import { ReplicatedCollectionWorker, StoredCollectionWorker } from './collection.worker.js';
 import { deliveries } from './deliveries.js';
 import { keptOperations } from './kept-operations.js';
 import { BackedUpWorker, MovedWorker, RetriedWorker, StoredWorker } from './kept.worker.js';
@@ -72,7 +74,8 @@ class MeterFromStart implements OnModuleInit {
     MovedWorker,
     RetriedWorker,
     StreamingWorker,
-    ...(pool ? [StoredWorker] : []),
+    ReplicatedCollectionWorker,
+    ...(pool ? [StoredWorker, StoredCollectionWorker] : []),
     MeterFromStart,
   ],
 })
@@ -339,6 +342,7 @@ serve(cluster.self.id, {
   },
   multiCall,
   ...keptOperations(registry, cluster, reach),
+  ...collectionOperations(registry),
   ...streamingOperations(registry),
   ...rowOperations(Number(database)),
   /** Returns the memory usage after garbage collection. */

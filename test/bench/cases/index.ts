@@ -18,6 +18,7 @@ import { readOnlyCase } from './b16-read-only.case.js';
 import { streamCase } from './b17-stream.case.js';
 import { feedCase } from './b18-feed.case.js';
 import { retriesCase } from './b19-retries.case.js';
+import { collectionsCase } from './b20-collections.case.js';
 
 /** All cases, in the order in which they run. */
 export const cases: readonly BenchCase[] = [
@@ -40,4 +41,5 @@ export const cases: readonly BenchCase[] = [
   streamCase,
   feedCase,
   retriesCase,
+  collectionsCase,
 ];
