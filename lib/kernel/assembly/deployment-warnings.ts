@@ -17,6 +17,7 @@ import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type { Assembly } from './assembly.interface.js';
 import type { KernelOptions } from './kernel-options.js';
 import type { KernelParts } from './kernel-parts.js';
+import { takesFields } from '../../protocol/versions.js';
 
 /** How long membership must be stable before the cluster is assumed to be complete. */
 const STEADY_VIEW_MS = 5_000;
@@ -33,6 +34,7 @@ export class DeploymentWarnings {
   private readonly loggedStores = new Set<string>();
   /** The quorum types whose state isn't replicated, because an older release has a seat. */
   private readonly unreplicatedTypes = new Set<string>();
+  private readonly loggedStateless = new Set<NodeId>();
   private isMixedDeploymentLogged = false;
 
   constructor(
@@ -55,6 +57,21 @@ export class DeploymentWarnings {
     this.checkStores(members.self.info, members.peers());
     this.checkMixedDeployment(members.self.info, members.peers());
     this.checkQuorumReplicas(view);
+    this.checkCollections(members.peers());
+  }
+
+  /** Reports each peer that could take over a worker with collections, but can't receive any state field. */
+  private checkCollections(peers: Iterable<Member>): void {
+    const { host, logger } = this.parts;
+    for (const { info, linked, protocol } of peers) {
+      if (!linked || !info.hosting || takesFields(protocol) || this.loggedStateless.has(info.id)) continue;
+      const types = info.types.filter((type) => host.hasCollections(type));
+      if (types.length === 0) continue;
+      this.loggedStateless.add(info.id);
+      logger.error(
+        `${info.id} runs release 0.1, which has no state fields. Workers of ${types.join(', ')} won't move there, but after a crash, it may start them without their collections. Upgrade that node`,
+      );
+    }
   }
 
   /** Logs when an older release's seat suspends the replication of a quorum type, and when it resumes. */

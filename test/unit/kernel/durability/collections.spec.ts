@@ -101,6 +101,35 @@ describe('a replica', () => {
   });
 });
 
+it('never moves entries to a node of protocol 4, and logs an error when one joins', async () => {
+  const room = await startRoom(1, { protocolOf: (index) => (index > 0 ? { min: 4, max: 4 } : undefined) });
+  const host = room.host();
+  await room.change(pushes(3));
+  while (host.kernel.ownerOf(ROOM, 'Room') === host.kernel.self.id) await room.boot();
+  await room.swarm.advance(5_000);
+  await room.expectModel();
+  expect(host.logger.lines.filter((line) => line.includes('runs release 0.1, which has no'))).toHaveLength(
+    room.swarm.nodes.length - 1,
+  );
+});
+
+it('reports the size of each collection, and shows the entries of small ones', async () => {
+  const room = await startRoom(1);
+  const { monitor } = room.host().kernel;
+  await room.change(pushes(2));
+  expect(monitor.workerState(ROOM)).toEqual({
+    text: expect.stringMatching(/map: Map\(0\).*count: 2/s) as string,
+  });
+  await room.change(pushes(3, 100_000));
+  expect(monitor.workerState(ROOM)).toEqual({ text: '{ changes: 5, map: SwarmMap(0), list: SwarmList(5) }' });
+  const { collections, stateBytes } = monitor.workerVitals(ROOM)!;
+  expect(collections).toEqual([
+    { field: 'map', entries: 0 },
+    { field: 'list', entries: 5 },
+  ]);
+  expect(stateBytes).toBeGreaterThan(300_000);
+});
+
 describe('a conflict', () => {
   async function partitioned(conflict?: (room: object, other: unknown) => void) {
     const room = await startRoom(2, {}, conflict && { conflict });
