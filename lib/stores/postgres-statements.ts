@@ -6,7 +6,7 @@
 // One statement serves many workers, so it must not block on a single row. It skips and reports rows that
 // another transaction has locked.
 import { type EntrySteps, entryPageText, entryQueries, entryTableStatements } from './postgres-entries.js';
-import { tableStatusText, type TableStatements } from './postgres-table.js';
+import { tableStatusText, type TableStatements, WITH_LZ4 } from './postgres-table.js';
 import { MAX_ROW_FORMAT, RowFormat } from './store-backend.js';
 
 /**
@@ -214,7 +214,7 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
   type text not null,
   args json,
   groups json not null,
-  state json,
+  state json${WITH_LZ4},
   saved_at timestamptz not null default now(),
   revision bigint not null,
   fence bigint not null,

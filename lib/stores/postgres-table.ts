@@ -2,6 +2,9 @@
 import { isConflict, isRowError } from './postgres-errors.js';
 import type { PostgresQueries } from './postgres-queries.js';
 
+/** The default compression is over half of PostgreSQL's work for a large state. This needs version 14, built with lz4. */
+export const WITH_LZ4 = ' compression lz4';
+
 export interface TableStatements {
   /** Returns one row whose `status` is `ready`, `locked`, `no table`, or `no schema`. */
   readonly status: string;
@@ -65,9 +68,12 @@ export class PostgresTable {
     this.state = 'ready';
   }
 
-  /** Despite `if not exists`, PostgreSQL fails a statement that races with another node's. The second attempt then succeeds. */
+  /**
+   * Despite `if not exists`, PostgreSQL fails a statement that races with another node's. The second attempt then succeeds. It also
+   * succeeds on a server that doesn't support lz4.
+   */
   private async create(statement: string): Promise<void> {
-    await this.queries.run(statement, []).catch(() => this.queries.run(statement, []));
+    await this.queries.run(statement, []).catch(() => this.queries.run(statement.replace(WITH_LZ4, ''), []));
   }
 
   private async status(): Promise<string | undefined> {

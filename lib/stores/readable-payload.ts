@@ -3,11 +3,9 @@
 // Values that JSON supports are stored as is. A date becomes `{"$date": "2026-12-21T16:00:00.000Z"}`.
 // Anything else, such as a Map, becomes `{"$payload": "…"}` with its encoded bytes in Base64.
 import { Buffer } from 'node:buffer';
-import { types } from 'node:util';
 import { createPayloadCodec } from '../common/payload/payload-codec.js';
+import { DATE, jsonOf, PAYLOAD } from './readable-writer.js';
 
-const DATE = '$date';
-const PAYLOAD = '$payload';
 /** Bytes that always fail to decode, because no encoded value begins with 0xff. */
 const UNDECODABLE = Buffer.of(0xff);
 
@@ -38,9 +36,9 @@ export function encodeStored(value: unknown): Uint8Array {
 /** Converts an encoded value to JSON. Never throws, because an error would fail the whole batch. */
 export function toReadable(bytes: Uint8Array): string {
   try {
-    return JSON.stringify(toJson(codec.decode(bytes)));
+    return jsonOf(bytes);
   } catch {
-    // If this version can't decode the bytes, or they're nested too deeply for JSON, store them unchanged.
+    // If this version can't read the bytes, store them unchanged. `undefined` has no bytes, and ends up here too.
     return JSON.stringify({ [PAYLOAD]: Buffer.from(bytes).toString('base64') });
   }
 }
@@ -64,65 +62,28 @@ export function undecodable(text: string): Uint8Array {
   return Buffer.concat([UNDECODABLE, Buffer.from(text)]);
 }
 
-function toJson(value: unknown): unknown {
-  switch (typeof value) {
-    case 'boolean':
-      return value;
-    case 'string':
-      return isReadable(value) ? value : marked(value);
-    case 'number':
-      return Number.isFinite(value) && !Object.is(value, -0) ? value : marked(value);
-    case 'object':
-      return value === null ? null : objectToJson(value);
-    default:
-      return marked(value);
-  }
-}
-
-function objectToJson(value: object): unknown {
-  if (Array.isArray(value)) return convertItems(value, toJson);
-  if (types.isDate(value) && !Number.isNaN(value.getTime())) return { [DATE]: value.toISOString() };
-  if (Object.getPrototypeOf(value) !== Object.prototype) return marked(value);
-  for (const key of Object.keys(value))
-    if (key === DATE || key === PAYLOAD || !isReadable(key)) return marked(value);
-  return convertFields(value as Record<string, unknown>, toJson);
-}
-
-/**
- * True if the string is safe to store as JSON text. PostgreSQL can't query JSON that contains NUL, and UTF-8
- * can't encode lone surrogates.
- */
-function isReadable(text: string): boolean {
-  // All supported versions of Node.js have this method, but the ES2023 types do not.
-  return (text as unknown as { isWellFormed(): boolean }).isWellFormed() && !text.includes('\0');
-}
-
-function marked(value: unknown): object {
-  return { [PAYLOAD]: Buffer.from(codec.encode(value, RULES)).toString('base64') };
-}
-
 function fromJson(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json;
-  if (Array.isArray(json)) return convertItems(json, fromJson);
+  if (Array.isArray(json)) return convertItems(json);
   const date = markedText(json, DATE);
   if (date !== undefined) return new Date(date);
   const payload = markedText(json, PAYLOAD);
   if (payload !== undefined) return codec.decode(Buffer.from(payload, 'base64'));
-  return convertFields(json as Record<string, unknown>, fromJson);
+  return convertFields(json as Record<string, unknown>);
 }
 
 // These two functions convert in place, because the input is freshly decoded and most of its values don't
 // change.
 
-function convertItems(items: unknown[], convert: (item: unknown) => unknown): unknown[] {
-  for (let index = 0; index < items.length; index += 1) items[index] = convert(items[index]);
+function convertItems(items: unknown[]): unknown[] {
+  for (let index = 0; index < items.length; index += 1) items[index] = fromJson(items[index]);
   return items;
 }
 
-function convertFields(fields: Record<string, unknown>, convert: (item: unknown) => unknown): object {
+function convertFields(fields: Record<string, unknown>): object {
   for (const key of Object.keys(fields)) {
     const value = fields[key];
-    const converted = convert(value);
+    const converted = fromJson(value);
     if (converted !== value) fields[key] = converted;
   }
   return fields;

@@ -3,6 +3,8 @@
 import { Buffer } from 'node:buffer';
 import { RECORDS } from '../common/entries/index.js';
 import { describeValue } from '../common/errors/describe-value.js';
+import { PayloadCursor } from '../common/payload/payload-cursor.js';
+import { PayloadTag } from '../common/payload/payload-tag.js';
 import { decodeStored, encodeStored, fromReadable, toReadable, undecodable } from './readable-payload.js';
 import type { StateColumns } from './store-backend.js';
 
@@ -57,18 +59,61 @@ function isPlainObject(value: unknown): value is Fields {
 }
 
 export function columnsOfState(bytes: Uint8Array): StateColumns {
-  // Most states have only fields, so search the bytes first to avoid decoding them twice.
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const fields = buffer.includes(REMINDERS) || buffer.includes(RECORDS) ? fieldsOf(bytes) : undefined;
-  if (!isPlainObject(fields))
-    return { state: toReadable(bytes), reminders: null, dueAt: null, answers: null };
-  const { [REMINDERS]: reminders, [RECORDS]: records, ...others } = fields;
+  const parts = partsOf(bytes);
+  if (!parts) return { state: toReadable(bytes), reminders: null, dueAt: null, answers: null };
+  const { fields, reminders, records } = parts;
   return {
-    state: toReadable(encodeStored(others)),
-    reminders: reminders === undefined ? null : toReadable(encodeStored(reminders)),
-    dueAt: reminders === undefined ? null : earliestDueOf(reminders as readonly SavedReminder[]),
-    answers: Buffer.isBuffer(records) ? JSON.stringify({ records: records.toString('base64') }) : null,
+    state: toReadable(fields),
+    reminders: reminders?.value ? toReadable(reminders.bytes) : null,
+    dueAt: reminders?.value ? earliestDueOf(reminders.value) : null,
+    answers: Buffer.isBuffer(records) ? `{"records":"${records.toString('base64')}"}` : null,
   };
+}
+
+interface StateParts {
+  /** The encoded state without its reminders and records. */
+  fields: Uint8Array;
+  reminders?: { readonly bytes: Uint8Array; readonly value: readonly SavedReminder[] | undefined };
+  records?: unknown;
+}
+
+/** Splits a state without decoding its fields. Returns `undefined` if it has only fields, or isn't an encoded object. */
+function partsOf(state: Uint8Array): StateParts | undefined {
+  const cursor = new PayloadCursor(state);
+  const { bytes } = cursor;
+  if (!bytes.includes(REMINDERS) && !bytes.includes(RECORDS)) return undefined;
+  const parts: StateParts = { fields: state };
+  const others: Uint8Array[] = [];
+  try {
+    for (let left = cursor.fieldCount(cursor.tag()); left > 0; left--) {
+      const start = cursor.at;
+      const key = decodeStored(nextValue(cursor));
+      const value = nextValue(cursor);
+      if (key === RECORDS) parts.records = decodeStored(value);
+      else if (key === REMINDERS)
+        parts.reminders = { bytes: value, value: decodeStored(value) as SavedReminder[] };
+      else others.push(bytes.subarray(start, cursor.at));
+    }
+    cursor.assertDone();
+  } catch {
+    return undefined;
+  }
+  parts.fields = Buffer.concat([objectHeadOf(others.length), ...others]);
+  return parts;
+}
+
+function objectHeadOf(count: number): Uint8Array {
+  if (count <= 0x0f) return Uint8Array.of(PayloadTag.ShortObject | count);
+  const head: number[] = [PayloadTag.Object];
+  let rest = count;
+  for (; rest > 0x7f; rest >>>= 7) head.push((rest & 0x7f) | 0x80);
+  return Uint8Array.of(...head, rest);
+}
+
+function nextValue(cursor: PayloadCursor): Uint8Array {
+  const start = cursor.at;
+  cursor.skipValue();
+  return cursor.bytes.subarray(start, cursor.at);
 }
 
 function earliestDueOf(reminders: readonly SavedReminder[]): Date {

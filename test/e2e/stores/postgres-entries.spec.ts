@@ -81,6 +81,21 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     expect(await definitionOf('swarm')).toEqual(await definitionOf(made.schema));
   });
 
+  it.each([
+    ['with lz4', 'lz4', 'l'],
+    ['with the default compression if the server lacks lz4', 'unknown', ''],
+  ])('creates the state column %s', async (_, method, expected) => {
+    const table = `compressed_${method}.workers`;
+    const query = (text: string, values: unknown[]) =>
+      operator.query(text.replace('compression lz4', `compression ${method}`), values);
+    await firstSave(nodeStore(postgresStore({ query }, { table })), 'cart', {});
+    const { rows } = await operator.query(
+      `select attcompression from pg_attribute where attrelid = $1::regclass and attname = 'state'`,
+      [table],
+    );
+    expect(rows).toEqual([{ attcompression: expected }]);
+  });
+
   it('adds entries to a table of an earlier release, while several nodes do the same', async () => {
     await operator.query(writtenFile('format-1.postgres.sql'));
     const nodes = Array.from({ length: 4 }, () => connect('postgres', 'written'));
