@@ -14,6 +14,7 @@ const SLOW = [
   'test/history/history.spec.ts',
   'test/fuzz/',
   'test/behavior/quorum-cluster.spec.ts',
+  'test/behavior/stored-entries.spec.ts',
   'test/behavior/standby.spec.ts',
   'test/unit/transport/outgoing-queue.spec.ts',
   'test/unit/transport/tcp-hostile',
