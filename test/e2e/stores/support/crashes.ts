@@ -43,9 +43,10 @@ export async function countThroughCrashes(store: StateStore, crash: () => Promis
     await waitUntil(() => progress.changes >= until, 'changes are confirmed');
     const before = new Map(confirmed);
     await crash();
-    for (const name of NAMES) {
-      // This claim races with the saves to the same row.
-      const result = await claims.add({ name, fence: 1, node: 'a' });
+    // These claims race with the saves to the same rows.
+    const results = await Promise.all(NAMES.map((name) => claims.add({ name, fence: 1, node: 'a' })));
+    for (const [index, result] of results.entries()) {
+      const name = NAMES[index]!;
       const count = result.isDone ? decoded(result.state) : 'refused';
       expect(count, name).toBeGreaterThanOrEqual(before.get(name)!);
     }
