@@ -1,5 +1,5 @@
-// The rules for whether a request may change a row. The memory and SQLite stores call these functions. The
-// PostgreSQL statements and the Redis script implement the same rules, so keep them in sync.
+// The rules for whether a request may change a row. The memory, SQLite, and MySQL stores call these functions. The
+// PostgreSQL statements, the MongoDB filters, and the Redis script implement the same rules, so keep them in sync.
 import {
   MAX_ROW_FORMAT,
   RowFormat,

@@ -156,7 +156,7 @@ export class WorkerStore {
   ) {
     if (!(store instanceof StoreBackend))
       throw new TypeError(
-        'the store must be created by postgresStore, sqliteStore, redisStore, or memoryStore',
+        'the store must be created by postgresStore, mysqlStore, mongoStore, sqliteStore, redisStore, or memoryStore',
       );
     this.backend = store;
     this.runner = new StatementRunner(store, runtime, wrapStatement);

@@ -139,7 +139,7 @@ export const discovery: Rule = (value) =>
 export const store: Rule = (value) =>
   value instanceof StateStore
     ? undefined
-    : `must be created with postgresStore(), sqliteStore(), redisStore(), or memoryStore(), not ${describeValue(value)}`;
+    : `must be created with postgresStore(), mysqlStore(), mongoStore(), sqliteStore(), redisStore(), or memoryStore(), not ${describeValue(value)}`;
 
 const isStorage = (value: unknown): boolean =>
   isObject(value) && typeof value['getStore'] === 'function' && typeof value['run'] === 'function';

@@ -344,6 +344,8 @@ export interface SwarmModuleOptions {
    * the same database. Create a store with one of these functions:
    *
    * - `postgresStore(pool)` from `nestjs-swarm/postgres`
+   * - `mysqlStore(pool)` from `nestjs-swarm/mysql`
+   * - `mongoStore(db)` from `nestjs-swarm/mongodb`
    * - `sqliteStore(database)` from `nestjs-swarm/sqlite`
    * - `redisStore(client)` from `nestjs-swarm/redis`
    *

@@ -54,6 +54,21 @@ declare module 'redis' {
     destroy(): void;
   }
 }
+declare module 'mysql2/promise' {
+  export function createPool(options: { uri?: string; connectionLimit?: number }): {
+    getConnection(): Promise<unknown>;
+    end(): Promise<void>;
+  };
+}
+declare module '@nestjs/mongoose' {
+  export function getConnectionToken(name?: string): string;
+}
+declare module 'mongoose' {
+  export class Connection {
+    readonly db: { databaseName: string; command(command: object): Promise<object> } | undefined;
+    getClient(): object;
+  }
+}
 declare module 'better-sqlite3' {
   export default class Database {
     constructor(file: string);

@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { mongoStore } from '../../../lib/stores/mongodb-store.js';
+import { mysqlStore } from '../../../lib/stores/mysql-store.js';
 import { postgresStore } from '../../../lib/stores/postgres-store.js';
 import { redisStore } from '../../../lib/stores/redis-store.js';
 import { sqliteStore } from '../../../lib/stores/sqlite-store.js';
@@ -12,6 +14,21 @@ it.each([
     'an invalid table',
     () => postgresStore({ query }, { table: 'a; drop' }),
     'table must be a name such as "swarm.workers"',
+  ],
+  ['a single MySQL connection', () => mysqlStore({ query } as never), 'createPool()'],
+  ['no client', () => mysqlStore(undefined as never), 'createPool()'],
+  [
+    'a DataSource for another database',
+    () => mysqlStore({ options: { type: 'postgres' }, driver: { obtainMasterConnection: query } }),
+    'of the type "mysql"',
+  ],
+  ['an invalid MySQL table', () => mysqlStore({ getConnection: query }, { table: 'a`b' }), 'table must be'],
+  ['a MongoClient', () => mongoStore({ db: query } as never), 'client.db()'],
+  ['no client', () => mongoStore(undefined as never), 'client.db()'],
+  [
+    'an invalid collection',
+    () => mongoStore({ databaseName: 'shop', command: query }, { collection: 'system.users' }),
+    'collection must be',
   ],
   ['a client without call', () => redisStore({} as never), 'call or sendCommand'],
   ['no client', () => redisStore(undefined as never), 'call or sendCommand'],

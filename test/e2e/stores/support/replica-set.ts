@@ -22,7 +22,7 @@ export class ReplicaSet {
     networks: ReadonlyArray<ServerNetwork | undefined> = [undefined],
     electionTimeoutMs = 10_000,
   ): Promise<ReplicaSet> {
-    const settings = ['--replSet', 'rs0', '--oplogSize', '200', '--setParameter', 'enableTestCommands=1'];
+    const settings = ['--replSet', 'rs0', '--oplogSize', '200'];
     const members: DatabaseServer[] = [];
     const set = new ReplicaSet(members, networks);
     try {
@@ -43,7 +43,7 @@ export class ReplicaSet {
   async primary(from = this.members[0]!, ...initiate: string[]): Promise<DatabaseServer> {
     const launcher = this.networks[this.members.indexOf(from)]?.launcher ?? [];
     const [command, ...args] = [...launcher, process.execPath, SCRIPT, this.url, ...initiate];
-    const { stdout } = await promisify(execFile)(command!, args);
+    const { stdout } = await promisify(execFile)(command!, args, { timeout: 100_000 });
     return this.members.find((member) => addressOf(member) === stdout.trim())!;
   }
 
