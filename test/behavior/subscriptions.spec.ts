@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { type CallHandler, UseGuards, UseInterceptors } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { delayWhen, from, ReplaySubject, Subject } from 'rxjs';
@@ -384,6 +385,28 @@ describe('a feed', () => {
       { readers: 3, channels: 0 },
       { readers: 0, channels: 1 },
     ]);
+  });
+
+  it("delivers a burst in order, in each subscriber's async context, and only until it aborts", async () => {
+    const { ref } = await start();
+    const users = new AsyncLocalStorage<string>();
+    const seen = { ann: [] as string[], bob: [] as string[] };
+    const leave = new AbortController();
+    for (const user of ['ann', 'bob'] as const)
+      users.run(user, () =>
+        ref.feed('lines', user === 'bob' ? { signal: leave.signal } : {}).subscribe({
+          next({ data }) {
+            if (seen[user].push(`${users.getStore()} ${String(data)}`) === 4 && user === 'bob') leave.abort();
+          },
+          error: () => undefined,
+        }),
+      );
+    await eventually(() => expect([seen.ann.length, seen.bob.length]).toEqual([1, 1]));
+    await ref.call('flood', 40);
+    const lines = (user: string, length: number) =>
+      Array.from({ length }, (_, index) => `${user} line ${index}`);
+    await eventually(() => expect(seen.ann.slice(1)).toEqual(lines('ann', 40)));
+    expect(seen.bob.slice(1)).toEqual(lines('bob', 3));
   });
 
   it('gives a slow subscriber a new snapshot, without delaying the others', async () => {

@@ -7,6 +7,8 @@ export interface StreamObserver {
    * `StreamHandle.taken` when it leaves the queue.
    */
   next(value: unknown, weight: number): boolean;
+  /** Runs a function that calls `next` several times, which may be cheaper than the same calls on their own. */
+  burst?(deliver: () => void): void;
   error(error: Error): void;
   complete(): void;
 }

@@ -72,6 +72,14 @@ export class Subscriber implements StreamHandle {
     return this.deliver('snapshot', item);
   }
 
+  events(items: readonly SharedItem[]): void {
+    if (items.length === 1) return this.event(items[0]!);
+    const deliver = (): void => {
+      for (const item of items) this.event(item);
+    };
+    return this.observer.burst ? this.observer.burst(deliver) : deliver();
+  }
+
   event(item: SharedItem): void {
     if (item.position <= this.position) return;
     if (this.unreadWeight < MAX_UNREAD_WEIGHT || this.isLive) return this.deliver('event', item);

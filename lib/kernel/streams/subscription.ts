@@ -25,8 +25,8 @@ import { type ReportOutcome, type SnapshotSource, Subscriber, type SubscriberOwn
 const RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
 
-/** The number of subscribers that get an event between two `yield`s, which cost more than a typical callback. */
-const SUBSCRIBERS_PER_STEP = 16;
+/** The number of deliveries between two `yield`s, which cost more than a typical callback. */
+const DELIVERIES_PER_STEP = 16;
 /** The size from which decoding an event costs more than a `yield`. */
 const LARGE_EVENT_BYTES = 256;
 
@@ -215,30 +215,41 @@ export class Subscription implements SubscriberOwner {
   }
 
   private *receive(reader: ChannelReader, items: readonly StreamItem[]): Iterable<void> {
-    for (const [snapshot, position, body] of items) {
-      let item: SharedItem;
+    for (const burst of burstsOf(items)) {
+      const decoded: SharedItem[] = [];
+      let failure: Error | undefined;
       try {
-        item = new SharedItem(this.parts.codec, position, body);
+        for (const [, position, body] of burst)
+          decoded.push(new SharedItem(this.parts.codec, position, body));
       } catch (error) {
-        return this.fail(error as Error);
+        failure = error as Error;
       }
-      yield* snapshot === 0 ? this.receiveEvent(item) : this.receiveSnapshot(snapshot, item, reader);
-      reader.acknowledge(weightOf(body));
+      const [snapshot] = burst[0]!;
+      if (decoded[0])
+        yield* snapshot === 0
+          ? this.receiveEvents(decoded)
+          : this.receiveSnapshot(snapshot, decoded[0], reader);
+      if (failure) return this.fail(failure);
+      for (const { body } of decoded) reader.acknowledge(weightOf(body));
     }
   }
 
-  private *receiveEvent(item: SharedItem): Iterable<void> {
+  /** Gives each subscriber all events of a burst in turn, because reaching a subscriber costs more than an event. */
+  private *receiveEvents(items: readonly SharedItem[]): Iterable<void> {
     for (const [snapshot, request] of this.requests) {
-      request.events.push(item);
-      request.eventBytes += weightOf(item.body);
+      request.events.push(...items);
+      for (const { body } of items) request.eventBytes += weightOf(body);
       if (request.eventBytes <= 4 * MAX_BUFFER_BYTES) continue;
       for (const subscriber of this.takeRequest(snapshot)?.subscribers ?? []) this.needsSnapshot(subscriber);
     }
-    const perStep = item.body.length < LARGE_EVENT_BYTES ? SUBSCRIBERS_PER_STEP : 1;
-    let count = 0;
+    const cost = items[0]!.body.length < LARGE_EVENT_BYTES ? items.length : DELIVERIES_PER_STEP;
+    let deliveries = 0;
     for (const subscriber of this.subscribers) {
-      subscriber.event(item);
-      if (++count % perStep === 0) yield;
+      subscriber.events(items);
+      deliveries += cost;
+      if (deliveries < DELIVERIES_PER_STEP) continue;
+      deliveries = 0;
+      yield;
     }
     yield;
   }
@@ -321,5 +332,16 @@ export class Subscription implements SubscriberOwner {
     const deadline = this.firstItemDeadlines.get(subscriber);
     if (deadline) this.parts.deadlines.clear(deadline);
     this.firstItemDeadlines.delete(subscriber);
+  }
+}
+
+/** Groups consecutive small events, up to one step's worth. Every other item is a burst of its own. */
+function* burstsOf(items: readonly StreamItem[]): Iterable<readonly StreamItem[]> {
+  const isSmallEvent = (item: StreamItem | undefined): boolean =>
+    item?.[0] === 0 && item[2].length < LARGE_EVENT_BYTES;
+  for (let start = 0, end = 1; start < items.length; start = end++) {
+    if (isSmallEvent(items[start]))
+      while (end - start < DELIVERIES_PER_STEP && isSmallEvent(items[end])) end++;
+    yield items.slice(start, end);
   }
 }

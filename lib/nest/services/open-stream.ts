@@ -139,7 +139,7 @@ function opener(
       // The `die` hook may read a stream, although its activation has already stopped.
       if (worker?.signal.aborted && withReader === 'complete') complete();
       if (phase === 'opening') {
-        handle = send(holder.kernel, { next: observer.next, error, complete });
+        handle = send(holder.kernel, { ...observer, error, complete });
         phase = 'open';
         const aborted = (): void => {
           iterator?.aborted();

@@ -17,10 +17,20 @@ export function swarmStream<T>(open: OpenStream, keepsLatest = false): SwarmStre
   const items = new Observable<T>((subscriber) => {
     // Otherwise, callbacks would run in the async context of whatever caused the item.
     const context = new AsyncResource('SwarmSubscriber');
+    let isInContext = false;
     const handle = open({
       next(value) {
-        context.runInAsyncScope(subscriber.next, subscriber, value as T);
+        if (isInContext) subscriber.next(value as T);
+        else context.runInAsyncScope(subscriber.next, subscriber, value as T);
         return true;
+      },
+      burst(deliver) {
+        isInContext = true;
+        try {
+          context.runInAsyncScope(deliver);
+        } finally {
+          isInContext = false;
+        }
       },
       error: (error) => context.runInAsyncScope(() => subscriber.error(error)),
       complete: () => context.runInAsyncScope(() => subscriber.complete()),
