@@ -81,6 +81,20 @@ export class ReplicaCandidates {
     );
   }
 
+  /** Returns true if `nodes` are all candidates, and survive the same zone failures as the `usual` choice. */
+  areAsSafe(nodes: readonly NodeId[], usual: readonly NodeId[]): boolean {
+    const { positions } = this;
+    if (nodes.length !== usual.length || !nodes.every((node) => positions.has(node))) return false;
+    if (this.zones.length === 1) return true;
+    // The leading zones are interchangeable, as long as the replicas are spread over as many.
+    const spreadOf = (list: readonly NodeId[]): string => {
+      const zones = list.map((node) => positions.get(node)!);
+      const kinds = zones.map((zone) => Math.max(zone, this.leading - 1)).sort((a, b) => a - b);
+      return `${new Set(zones).size} ${kinds.join()}`;
+    };
+    return spreadOf(nodes) === spreadOf(usual);
+  }
+
   replicaNodesOf(name: string): readonly NodeId[] {
     const first = this.placement?.nodeFor(name);
     if (first === undefined) return NO_NODES;

@@ -1,6 +1,7 @@
 // Chooses the replica nodes for a worker's state. Any choice survives the crash of one node, and a node in
 // another zone also survives the loss of the worker's zone. Among those, the preferred node is the one that
-// would restart the worker after a crash, so that the state is already there.
+// would restart the worker after a crash, so that the state is already there. A replica that is as safe as the
+// preferred one stays where it is, because moving replicas would double the work of a join.
 import type { Members } from '../cluster/members.js';
 import type { Member } from '../cluster/member.js';
 import type { Placements } from '../distribution/placements.js';
@@ -53,10 +54,18 @@ export class ReplicaNodeChoice {
    *
    * @param holdsState returns true if a node already has this replica, in which case it stays chosen even
    * when it's full
+   * @param current the previous choice
    */
-  replicaNodesOf(name: string, type: string, holdsState: (node: NodeId) => boolean): readonly NodeId[] {
+  replicaNodesOf(
+    name: string,
+    type: string,
+    holdsState: (node: NodeId) => boolean,
+    current: readonly NodeId[] = [],
+  ): readonly NodeId[] {
     const { all, withRoom, count } = this.candidatesFor(type);
     const usual = all.replicaNodesOf(name);
+    if (current !== usual && current.length > 0 && all.areAsSafe(current, usual) && current.every(holdsState))
+      return current;
     const isUsable = (node: NodeId): boolean => !this.fullNodes.has(node) || holdsState(node);
     if (this.fullNodes.size === 0 || usual.every(isUsable)) return usual;
     const others = withRoom.replicaNodesOf(name);

@@ -316,12 +316,13 @@ export class ReplicaSaver {
     return false;
   }
 
-  private choose({ name, type, replicaNodes }: Backup): readonly NodeId[] {
-    return this.choice.replicaNodesOf(name, type, (node) =>
+  private choose({ name, type, replicaNodes, chosen, inSync }: Backup): readonly NodeId[] {
+    const holdsState = (node: NodeId): boolean =>
       replicaNodes.some(
         (replicaNode) => replicaNode.node === node && replicaNode.confirmed > 0 && !replicaNode.isRefused,
-      ),
-    );
+      );
+    // Under a quorum, the seats decide.
+    return this.choice.replicaNodesOf(name, type, holdsState, inSync ? undefined : chosen);
   }
 
   /**

@@ -17,6 +17,8 @@ import { Message, type ReplyTarget } from '../workers/mailbox/message.js';
 const MARKER_TIMEOUT_MS = 1_000;
 /** The delay before resending an ordering marker over a link that was full or broken. */
 const MARKER_RETRY_MS = 20;
+/** How long the index of pending calls outlives the last move. Rebuilding it for each move would let a backlog feed itself. */
+const INDEX_TTL_MS = 200;
 /** The host of a worker that has fallen asleep. Its earlier messages may be on whichever node it leaves next. */
 const ANY_NODE = '*';
 
@@ -48,8 +50,9 @@ export class MessageOrder {
    * sends the call to the name's coordinator, which finds the worker and forwards the call.
    */
   private readonly ahead = new Map<string, Message>();
-  /** Pending calls by worker name. Built when a worker moves, and cached for one tick. */
-  private callsByName: Map<string, Message[]> | undefined;
+  /** Pending calls by worker name. It exists only while workers are moving, because it slows down every call. */
+  private callsByName: Map<string, Set<Message>> | undefined;
+  private wasIndexUsed = false;
 
   constructor(
     private readonly parts: MessageOrderParts,
@@ -99,6 +102,8 @@ export class MessageOrder {
   }
 
   callSettled(call: Message): void {
+    const calls = this.callsByName?.get(call.name);
+    if (calls?.delete(call) && calls.size === 0) this.callsByName?.delete(call.name);
     if (this.ahead.size === 0 || this.ahead.get(call.name) !== call) return;
     this.ahead.delete(call.name);
     this.orderRestored(call.name);
@@ -146,21 +151,28 @@ export class MessageOrder {
    */
   private hasMessagesAt(name: string, formerHost: NodeId, newHost: NodeId): boolean {
     const isThere = (node: NodeId | undefined): boolean => node === formerHost || node === ANY_NODE;
-    const calls = this.callsTo(name).filter(({ workerNode }) => isThere(workerNode));
+    const calls = [...this.callsTo(name)].filter(({ workerNode }) => isThere(workerNode));
     for (const call of calls) call.workerNode = newHost;
     const isCast = isThere(this.recent.get(name) ?? this.older.get(name));
     if (isCast) this.castSent(name, newHost);
     return isCast || calls.length > 0;
   }
 
-  private callsTo(name: string): readonly Message[] {
+  private callsTo(name: string): Iterable<Message> {
     if (!this.callsByName) {
-      const calls = new Map<string, Message[]>();
-      for (const call of this.unanswered) addTo(calls, call);
-      this.callsByName = calls;
-      this.parts.runtime.defer(() => (this.callsByName = undefined));
-    }
+      this.callsByName = new Map();
+      for (const call of this.unanswered) addTo(this.callsByName, call);
+      this.dropIndexWhenUnused();
+    } else this.wasIndexUsed = true;
     return this.callsByName.get(name) ?? [];
+  }
+
+  private dropIndexWhenUnused(): void {
+    this.wasIndexUsed = false;
+    this.parts.runtime.after(INDEX_TTL_MS, () => {
+      if (this.wasIndexUsed) this.dropIndexWhenUnused();
+      else this.callsByName = undefined;
+    });
   }
 
   private forgetOlder(): void {
@@ -237,8 +249,8 @@ class Marker implements ReplyTarget {
   }
 }
 
-function addTo(calls: Map<string, Message[]>, call: Message): void {
+function addTo(calls: Map<string, Set<Message>>, call: Message): void {
   const others = calls.get(call.name);
-  if (others) others.push(call);
-  else calls.set(call.name, [call]);
+  if (others) others.add(call);
+  else calls.set(call.name, new Set([call]));
 }

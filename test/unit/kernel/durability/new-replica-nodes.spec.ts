@@ -111,3 +111,17 @@ describe('after a node with many replicas crashes', () => {
     await until(() => lacking() === 0 && held() === 50);
   });
 });
+
+it('leaves the replicas of workers that stay in place when a node joins', async () => {
+  const names = namesWhere(40, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7002);
+  const swarm = new SimulatedSwarm({ seed: 1, definitions: () => new Map([['Note', NOTE]]) });
+  await swarm.form(2);
+  const { kernel } = swarm.nodes[0]!;
+  const write = (name: string) =>
+    kernel.call(name, { pattern: 'write', data: 'x', timeoutMs: undefined, chain: [] });
+  await swarm.settle(Promise.all(names.map((name) => kernel.register(name, 'Note', undefined, {}))));
+  await swarm.settle(Promise.all(names.map(write)));
+  await swarm.settle(swarm.boot().started);
+  await swarm.advance(5_000);
+  expect(swarm.nodes.map((node) => node.kernel.inspect().copies.held)).toEqual([0, names.length, 0]);
+});
