@@ -1,5 +1,6 @@
 // Converts swarm errors to and from their wire format, so that a caller gets the same error class wherever
 // the worker runs.
+import { types } from 'node:util';
 import {
   AlreadyRegisteredError,
   CallTimeoutError,
@@ -94,6 +95,8 @@ export function toWireError(error: SwarmError): WireError {
 export function isStoreOutage(error: unknown): boolean {
   if (!(error instanceof WorkerStartError || error instanceof NoNodeAvailableError)) return false;
   const { cause } = error;
+  // A worker can throw anything, even a revoked proxy, for which `instanceof` throws.
+  if (!types.isNativeError(cause)) return false;
   return cause instanceof RemoteStoreOutage || (cause instanceof StoreError && cause.failure === 'outage');
 }
 
