@@ -39,6 +39,7 @@ import type { RetryableHandlers } from '../messaging/retryable-handlers.js';
 import type { Router } from '../messaging/router.js';
 import type { LostNodes } from '../monitoring/lost-nodes.js';
 import type { Queries } from '../monitoring/queries.js';
+import type { CalledOrphans } from '../registration/called-orphans.js';
 import type { DueReminders } from '../registration/due-reminders.js';
 import type { Expiry } from '../registration/expiry.js';
 import type { Failover } from '../registration/failover.js';
@@ -170,6 +171,7 @@ export interface RegistrationLayer extends DurabilityLayer {
   readonly registrar: Registrar;
   readonly notRunningReasons: NotRunningReasons;
   readonly failover: Failover;
+  readonly calledOrphans: CalledOrphans;
   readonly groupChanges: GroupChanges;
   readonly expiry: Expiry | undefined;
   readonly dueReminders: DueReminders | undefined;

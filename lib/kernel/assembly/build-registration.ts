@@ -9,6 +9,7 @@ import { Rebalancer } from '../handoff/rebalancer.js';
 import { RemainingWorkers } from '../handoff/remaining-workers.js';
 import { ReplicaOffers } from '../handoff/replica-offers.js';
 import { PendingRequests } from '../messaging/pending-requests.js';
+import { CalledOrphans } from '../registration/called-orphans.js';
 import { DueReminders } from '../registration/due-reminders.js';
 import { Expiry } from '../registration/expiry.js';
 import { Failover } from '../registration/failover.js';
@@ -41,9 +42,10 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
   const stops = new WorkerStops(parts, (row) => node().expiry?.fellAsleep(row));
   const tombstoneQuery = new TombstoneQuery(parts, stops);
   const registrar = new Registrar(parts, starts, stops, rowAcks, tombstoneQuery);
+  const failover = new Failover(parts, starts, tombstoneQuery);
   return {
     ...below,
-    ...{ pendingRequests, coordinator, rowAcks, starts, stops, tombstoneQuery, registrar },
+    ...{ failover, pendingRequests, coordinator, rowAcks, starts, stops, tombstoneQuery, registrar },
     crashes: new ProcessCrashes(parts),
     repeatedDeaths: new RepeatedNodeDeaths({ runtime, logger, isReporter: () => members.isReporter }),
     supervisor: new Supervisor(parts, starts, stops),
@@ -54,7 +56,7 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
       rescanRows: () => node().rebalancer.scan(),
     }),
     notRunningReasons: new NotRunningReasons(parts),
-    failover: new Failover(parts, starts, tombstoneQuery),
+    calledOrphans: new CalledOrphans(parts, failover),
     groupChanges: new GroupChanges(parts, (...change) => node().incomingMoves.changeGroup(...change)),
     expiry:
       storedWorkers &&

@@ -21,7 +21,7 @@ import { RegistryWatch } from '../tracker/registry-watch.js';
 import { Tombstones } from '../tracker/tombstones.js';
 import type { Basics, ClusterLayer, FinishedNode, RegistryLayer } from './assembly.interface.js';
 import { indexListener, membershipListener } from './listeners.js';
-import { orphansSettled, peerCaughtUp, registrationEnded } from './reactions.js';
+import { orphansKnown, orphansSettled, peerCaughtUp, registrationEnded } from './reactions.js';
 import { ViewLog } from './view-log.js';
 
 export function buildCluster(below: Basics, node: FinishedNode, viewChanged: () => void): ClusterLayer {
@@ -81,6 +81,7 @@ export function buildRegistry(below: ClusterLayer, node: FinishedNode): Registry
     ...orphanRules(members, peerRows, placements),
     linkedPeers: () => members.linkedIds(),
     carriedOverRows: (id, incarnation) => peerRows.carriedOverRowsOf(id, incarnation),
+    orphansKnown: () => orphansKnown(node()),
     orphansSettled: () => orphansSettled(node()),
   });
   return {

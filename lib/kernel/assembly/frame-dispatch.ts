@@ -50,6 +50,7 @@ export function dispatch(to: Assembly, from: NodeId, frame: Frame): void {
     case FrameKind.Unregister:
       return to.registrar.onUnregister(from, frame);
     case FrameKind.Locate:
+      to.failover.workerCalled(frame.name);
       return to.registrar.onLocate(from, frame);
     case FrameKind.TombstoneQuery:
       return to.tombstoneQuery.onTombstoneQuery(from, frame);

@@ -62,6 +62,13 @@ export function nodeDown(
   node.viewLog.nodeDown(id, reason);
 }
 
+/** The survivors agree on a dead node's rows, so its called workers can restart while the rest are being marked. */
+export function orphansKnown(node: Assembly): void {
+  node.waiters.wakeAll();
+  node.router.parked.retryAll();
+  node.failover.scan();
+}
+
 export function orphansSettled(node: Assembly): void {
   node.peerRows.orphansSettled();
   membershipChanged(node);

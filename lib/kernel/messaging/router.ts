@@ -119,6 +119,8 @@ export interface RouterParts extends RemoteMessagesParts {
    */
   isFinishing?(): boolean;
   /** The handlers that nodes have declared safe to retry. */
+  /** Implemented by `CalledOrphans`. */
+  readonly calledOrphans?: { messageWaits(row: Row): void };
   readonly retryable: RetryableHandlers;
   /** See `CallAttempt.process`. */
   readonly process: number;
@@ -488,7 +490,7 @@ export class Router {
     const movesHere = this.parts.isPrepared?.(name) === true || (row?.isPrepared && row.node === self);
     if (!row?.isRunningOrPrepared || movesHere) {
       if (row?.status === RowStatus.starting) this.cycles.callAwaitsStart(message);
-      return this.parked.park(message);
+      return row?.orphaned ? this.awaitHost(message, row) : this.parked.park(message);
     }
     if (row.node === self && message.kind === 'marker') return message.reply(undefined);
     if (row.node !== self && this.isContested(row)) return this.parked.park(message);
@@ -496,11 +498,16 @@ export class Router {
       if (this.parts.hasSuccessor?.(row)) return this.parked.park(message);
       return message.sender?.prepare(message, row) === false ? undefined : this.local.deliver(message, now);
     }
-    if (!isReachable(row)) return this.parked.park(message);
+    if (!isReachable(row)) return this.awaitHost(message, row);
     if (mustBackOff(message)) return this.backOff(message);
     if (message.sender?.prepare(message, row) === false) return undefined;
     message.isJoint = row.replicaNodes.length > 0;
     return this.forward(row.node, message, isAccepted, now);
+  }
+
+  private awaitHost(message: Message, row: Row): void {
+    this.parked.park(message);
+    this.parts.calledOrphans?.messageWaits(row);
   }
 
   /**

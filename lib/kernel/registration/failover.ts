@@ -1,6 +1,9 @@
 // Restarts each of a dead node's workers exactly once, on its new owner (guarantees P1 and P4). A worker that
 // was moving to this node is already prepared here with its state. It needs a grant like any other, but then
 // resumes here even if its owner has changed.
+//
+// Workers that messages are waiting for restart first, so that a call doesn't wait longer the more workers the dead
+// node had.
 import { messageOf } from '../../common/errors/thrown.js';
 import { FifoMap } from '../../common/collections/fifo-map.js';
 import { runSliced } from '../../common/runtime/slices.js';
@@ -51,6 +54,9 @@ export class Failover {
    * restart begins.
    */
   private readonly queue = new FifoMap<string, Row>();
+  /** The names of orphans that messages are waiting for. Those that can restart now are also in `calledQueue`. */
+  private readonly called = new Set<string>();
+  private readonly calledQueue = new FifoMap<string, Row>();
   private readonly starting = new Set<string>();
   private isStartDue = false;
   private isScanning = false;
@@ -86,7 +92,7 @@ export class Failover {
 
   /** The number of orphans that this node still has to start, plus one if a scan is running or scheduled. */
   get size(): number {
-    return this.queue.size + this.starting.size + Number(this.isScanning || this.isRescanDue);
+    return this.queuedCount + this.starting.size + Number(this.isScanning || this.isRescanDue);
   }
 
   /**
@@ -97,6 +103,7 @@ export class Failover {
     const { completeness, orphans, runtime } = this.parts;
     // Prepared workers don't need a complete registry here. Only their coordinators do.
     for (const row of this.prepared.keys()) this.enqueue(row);
+    for (const name of this.called) this.enqueueCalled(name);
     this.startLater();
     if (!completeness.isComplete) return;
     this.isRescanNeeded = this.isScanning;
@@ -122,13 +129,33 @@ export class Failover {
     this.startLater();
   }
 
+  /** Called when a message is waiting for a worker. Does nothing unless the worker is an orphan. */
+  workerCalled(name: string): void {
+    if (this.called.has(name)) return;
+    this.called.add(name);
+    this.enqueueCalled(name);
+    this.startLater();
+  }
+
+  private get queuedCount(): number {
+    return this.queue.size + this.calledQueue.size;
+  }
+
+  private enqueueCalled(name: string): void {
+    const { orphans, index, completeness } = this.parts;
+    orphans.markNow(name);
+    const row = index.get(name);
+    if (!row?.orphaned) this.called.delete(name);
+    else if (completeness.hasAllRows && this.isWanted(row)) this.calledQueue.set(row.registration, row);
+  }
+
   private enqueue(row: Row): void {
     if (this.isWanted(row) && !this.starting.has(row.registration)) this.queue.set(row.registration, row);
   }
 
   /** Schedules the queued orphans to start in time slices, so that they don't block the event loop. */
   private startLater(): void {
-    if (this.isStartDue || this.queue.size === 0) return;
+    if (this.isStartDue || this.queuedCount === 0) return;
     this.isStartDue = true;
     this.parts.runtime.deferSlice(() => {
       this.isStartDue = false;
@@ -139,11 +166,12 @@ export class Failover {
   private startSome(): void {
     const { runtime } = this.parts;
     const until = runtime.sliceEnd();
-    while (this.queue.size > 0) {
-      if (!this.slots.hasFreeSlot()) return;
+    while (this.queuedCount > 0) {
+      const isCalled = this.calledQueue.size > 0;
+      if (!this.slots.hasFreeSlot(isCalled)) return;
       if (runtime.now() >= until) return this.startLater();
-      const [, row] = this.queue.takeFirst()!;
-      if (this.mayStart(row)) void this.start(row);
+      const [, row] = (isCalled ? this.calledQueue : this.queue).takeFirst()!;
+      if (this.mayStart(row) && !this.starting.has(row.registration)) void this.start(row);
     }
   }
 
@@ -169,6 +197,7 @@ export class Failover {
       // may have replaced the row.
       const left = index.get(name);
       if (left && this.mayStart(left)) this.rescanLater();
+      else this.called.delete(name);
       this.parts.idleWaiters.recheck();
       this.slots.release(name);
     }

@@ -25,7 +25,16 @@ const PROPAGATION_MS = 100;
 type NameCoordinatorParts = RequestParts &
   Pick<
     RegistrationParts,
-    'self' | 'clock' | 'placements' | 'index' | 'rows' | 'peerRows' | 'completeness' | 'waiters' | 'trace'
+    | 'self'
+    | 'clock'
+    | 'placements'
+    | 'index'
+    | 'rows'
+    | 'peerRows'
+    | 'orphans'
+    | 'completeness'
+    | 'waiters'
+    | 'trace'
   >;
 
 export class NameCoordinator {
@@ -41,8 +50,9 @@ export class NameCoordinator {
    * @param claim the claimant's existing claim row, if any
    */
   availability(name: string, claimant: Claimant, claim?: Row): 'free' | 'wait' | Row {
-    const { self, completeness, index, rows } = this.parts;
-    if (!completeness.isComplete) return 'wait';
+    const { self, completeness, index, rows, orphans } = this.parts;
+    if (!completeness.hasAllRows) return 'wait';
+    orphans.markNow(name);
     const row = index.get(name);
     if (row?.isRunningOrPrepared && row !== claim) return row;
     if (row?.isBlocked && row.registration !== claimant.registration) return row;

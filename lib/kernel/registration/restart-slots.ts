@@ -4,6 +4,8 @@
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 
 const MAX_RESTARTS = 64;
+/** The additional slots for workers that messages are waiting for. */
+const CALLED_RESTARTS = 64;
 /**
  * How long a starting worker can wait for a reply without progress before it loses its restart slot, which
  * the callee may need. It counts as progress when an earlier start finishes, since starts that call the same
@@ -30,8 +32,8 @@ export class RestartSlots {
   ) {}
 
   /** Returns true if a slot is free. If not, `freed` is called later. */
-  hasFreeSlot(): boolean {
-    if (this.taken.size < MAX_RESTARTS) return true;
+  hasFreeSlot(isCalled = false): boolean {
+    if (this.taken.size < MAX_RESTARTS + (isCalled ? CALLED_RESTARTS : 0)) return true;
     this.dropStuckLater();
     return false;
   }

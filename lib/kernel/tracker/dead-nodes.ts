@@ -69,9 +69,14 @@ export class DeadNode {
     this.id = incarnationKey(table.node, table.incarnation);
   }
 
+  /** True if no survivor has read more of the dead node's log, so `table` has all of its rows. */
+  get hasAllRows(): boolean {
+    return this.awaitedPeers.size === 0 && this.replacements.length === 0 && !this.revival;
+  }
+
   /** True if the survivors agree on the rows, and all of them are marked as orphans. */
   get isAgreedUpon(): boolean {
-    return this.awaitedPeers.size === 0 && this.isMarked && this.replacements.length === 0 && !this.revival;
+    return this.isMarked && this.hasAllRows;
   }
 
   /** True if no rows are left and no more are expected from survivors. */

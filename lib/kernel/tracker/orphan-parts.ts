@@ -33,6 +33,8 @@ export interface OrphanParts {
    * previous registration ends, although the live row's node may not know that yet.
    */
   isNewerRegistration(orphan: Row, holder: Row): boolean;
+  /** Called if the survivors agree on a dead node's rows before all of them have been marked as orphans. */
+  orphansKnown?(): void;
   /** Called when the survivors agree on a dead node's rows, or after `pollMs`. */
   orphansSettled(): void;
   /** Logs a decision at debug level. */

@@ -56,17 +56,30 @@ export class OrphanRows {
    * if the node is being revived.
    */
   markOrphan(dead: DeadNode, row: Row): boolean {
-    const { index } = this.parts;
     if (dead.revival) return false;
-    if (dead.table.get(row.name) !== row) return true;
+    if (this.mark(dead, row) && this.conflictWinners.has(row)) dead.conflictWinners.push(row);
+    return true;
+  }
+
+  /** See `Orphans.markNow`. */
+  markNow(name: string): void {
+    for (const dead of this.dead.all()) {
+      const row = dead.isMarked || dead.revival ? undefined : dead.table.get(name);
+      if (row && !row.orphaned) this.mark(dead, row);
+    }
+  }
+
+  /** Returns true if the row has become an orphan. */
+  private mark(dead: DeadNode, row: Row): boolean {
+    const { index } = this.parts;
+    if (dead.table.get(row.name) !== row) return false;
     if (this.survivesNode(row)) {
       index.reindex(row, () => (row.orphaned = true));
-      if (this.conflictWinners.has(row)) dead.conflictWinners.push(row);
-    } else {
-      dead.table.delete(row.name);
-      index.remove(row);
+      return true;
     }
-    return true;
+    dead.table.delete(row.name);
+    index.remove(row);
+    return false;
   }
 
   /**

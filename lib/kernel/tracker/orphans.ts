@@ -74,6 +74,17 @@ export class Orphans {
     return true;
   }
 
+  /** Like `isSettled`, but true while rows are still being marked as orphans, which takes time for a large node. */
+  get areAllKnown(): boolean {
+    for (const dead of this.dead.all()) if (!dead.hasAllRows) return false;
+    return true;
+  }
+
+  /** Marks a name's rows on dead nodes as orphans, ahead of their turn. */
+  markNow(name: string): void {
+    this.orphanRows.markNow(name);
+  }
+
   /** Returns the highest known log position of a dead incarnation, or 0 if it's unknown. */
   logPositionOf(node: NodeId, incarnation: number): number {
     return this.dead.logPositionOf(node, incarnation);
@@ -372,7 +383,8 @@ export class Orphans {
 
   private settleIfAgreed(id: string): void {
     const dead = this.dead.get(id);
-    if (!dead || !dead.isAgreedUpon) return;
+    if (dead?.hasAllRows && !dead.isMarked) this.parts.orphansKnown?.();
+    if (!dead?.isAgreedUpon) return;
     dead.awaitTimer?.cancel();
     const { node, seq, size } = dead.table;
     this.parts.trace(() => `${size} rows of ${node}, up to log position ${seq}, are ready for failover`);

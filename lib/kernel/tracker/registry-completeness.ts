@@ -12,7 +12,7 @@ export interface RegistryCompletenessParts {
   readonly membership: Pick<Membership, 'isSyncing' | 'isExpectingMembers'> & {
     readonly stall: Pick<Stall, 'isCatchingUp'>;
   };
-  readonly orphans: Pick<Orphans, 'isSettled'>;
+  readonly orphans: Pick<Orphans, 'isSettled' | 'areAllKnown'>;
   /** The quorum size of each worker type that has one. */
   readonly quorums: ReadonlyMap<string, number>;
 }
@@ -36,12 +36,25 @@ export class RegistryCompleteness {
    * given, rows still being read from that node don't count as missing.
    */
   whyIncomplete(except?: NodeId): string | undefined {
-    const { members, membership, orphans } = this.parts;
+    const { orphans } = this.parts;
+    const why = this.whyMissingPeerRows(except);
+    return why ?? (orphans.isSettled ? undefined : "the nodes haven't agreed on a dead node's workers yet");
+  }
+
+  /**
+   * Like `isComplete`, but doesn't wait until all of a dead node's rows are marked as orphans. Call `Orphans.markNow`
+   * before you rely on a name's row.
+   */
+  get hasAllRows(): boolean {
+    return this.whyMissingPeerRows() === undefined && this.parts.orphans.areAllKnown;
+  }
+
+  private whyMissingPeerRows(except?: NodeId): string | undefined {
+    const { members, membership } = this.parts;
     if (members.self.status === 'joining') return 'it is joining';
     if (membership.stall.isCatchingUp) return 'it is catching up after a stall';
     if (membership.isSyncing(except)) return "it is reading another node's registry";
     if (membership.isExpectingMembers) return "it hasn't connected to a member that other nodes know";
-    if (!orphans.isSettled) return "the nodes haven't agreed on a dead node's workers yet";
     return undefined;
   }
 

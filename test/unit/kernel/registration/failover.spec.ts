@@ -61,7 +61,8 @@ describe('the workers of a crashed node', () => {
     // Nothing starts while the registry is incomplete. Keep it incomplete for longer than a start can wait.
     const pending = (a!.kernel as unknown as { assembly: { completeness: object } }).assembly.completeness;
     let may = true;
-    Object.defineProperty(pending, 'isComplete', { get: () => may, configurable: true });
+    for (const key of ['isComplete', 'hasAllRows'])
+      Object.defineProperty(pending, key, { get: () => may, configurable: true });
     swarm.crash(b!);
     await swarm.until(() => a!.kernel.inspect().queues['restarts']! > 0);
     may = false;

@@ -15,7 +15,7 @@ function scene(status: Member['status'] = 'up', peer: Partial<NodeInfo> = {}) {
     isExpectingMembers: false,
     stall: { isCatchingUp: false },
   };
-  const orphans = { isSettled: true };
+  const orphans = { isSettled: true, areAllKnown: true };
   const quorums = new Map([['Lock', 2]]);
   const rule = new RegistryCompleteness({ members, membership, orphans, quorums });
   return { rule, members, b, syncing, membership, orphans };

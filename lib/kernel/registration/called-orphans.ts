@@ -1,0 +1,40 @@
+// Tells a dead node's workers' new owners which of them messages are waiting for, so that `Failover` restarts those
+// first. The hint is a `Locate` frame, which an older node just replies to.
+import { FrameKind } from '../../protocol/frame.js';
+import type { Row } from '../tracker/row.js';
+import type { Failover } from './failover.js';
+import type { RegistrationParts } from './registration-parts.js';
+import { type RequestParts, sendRequest } from './requests.js';
+
+type CalledOrphansParts = RequestParts &
+  Pick<
+    RegistrationParts,
+    'self' | 'membership' | 'placements' | 'orphans' | 'completeness' | 'registerTimeoutMs'
+  >;
+
+export class CalledOrphans {
+  /** The ring version in which each row's owner was last told. */
+  private readonly told = new WeakMap<Row, number>();
+
+  constructor(
+    private readonly parts: CalledOrphansParts,
+    private readonly failover: Pick<Failover, 'workerCalled'>,
+  ) {}
+
+  /** Called when a message is parked because its worker's host is unreachable. It's called again after each change. */
+  messageWaits(row: Row): void {
+    const { self, runtime, membership, placements, orphans, completeness, registerTimeoutMs } = this.parts;
+    const { members } = membership;
+    const { name } = row;
+    // Once all rows are known, the owner has declared the host down too.
+    if (!completeness.hasAllRows || this.told.get(row) === members.ringVersion) return;
+    orphans.markNow(name);
+    const owner = row.orphaned ? placements.ownerOf(name, row.type) : undefined;
+    if (owner === undefined) return;
+    this.told.set(row, members.ringVersion);
+    if (owner === self) return this.failover.workerCalled(name);
+    // Without the hint, the worker restarts in its turn.
+    const deadline = runtime.now() + registerTimeoutMs;
+    sendRequest(this.parts, owner, { kind: FrameKind.Locate, name }, deadline).catch(() => undefined);
+  }
+}
