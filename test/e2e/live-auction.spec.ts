@@ -1,18 +1,11 @@
 // Runs `npm run demo:live` as its README describes, with the sample's page in Chromium.
-import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { waitUntil } from '../support/wait-until.js';
 import { Browser, hasBrowser, type Page } from './dashboard/support/browser.js';
+import { Demo, expectAccessible, post, shows } from './support/demo.js';
 
-const DEMO = fileURLToPath(new URL('../../sample/04-live-auction/demo.mjs', import.meta.url));
-const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const LOT = { title: 'Lamp', startingPrice: 10, seconds: 600 };
 
 /** Runs before the page's own scripts, and records what happens to its SSE connections. */
@@ -26,55 +19,26 @@ const RECORDER = `window.recorded = [];
 /** A page expression that returns the bids on the page, oldest first. */
 const BIDS = `[...document.querySelectorAll('#bids li')].reverse().map(({ children: [bidder, amount] }) =>
   ({ bidder: bidder.textContent, amount: Number(amount.textContent.replace(/\\D/g, '')) }))`;
-const REPLY = "document.querySelector('.reply:last-child')";
-/** Clicks the stop button as soon as the next reply shows its first words. */
-const STOPPER = `new MutationObserver((_, observer) => {
-    if (!${REPLY}.innerText.startsWith('You asked')) return;
-    observer.disconnect();
-    document.getElementById('stop').click();
-  }).observe(document.getElementById('exchanges'), { childList: true, subtree: true })`;
 
 interface Bid {
   readonly bidder: string;
   readonly amount: number;
 }
 
-const post = (url: string, body: unknown): Promise<Response> =>
-  fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
-
-const shows = (page: Page, id: string, text: string): Promise<void> =>
-  page.until(`document.getElementById('${id}').innerText === ${JSON.stringify(text)}`);
-
-/** Types each value into the input with its ID, and clicks the button. */
-async function submit(page: Page, values: object, button: string): Promise<void> {
-  for (const [id, value] of Object.entries(values)) {
+async function placeBid(page: Page, bid: Bid): Promise<void> {
+  for (const [id, value] of Object.entries(bid)) {
     await page.evaluate(`document.getElementById('${id}').focus(), document.activeElement.select()`);
     await page.type(String(value));
   }
-  await page.click(button);
+  await page.click('Place bid');
 }
 
-const placeBid = (page: Page, bid: Bid): Promise<void> => submit(page, bid, 'Place bid');
-const ask = (page: Page, question: string): Promise<void> => submit(page, { question }, 'Ask');
-
 describe.skipIf(!hasBrowser())('the live auction demo', () => {
-  let folder: string;
-  let demo: ChildProcess;
-  let printed = '';
+  let demo: Demo;
   let browser: Browser;
   /** The URLs of the two nodes that don't host the demo's auction. */
   let first: string;
   let second: string;
-
-  const hosts = () =>
-    Array.from(printed.matchAll(/(node-\d) +\S+ +\(hosts the auction\)/g), ([, name = '']) => name);
-
-  /** Waits until the demo has printed its instructions `count` times. */
-  async function instructed(count: number): Promise<void> {
-    const isPrinted = () => printed.split('Press Ctrl+C').length > count;
-    await waitUntil(() => isPrinted() || demo.exitCode !== null, 'the demo prints its instructions', 110_000);
-    expect(isPrinted(), printed).toBe(true);
-  }
 
   async function visit(url: string, ready = "document.getElementById('title').innerText"): Promise<Page> {
     const page = await browser.open();
@@ -92,19 +56,14 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
   }
 
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'live-auction-'));
-    demo = spawn(process.execPath, [DEMO], { env: { ...process.env, TMPDIR: folder } });
-    for (const stream of [demo.stdout, demo.stderr])
-      stream?.on('data', (chunk) => (printed += String(chunk)));
+    demo = new Demo('04-live-auction');
     browser = await Browser.start();
-    await instructed(1);
-    [first = '', second = ''] = printed.match(/http:\S+$/gm) ?? [];
+    [first = '', second = ''] = (await demo.nodes(3)).others.map(({ url }) => url);
   });
 
   afterAll(async () => {
-    demo?.kill('SIGINT');
+    await demo?.close();
     await browser?.close();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   it('rejects invalid input, and keeps the auction unchanged', async () => {
@@ -116,8 +75,6 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
       fetch(`${auction}/bids`, { method: 'POST' }),
       post(`${first}/auctions/other`, { ...LOT, seconds: 0 }),
       fetch(`${first}/auctions/a%00b`),
-      post(`${auction}/assistant/${randomUUID()}`, { question: '' }),
-      post(`${auction}/assistant/nobody`, { question: 'Why?' }),
     ]);
     expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 400));
     expect((await post(auction, { ...LOT, title: 'Vase' })).status).toBe(409);
@@ -130,10 +87,8 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
       fetch(auction),
       fetch(`${auction}/events`),
       post(`${auction}/bids`, { bidder: 'Ada', amount: 20 }),
-      fetch(`${auction}/assistant/${randomUUID()}`),
-      post(`${auction}/assistant/${randomUUID()}`, { question: 'Why?' }),
     ]);
-    expect(responses.map(({ status }) => status)).toEqual([404, 404, 404, 404, 404]);
+    expect(responses.map(({ status }) => status)).toEqual([404, 404, 404]);
 
     const page = await visit(`${first}/#unknown`, "!document.getElementById('missing').hidden");
     await page.click('Start a new auction');
@@ -171,15 +126,7 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
       `${first}/#${id}`,
       `${BIDS}.length && document.getElementById('title').innerText`,
     );
-    await page.evaluate(AXE);
-    for (const [width, scheme] of [
-      [360, 'dark'],
-      [1_200, 'light'],
-    ] as const) {
-      await page.size(width, 800, scheme);
-      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
-      expect(await page.evaluate('axe.run().then(({ violations }) => violations)')).toEqual([]);
-    }
+    await expectAccessible(page);
   });
 
   it('closes the auction on time, and rejects later bids', async () => {
@@ -194,40 +141,11 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
     expect(await late.json()).toMatchObject({ statusCode: 409, message: 'The auction has closed' });
   });
 
-  it("streams the assistant's reply, and stops the worker's handler with the stop button", async () => {
-    const url = `${first}/#${await openAuction()}`;
-    const page = await visit(url);
-    await page.until("!document.getElementById('ask').disabled");
-    // The reply repeats the question word by word, so this one takes ten seconds. The page stops it at its start.
-    await page.evaluate(STOPPER);
-    await ask(page, 'a '.repeat(99));
-    await page.until(`${REPLY}.dataset.state === 'stopped'`);
-    const seen = await page.text('.reply');
-
-    // The worker handles one question at a time, so the first handler has ended once this reply is complete.
-    await ask(page, 'Should I bid?');
-    await page.until(`${REPLY}.dataset.state === 'complete'`);
-    const whole = await page.text('.reply:last-child');
-    expect(whole).toMatch(/Bidding starts at \$10\..* wants it more\.$/);
-
-    // After a reload, the page shows what the worker saved.
-    await page.evaluate("document.getElementById('exchanges').replaceChildren()");
-    await page.show(url, REPLY);
-    const saved = await page.evaluate<string[][]>(
-      "[...document.querySelectorAll('.reply')].map(({ dataset, innerText }) => [dataset.state, innerText])",
-    );
-    expect(saved).toEqual([
-      ['stopped', expect.stringContaining(seen)],
-      ['complete', whole],
-    ]);
-    expect(saved[0]?.[1]).not.toContain('wants it more');
-    expect(page.complaints).toEqual([]);
-  });
-
   it("keeps the connection and shows every acknowledged bid once when the auction's node is killed", async () => {
+    const { host } = await demo.nodes(3);
     const pages = [await visit(`${first}/`), await visit(`${second}/`)];
     for (const page of pages) {
-      await shows(page, 'host', hosts()[0]!);
+      await shows(page, 'host', host.name);
       await page.until("recorded.includes('snapshot')");
     }
 
@@ -244,8 +162,7 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
         if (status === 201) acknowledged.push(bid);
         if (status > 500) uncertain.push(bid);
         // The other bidder has a request in flight at this moment.
-        if (status === 201 && acknowledged.length === 40)
-          process.kill(Number(/kill -9 (\d+)/.exec(printed)?.[1]), 'SIGKILL');
+        if (status === 201 && acknowledged.length === 40) process.kill(host.pid, 'SIGKILL');
       }
     }
     await Promise.all([bidUntil(80, first), bidUntil(80, second)]);
@@ -253,15 +170,15 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
     await placeBid(pages[1]!, last);
     const expected = [...acknowledged.sort((a, b) => a.amount - b.amount), last];
 
-    await instructed(2);
-    expect(hosts()[1]).not.toBe(hosts()[0]);
+    const { host: successor } = await demo.nodes(2);
+    expect(successor.name).not.toBe(host.name);
     const fresh = await visit(`${first}/`, `${BIDS}.at(-1).bidder === 'Ada'`);
     const history = await fresh.evaluate<Bid[]>(BIDS);
     expect(history.filter((bid) => !uncertain.some((other) => other.amount === bid.amount))).toEqual(
       expected,
     );
     for (const page of pages) {
-      await shows(page, 'host', hosts()[1]!);
+      await shows(page, 'host', successor.name);
       await shows(page, 'leader', 'Highest bid by Ada');
       await page.until(`${BIDS}.at(-1).bidder === 'Ada'`);
       expect(await page.evaluate(BIDS)).toEqual(history);
@@ -272,11 +189,9 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
   });
 
   it('stops its processes and deletes its files on Ctrl+C', async () => {
-    expect(readdirSync(folder)).not.toEqual([]);
-    const exit = once(demo, 'exit');
-    demo.kill('SIGINT');
-    await exit;
-    expect(readdirSync(folder)).toEqual([]);
+    expect(readdirSync(demo.folder)).not.toEqual([]);
+    await demo.interrupt();
+    expect(readdirSync(demo.folder)).toEqual([]);
     for (const url of [first, second]) {
       await waitUntil(
         () =>

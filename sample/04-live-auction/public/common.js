@@ -11,13 +11,13 @@ export function element(tag, className, ...children) {
 }
 
 /** Sends a GET request, or a POST request if there's a body. Throws the server's message if it fails. */
-export async function request(url, body, signal) {
+export async function request(url, body) {
   const post = {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(body),
   };
-  const response = await fetch(url, { ...(body && post), signal });
+  const response = await fetch(url, body && post);
   if (!response.ok) throw new Error((await response.json()).message);
   return response;
 }

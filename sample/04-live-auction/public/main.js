@@ -1,4 +1,3 @@
-import { loadConversation } from './assistant.js';
 import { $, action, auctionUrl, element, request } from './common.js';
 
 const dollars = (amount) => `$${amount.toLocaleString('en-US')}`;
@@ -29,7 +28,6 @@ events.addEventListener(
     $('server').textContent = nodeName(node);
   }),
 );
-events.addEventListener('open', action(loadConversation), { once: true });
 
 // The browser reconnects automatically, unless the server responded with an error status.
 events.addEventListener(

@@ -1,6 +1,5 @@
 import { Module } from '@nestjs/common';
 import { SwarmModule } from 'nestjs-swarm';
-import { AssistantModule } from './assistant/assistant.module.js';
 import { AuctionsModule } from './auctions/auctions.module.js';
 import { ClusterController } from './cluster.controller.js';
 
@@ -8,7 +7,6 @@ import { ClusterController } from './cluster.controller.js';
   imports: [
     SwarmModule.forRoot({ cluster: 'live-auction', node: { name: process.env['NODE_NAME'] } }),
     AuctionsModule,
-    AssistantModule,
   ],
   controllers: [ClusterController],
 })
