@@ -131,6 +131,7 @@ if (
   (await check('test prerequisites', 'node', ['test/prepare.mjs', ...(isFull ? [] : ['--quick'])]))
 ) {
   if (isFull) await check('database clients and Bun', 'node', ['test/clients/install.mjs']);
+  if (isFull) await check('samples with their own dependencies', 'node', ['sample/support/prepare.mjs']);
   // By default, Vitest leaves one core idle, which is half of a two-core machine.
   await tests('unit', '--maxWorkers=100%');
   // Tests with real processes mostly wait, so CPU-bound checks run alongside them.

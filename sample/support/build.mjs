@@ -1,22 +1,47 @@
 // Builds the library and a sample if their output is missing or out of date.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const settings = ['package.json', 'tsconfig.json', 'tsconfig.build.json', 'tsconfig.apps.json'];
 
+/** True if a sample has its own dependencies, which keeps it out of the repository's `build:apps` script. */
+export function isPackage(sample) {
+  return existsSync(join(root, 'sample', sample, 'package.json'));
+}
+
+/** A step runs npm with `args` in `folder`, unless its `proof` file is newer than all of its `sources`. */
 function stepsOf(sample) {
+  const folder = `sample/${sample}`;
+  const library = {
+    args: ['run', '--silent', 'build'],
+    output: 'dist',
+    proof: 'dist/index.js',
+    sources: ['lib', ...settings],
+  };
+  const application = {
+    args: ['run', '--silent', 'build:apps'],
+    output: 'build/sample',
+    proof: `build/${folder}/src/main.js`,
+    sources: [`${folder}/src`, 'dist/index.d.ts', ...settings],
+  };
+  if (!isPackage(sample)) return [library, application];
+
+  const dependencies = {
+    folder,
+    args: ['ci', '--prefer-offline', '--loglevel=error'],
+    output: `${folder}/node_modules`,
+    proof: `${folder}/node_modules/.package-lock.json`,
+    sources: [`${folder}/package-lock.json`],
+  };
+  const sources = [...application.sources, `${folder}/web`, `${folder}/package.json`, dependencies.proof];
   return [
-    { script: 'build', output: 'dist', proof: 'dist/index.js', sources: ['lib', ...settings] },
-    {
-      script: 'build:apps',
-      output: 'build/sample',
-      proof: `build/sample/${sample}/src/main.js`,
-      sources: [`sample/${sample}/src`, 'dist/index.d.ts', ...settings],
-    },
+    library,
+    dependencies,
+    { ...application, folder, args: library.args, output: `build/${folder}`, sources },
   ];
 }
 
@@ -37,12 +62,18 @@ export async function ensureBuilt(sample) {
     await build(step);
     built = true;
   }
+  // The compiled files are outside the sample's package, so that `nestjs-swarm` resolves to this repository.
+  const link = join(root, `build/sample/${sample}/node_modules`);
+  if (isPackage(sample) && !existsSync(link)) {
+    rmSync(link, { force: true }); // It dangles if the repository was moved.
+    symlinkSync(join(root, `sample/${sample}/node_modules`), link, 'junction');
+  }
   return built;
 }
 
-async function build({ script, output }) {
-  const npm = spawn('npm', ['run', '--silent', script], {
-    cwd: root,
+async function build({ folder = '.', args, output }) {
+  const npm = spawn('npm', args, {
+    cwd: join(root, folder),
     stdio: ['ignore', 'pipe', 'pipe'],
     shell: process.platform === 'win32',
   });
@@ -52,7 +83,7 @@ async function build({ script, output }) {
   if (code === 0) return;
   // Delete the partial output, so that the next run doesn't treat it as up to date.
   rmSync(join(root, output), { recursive: true, force: true });
-  throw new Error(`"npm run ${script}" failed:\n${text}`);
+  throw new Error(`"npm ${args.join(' ')}" failed in ${join(root, folder)}:\n${text}`);
 }
 
 /**

@@ -98,7 +98,8 @@ function copy() {
   }
   symlinkSync(join(folder, 'node_modules/nestjs-swarm/dist'), join(folder, 'lib'), 'junction');
   for (const name of ['docs', 'sample', 'test']) {
-    cpSync(join(ROOT, name), join(folder, name), { recursive: true });
+    const filter = (path) => !path.endsWith('node_modules');
+    cpSync(join(ROOT, name), join(folder, name), { recursive: true, filter });
   }
   for (const name of ['tsconfig.json', 'vitest.config.mjs']) {
     cpSync(join(ROOT, 'test/nest', name), join(folder, name));

@@ -1,0 +1,82 @@
+import { BadRequestException } from '@nestjs/common';
+import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
+import {
+  type OnWorkerStart,
+  ReadOnly,
+  SwarmContext,
+  SwarmFeed,
+  SwarmList,
+  SwarmState,
+  SwarmWorker,
+} from 'nestjs-swarm';
+import { Subject } from 'rxjs';
+import * as Y from 'yjs';
+
+/** A longer list of updates is replaced with one update that has the whole document. */
+const MAX_UPDATES = 200;
+
+export interface DocumentStatus {
+  /** The ID of the node that hosts the document. */
+  readonly node: string;
+  readonly updates: number;
+}
+
+/** One Yjs document. A keystroke saves one small entry, however large the document is. */
+@SwarmWorker({ type: 'document', retryCalls: true })
+export class DocumentWorker implements OnWorkerStart {
+  @SwarmState() private readonly updates = new SwarmList<Uint8Array>();
+  /** Sends each update to the editors on every node, once it's saved. */
+  @SwarmFeed() readonly edits = new Subject<Uint8Array>();
+  /** Messages about cursors and names, which aren't saved. */
+  @SwarmFeed({ immediate: true }) readonly presence = new Subject<Uint8Array>();
+  /** Derived from `updates`. */
+  private doc = new Y.Doc();
+
+  onWorkerStart(): void {
+    this.load();
+  }
+
+  @MessagePattern('edit')
+  edit(@Payload() update: Uint8Array): void {
+    try {
+      // Apply it first, because a malformed update in the list would make every later start fail.
+      Y.applyUpdate(this.doc, update);
+      this.updates.push(update);
+    } catch (cause) {
+      this.load(); // Yjs may have applied a part of it.
+      throw new BadRequestException('The update is malformed, or the document is full', { cause });
+    }
+    this.edits.next(update);
+    if (this.updates.length > MAX_UPDATES) this.compact();
+  }
+
+  @ReadOnly()
+  @EventPattern<string>('announce')
+  announce(@Payload() message: Uint8Array): void {
+    this.presence.next(message);
+  }
+
+  /** The snapshot of `edits`: the whole document as one update. */
+  @ReadOnly()
+  @MessagePattern('content')
+  content(): Uint8Array {
+    return Y.encodeStateAsUpdate(this.doc);
+  }
+
+  @ReadOnly()
+  @MessagePattern('status')
+  status(@Ctx() ctx: SwarmContext): DocumentStatus {
+    return { node: ctx.worker.node, updates: this.updates.length };
+  }
+
+  private load(): void {
+    this.doc = new Y.Doc();
+    for (const update of this.updates) Y.applyUpdate(this.doc, update);
+  }
+
+  /** Also drops deleted text. The write comes first, so that if it throws, the list is unchanged. */
+  private compact(): void {
+    this.updates.set(0, this.content());
+    while (this.updates.length > 1) this.updates.pop();
+  }
+}
