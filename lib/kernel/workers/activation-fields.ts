@@ -26,6 +26,7 @@ import type { WorkerCollections } from './collections/worker-collections.js';
 import type { LoadedState } from './load-collections.js';
 import { guardStateFields } from './tasks/task-scope.js';
 import { Tasks } from './tasks/tasks.js';
+import { isSavedTask } from './tasks/saved-task.js';
 
 /**
  * Maximum time that a `fail()` call in a reminder's handler waits for the handler to return and for the
@@ -222,15 +223,21 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   /**
    * Takes over the reminders of an activation that lost a conflict. If one state includes the other, only its
-   * reminders survive, because the other's may have run or been canceled since.
+   * reminders survive, because the other's may have run or been canceled since. Tasks are merged one by one.
+   *
+   * @param mergesFields true if a `conflict` hook gets the other state
    */
-  mergeReminders(reminders: readonly SavedReminder[], lineage: Lineage | undefined): void {
+  mergeReminders(
+    reminders: readonly SavedReminder[],
+    lineage: Lineage | undefined,
+    mergesFields: boolean,
+  ): void {
     const verdict = lineage && this.lineage?.compare(lineage);
-    if (verdict?.isLoss !== false) this.reminders.merge(reminders);
-    else if (verdict.keeps === 'other') {
-      this.tasks?.endRuns();
-      this.reminders.restore(reminders);
-    }
+    const tasks = lineage && verdict && this.tasks?.merged(reminders, lineage, mergesFields);
+    const others = tasks ? reminders.filter((one) => !isSavedTask(one)) : reminders;
+    if (verdict?.isLoss !== false) this.reminders.merge(others);
+    else if (verdict.keeps === 'other') this.reminders.restore(others);
+    if (tasks) this.reminders.replace(this.reminders.all.filter(isSavedTask), tasks);
     if (lineage) this.lineage?.absorb(lineage);
   }
 

@@ -75,12 +75,14 @@ export class HandoffHooks {
     const bytes = fields && (conflict ? bytesOf(toPlainForm(parts.codec, fields)) : headOf(fields));
     const saved = (bytes ? parts.codec.decode(bytes) : {}) as StateValues;
     const { [REMINDERS]: reminders, [RECORDS]: records } = saved;
-    const mergeReminders = (): void => {
+    const mergeReminders = (mergesFields: boolean): void => {
       if (reminders === undefined && !lineage) return;
-      this.owner.ensureFields().mergeReminders((reminders ?? []) as readonly SavedReminder[], lineage);
+      this.owner
+        .ensureFields()
+        .mergeReminders((reminders ?? []) as readonly SavedReminder[], lineage, mergesFields);
     };
     if (isPinned || !conflict || (!state && begin)) {
-      mergeReminders();
+      mergeReminders(false);
       return this.owner.fields?.saveChanges();
     }
     const other = (): unknown =>
@@ -93,7 +95,7 @@ export class HandoffHooks {
     // Everything is saved in one revision when the exclusive access ends. The other activation stops even if the
     // hook fails, so its reminders come first.
     return this.owner.ensurePause().runExclusively(timeoutMs, async (leftMs) => {
-      mergeReminders();
+      mergeReminders(true);
       await this.owner.ensurePause().runMethod('conflict', leftMs, hook);
       if (lineage && Buffer.isBuffer(records)) this.owner.fields?.mergeRecords(records.toString('latin1'));
     });

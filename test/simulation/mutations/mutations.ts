@@ -13,6 +13,7 @@ import { startMutations } from './starts.mutations.js';
 import { stateMutations } from './state.mutations.js';
 import { storedMutations } from './stored.mutations.js';
 import { subscriptionMutations } from './subscription.mutations.js';
+import { taskMutations } from './task.mutations.js';
 
 /** All mutations. The simulation must detect every one of them. */
 export const mutations: readonly Mutation[] = [
@@ -30,4 +31,5 @@ export const mutations: readonly Mutation[] = [
   ...linearizableMutations,
   ...subscriptionMutations,
   ...retryMutations,
+  ...taskMutations,
 ];

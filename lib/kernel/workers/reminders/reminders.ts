@@ -181,10 +181,15 @@ export class Reminders {
    * and key are kept.
    */
   merge(others: readonly SavedReminder[]): void {
+    this.replace([], others.filter((one) => !this.get(one)).map(withoutMarker));
+  }
+
+  /** Applies the result of a conflict. That isn't the running handler's change, so it survives a rollback. */
+  replace(removed: readonly SavedReminder[], added: readonly SavedReminder[]): void {
     const { undoLog } = this;
-    // Merged reminders aren't the running handler's changes, so they must survive a rollback of that handler.
     this.undoLog = undefined;
-    for (const reminder of others) if (!this.get(reminder)) this.put(withoutMarker(reminder));
+    for (const reminder of removed) this.remove(reminder);
+    for (const reminder of added) this.put(reminder);
     this.undoLog = undoLog;
   }
 

@@ -10,8 +10,8 @@ import { RecordReader, sizedName } from './record-format.js';
 
 const MAX_ENTRIES = 8;
 
-/** The last revision that an activation changed. */
-interface Entry {
+/** A revision that an activation changed. A lineage has each activation's last. */
+export interface Change {
   /** The activation's first fencing token and its node. Two nodes can issue the same token. */
   readonly activation: string;
   readonly revision: number;
@@ -21,7 +21,7 @@ export interface Lineage {
   /** The fencing token of the activation that created the state, or 0 if it's unknown. */
   readonly createdAt: number;
   /** The last activations that changed the state, oldest first. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly Change[];
 }
 
 /** Which of two states survives a conflict. */
@@ -31,7 +31,7 @@ export interface Verdict {
   readonly isLoss: boolean;
 }
 
-const NO_ENTRIES: readonly Entry[] = [];
+const NO_ENTRIES: readonly Change[] = [];
 
 /**
  * Parses a state's lineage. An older release preserves a lineage without updating it, so if the state has a
@@ -71,6 +71,16 @@ function includes({ entries }: Lineage, other: Lineage): boolean {
   return !last || entries.some((one) => one.activation === last.activation && one.revision >= last.revision);
 }
 
+/** True if a lineage includes a change that belongs to another lineage's past. */
+export function includesChange(lineage: Lineage, change: Change, source: Lineage): boolean {
+  const lists = ({ entries }: Lineage, { activation }: Change): boolean =>
+    entries.some((one) => one.activation === activation);
+  if (source.entries.length < MAX_ENTRIES || lists(source, change))
+    return includes(lineage, { ...source, entries: [change] });
+  // The change is older than all of the source's entries, so it precedes any that the two have in common.
+  return source.entries.some((entry) => lists(lineage, entry));
+}
+
 /** True if a lineage no longer reaches back to the other's last change, which it then probably includes. */
 function hasOutgrown({ entries }: Lineage, other: Lineage): boolean {
   return entries.length === MAX_ENTRIES && (other.entries.at(-1)?.revision ?? 0) < entries[0]!.revision;
@@ -79,7 +89,7 @@ function hasOutgrown({ entries }: Lineage, other: Lineage): boolean {
 /** The lineage of one activation's state, which grows with each change. */
 export class OwnLineage {
   private readonly createdAt: number;
-  private inherited: readonly Entry[];
+  private inherited: readonly Change[];
   /** The last revision that this activation changed, or 0 if there is none. */
   private lastChange = 0;
   private lastSavedChange = 0;
@@ -105,6 +115,11 @@ export class OwnLineage {
   /** The lineage without this activation's unsaved changes, which no caller has seen. */
   get saved(): Lineage {
     return this.upTo(this.lastSavedChange);
+  }
+
+  /** Identifies this activation's change in a revision. */
+  changeIn(revision: number): Change {
+    return { activation: this.activation, revision };
   }
 
   revisionAdded(revision: number, isChange: boolean): void {
@@ -176,7 +191,7 @@ export class OwnLineage {
 }
 
 /** @param following the number of entries that the caller appends */
-function textOf(createdAt: number, entries: readonly Entry[], following: number): string {
+function textOf(createdAt: number, entries: readonly Change[], following: number): string {
   const texts = entries.map(({ activation, revision }) => `${sizedName(activation)}${revision},`);
   return `${createdAt},${entries.length + following},${texts.join('')}`;
 }

@@ -3,6 +3,7 @@
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { crashBackoffMs, failureBackoffMs } from '../reminders/reminder-retry.js';
+import type { Change } from '../state/lineage.js';
 
 export const MAX_TASKS = 1_000;
 export const MAX_OPERATIONS = 1_000;
@@ -25,6 +26,8 @@ export interface TaskData {
   readonly version: 1;
   /** Tells the task from all others, including those that had the same key. */
   readonly id: string;
+  /** The change that started the task, if the state is replicated. See task-merge.ts. */
+  readonly origin?: Change | undefined;
   readonly input: unknown;
   /** The journal. */
   readonly steps: readonly JournalEntry[];
@@ -59,9 +62,14 @@ export function nameOf({ pattern }: Pick<SavedReminder, 'pattern'>): string {
   return pattern.slice(TASK_PREFIX.length);
 }
 
-export function newTask(pattern: string, key: string, id: string, input: unknown, now: number): SavedTask {
+export function newTask(
+  pattern: string,
+  key: string,
+  start: Pick<TaskData, 'id' | 'origin' | 'input'>,
+  now: number,
+): SavedTask {
   const progress = { steps: [], inbox: [], waiting: null, attempts: 0, crashes: 0, isRunning: false };
-  return { pattern, key, due: new Date(now), data: { version: 1, id, input, ...progress }, failures: 0 };
+  return { pattern, key, due: new Date(now), data: { version: 1, ...start, ...progress }, failures: 0 };
 }
 
 /** Returns a changed copy of a task. It leaves out what an older release has added while postponing the task. */

@@ -49,7 +49,9 @@ export class TaskField implements TaskControl {
       throw new MailboxFullError(owner.name, MAX_TASKS, `"${owner.name}" already has ${MAX_TASKS} tasks`);
     const id = hashOf('task', owner.name, services.node, uniqueIdOf(owner));
     const input = copyOf(codec, data, 'data');
-    this.put(checked(codec, newTask(pattern, key ?? id, id, input, runtime.calendar.wallClock())));
+    const origin = state.durable?.lineage?.changeIn(state.durable.revision + 1);
+    const start = { id, ...(origin && { origin }), input };
+    this.put(checked(codec, newTask(pattern, key ?? id, start, runtime.calendar.wallClock())));
     return true;
   }
 

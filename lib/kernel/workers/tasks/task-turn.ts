@@ -29,8 +29,8 @@ export interface TurnRuns {
   taskOf(run: TaskRun): SavedTask | undefined;
   /** Ends a run, and lets its task have another. */
   remove(run: TaskRun): void;
-  /** Calls `next` as soon as the worker may run code. */
-  proceed(next: () => void): void;
+  /** Passes a saved turn's runs on to the next turn, because the worker may not run code now. */
+  hold(turn: TaskTurn): void;
 }
 
 export class TaskTurn implements Outgoing {
@@ -78,11 +78,15 @@ export class TaskTurn implements Outgoing {
     this.continuations.push([run, next]);
   }
 
+  /** Continues the runs of an earlier turn together with this one's. */
+  takeOver(held: TaskTurn): void {
+    this.continuations.push(...held.continuations.filter(([run]) => !run.isEnded));
+  }
+
   send(): void {
     if (this.isRolledBack) return;
-    this.runs.proceed(() => {
-      for (const [run, next] of this.continuations) if (!run.isEnded) next?.();
-    });
+    if (!this.owner.mayDispatch(this.state.now())) return this.runs.hold(this);
+    for (const [run, next] of this.continuations) if (!run.isEnded) next?.();
   }
 
   /** Does nothing, because the activation has ended its runs. */

@@ -14,6 +14,8 @@ import { TaskRun } from './task-run.js';
 import { TaskActor } from './task-scope.js';
 import { summariesOf, type TaskSummary } from './task-summary.js';
 import { TaskTurn, type TurnRuns } from './task-turn.js';
+import type { Lineage } from '../state/lineage.js';
+import { mergedTasks } from './task-merge.js';
 
 /** Maximum time during which a turn applies requests, so that it doesn't delay messages. */
 const MAX_TURN_MS = 5;
@@ -26,8 +28,8 @@ export class Tasks implements TaskListener, TurnRuns {
   /** The runs by task ID. A run that has failed stays until its failure is recorded. */
   private readonly runs = new Map<string, TaskRun>();
   private readonly requests: Array<readonly [TaskRun, TaskRequest]> = [];
-  /** What was saved while the worker couldn't run code, for example because it had no lease. */
-  private readonly held: Array<() => void> = [];
+  /** The turns that were saved while the worker couldn't run code, for example because it had no lease. */
+  private readonly held: TaskTurn[] = [];
 
   /**
    * @param isMove true if the previous activation handed the worker over, so its runs didn't crash
@@ -98,7 +100,9 @@ export class Tasks implements TaskListener, TurnRuns {
     state.durable?.captureIfDue();
     const turn = new TaskTurn(owner, state, this);
     const until = state.now() + MAX_TURN_MS;
-    for (const next of this.held.splice(0)) next();
+    // Another activation may have run in the meantime, so the held runs wait for a new save.
+    if (this.held.length > 0) state.durable?.renew();
+    for (const held of this.held.splice(0)) turn.takeOver(held);
     for (let next = requests.shift(); next; next = state.now() < until ? requests.shift() : undefined) {
       const [run, request] = next;
       if (this.runs.get(run.task.data.id) === run) turn.apply(run, request);
@@ -123,14 +127,27 @@ export class Tasks implements TaskListener, TurnRuns {
     run.end();
   }
 
-  proceed(next: () => void): void {
-    if (this.owner.mayDispatch(this.state.now())) return next();
-    this.held.push(next);
-    return this.requestTurn();
+  hold(turn: TaskTurn): void {
+    this.held.push(turn);
+    this.requestTurn();
+  }
+
+  /**
+   * Returns the tasks that the worker continues with after a conflict with another state.
+   *
+   * @param mergesFields true if a `conflict` hook gets the other state
+   */
+  merged(reminders: readonly SavedReminder[], lineage: Lineage, mergesFields: boolean): SavedTask[] {
+    const { state } = this;
+    // The journals may be replaced.
+    if (mergesFields) this.endRuns();
+    const own = { tasks: state.reminders.all.filter(isSavedTask), lineage: state.durable!.lineage!.current };
+    const now = Math.floor(this.owner.hosted.parts.runtime.calendar.wallClock());
+    return mergedTasks(own, { tasks: reminders.filter(isSavedTask), lineage }, mergesFields, now);
   }
 
   /** Ends all runs. The next turn starts new ones from the saved tasks. */
-  endRuns(): void {
+  private endRuns(): void {
     for (const run of this.runs.values()) this.remove(run);
   }
 

@@ -138,7 +138,7 @@ describe('moves and shutdowns', () => {
   });
 });
 
-it('continues a run only with a lease', async () => {
+it('continues a run only with a lease, and after a new save', async () => {
   const [slow, next] = [gate(), vi.fn(never)];
   const worker = await clerkWith((task) =>
     task.step('slow', () => slow.wait).then(() => task.step('next', next)),
@@ -150,6 +150,8 @@ it('continues a run only with a lease', async () => {
   await worker.advance(SETTLE_MS);
   expect([worker.savedTasks()[0]!.data.steps.length, next.mock.calls.length]).toEqual([1, 0]);
   worker.host.allowMessagesUntil('Device', Infinity, true);
+  await worker.advance(SAVE_MS / 2);
+  expect(next).not.toHaveBeenCalled();
   await worker.advance(SETTLE_MS);
   expect(next).toHaveBeenCalledOnce();
 });

@@ -1,0 +1,200 @@
+// Workers with tasks, and the oracles for the four parts of guarantee P14. A _journey_ is one task, which combines the
+// documented uses: it streams into the state from a step, waits for a notification, and calls another worker with its
+// steps' keys. Every handler and update appends a line to the worker's log.
+import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
+import type { StepContext, TaskContext } from '../../../lib/kernel/workers/api/task-context.interface.js';
+import type {
+  HandlerEntry,
+  WorkerDefinition,
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import type { SimulatedApp, SimulatedSwarm } from './simulated-swarm.js';
+
+export const BANK = 'bank';
+export const WAIT_MS = 150;
+const LONGEST_STEP_MS = 40;
+const FAILURE_SHARE = 0.03;
+const STEPS = ['stream', 'pay', 'pay'];
+
+interface Traveler {
+  log: string[];
+  broken?: unknown;
+  readonly journey: DurableTask<number, string>;
+}
+
+/** What the oracles know about one step of one journey. */
+interface StepHistory {
+  readonly key: string;
+  /** The result that a run has continued with. Each attempt has another. */
+  result?: number;
+}
+
+export class TaskJourneys {
+  readonly violations: string[] = [];
+  /** The number of attempts that repeated a step, to show that a run has interrupted some. */
+  repeats = 0;
+  /** The lines that callers were told are saved, by worker. */
+  private readonly acknowledged = new Map<string, string[]>();
+  /** The journeys that have run, by worker. */
+  private readonly begun = new Map<string, Set<number>>();
+  private readonly steps = new Map<string, StepHistory>();
+  private attempts = 0;
+
+  /** @param mergesStates true if a `conflict` hook keeps a paused activation's last, unsaved changes */
+  constructor(
+    private readonly swarm: () => SimulatedSwarm,
+    private readonly mergesStates: boolean,
+  ) {}
+
+  /** Returns a node's worker types, with `options` added to each. */
+  definitions(app: SimulatedApp, options: Partial<WorkerDefinition>): Map<string, WorkerDefinition> {
+    const handlers = handlersOf();
+    const common = {
+      fields: ['log', 'broken'].map((name) => ({ key: name, name })),
+      handler: (pattern: string) => handlers[pattern],
+      ...options,
+    };
+    const create = (): Traveler => {
+      const journey = new DurableTask<number, string>((task, id) => this.travel(app, traveler, task, id));
+      const traveler: Traveler = { log: [], journey };
+      return traveler;
+    };
+    return new Map([
+      [
+        'Traveler',
+        workerType('Traveler', { ...common, create, tasks: [{ key: 'journey', name: 'journey' }] }),
+      ],
+      ['Bank', workerType('Bank', { ...common, create: () => ({ log: [] }) })],
+    ]);
+  }
+
+  /** Records a handler's reply, which is the line that it has logged, if any. */
+  replied(name: string, line: unknown): void {
+    if (typeof line === 'string') this.acknowledged.set(name, [...(this.acknowledged.get(name) ?? []), line]);
+  }
+
+  /** Checks a worker's log and the bank's, once every task has had the time to finish. */
+  checkAtRest(name: string, log: readonly string[], payments: readonly string[]): void {
+    for (const line of this.acknowledged.get(name) ?? [])
+      if (!log.includes(line)) this.violate(1, `"${name}" lacks the acknowledged line "${line}"`);
+    for (const id of this.begun.get(name) ?? [])
+      if (!log.includes(`${id} start`)) this.violate(1, `task ${id} has run, but its start wasn't saved`);
+    for (const id of new Set(log.map((line) => Number.parseInt(line)))) {
+      const linesOf = (lines: readonly string[]): string[] =>
+        lines.filter((line) => line.startsWith(`${id} `)).map((line) => line.split(' ')[1]!);
+      this.checkJourney(id, linesOf(log), linesOf(payments));
+    }
+  }
+
+  private checkJourney(id: number, lines: readonly string[], payments: readonly string[]): void {
+    const story = `task ${id} has the lines ${lines.join(', ')}`;
+    if (new Set(lines).size < lines.length) this.violate(3, `an update was applied twice: ${story}`);
+    if (new Set(payments).size < payments.length) this.violate(2, `task ${id} has paid twice`);
+    // A merged `cancel` or `notify` may come too late for the activation that has run in the meantime.
+    if (lines.includes('cancel')) {
+      if (lines.at(-1) !== 'cancel' && !this.mergesStates)
+        this.violate(4, `a canceled task changed the state: ${story}`);
+      return;
+    }
+    const isNotified = lines.includes('notify') && !(this.mergesStates && lines.includes('expired'));
+    const last = isNotified ? 'approved' : 'expired';
+    if (!lines.includes(last)) this.violate(1, `a task didn't end as "${last}": ${story}`);
+    else if (!lines.includes('open')) this.violate(3, `an update was lost: ${story}`);
+    else if (payments.length < 2) this.violate(2, `task ${id} has finished without paying`);
+  }
+
+  private async travel(
+    app: SimulatedApp,
+    traveler: Traveler,
+    task: TaskContext<string>,
+    id: number,
+  ): Promise<void> {
+    const { name } = task.worker;
+    const write = (line: string): void => void traveler.log.push(`${id} ${line}`);
+    const step = (
+      index: number,
+      effect: (step: StepContext, attempt: number) => Promise<unknown>,
+    ): Promise<void> => this.watchStep(task, `${id}/${index}`, STEPS[index]!, effect);
+    this.begun.set(name, (this.begun.get(name) ?? new Set<number>()).add(id));
+
+    await task.update('open', () => write('open'));
+    // This step ignores its signal.
+    await step(0, async ({ withState, signal }, attempt) => {
+      for (const token of ['a', 'b']) {
+        await new Promise<void>(
+          (resolve) => void app.runtime.after(LONGEST_STEP_MS * app.runtime.random(), resolve),
+        );
+        await withState(() => {
+          if (signal.aborted) this.violate(4, `an ended run of task ${id} has accessed the state`);
+          write(`token-${attempt}${token}`);
+        });
+      }
+      if (app.runtime.random() < FAILURE_SHARE) throw new Error('the model is overloaded');
+    });
+    const decision = await task.wait('decision', { timeoutMs: WAIT_MS });
+    for (const index of [1, 2])
+      await step(index, ({ idempotencyKey }) => {
+        const { kernel } = this.swarm().nodes.find(({ runtime }) => runtime === app.runtime)!;
+        return kernel.call(BANK, {
+          pattern: 'pay',
+          data: `${id} ${index}`,
+          timeoutMs: undefined,
+          chain: [],
+          idempotencyKey,
+        });
+      });
+    await task.update('close', () => write(decision ?? 'expired'));
+  }
+
+  private async watchStep(
+    task: TaskContext,
+    label: string,
+    name: string,
+    effect: (step: StepContext, attempt: number) => Promise<unknown>,
+  ): Promise<void> {
+    const result = await task.step(name, async (step) => {
+      const attempt = ++this.attempts;
+      const earlier = this.steps.get(label);
+      if (earlier) this.repeats++;
+      else this.steps.set(label, { key: step.idempotencyKey });
+      if (earlier?.result !== undefined) this.violate(2, `step ${label} ran after its task had continued`);
+      if (earlier && earlier.key !== step.idempotencyKey) this.violate(2, `step ${label} got another key`);
+      await effect(step, attempt);
+      return attempt;
+    });
+    const history = this.steps.get(label)!;
+    history.result ??= result;
+    if (history.result !== result) this.violate(1, `a run continued with an unsaved result of step ${label}`);
+  }
+
+  private violate(part: number, what: string): void {
+    this.violations.push(`P14.${part}: at ${this.swarm().now.toFixed(0)} ${what}`);
+  }
+}
+
+function handlersOf(): Readonly<Record<string, HandlerEntry>> {
+  const handler = <T>(invoke: (traveler: Traveler, data: T) => unknown): HandlerEntry => ({
+    accepts: 'message',
+    invoke: (instance, data) => invoke(instance as Traveler, data as T),
+  });
+  /** Returns a handler that logs its change, unless that had no effect. */
+  const logging = (what: string, change: (traveler: Traveler, id: number) => boolean): HandlerEntry =>
+    handler((traveler, id: number) => {
+      if (!change(traveler, id)) return undefined;
+      traveler.log.push(`${id} ${what}`);
+      return traveler.log.at(-1);
+    });
+  return {
+    start: logging('start', ({ journey }, id) => journey.start(id, { key: `${id}` })),
+    notify: logging('notify', ({ journey }, id) => journey.notify('decision', 'approved', { key: `${id}` })),
+    cancel: logging('cancel', ({ journey }, id) => journey.cancel(`${id}`)),
+    /** Its changes can't be serialized, so they're rolled back. */
+    break: handler((traveler, id: number) => {
+      traveler.journey.cancel();
+      traveler.journey.start(-id);
+      traveler.broken = Symbol('broken');
+    }),
+    pay: handler(({ log }, line: string) => void log.push(line)),
+    read: handler(({ log }) => log),
+  };
+}

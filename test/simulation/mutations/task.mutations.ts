@@ -1,0 +1,93 @@
+// Mutations in tasks, at least one for each part of guarantee P14.
+import type { TaskRun } from '../../../lib/kernel/workers/tasks/task-run.js';
+import { TaskTurn } from '../../../lib/kernel/workers/tasks/task-turn.js';
+import { Tasks } from '../../../lib/kernel/workers/tasks/tasks.js';
+import * as merge from '../../../lib/kernel/workers/tasks/task-merge.js';
+import { changed, type JournalEntry, type SavedTask } from '../../../lib/kernel/workers/tasks/saved-task.js';
+import { tasks } from '../runs/tasks.run.js';
+import type { SimulatedHistory } from './histories.js';
+import { type Mutation, replaceFunction, replaceMethod } from './mutation.interface.js';
+
+const crashes: SimulatedHistory = {
+  name: 'tasks and a crash',
+  run: (seed) => tasks(seed, 'replicas', ['crash']),
+};
+const pauses: SimulatedHistory = {
+  name: 'tasks, a conflict hook, and pauses',
+  run: (seed) => tasks(seed, 'a conflict hook'),
+};
+
+/** Makes each activation lose the last entry of a journal if it's of this kind. */
+function forgetLast(kind: JournalEntry['kind']): void {
+  replaceMethod<Tasks, [SavedTask], SavedTask>(Tasks, Tasks.prototype['adopt'], (_, adopt, found) => {
+    const { steps } = found.data;
+    return adopt(
+      steps.at(-1)?.kind === kind ? changed(found, { steps: steps.slice(0, -1), waiting: null }) : found,
+    );
+  });
+}
+
+export const taskMutations: readonly Mutation[] = [
+  {
+    name: 'continues a task before its last operation is saved',
+    promise: /^P14\.1: .* unsaved result/,
+    history: crashes,
+    withinSeeds: 20,
+    plant: () =>
+      replaceMethod<TaskTurn, [TaskRun, SavedTask, (() => void)?], void>(
+        TaskTurn,
+        TaskTurn.prototype['save'],
+        (_, save, run, task, next) => {
+          save(run, task);
+          next?.();
+        },
+      ),
+  },
+  {
+    name: "loses a step's saved result",
+    promise: /^P14\.2: .* ran after its task had continued/,
+    history: crashes,
+    withinSeeds: 5,
+    plant: () => forgetLast('step'),
+  },
+  {
+    name: "gives a task's steps new keys in each activation",
+    promise: /^P14\.2: .* got another key/,
+    history: crashes,
+    withinSeeds: 5,
+    plant: () =>
+      replaceMethod<Tasks, [SavedTask], SavedTask>(Tasks, Tasks.prototype['adopt'], (_, adopt, found) =>
+        adopt(changed(found, { id: `${found.data.id}+` })),
+      ),
+  },
+  {
+    name: "saves an update's changes without its journal entry",
+    promise: /^P14\.3: .* applied twice/,
+    history: crashes,
+    withinSeeds: 5,
+    plant: () => forgetLast('update'),
+  },
+  {
+    name: "keeps a paused activation's tasks, although its rival has finished them",
+    promise: /^P14\.3: .* applied twice/,
+    history: pauses,
+    withinSeeds: 5,
+    plant: () =>
+      replaceFunction(merge, merge.mergedTasks, (original, own, other, _, now) =>
+        original(own, other, false, now),
+      ),
+  },
+  {
+    name: "lets a canceled task's step change the state",
+    promise: /^P14\.4: .* canceled task changed the state/,
+    history: crashes,
+    withinSeeds: 5,
+    plant: () =>
+      // A canceled task's run goes unnoticed until it needs its journal.
+      replaceMethod<Tasks, [TaskRun], SavedTask | undefined>(
+        Tasks,
+        Tasks.prototype['taskOf'],
+        (_, taskOf, run) => taskOf(run) ?? (run.step === 'stream' ? run.task : undefined),
+      ),
+  },
+];

@@ -1,0 +1,55 @@
+import { describe, expect, it } from 'vitest';
+import {
+  changed,
+  newTask,
+  type SavedTask,
+  type TaskData,
+} from '../../../../../lib/kernel/workers/tasks/saved-task.js';
+import { mergedTasks, type TaskSide } from '../../../../../lib/kernel/workers/tasks/task-merge.js';
+
+/** Parses a change such as `a7`, which is revision 7 of activation `a`. */
+const changeOf = (text: string) => ({ activation: text[0]!, revision: Number(text.slice(1)) });
+/** Returns a task that is named after the change that started it. */
+const taskOf = (id: string, changes: Partial<TaskData> = {}): SavedTask =>
+  changed(newTask('@task:job', id, { id, origin: changeOf(id), input: undefined }, 0), changes);
+const sideOf = (lineage: string, ...tasks: SavedTask[]): TaskSide => ({
+  lineage: { createdAt: 1, entries: lineage.split(' ').map(changeOf) },
+  tasks,
+});
+const keysOf = (tasks: readonly SavedTask[]): string[] => [...new Set(tasks.map(({ key }) => key))].sort();
+const step = { kind: 'step', name: 'pay' } as const;
+
+describe('if the states forked at revision 5', () => {
+  const own = sideOf('a7', taskOf('a1'), taskOf('a3'), taskOf('a6'));
+  const other = sideOf('a5 b9', taskOf('a2'), taskOf('a3', { steps: [step] }), taskOf('b8'));
+
+  it('keeps the new tasks and the progress of both sides, and no task that either has finished', () => {
+    const merged = mergedTasks(own, other, true, 0);
+    expect(keysOf(merged)).toEqual(['a3', 'a6', 'b8']);
+    expect(merged.findLast(({ key }) => key === 'a3')!.data.steps).toEqual([step]);
+  });
+
+  it("takes only the other side's new tasks if its fields are discarded", () => {
+    const merged = mergedTasks(own, other, false, 0);
+    expect(keysOf(merged)).toEqual(['a1', 'a3', 'a6', 'b8']);
+    expect(merged.findLast(({ key }) => key === 'a3')!.data.steps).toEqual([]);
+  });
+});
+
+it('wakes the longer journal for a notification that only the shorter one has', () => {
+  const waiting = changed(
+    taskOf('a1'),
+    { steps: [step], waiting: { kind: 'wait', name: 'go', until: 900 } },
+    900,
+  );
+  const inbox = [{ name: 'go', value: true }];
+  const merged = mergedTasks(sideOf('a7', taskOf('a1', { inbox })), sideOf('a5 b9', waiting), true, 50);
+  expect(merged).toMatchObject([{ due: new Date(50), data: { steps: [step], inbox } }]);
+});
+
+it('drops a finished task that is older than both lineages, but not one that the other side has outrun', () => {
+  const old = sideOf('b2 c3 d4 e5 f6 g7 h8 i10', taskOf('a1'));
+  expect(mergedTasks(old, sideOf('c3 d4 e5 f6 g7 h8 i9 j12'), true, 0)).toEqual([]);
+  const outrun = sideOf('a2', taskOf('a2'));
+  expect(keysOf(mergedTasks(outrun, sideOf('b3 c4 d5 e6 f7 g8 h9 i10'), true, 0))).toEqual(['a2']);
+});
