@@ -549,6 +549,7 @@ describe('retryCalls', () => {
     [{ retryCalls: 'yes' as never }, 'retryCalls must be true or false'],
     [{ idempotency: { maxKeys: 0 } }, 'idempotency maxKeys must be a whole number'],
     [{ idempotency: { ttl: 1 } as never }, 'idempotency has no option "ttl"'],
+    [{ idempotency: { incremental: 1 as never } }, 'idempotency incremental must be true or false'],
     [{ idempotency: { whenFull: 'drop' as never } }, "idempotency whenFull must be 'evict' or 'reject'"],
     [{ idempotency: { scope: 'user' as never } }, 'idempotency scope must be a function'],
     [{ idempotency: 5 as never }, 'idempotency must be an object'],

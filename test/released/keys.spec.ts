@@ -23,14 +23,15 @@ const requestsOf = (prefix: string): Array<[key: string, payload: object]> => [
 ];
 
 /** Returns a function that adds a node to one cluster with a store. */
-async function newCluster() {
+async function newCluster(incremental: boolean) {
   const ports = await Promise.all([1, 2, 3].map(() => freePort()));
   const peers = ports.map((port) => `127.0.0.1:${port}`);
   const database = await openSqlite(':memory:');
   onTestFinished(() => database.close());
   return async (library: Library, nodes: number) => {
     const { SwarmModule, SwarmState, SwarmWorker } = library;
-    @SwarmWorker({ type: 'Ledger' })
+    const idempotency = { maxBytes: 256 * 1024, ...(library === current && { incremental }) };
+    @SwarmWorker({ type: 'Ledger', idempotency })
     class Ledger {
       @SwarmState() private entries = 0;
 
@@ -78,8 +79,8 @@ async function newCluster() {
   };
 }
 
-it('matches the keys and message IDs of 0.3.0, and saves keys for it while it hosts workers', async () => {
-  const boot = await newCluster();
+it.each([false, true])('shares keys and message IDs with 0.3.0 (incremental: %s)', async (incremental) => {
+  const boot = await newCluster(incremental);
   const first = await boot(OLDER, 1);
   expect(await first.send('old')).toEqual(['1', '2', '3']);
   const messageId = await first.messageId();

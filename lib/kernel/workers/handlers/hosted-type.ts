@@ -127,7 +127,7 @@ export interface HostedType {
    */
   hasUnserializableFields: boolean;
   /** True if the class has a `SwarmMap` or `SwarmList`. It's unknown until this node has created an instance. */
-  hasCollections?: boolean;
+  hasCollections: boolean | undefined;
   /**
    * True if each save checks whether two state fields share an object. Enabled in debug mode and in tests,
    * until the first warning.

@@ -101,6 +101,22 @@ describe('a replica', () => {
   });
 });
 
+it('gives a move and a restart more time if the worker has many entries', async () => {
+  // 8,000 entries are worth 800 ms, and each start takes 1,000 ms.
+  const handoff = { timeoutMs: 400, concurrency: 64, forwardMs: 10_000 };
+  let wait: (() => Promise<void>) | undefined;
+  const room = await startRoom(3, { kernel: { handoff, registerTimeoutMs: 400 } }, { start: () => wait?.() });
+  const { swarm } = room;
+  await room.change(Array.from({ length: 8_000 }, () => ['push', 1, 0]));
+  wait = () => new Promise((resolve) => void swarm.scheduler.schedule(swarm.now + 1_000, resolve));
+  expect(await swarm.settle(swarm.stop(room.host()))).toMatchObject({ moved: 1, left: [] });
+  await room.settled();
+  swarm.crash(room.host());
+  await room.settled();
+  await room.expectModel();
+  expect(swarm.story.join()).not.toMatch(/timed out/);
+});
+
 it('never moves entries to a node of protocol 4, and logs an error when one joins', async () => {
   const room = await startRoom(1, { protocolOf: (index) => (index > 0 ? { min: 4, max: 4 } : undefined) });
   const host = room.host();

@@ -1,6 +1,6 @@
 // Collections in one worker's state: saving, rolling back, loading, and converting them.
 import { once } from 'node:events';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { changesOf, COLLECTIONS, EntryLog } from '../../../../../lib/common/entries/index.js';
 import { bytesOf } from '../../../../../lib/common/payload/state-bytes.js';
 import { runAtOnce } from '../../../../../lib/common/runtime/steps.js';
@@ -180,6 +180,38 @@ describe('a rollback', () => {
       if (room.state().revision > 0)
         expect(contentsOf(room.saved() as unknown as Room)).toBe(contentsOf(model));
     }
+  });
+
+  it("undoes a failed reminder with durability: 'moves'", async () => {
+    const ring = (own: object): never => {
+      applyChanges(own as Room, [
+        ['delete', 1],
+        ['set', 3],
+        ['set', 5],
+        ['shift', 0],
+        ['updateAt', 0],
+        ['push', 1],
+      ]);
+      throw new Error('failed');
+    };
+    const start: WorkerDefinition['start'] = (own, context) => {
+      applyChanges(own as Room, [
+        ['set', 1],
+        ['set', 3],
+        ['push', 1],
+        ['push', 7],
+      ]);
+      context.remind('ring', { inMs: 10 });
+    };
+    const reminderFailed = vi.fn();
+    const made = hostOf({ fields: ROOM_FIELDS, create: newRoom, start }, { ring }, {}, { reminderFailed });
+    await made.start();
+    const before = contentsOf(made.host.instanceOf('lamp') as Room);
+    await made.scheduler.advance(20);
+    expect([contentsOf(made.host.instanceOf('lamp') as Room), reminderFailed.mock.calls.length]).toEqual([
+      before,
+      1,
+    ]);
   });
 
   it('gives back the room that the undone changes took', async () => {
