@@ -113,6 +113,8 @@ describe('a node that is cut off from the other two', () => {
     await expect(
       smaller.ref(NAMES[0]!, Counter).call('show', undefined, { timeoutMs: 500 }),
     ).rejects.toThrow();
+    expect(cluster.app(2).get(SwarmCluster).explain(NAMES[0]!).reason).toMatch(reason);
+    await expect(smaller.unregister(NAMES[0]!)).rejects.toThrow(reason);
     cluster.heal();
     await eventually(() => expect(health()).toEqual({ status: 'up', nodes: 3 }));
     await cluster.settled();

@@ -1,6 +1,6 @@
 // Real processes that find each other through their store alone.
 import { Redis } from 'ioredis';
-import { Pool } from 'pg';
+import { Client, Pool } from 'pg';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { AppSwarm } from './support/app-swarm.js';
 import { databaseKinds, startDatabase, startServer } from './support/databases.js';
@@ -25,6 +25,29 @@ it.each(databaseKinds)('forms one cluster with %s, also after all nodes have cra
     await Promise.all([...swarm.apps].map((app) => swarm.kill(app)));
   }
 });
+
+it.runIf(databaseKinds.includes('postgres'))(
+  'keeps renewing the roster after its row was locked',
+  async () => {
+    const { port } = await startServer('postgres');
+    const node = await swarmOf({ DATABASE: `postgres:${port}`, STORE_PEERS: 'true' }).add();
+    const operator = new Client({ host: '127.0.0.1', port, user: 'postgres' });
+    await operator.connect();
+    const revision = async (lock = ''): Promise<number> =>
+      Number(
+        (await operator.query(`select revision from swarm.workers where name = 'roster' ${lock}`)).rows[0]
+          .revision,
+      );
+    await vi.waitFor(revision, PATIENCE_MS);
+    await operator.query('begin');
+    const locked = await revision('for update');
+    // Long enough for several renewals to fail.
+    await operator.query('select pg_sleep(3); commit');
+    await vi.waitFor(async () => expect(await revision()).toBeGreaterThan(locked), PATIENCE_MS);
+    await operator.end();
+    expect(node.output).not.toContain('continues without the roster');
+  },
+);
 
 const REJECTIONS = {
   async 'a constraint'(port: number, cluster: string) {

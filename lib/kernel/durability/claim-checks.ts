@@ -54,7 +54,7 @@ export class ClaimChecks {
     }
   }
 
-  private isLinearizable(type: string): boolean {
+  isLinearizable(type: string): boolean {
     const { host, options } = this.parts;
     return host.definition(type)?.isLinearizable ?? options.linearizable === true;
   }

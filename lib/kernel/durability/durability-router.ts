@@ -164,7 +164,7 @@ export class DurabilityRouter {
    * Removes a new registration from the store after its worker failed to start. Returns `undefined` if
    * there's nothing to remove.
    */
-  withdraw(row: Row): Promise<void> | undefined {
+  withdraw(row: Row): Promise<unknown> | undefined {
     return this.parts.storeSaver?.withdraw(row);
   }
 

@@ -13,6 +13,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import type { Address, NodeId } from '../../protocol/node-info.js';
+import { StoreError } from '../../stores/index.js';
 import { isExpectedDown, isSilence } from '../cluster/down-reasons.js';
 import type { Member } from '../cluster/member.js';
 import type { Membership } from '../cluster/membership.js';
@@ -27,7 +28,7 @@ const TICKS_PER_HEARTBEAT = 4;
 const DISCOVERY_HEARTBEATS = 5;
 /** How many roster statements in a row may fail on a working store before the node continues without the roster. */
 const MAX_REJECTIONS = 3;
-const REJECTED_RETRY_MS = 60_000;
+const REJECTED_RETRY_HEARTBEATS = 10;
 const MAX_NAMED_NODES = 5;
 
 export interface RosterParts {
@@ -174,7 +175,7 @@ export class Roster {
   private roundIntervalMs(standing: Standing): number {
     const { options, isDiscovery, storeConnection, membership } = this.parts;
     const { heartbeatMs } = options;
-    if (this.isRejected) return REJECTED_RETRY_MS;
+    if (this.isRejected) return heartbeatMs * REJECTED_RETRY_HEARTBEATS;
     if (storeConnection.outage !== undefined) return heartbeatMs;
     const isSearching = this.isSearching && membership.members.peerCount === 0;
     if ((this.isWaiting && this.standby === undefined) || isSearching || this.rejections > 0) return 0;
@@ -261,6 +262,8 @@ export class Roster {
       this.verdict?.reject(error as Error);
       this.verdict = undefined;
     }
+    // A lock ends with its transaction.
+    if (error instanceof StoreError && error.failure === 'locked') return;
     if (storeConnection.outage !== undefined || !(await storeConnection.acceptsWrites())) return;
     if (++this.rejections !== MAX_REJECTIONS) return;
     const consequence = isDiscovery ? ", and storePeers() won't find other nodes" : '';

@@ -106,7 +106,7 @@ export interface StoreSaverParts extends RowWriterParts {
   readonly rows: OwnRows;
   readonly index: Pick<RegistryIndex, 'rowsOf'>;
   readonly roster: Pick<Roster, 'whenClaimable'>;
-  readonly claimChecks: Pick<ClaimChecks, 'find'>;
+  readonly claimChecks: Pick<ClaimChecks, 'find' | 'isLinearizable'>;
   readonly tombstones: Tombstones;
   readonly host: WorkerHost;
   emit(event: SwarmEventContent): void;
@@ -229,7 +229,7 @@ export class StoreSaver {
    * Removes a new registration from the store after its worker failed to start. Returns `undefined` if
    * there's nothing to remove.
    */
-  withdraw(row: Row): Promise<void> | undefined {
+  withdraw(row: Row): Promise<unknown> | undefined {
     return this.inserted.delete(row.registration) ? this.names.remove(row) : undefined;
   }
 
@@ -419,9 +419,10 @@ export class StoreSaver {
     row: Row,
     earlier: StoredWorker | undefined,
   ): Promise<void> {
-    const { logger, isAnyNodeSilent, hasEnded } = this.parts;
-    // A silent node may have unregistered the worker, and can't be asked.
-    const isExplained = isAnyNodeSilent() || (await hasEnded(row));
+    const { logger, claimChecks, isAnyNodeSilent, hasEnded } = this.parts;
+    // A silent node may have unregistered the worker, and can't be asked. So may one that was never a member, which
+    // a linearizable worker has to allow for.
+    const isExplained = claimChecks.isLinearizable(row.type) || isAnyNodeSilent() || (await hasEnded(row));
     if (!this.isCurrent(stored, state)) return undefined;
     if (isExplained === undefined)
       throw new Error(
@@ -444,7 +445,10 @@ export class StoreSaver {
     const row = this.parts.rows.get(name);
     if (!row) return this.stateEnded(name);
     const { registration, type, args, groups, fence } = row;
-    const insert = { registration, type, args, groups };
+    // See `rowMissing`.
+    const mustExist =
+      stored.source !== undefined && state.foundRevision > 0 && this.parts.claimChecks.isLinearizable(type);
+    const insert = mustExist ? undefined : { registration, type, args, groups };
     // Never override the claim of a third activation, which may have acknowledged changes. Comparing revisions
     // isn't enough, because it and a stale source both count up from the same one.
     const claim = { name, fence, node: this.parts.self, registration, insert, ifNode: stored.source };

@@ -111,29 +111,34 @@ export class StoredNames {
   /**
    * Removes an ended registration from the store. Retries until the removal succeeds, however long that
    * takes.
+   *
+   * @param needsClaim true if the worker stopped itself. A replaced activation may have decided that from outdated state.
+   * @returns false if the registration stays, because another node has the claim
    */
-  async remove({ name, registration, fence }: Row): Promise<void> {
+  async remove({ name, registration, fence }: Row, needsClaim = false): Promise<boolean> {
     const { self, members, logger } = this.parts;
     const { storeConnection } = this;
     for (let failures = 0; ; failures++) {
       try {
         const found = await storeConnection.searches.add({ name });
-        if (found?.registration !== registration) return undefined;
+        if (found?.registration !== registration) return true;
+        if (needsClaim && found.node !== self) return false;
         // A later activation on another node removes the row itself when it learns that the registration has
         // ended.
-        if (found.fence > fence && found.node !== self && members.get(found.node)) return undefined;
+        if (found.fence > fence && found.node !== self && members.get(found.node)) return true;
         const result = await storeConnection.remove({
           name,
           fence: found.fence,
           node: found.node,
           format: found.format,
         });
-        if (result.isDone) return undefined;
+        if (result.isDone) return true;
         // Unless a new claim got in the way, a retry would be rejected too.
-        if (result.worker?.fence === found.fence)
-          return logger.warn(
-            `The store kept the row of "${name}", although its registration has ended. Does a trigger prevent deletes?`,
-          );
+        if (result.worker?.fence !== found.fence) continue;
+        logger.warn(
+          `The store kept the row of "${name}", although its registration has ended. Does a trigger prevent deletes?`,
+        );
+        return true;
       } catch (error) {
         if (failures === 0 && storeConnection.outage === undefined)
           logger.warn(`${messageOf(error)}. Retrying`);

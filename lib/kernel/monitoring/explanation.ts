@@ -54,6 +54,7 @@ function reasonFor(parts: MonitoredNode, row: Row, owner: string | undefined): s
       : `the strategy of ${type} chose none of the ${eligible} eligible node(s)`;
   }
   const placed = `the strategy of ${type} places it on ${owner}, out of ${eligible} eligible ${eligible === 1 ? 'node' : 'nodes'}`;
+  if (parts.roster?.standsByFor(type)) return `${parts.roster.standby}; ${placed}`;
   if (row.isBlocked) return `${blockedError(row).message}; ${placed}`;
   if (row.orphaned) return `${node} is down, and the worker hasn't restarted elsewhere yet; ${placed}`;
   if (conflicts.isContested(name))

@@ -94,6 +94,7 @@ type RegistrarParts = ReplacementParts &
     | 'host'
     | 'durability'
     | 'storedNames'
+    | 'roster'
     | 'codec'
     | 'registerTimeoutMs'
     | 'maxArgsBytes'
@@ -312,6 +313,7 @@ export class Registrar {
     const asleep = await storedNames?.find(name);
     if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
       return false;
+    this.assertNotStandingBy(asleep);
     if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
     // Broadcast a tombstone, because another node may be about to wake the worker.
     this.stops.endEverywhere(asleep);
@@ -616,6 +618,7 @@ export class Registrar {
     if (!row.canBeUnregistered) return false;
     if (row.isPinned) return true;
     this.assertQuorum(row);
+    this.assertNotStandingBy(row);
     // A suspended worker may be running on a node whose rows haven't arrived yet.
     if (row.isSuspended && !this.parts.completeness.isComplete) return false;
     return this.parts.membership.leases.isHeld(row.type);
@@ -711,6 +714,13 @@ export class Registrar {
   private assertQuorum({ name, type }: Row): void {
     const { placements } = this.parts;
     if (placements.isBelowQuorum(type) && placements.isProvided(type)) throw this.noOwnerError(name, type);
+  }
+
+  /** Throws if the worker may be running on the other side of a partition, which wouldn't learn why its row is gone. */
+  private assertNotStandingBy({ name, type }: Pick<Row, 'name' | 'type'>): void {
+    const { roster } = this.parts;
+    if (roster?.standsByFor(type))
+      throw new NoNodeAvailableError(`"${name}" can't be unregistered now: ${roster.standby}`);
   }
 
   /**

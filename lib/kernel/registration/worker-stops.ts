@@ -2,7 +2,7 @@
 // itself, fails too often, is tombstoned by another node, or loses a conflict. When a registration ends, the
 // worker stops before its row is removed. Otherwise, another node could start a second activation while the
 // first was still running.
-import { type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
+import { NodeUnavailableError, type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
@@ -10,6 +10,7 @@ import { alwaysHasState, type DieReason } from '../workers/api/worker-definition
 import type { Message } from '../workers/mailbox/message.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
+import type { StoppedWorker } from '../workers/worker-host.interface.js';
 
 /**
  * The maximum time that a stopped worker's last replies are delayed while peers acknowledge that its name is
@@ -100,15 +101,28 @@ export class WorkerStops {
     else if (waiting.length > 0) reroute(row.name, waiting);
     const untrack = (): Promise<boolean> | boolean => {
       const untracked = this.untrack(row, reason, isReplaced);
-      if (sendReplies) this.whenReplicated(sendReplies);
+      if (sendReplies) this.whenReplicated(() => sendReplies());
       return untracked;
     };
     const remove = (): Promise<boolean> | boolean => {
       if (!storedNames || row.isPinned || reason === 'failed') return untrack();
       rows.transition(row, 'delete');
-      return (this.isInStore(row) ? storedNames.remove(row) : storedNames.removeLeftover(row)).then(untrack);
+      if (!this.isInStore(row)) return storedNames.removeLeftover(row).then(untrack);
+      const removal = storedNames.remove(row, reason === 'stopped');
+      return removal.then((isRemoved) => (isRemoved ? untrack() : this.stopRefused(row, sendReplies)));
     };
     return completion ? completion.then(remove) : remove();
+  }
+
+  /** Handles a worker that stopped itself after it had been replaced. Its registration continues with the other activation. */
+  private stopRefused(row: Row, sendReplies: StoppedWorker['sendReplies']): false {
+    const { rows, self } = this.parts;
+    const current = rows.get(row.name);
+    if (current?.registration === row.registration && rows.transition(current, 'withdraw'))
+      this.reportStopped(current, 'conflict');
+    const reason = `"${row.name}" wasn't stopped, because another node has claimed its state: the message may or may not have been handled`;
+    sendReplies?.(new NodeUnavailableError(self, reason));
+    return false;
   }
 
   /**

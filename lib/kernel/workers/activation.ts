@@ -51,7 +51,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
   /** Set after a move attempt if the class has a `stay` hook, whose state it holds. */
   private keptHooks: HandoffHooks | undefined;
   /** Final replies that are delayed until the name is unregistered. See `StoppedWorker.sendReplies`. */
-  private delayedLastReplies: Array<() => void> | undefined;
+  private delayedLastReplies: Array<(failure?: SwarmError) => void> | undefined;
   /** The idle timer. Set only if the worker sleeps when idle. */
   private sleep: Sleep | undefined;
 
@@ -297,15 +297,15 @@ export class Activation implements ActivationInternals, MailboxOwner {
   }
 
   /** Delays the replies of the remaining handlers until the returned function is called. */
-  delayLastReplies(): () => void {
+  delayLastReplies(): (failure?: SwarmError) => void {
     this.delayedLastReplies ??= [];
-    return () => this.sendLastReplies();
+    return (failure) => this.sendLastReplies(failure);
   }
 
-  private sendLastReplies(): void {
+  private sendLastReplies(failure?: SwarmError): void {
     const delayed = this.delayedLastReplies ?? [];
     this.delayedLastReplies = undefined;
-    for (const send of delayed) send();
+    for (const send of delayed) send(failure);
   }
 
   /**
@@ -455,7 +455,9 @@ export class Activation implements ActivationInternals, MailboxOwner {
 
   reply(message: Message, error: SwarmError | undefined, answer: Body | undefined): void {
     if (this.delayedLastReplies && message.kind === 'call')
-      this.delayedLastReplies.push(() => this.reply(message, error, answer));
+      this.delayedLastReplies.push((failure) =>
+        this.reply(message, failure ?? error, failure ? undefined : answer),
+      );
     else this.hosted.replies.send(this, message, error, answer);
   }
 }

@@ -1,3 +1,4 @@
+import type { SwarmError } from '../../common/errors/index.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
 import type { SavedStateSource, StateReceiver } from './state/durable-state.js';
@@ -81,9 +82,9 @@ export interface StoppedWorker {
   readonly completion: Promise<void> | undefined;
   /**
    * Sends the final replies of a worker that stopped itself. They're delayed until the name is unregistered,
-   * because a caller may register the name again as soon as its reply arrives.
+   * because a caller may register the name again as soon as its reply arrives. An error replaces them.
    */
-  readonly sendReplies?: (() => void) | undefined;
+  readonly sendReplies?: ((error?: SwarmError) => void) | undefined;
 }
 
 /**

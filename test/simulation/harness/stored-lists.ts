@@ -35,6 +35,7 @@ export interface StoredListOptions {
  *
  * - `append` and `slowAppend`, which add an item, and `remind`, which has a reminder add it.
  * - `read`, which is read-only, and `peek`, which is an ordinary handler that changes nothing.
+ * - `stopIfShort`, which stops the worker if the list has only one item.
  * - `refuse`, which throws an error whose message is the reply as JSON.
  */
 export function storedLists(
@@ -56,6 +57,10 @@ export function storedLists(
       new Promise<void>((resolve) => void runtime.after(SLOW_MS, resolve)).then(() => append(list, item)),
     remind(list, item, { worker }) {
       worker.remind('append', { inMs: LONGEST_REMINDER_MS * runtime.random(), key: String(item) }, item);
+      return show(list);
+    },
+    stopIfShort(list, _, { worker }) {
+      if (list.items.length === 1) worker.stop();
       return show(list);
     },
     read: show,

@@ -19,12 +19,12 @@ export interface LostClaim {
 }
 
 /** Returns a cluster of two unlinked nodes, and a function that has the second one take the worker from the first. */
-export function unlinkedNodes(seed: number) {
+export function unlinkedNodes(seed: number, isLinearizable = true) {
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
     seeds: 0,
-    definitions: (app) => storedLists(app, { isLinearizable: true }),
+    definitions: (app) => storedLists(app, { isLinearizable }),
   });
   const calls = new ListCalls(swarm);
   const boots = [swarm.boot(), swarm.boot()] as const;
@@ -34,7 +34,7 @@ export function unlinkedNodes(seed: number) {
     if (reply instanceof Error) throw reply;
   };
   return {
-    ...{ swarm, calls, stale },
+    ...{ swarm, calls, stale, other },
     async startWorker(): Promise<void> {
       await swarm.settle(Promise.all(boots.map(({ started }) => started)));
       await write(stale);

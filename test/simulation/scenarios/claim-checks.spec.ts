@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { NodeUnavailableError, WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import { seeds } from '../../support/seeds.js';
 import { ListCalls } from '../harness/list-calls.js';
 import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -26,7 +27,46 @@ async function threeNodes(options: StoredListOptions) {
   return { swarm, host, b, c, calls, call };
 }
 
+const send = ({ kernel }: SimulatedNode, name: string, pattern: string): Promise<unknown> =>
+  kernel
+    .call(name, { pattern, data: undefined, timeoutMs: undefined, chain: [] })
+    .catch((error: unknown) => error);
+
+describe.each([true, false])("a replaced activation's stop(), with linearizable: %s", (isLinearizable) => {
+  it("doesn't delete what an unlinked node has acknowledged", async () => {
+    const { swarm, stale, other, startWorker, takeClaim } = unlinkedNodes(1, isLinearizable);
+    await startWorker();
+    await takeClaim();
+    expect(await swarm.settle(send(stale, LOST_CLAIM_NAME, 'stopIfShort'))).toBeInstanceOf(
+      NodeUnavailableError,
+    );
+    await swarm.advance(SETTLED_MS);
+    await takeClaim();
+    expect(await swarm.settle(send(other, LOST_CLAIM_NAME, 'peek'))).toHaveProperty('items.length', 3);
+  });
+
+  it("doesn't delete what was acknowledged during a pause", async () => {
+    const { swarm, host, b, call } = await threeNodes({ isLinearizable });
+    swarm.pause(host);
+    await swarm.advance(SETTLED_MS);
+    await call(b, NAME, 'append');
+    swarm.resume(host);
+    await swarm.settle(send(host, NAME, 'stopIfShort'));
+    await swarm.advance(SETTLED_MS);
+    expect(await call(b, NAME, 'peek')).toHaveProperty('items.length', 2);
+  });
+});
+
 describe('with linearizable', () => {
+  it("doesn't bring back a worker that an unlinked node has unregistered", async () => {
+    const { swarm, stale, other, startWorker, takeClaim } = unlinkedNodes(1);
+    await startWorker();
+    await takeClaim();
+    expect(await swarm.settle(other.kernel.unregister(LOST_CLAIM_NAME))).toBe(true);
+    expect(await swarm.settle(send(stale, LOST_CLAIM_NAME, 'peek'))).toBeInstanceOf(NodeUnavailableError);
+    expect(await swarm.settle(send(stale, LOST_CLAIM_NAME, 'peek'))).toBeInstanceOf(WorkerNotFoundError);
+  });
+
   describe.each(IN_FLIGHT)('a node that lost its claim with %s in flight', (inFlight) => {
     it.each(READS)('sends no stale reply to %s', async (read) => {
       const { violations, story } = await lostClaim(1, { read, inFlight });
