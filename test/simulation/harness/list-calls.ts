@@ -88,7 +88,12 @@ export class ListCalls {
   }
 
   get violations(): string[] {
-    return [...grouped(this.calls, ({ name }) => name)].flatMap(([name, calls]) => {
+    const contradictions = this.calls.flatMap((call) =>
+      call.reply?.contradiction
+        ? `P9: ${describe(call)} found that "${call.name}" has ${call.reply.contradiction}`
+        : [],
+    );
+    const anomalies = [...grouped(this.calls, ({ name }) => name)].flatMap(([name, calls]) => {
       if (typeOf(name) !== 'Expiring') return this.anomalies(name, calls);
       const lives = grouped(calls, ({ reply }) => reply?.life);
       const failed = lives.get(undefined) ?? [];
@@ -98,6 +103,7 @@ export class ListCalls {
         .flatMap((replied) => this.anomalies(name, replied.concat(failed)))
         .concat(this.earlyExpiries(name, lists));
     });
+    return [...contradictions, ...anomalies];
   }
 
   private anomalies(name: string, calls: readonly ListCall[]): string[] {

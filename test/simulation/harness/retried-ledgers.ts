@@ -9,6 +9,7 @@ import type {
 } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import type { SimulatedBuild } from './builds.js';
+import { type Ledger, type LedgerForm, PLAIN_LEDGER } from './ledger-forms.js';
 import { Operations } from './operations.js';
 import { isUp, type SimulatedApp, type SimulatedNode, type SimulatedSwarm } from './simulated-swarm.js';
 
@@ -17,10 +18,6 @@ export const LEDGER_TYPES = ['Retried', 'Keyed'] as const;
 export type LedgerType = (typeof LEDGER_TYPES)[number];
 const WRITES = ['add', 'slowAdd', 'addAndThrow'] as const;
 const LONGEST_HANDLER_MS = 30;
-
-interface Ledger {
-  entries: unknown[];
-}
 
 /** One change to a ledger. With a key, any number of calls can ask for it. */
 export interface Change {
@@ -53,6 +50,7 @@ export class RetriedLedgers {
   constructor(
     private readonly swarm: SimulatedSwarm,
     private readonly types: ReadonlyMap<string, LedgerType>,
+    private readonly form: LedgerForm = PLAIN_LEDGER,
   ) {
     this.operations = new Operations(swarm);
   }
@@ -66,12 +64,12 @@ export class RetriedLedgers {
     const handlers = this.handlers(app);
     const define = (type: LedgerType): WorkerDefinition =>
       workerType(type, {
-        fields: [{ key: 'entries', name: 'entries' }],
+        fields: this.form.fields.map((name) => ({ key: name, name })),
         isReplicated: true,
         isStored: true,
         retryCalls: type === 'Retried',
         retryable: { readOnly: ['read'], recorded: type === 'Retried' ? [...WRITES, 'peek', 'corrupt'] : [] },
-        create: (): Ledger => ({ entries: [] }),
+        create: () => this.form.create(app.build),
         handler: (pattern) => handlers[pattern],
         ...options,
       });
@@ -190,12 +188,18 @@ export class RetriedLedgers {
   }
 
   private handlers({ runtime, build, key }: SimulatedApp): Record<string, HandlerEntry> {
-    const { swarm } = this;
+    const { swarm, form } = this;
+    const entriesOf = (ledger: object): unknown[] => {
+      const contradiction = form.contradiction(ledger as Ledger);
+      if (contradiction)
+        this.found.push(`P9: at ${swarm.now.toFixed(0)} a ledger on ${key} has ${contradiction}`);
+      return [...(ledger as Ledger).entries];
+    };
     const add = (ledger: object, entry: unknown): number => {
-      const { entries } = ledger as Ledger;
+      const entries = entriesOf(ledger);
       swarm.log(`  ${key} adds ${String(entry)} at ${entries.length + 1}`);
       if (entries.includes(entry)) this.violate(`change ${String(entry)} was applied twice, on ${key}`);
-      return entries.push(entry);
+      return form.add(ledger as Ledger, entry as number);
     };
     const slowAdd: HandlerEntry['invoke'] = (ledger, entry, { worker }) => {
       const position = add(ledger, entry);
@@ -212,7 +216,7 @@ export class RetriedLedgers {
     };
     // Release 0.2.0 doesn't serialize the state of a quorum worker, so it wouldn't undo this change.
     const corrupt = (ledger: object): void => {
-      if (build.release !== '0.2.0') (ledger as Ledger).entries.push(() => undefined);
+      if (build.release !== '0.2.0') form.corrupt(ledger as Ledger);
     };
     const accepts = 'message';
     return {
@@ -222,7 +226,7 @@ export class RetriedLedgers {
       corrupt: { accepts, invoke: corrupt },
       peek: { accepts, invoke: (ledger) => (ledger as Ledger).entries.length },
       read: { accepts, isReadOnly: true, invoke: (ledger) => (ledger as Ledger).entries.length },
-      list: { accepts, invoke: (ledger) => [...(ledger as Ledger).entries] },
+      list: { accepts, invoke: entriesOf },
     };
   }
 

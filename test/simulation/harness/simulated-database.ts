@@ -1,5 +1,6 @@
 import { memoryStore } from '../../../lib/stores/memory-store.js';
 import { StoreBackend } from '../../../lib/stores/index.js';
+import { RowFormat, type RowResult } from '../../../lib/stores/store-backend.js';
 import type { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runtime/virtual-runtime.js';
 
 /** Maximum one-way latency for a statement or its result. */
@@ -57,8 +58,8 @@ export class SimulatedDatabase {
   }
 
   /** Returns a database client for one node. */
-  clientFor(key: string, runtime: VirtualRuntime): StoreBackend {
-    return new SimulatedClient(this, key, runtime);
+  clientFor(key: string, runtime: VirtualRuntime, isOlderRelease: boolean): StoreBackend {
+    return new SimulatedClient(this, key, runtime, isOlderRelease);
   }
 
   /** Runs a statement. It takes effect even if the node crashes in the meantime. */
@@ -166,20 +167,21 @@ class SimulatedClient extends StoreBackend {
     private readonly server: SimulatedDatabase,
     private readonly key: string,
     private readonly runtime: VirtualRuntime,
+    private readonly isOlderRelease: boolean,
   ) {
     super();
   }
 
-  claim(...request: Parameters<Rows['claim']>): ReturnType<Rows['claim']> {
-    return this.run((rows) => rows.claim(...request));
+  claim(...[cluster, requests]: Parameters<Rows['claim']>): ReturnType<Rows['claim']> {
+    return this.change(cluster, requests, (rows, allowed) => rows.claim(cluster, allowed));
   }
 
-  save(...request: Parameters<Rows['save']>): ReturnType<Rows['save']> {
-    return this.run((rows) => rows.save(...request));
+  save(...[cluster, requests]: Parameters<Rows['save']>): ReturnType<Rows['save']> {
+    return this.change(cluster, requests, (rows, allowed) => rows.save(cluster, allowed));
   }
 
-  remove(...request: Parameters<Rows['remove']>): ReturnType<Rows['remove']> {
-    return this.run((rows) => rows.remove(...request));
+  remove(...[cluster, requests]: Parameters<Rows['remove']>): ReturnType<Rows['remove']> {
+    return this.change(cluster, requests, (rows, allowed) => rows.remove(cluster, allowed));
   }
 
   find(...request: Parameters<Rows['find']>): ReturnType<Rows['find']> {
@@ -204,8 +206,29 @@ class SimulatedClient extends StoreBackend {
     return this.run((rows) => rows.read(...request));
   }
 
-  mark(...request: Parameters<Rows['mark']>): ReturnType<Rows['mark']> {
-    return this.run((rows) => rows.mark(...request));
+  mark(...[cluster, requests]: Parameters<Rows['mark']>): ReturnType<Rows['mark']> {
+    return this.change(cluster, requests, (rows, allowed) => rows.mark(cluster, allowed));
+  }
+
+  /** Runs a statement that changes rows. Those of an older release skip any row that has collections. */
+  private change<R extends { readonly name: string }>(
+    cluster: string,
+    requests: readonly R[],
+    statement: (rows: Rows, allowed: readonly R[]) => Promise<RowResult[]>,
+  ): Promise<RowResult[]> {
+    if (!this.isOlderRelease) return this.run((rows) => statement(rows, requests));
+    return this.run(async (rows) => {
+      const found = await rows.find(
+        cluster,
+        requests.map(({ name }) => name),
+      );
+      const isSkipped = found.map((row) => row !== undefined && row.format > RowFormat.plain);
+      const results = await statement(
+        rows,
+        requests.filter((_, index) => !isSkipped[index]),
+      );
+      return found.map((row, index) => (isSkipped[index] ? { isDone: false, row } : results.shift()!));
+    });
   }
 
   private run<T>(statement: (rows: Rows) => Promise<T>): Promise<T> {

@@ -252,7 +252,9 @@ export class SimulatedSwarm {
       {
         ...{ runtime, transport, host, discovery: [discovery], codec, refs, logger },
         protocol: this.options.protocolOf?.(index),
-        ...(this.options.hasDatabase && { store: build.store(this.database.clientFor(key, runtime)) }),
+        ...(this.options.hasDatabase && {
+          store: build.store(this.database.clientFor(key, runtime, build.release !== undefined)),
+        }),
       },
     );
     const node: SimulatedNode = {

@@ -4,6 +4,7 @@ import type {
   HandlerEntry,
   WorkerDefinition,
 } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { type Ledger, type LedgerForm, PLAIN_LEDGER } from './ledger-forms.js';
 import type { SimulatedApp } from './simulated-swarm.js';
 
 /** `List` never sleeps, `Sleepy` sleeps between most of its messages, and `Expiring` also expires. */
@@ -14,13 +15,15 @@ const IDLE_MS = 60;
 const SLOW_MS = 5;
 const LONGEST_REMINDER_MS = 3_000;
 
-interface List {
+interface List extends Ledger {
   /** Identifies the registration, because a name gets a new list after it has expired. */
-  life: string;
-  items: number[];
+  readonly life: string;
 }
 
-export interface ListReply extends Readonly<List> {
+export interface ListReply extends Pick<List, 'life'> {
+  readonly items: readonly number[];
+  /** See `LedgerForm.contradiction`. */
+  readonly contradiction: string | undefined;
   /** True if the worker's host runs an older release, which doesn't check its claims. */
   readonly isFromRelease: boolean;
 }
@@ -28,6 +31,7 @@ export interface ListReply extends Readonly<List> {
 export interface StoredListOptions {
   readonly isLinearizable: boolean;
   readonly retryCalls?: boolean;
+  readonly form?: LedgerForm | undefined;
 }
 
 /**
@@ -40,15 +44,16 @@ export interface StoredListOptions {
  */
 export function storedLists(
   { key, runtime, build }: SimulatedApp,
-  { isLinearizable, retryCalls = false }: StoredListOptions,
+  { isLinearizable, retryCalls = false, form = PLAIN_LEDGER }: StoredListOptions,
 ): ReadonlyMap<string, WorkerDefinition> {
-  const show = ({ life, items }: List): ListReply => ({
-    life,
-    items: [...items],
+  const show = (list: List): ListReply => ({
+    life: list.life,
+    items: [...list.entries] as number[],
+    contradiction: form.contradiction(list),
     isFromRelease: build.release !== undefined,
   });
   const append = (list: List, item: number): ListReply => {
-    list.items.push(item);
+    form.add(list, item);
     return show(list);
   };
   const handlers: Record<string, (list: List, item: number, context: SwarmContext) => unknown> = {
@@ -81,7 +86,7 @@ export function storedLists(
       type,
       concurrency: 1,
       mailboxLimit: undefined,
-      fields: ['life', 'items'].map((name) => ({ key: name, name })),
+      fields: ['life', ...form.fields].map((name) => ({ key: name, name })),
       isReplicated: true,
       isStored: true,
       ...{ isLinearizable, retryCalls },
@@ -89,7 +94,7 @@ export function storedLists(
         readOnly: ['read'],
         recorded: retryCalls ? Object.keys(handlers).filter((pattern) => pattern !== 'read') : [],
       },
-      create: (): List => ({ life: `${key} ${runtime.random()}`, items: [] }),
+      create: (): List => ({ life: `${key} ${runtime.random()}`, ...form.create(build) }),
       handler: (pattern) => entries.get(pattern),
       ...more,
     },

@@ -5,6 +5,7 @@ import { REPLICA_CHANGES, replicaNodeChange } from '../runs/replica-changes.run.
 import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../runs/quorum-state.run.js';
 import { retriedCalls } from '../runs/retried-calls.run.js';
 import { LATEST_RELEASE } from '../harness/builds.js';
+import { COLLECTION_LEDGER, type LedgerForm } from '../harness/ledger-forms.js';
 import { DISRUPTIONS, storedStates } from '../harness/stored-history.js';
 import {
   durable,
@@ -82,9 +83,12 @@ const lostMajority = unplanned('replicas, lost majority', (seed) =>
   quorumStates(seed, [...MINORITY_FAILURES, ...MAJORITY_FAILURES, ...MAJORITY_FAILURES]),
 );
 
-const rivalRuns = unplanned('rivals', (seed) =>
-  rivals(seed, RIVAL_SCHEDULES[Math.floor(seededRandom(seed)() * RIVAL_SCHEDULES.length)]!, seed % 11 < 3),
-);
+function anyRivals(seed: number, form?: LedgerForm): Promise<Outcome> {
+  const schedule = RIVAL_SCHEDULES[Math.floor(seededRandom(seed)() * RIVAL_SCHEDULES.length)]!;
+  return rivals(seed, schedule, seed % 11 < 3, form);
+}
+
+const rivalRuns = unplanned('rivals', anyRivals);
 
 const RETRIES = [
   unplanned('retries, replicas', (seed) => retriedCalls(seed, {})),
@@ -136,15 +140,38 @@ const ODD = [
 
 const linearizable = unplanned('linearizable', (seed) => linearizableCalls(seed));
 
-/** Every twelfth seed runs one of these as well. */
-const ADDITIONAL = [
+const LINEARIZABLE = [
   ...times(3, linearizable),
   unplanned('linearizable, upgrading', (seed) => linearizableCalls(seed, { hasOlderNodes: true })),
   unplanned('linearizable, option off', (seed) => linearizableCalls(seed, { isLinearizable: false })),
 ];
 
+const hasCollections = true;
+const COLLECTIONS = [
+  unplanned('collections, replicas', (seed) =>
+    retriedCalls(seed, { hasCollections, hasQuorum: seed % 11 < 5 }),
+  ),
+  unplanned('collections, store', (seed) =>
+    retriedCalls(seed, { hasCollections, hasStore: true, hasQuorum: seed % 11 < 3 }),
+  ),
+  unplanned('collections, linearizable', (seed) => linearizableCalls(seed, { hasCollections })),
+  unplanned('collections, rivals', (seed) => anyRivals(seed, COLLECTION_LEDGER)),
+  unplanned('collections, upgrading', (seed) =>
+    retriedCalls(seed, {
+      hasCollections,
+      release: LATEST_RELEASE,
+      hasStore: seed % 8 < 4,
+      hasQuorum: seed % 11 < 3,
+    }),
+  ),
+];
+
+/** The kinds that a seed runs as well, by its remainder. A new kind goes here, so that no seed loses its run. */
+const ADDITIONAL: Readonly<Record<number, readonly RunKind[]>> = { 0: LINEARIZABLE, 9: COLLECTIONS };
+
 export function runKindsOf(seed: number): RunKind[] {
   const kinds = seed % 2 === 0 ? EVEN : ODD;
   const kind = kinds[Math.floor(seed / 2) % kinds.length]!;
-  return seed % 12 === 0 ? [kind, ADDITIONAL[(seed / 12) % ADDITIONAL.length]!] : [kind];
+  const more = ADDITIONAL[seed % 12];
+  return more ? [kind, more[Math.floor(seed / 12) % more.length]!] : [kind];
 }

@@ -1,3 +1,4 @@
+import { collectionMutations } from './collection.mutations.js';
 import { handlerMutations } from './handler.mutations.js';
 import { handoffMutations } from './handoff.mutations.js';
 import { linearizableMutations } from './linearizable.mutations.js';
@@ -32,4 +33,5 @@ export const mutations: readonly Mutation[] = [
   ...subscriptionMutations,
   ...retryMutations,
   ...taskMutations,
+  ...collectionMutations,
 ];

@@ -1,6 +1,7 @@
 // Every node reads and writes stored lists, which sleep, expire, and set reminders, while anything fails, often two
 // things at once. With `linearizable`, no reply is stale unless its host runs an older release (guarantee P13). With or
 // without the option, no acknowledged change is lost or doubled (P10 and P12), and every worker recovers.
+import { COLLECTION_LEDGER } from '../harness/ledger-forms.js';
 import { ListCalls, type ListPattern } from '../harness/list-calls.js';
 import { advanceUntil } from '../harness/recovery.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -45,6 +46,8 @@ export interface LinearizableSetup {
   readonly isLinearizable?: boolean;
   /** True if every other node runs the latest release. */
   readonly hasOlderNodes?: boolean;
+  /** True to keep the lists in `SwarmList` and `SwarmMap` fields. */
+  readonly hasCollections?: boolean;
   readonly faults?: readonly StoreFault[];
 }
 
@@ -54,14 +57,24 @@ export interface LinearizableOutcome extends Outcome {
 
 export async function linearizableCalls(
   seed: number,
-  { isLinearizable = true, hasOlderNodes = false, faults = STORE_FAULTS }: LinearizableSetup = {},
+  {
+    isLinearizable = true,
+    hasOlderNodes = false,
+    hasCollections = false,
+    faults = STORE_FAULTS,
+  }: LinearizableSetup = {},
 ): Promise<LinearizableOutcome> {
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
     canSuspend: true,
     isReleased: (index) => hasOlderNodes && (index + seed) % 2 === 0,
-    definitions: (app) => storedLists(app, { isLinearizable, retryCalls: seed % 3 > 0 }),
+    definitions: (app) =>
+      storedLists(app, {
+        isLinearizable,
+        retryCalls: seed % 3 > 0,
+        form: hasCollections ? COLLECTION_LEDGER : undefined,
+      }),
   });
   const calls = new ListCalls(swarm, !isLinearizable);
   return { ...(await outcomeOf(swarm, new LinearizableRun(swarm, calls, faults))), calls };

@@ -2,6 +2,7 @@
 // (guarantee P12). Each disruption starts during a burst of calls, so that it interrupts some at every stage.
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import type { SimulatedRelease } from '../harness/builds.js';
+import { COLLECTION_LEDGER } from '../harness/ledger-forms.js';
 import { advanceUntil, haveRecovered } from '../harness/recovery.js';
 import { RetriedLedgers, type Change, type LedgerType } from '../harness/retried-ledgers.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -44,6 +45,8 @@ export interface RetrySetup {
   readonly hasQuorum?: boolean;
   /** True to persist the state. Workers then sleep between messages if the seed is even. */
   readonly hasStore?: boolean;
+  /** True to keep the ledgers in `SwarmList` and `SwarmMap` fields. */
+  readonly hasCollections?: boolean;
   /** The release that about half of the hosts run. By default, all run the current build. */
   readonly release?: SimulatedRelease;
 }
@@ -60,7 +63,7 @@ export function retriedCalls(
     ? HIDDEN_FAILURES
     : [...HIDDEN_FAILURES, ...ROUGH_FAILURES, ...(setup.hasStore ? STORE_FAILURES : [])],
 ): Promise<Outcome> {
-  const { hasQuorum, hasStore = false, release } = setup;
+  const { hasQuorum, hasStore = false, hasCollections, release } = setup;
   const options = {
     strategy: hasQuorum ? QUORUM : undefined,
     idleMs: hasStore && seed % 2 === 0 ? IDLE_MS : undefined,
@@ -75,7 +78,11 @@ export function retriedCalls(
     ...(release && { release, isReleased: (index: number) => index > 0 && releasedIn(seed)(index) }),
     definitions: (app) => ledgers.definitions(app, options),
   });
-  const ledgers: RetriedLedgers = new RetriedLedgers(swarm, NAMES);
+  const ledgers: RetriedLedgers = new RetriedLedgers(
+    swarm,
+    NAMES,
+    hasCollections ? COLLECTION_LEDGER : undefined,
+  );
   return outcomeOf(swarm, new RetriedCalls(swarm, ledgers, setup, failures));
 }
 

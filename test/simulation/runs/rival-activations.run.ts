@@ -4,6 +4,7 @@ import { AlreadyRegisteredError, SwarmError } from '../../../lib/common/errors/i
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { RowStatus } from '../../../lib/kernel/tracker/row.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { type Ledger, type LedgerForm, PLAIN_LEDGER } from '../harness/ledger-forms.js';
 import { advanceUntil, haveRecovered } from '../harness/recovery.js';
 import { RetriedLedgers, type LedgerType } from '../harness/retried-ledgers.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -45,16 +46,24 @@ export const RIVAL_SCHEDULES = [
 ] as const;
 export type RivalSchedule = (typeof RIVAL_SCHEDULES)[number];
 
-/** Keeps the entries of both ledgers. */
-const MERGING: Partial<WorkerDefinition> = {
-  conflict(worker, other) {
-    const ledger = worker as { entries: unknown[] };
-    ledger.entries = [...new Set([...ledger.entries, ...(other as typeof ledger).entries])];
-  },
-};
+/** Returns a `conflict` hook that keeps the entries of both ledgers. */
+function merging(form: LedgerForm): Partial<WorkerDefinition> {
+  return {
+    conflict(ledger, other) {
+      const own = new Set((ledger as Ledger).entries);
+      for (const entry of (other as Ledger).entries)
+        if (!own.has(entry)) form.add(ledger as Ledger, entry as number);
+    },
+  };
+}
 
 /** @param hasHook true to give the class a `conflict` hook that merges both states */
-export function rivals(seed: number, schedule: RivalSchedule, hasHook = false): Promise<Outcome> {
+export function rivals(
+  seed: number,
+  schedule: RivalSchedule,
+  hasHook = false,
+  form: LedgerForm = PLAIN_LEDGER,
+): Promise<Outcome> {
   const hasQuorum = schedule === 'slowPeerAtMerge' && seed % 2 === 0;
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed,
@@ -65,7 +74,7 @@ export function rivals(seed: number, schedule: RivalSchedule, hasHook = false): 
       ledgers.definitions(
         { runtime, ...app },
         {
-          ...(hasHook && MERGING),
+          ...(hasHook && merging(form)),
           ...(hasQuorum && { strategy: staticQuorumRing({ size: 2 }) }),
           start(_, worker) {
             if (schedule === 'writesBesideReminder') worker.remind('peek', { everyMs: 400 });
@@ -76,7 +85,7 @@ export function rivals(seed: number, schedule: RivalSchedule, hasHook = false): 
         },
       ),
   });
-  const ledgers: RetriedLedgers = new RetriedLedgers(swarm, NAMES);
+  const ledgers: RetriedLedgers = new RetriedLedgers(swarm, NAMES, form);
   ledgers.keepsPositions = !hasHook;
   const run: Rivals = new Rivals(swarm, ledgers, schedule, hasQuorum);
   return outcomeOf(swarm, run);
