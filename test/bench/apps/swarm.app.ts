@@ -14,6 +14,8 @@ import {
 } from 'nestjs-swarm';
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { Pool } from 'pg';
+import { urlStore } from '../../e2e/apps/support/url-store.js';
+import { bareUpdates } from './bare-updates.js';
 import { BenchWorker } from './bench.worker.js';
 import { collectionOperations } from './collection-operations.js';
 import { ReplicatedCollectionWorker, StoredCollectionWorker } from './collection.worker.js';
@@ -40,6 +42,8 @@ const pool =
   database === undefined
     ? undefined
     : new Pool({ host: '127.0.0.1', port: Number(database), user: 'postgres', database: 'postgres' });
+const storeUrl = process.env['STORE_URL'];
+const store = storeUrl === undefined ? pool && postgresStore(pool) : await urlStore(storeUrl);
 /** The number of lookups between clock reads. */
 const LOOKUPS = 10_000;
 /** The number of `ownerOf` calls per tick, which take well under a millisecond. */
@@ -65,7 +69,7 @@ class MeterFromStart implements OnModuleInit {
       },
       ...(secret !== undefined && { secret }),
       ...(peers !== undefined && { discovery: [staticPeers(peers.split(','))] }),
-      ...(pool && { store: postgresStore(pool) }),
+      store,
     }),
   ],
   providers: [
@@ -75,7 +79,7 @@ class MeterFromStart implements OnModuleInit {
     RetriedWorker,
     StreamingWorker,
     ReplicatedCollectionWorker,
-    ...(pool ? [StoredWorker, StoredCollectionWorker] : []),
+    ...(store ? [StoredWorker, StoredCollectionWorker] : []),
     MeterFromStart,
   ],
 })
@@ -345,6 +349,7 @@ serve(cluster.self.id, {
   ...collectionOperations(registry),
   ...streamingOperations(registry),
   ...rowOperations(Number(database)),
+  ...bareUpdates(),
   /** Returns the memory usage after garbage collection. */
   memory: async () => {
     if (!globalThis.gc) throw new Error('the process was started without --expose-gc');

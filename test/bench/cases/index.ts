@@ -19,6 +19,7 @@ import { streamCase } from './b17-stream.case.js';
 import { feedCase } from './b18-feed.case.js';
 import { retriesCase } from './b19-retries.case.js';
 import { collectionsCase } from './b20-collections.case.js';
+import { otherStoresCase } from './b21-other-stores.case.js';
 
 /** All cases, in the order in which they run. */
 export const cases: readonly BenchCase[] = [
@@ -42,4 +43,5 @@ export const cases: readonly BenchCase[] = [
   feedCase,
   retriesCase,
   collectionsCase,
+  otherStoresCase,
 ];
