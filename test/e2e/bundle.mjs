@@ -16,7 +16,7 @@ const UPGRADED = ['load.app.js', 'state.app.js'];
 const STORED = 'stored.app.js';
 /** History tests run this with the latest release too. */
 const HISTORY = 'history.app.js';
-const STORES = ['postgres', 'redis', 'sqlite'];
+const STORES = ['postgres', 'redis', 'sqlite', 'mysql', 'mongodb'];
 /**
  * This application stays unbundled, because a test inspects its hidden classes and the bundler rewrites
  * object literals.
@@ -36,8 +36,11 @@ async function bundle(apps, library, target) {
   const bundled = await rolldown({
     input: Object.fromEntries(apps.map((file) => [file.replace(/\.js$/, ''), join(folder, file)])),
     platform: 'node',
-    // 0.1.0 has no stores, and its applications never load one.
-    external: library === '0.1.0' ? [/support\/store\.js$/] : [],
+    // Applications never load a store that their release lacks. 0.1.0 has none.
+    external: [
+      ...(library === '0.1.0' ? [/support\/store\.js$/] : []),
+      ...(library === 'current' ? [] : [/^nestjs-swarm\/(mysql|mongodb)$/]),
+    ],
     resolve: {
       alias: {
         ...Object.fromEntries(

@@ -14,6 +14,8 @@ const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Faul
   ['ring, pauses', ['pause', 'kill']],
   ['quorum of 3 nodes', ['partition', 'kill']],
   ['linearizable, Redis', ['partition with resets', 'kill']],
+  ['linearizable, MySQL with collections', ['partition', 'database crash']],
+  ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
   ['ring, late discovery', ['late discovery']],
   ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
 ];

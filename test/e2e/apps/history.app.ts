@@ -5,6 +5,7 @@ import { setTimeout as passed } from 'node:timers/promises';
 import { ConsoleLogger, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
+import * as library from 'nestjs-swarm';
 import {
   type DiscoveryProvider,
   ReadOnly,
@@ -35,10 +36,14 @@ export interface NodeStatus {
 
 const workerOptions = JSON.parse(process.env['WORKER'] ?? '{}') as SwarmWorkerOptions;
 const host = process.env['IS_OLDER'] === 'true' ? { isFromOlderHost: true } : {};
+/** `SwarmList` is looked up by name, because older releases lack it. */
+const Items = (
+  process.env['HAS_COLLECTIONS'] === 'true' ? Reflect.get(library, 'SwarmList') : Array
+) as ArrayConstructor;
 
 @SwarmWorker(workerOptions)
 class List {
-  @SwarmState() private items: number[] = [];
+  @SwarmState() private items = new Items<number>();
   @SwarmState() private version = EMPTY;
 
   @MessagePattern('append')
@@ -68,7 +73,7 @@ class List {
 
   @MessagePattern('dump')
   dump(): number[] {
-    return this.items;
+    return [...this.items];
   }
 }
 

@@ -3,6 +3,7 @@
 import type { SwarmModuleOptions, SwarmWorkerOptions } from '../../../lib/index.js';
 import type { Address, NodeStatus } from '../../e2e/apps/history.app.js';
 import { DatabaseServer } from '../../e2e/stores/support/database-server.js';
+import { ReplicaSet } from '../../e2e/stores/support/replica-set.js';
 import { AppProcess } from '../../e2e/support/app-process.js';
 import { Laboratory } from '../../network/support/laboratory.js';
 import { PATIENCE_MS } from '../../network/support/network-swarm.js';
@@ -10,14 +11,17 @@ import { waitUntil } from '../../support/wait-until.js';
 import type { Loss } from './history.js';
 
 const FIRST_PORT = 7000;
+const ELECTION_TIMEOUT_MS = 5_000;
 
 export interface ClusterOptions {
   /** The number of nodes. Defaults to 3. */
   readonly nodes?: number;
   /** The size for `staticQuorumRing()`. Without it, the strategy is `ring()`. */
   readonly quorum?: number;
-  /** The database that persists the state, if any. */
-  readonly store?: 'postgres' | 'redis';
+  /** The database that persists the state, if any. MongoDB is a replica set of three. */
+  readonly store?: 'postgres' | 'redis' | 'mysql' | 'mariadb' | 'mongodb';
+  /** True if each worker's list is a `SwarmList`. */
+  readonly hasCollections?: boolean;
   /** True if every other process runs 0.3.0. */
   readonly hasOlderNodes?: boolean;
   readonly worker: SwarmWorkerOptions;
@@ -57,9 +61,11 @@ export class ClusterNode {
 export class Cluster {
   /** The nodes that were started and haven't been stopped, oldest first. */
   nodes: ClusterNode[] = [];
-  database: DatabaseServer | undefined;
-  /** The database's index in the network. */
-  readonly databaseMachine: number;
+  database: DatabaseServer | ReplicaSet | undefined;
+  /** The indexes of the database's servers in the network. */
+  readonly databaseMachines: readonly number[];
+  /** The nodes' DATABASE variable. */
+  private databaseAddress = '';
   private readonly processes: ClusterNode[] = [];
   private lastPort = FIRST_PORT;
   private loaded = 0;
@@ -68,27 +74,25 @@ export class Cluster {
     readonly network: Laboratory,
     readonly options: ClusterOptions,
   ) {
-    this.databaseMachine = network.size - 1;
+    this.databaseMachines = [...Array.from({ length: network.size }).keys()].slice(this.machines.length);
   }
 
-  /** Builds a network with a machine for each node, one for a deploy's extra node, and one for the database. */
+  /** Builds a network with a machine for each node, one for a deploy's extra node, and one for each database server. */
   static async open(options: ClusterOptions): Promise<Cluster> {
-    return new Cluster(await Laboratory.open((options.nodes ?? 3) + 2), options);
+    return new Cluster(
+      await Laboratory.open((options.nodes ?? 3) + 1 + (options.store === 'mongodb' ? 3 : 1)),
+      options,
+    );
   }
 
   /** The machines that can run a node. */
   get machines(): number[] {
-    return Array.from({ length: this.databaseMachine }, (_, machine) => machine);
+    return Array.from({ length: (this.options.nodes ?? 3) + 1 }, (_, machine) => machine);
   }
 
   /** Starts the database and the nodes. */
   async boot(): Promise<void> {
-    const { network, databaseMachine: machine } = this;
-    if (this.options.store)
-      this.database = await DatabaseServer[this.options.store]({
-        host: network.address(machine),
-        launcher: network.launcher(machine),
-      });
+    await this.startDatabase();
     const nodes = await Promise.all(this.machines.slice(0, -1).map((one) => this.load(one)));
     await Promise.all(nodes.map((node) => this.start(node)));
   }
@@ -103,7 +107,7 @@ export class Cluster {
     machine = this.machines.find((one) => this.nodes.every((node) => node.machine !== one))!,
     port = ++this.lastPort,
   ): Promise<ClusterNode> {
-    const { network, database, options } = this;
+    const { network, options } = this;
     const isOlder = options.hasOlderNodes === true && this.loaded++ % 2 === 1;
     const env = {
       CLUSTER: 'history',
@@ -111,7 +115,8 @@ export class Cluster {
       WORKER: JSON.stringify({ ...options.worker, ...(isOlder && { linearizable: undefined }) }),
       OPTIONS: JSON.stringify(options.module ?? {}),
       QUORUM: String(options.quorum ?? ''),
-      DATABASE: database ? `${options.store}:${database.host}:${database.port}` : '',
+      DATABASE: this.databaseAddress,
+      HAS_COLLECTIONS: String(options.hasCollections === true),
     };
     const program = isOlder ? '0.3.0/history.app' : 'history.app';
     const app = await AppProcess.start(program, env, [], network.launcher(machine));
@@ -203,6 +208,27 @@ export class Cluster {
     await Promise.all(this.processes.map((node) => this.kill(node)));
     await this.database?.end();
     await this.network.close();
+  }
+
+  private async startDatabase(): Promise<void> {
+    const {
+      network,
+      options: { store },
+    } = this;
+    const places = this.databaseMachines.map((machine) => ({
+      host: network.address(machine),
+      launcher: network.launcher(machine),
+    }));
+    if (store === 'mongodb') {
+      const set = (this.database = await ReplicaSet.start(places, ELECTION_TIMEOUT_MS, network.launcher(0)));
+      this.databaseAddress = set.url;
+    } else if (store === 'mysql' || store === 'mariadb') {
+      const { host, port } = (this.database = await DatabaseServer.mysql(store, places[0]));
+      this.databaseAddress = `mysql://app@${host}:${port}/app`;
+    } else if (store) {
+      const { host, port } = (this.database = await DatabaseServer[store](places[0]));
+      this.databaseAddress = `${store}:${host}:${port}`;
+    }
   }
 
   private remove(node: ClusterNode): void {

@@ -42,6 +42,7 @@ const ALL_FAULTS: readonly Fault[] = [
   'partition with resets',
   'late discovery',
 ];
+const MONGO_FAULTS: readonly Fault[] = [...ALL_FAULTS, 'election', 'partition with the primary'];
 
 const worker = { retryCalls: true };
 const linearizable = { ...worker, linearizable: true };
@@ -82,6 +83,22 @@ export const CONFIGURATIONS = {
   'ring, store': { worker, store: 'postgres', guarantee: 'durable', faults: STORE_FAULTS },
   'linearizable, PostgreSQL': { worker: linearizable, store: 'postgres', guarantee, faults: ALL_FAULTS },
   'linearizable, Redis': { worker: linearizable, store: 'redis', guarantee, faults: ALL_FAULTS },
+  'linearizable, MariaDB': { worker: linearizable, store: 'mariadb', guarantee, faults: ALL_FAULTS },
+  'linearizable, MySQL with collections': {
+    worker: linearizable,
+    store: 'mysql',
+    hasCollections: true,
+    guarantee,
+    faults: ALL_FAULTS,
+  },
+  'linearizable, MongoDB': { worker: linearizable, store: 'mongodb', guarantee, faults: MONGO_FAULTS },
+  'linearizable, MongoDB with collections': {
+    worker: linearizable,
+    store: 'mongodb',
+    hasCollections: true,
+    guarantee,
+    faults: MONGO_FAULTS,
+  },
   'linearizable, beside 0.3.0': {
     worker: linearizable,
     store: 'postgres',

@@ -1,6 +1,7 @@
 // Each fault breaks something and repairs it. If a fault is meant to cause a failover, it lasts until the failover
 // has happened and the new hosts have acknowledged writes, however slow the machine is.
 import { setTimeout as lasts } from 'node:timers/promises';
+import type { ReplicaSet } from '../../e2e/stores/support/replica-set.js';
 import type { Choices } from './choices.js';
 import type { Clients } from './clients.js';
 import type { Cluster, ClusterNode } from './cluster.js';
@@ -216,7 +217,8 @@ export const FAULTS = {
 
   /** One node reaches its peers, but not the database. */
   async 'database partition'({ cluster, choices }) {
-    await cluster.network.separate(choices.anyOf(cluster.nodes).machine, cluster.databaseMachine);
+    const { machine } = choices.anyOf(cluster.nodes);
+    await Promise.all(cluster.databaseMachines.map((server) => cluster.network.separate(machine, server)));
     await lasts(choices.between(9_000, 11_000));
     await cluster.network.heal();
   },
@@ -230,6 +232,27 @@ export const FAULTS = {
     await lasts(choices.between(0, 300));
     await cluster.database!.kill();
     await cluster.database!.start();
+    await failover(stage, victims);
+    await cluster.network.heal();
+  },
+
+  /** The primary of the replica set crashes, and restarts after the others have elected a new one. */
+  async election({ cluster, clients }) {
+    const primary = await (cluster.database as ReplicaSet).primary();
+    await primary.kill();
+    await clients.reachAll('append', cluster.nodes);
+    await primary.start();
+  },
+
+  /** A node and the primary are partitioned from everything else, so both keep running after they were replaced. */
+  async 'partition with the primary'(stage) {
+    const { cluster } = stage;
+    const set = cluster.database as ReplicaSet;
+    const victims = minority(stage);
+    const primary = cluster.databaseMachines[set.members.indexOf(await set.primary())]!;
+    const inside = [primary, ...victims.map(({ machine }) => machine)];
+    const outside = [...cluster.machines, ...cluster.databaseMachines].filter((one) => !inside.includes(one));
+    await cluster.network.partition(outside, inside);
     await failover(stage, victims);
     await cluster.network.heal();
   },
@@ -273,7 +296,7 @@ async function pause(
 function isolate({ cluster }: Stage, victims: readonly ClusterNode[]): Promise<void> {
   const inside = victims.map(({ machine }) => machine);
   const outside = cluster.machines.filter((machine) => !inside.includes(machine));
-  return cluster.network.partition([...outside, cluster.databaseMachine], inside);
+  return cluster.network.partition([...outside, ...cluster.databaseMachines], inside);
 }
 
 /** Partitions the victims from the other nodes. If there's a database, they may or may not still reach it. */

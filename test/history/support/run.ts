@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as lasts } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { TestContext } from 'vitest';
+import { whyNoServer } from '../../e2e/stores/support/database-server.js';
 import { now } from '../../network/support/network-swarm.js';
 import { anomaliesOf, type Anomaly, grouped, violationsOf } from './checker.js';
 import { Choices } from './choices.js';
@@ -63,6 +64,8 @@ async function record(
   configuration: Configuration,
   { seed, callsPerSecond }: RunOptions,
 ): Promise<{ readonly history: History; readonly faults: readonly InjectedFault[] }> {
+  const missing = configuration.store && whyNoServer(configuration.store);
+  if (missing) test.skip(missing);
   const cluster = await Cluster.open(configuration);
   // The load has its own choices, because their number depends on the timing.
   const clients = new Clients(cluster, new Choices(~seed));

@@ -3,6 +3,7 @@ import type { StateStore } from 'nestjs-swarm';
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { redisStore } from 'nestjs-swarm/redis';
 import { Pool } from 'pg';
+import { urlStore } from '../support/url-store.js';
 
 const { DATABASE = '' } = process.env;
 const [kind, host = '', port] = DATABASE.split(':');
@@ -17,4 +18,4 @@ function storeOf(): StateStore | undefined {
 }
 
 /** The store for the database in `DATABASE`, if that variable is set. */
-export const counterStore = storeOf();
+export const counterStore = DATABASE.includes('://') ? await urlStore(DATABASE) : storeOf();

@@ -1,5 +1,5 @@
 // Prints the address of a replica set's primary, once it has one. With an election timeout, initiates the set first.
-// It's a program of its own, so that it can run in a member's network namespace.
+// It's a program of its own, so that it can run in a network namespace.
 import { createRequire } from 'node:module';
 import { setTimeout as passed } from 'node:timers/promises';
 

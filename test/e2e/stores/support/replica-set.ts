@@ -10,24 +10,26 @@ const SCRIPT = fileURLToPath(new URL('test/e2e/stores/support/replica-set.mjs', 
 export class ReplicaSet {
   private constructor(
     readonly members: readonly DatabaseServer[],
-    private readonly networks: ReadonlyArray<ServerNetwork | undefined>,
+    private readonly launcher: readonly string[],
   ) {}
 
   /**
    * Starts one member in each network, and resolves when there's a primary. The default is a single member on loopback.
    *
    * @param electionTimeoutMs how long members wait before they replace a silent primary
+   * @param launcher the command prefix that runs a program where it can reach the members
    */
   static async start(
     networks: ReadonlyArray<ServerNetwork | undefined> = [undefined],
     electionTimeoutMs = 10_000,
+    launcher: readonly string[] = [],
   ): Promise<ReplicaSet> {
     const settings = ['--replSet', 'rs0', '--oplogSize', '200'];
     const members: DatabaseServer[] = [];
-    const set = new ReplicaSet(members, networks);
+    const set = new ReplicaSet(members, launcher);
     try {
       for (const network of networks) members.push(await DatabaseServer.mongodb(network, settings));
-      await set.primary(members[0], String(electionTimeoutMs));
+      await set.primary(String(electionTimeoutMs));
     } catch (error) {
       await set.end();
       throw error;
@@ -39,10 +41,9 @@ export class ReplicaSet {
     return `mongodb://${this.members.map(addressOf).join()}/app?replicaSet=rs0`;
   }
 
-  /** Waits until a primary that is reachable from the network of `from` has a write acknowledged by a majority, and returns it. */
-  async primary(from = this.members[0]!, ...initiate: string[]): Promise<DatabaseServer> {
-    const launcher = this.networks[this.members.indexOf(from)]?.launcher ?? [];
-    const [command, ...args] = [...launcher, process.execPath, SCRIPT, this.url, ...initiate];
+  /** Waits until a majority has acknowledged a write, and returns the primary. */
+  async primary(...initiate: string[]): Promise<DatabaseServer> {
+    const [command, ...args] = [...this.launcher, process.execPath, SCRIPT, this.url, ...initiate];
     const { stdout } = await promisify(execFile)(command!, args, { timeout: 100_000 });
     return this.members.find((member) => addressOf(member) === stdout.trim())!;
   }
