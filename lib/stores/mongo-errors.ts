@@ -20,6 +20,9 @@ const REJECTED_CODES: ReadonlySet<unknown> = new Set([
   2, 121, 171, 201, 257, 388, 10_334, 11_000, 16_746, 16_755, 16_766, 17_261, 17_262, 17_419, 17_420,
 ]);
 
+/** A transaction timed out on a collection that is being altered, found its snapshot outdated, or was aborted while this node stalled. */
+const ABORTED_CODES: ReadonlySet<unknown> = new Set([24, 246, 251]);
+
 /** The error of one statement in a write command. The driver returns it instead of throwing it. */
 export interface StatementFailure {
   readonly index: number;
@@ -61,7 +64,8 @@ export function isInsertRace({ code, keyPattern }: StatementFailure): boolean {
 
 /** True if the command conflicted with another transaction, so a retry may succeed. */
 export function isConflict(error: unknown): boolean {
-  return codeOf(error) === ERROR_CODES.WRITE_CONFLICT || error instanceof BlockedWriteError;
+  const code = codeOf(error);
+  return code === ERROR_CODES.WRITE_CONFLICT || ABORTED_CODES.has(code) || error instanceof BlockedWriteError;
 }
 
 /** True if a single document can cause this error, so the command might succeed without that document. */

@@ -89,6 +89,20 @@ export class MysqlSessions {
     }
   }
 
+  /** Returns warnings about a client that can't recover from an outage. */
+  warnings(): string[] {
+    const { client } = this;
+    if ('getConnection' in client) return [];
+    const { replication } = client.options as {
+      readonly replication?: { readonly restoreNodeTimeout?: number };
+    };
+    if (!replication || replication.restoreNodeTimeout) return [];
+    return [
+      'The DataSource of mysqlStore has replicas, so it gives up on its primary forever after a few failed connections, for example ' +
+        'while MySQL restarts. Set replication.restoreNodeTimeout to 1000',
+    ];
+  }
+
   private release(session: MysqlSession, connection: PooledConnection, restore: string): Promise<void> {
     return session.end(restore).then(
       () => connection.release(),

@@ -233,7 +233,7 @@ function key(name: string): string {
 }
 
 function literal(value: string | number | Date | null): string {
-  if (typeof value === 'string') return `from_base64('${Buffer.from(value).toString('base64')}')`;
+  if (typeof value === 'string') return `from_base64(_binary'${Buffer.from(value).toString('base64')}')`;
   if (value === null || typeof value === 'number') return String(value);
   return `'${(value < LAST_TIME ? value : LAST_TIME).toISOString().slice(0, -1)}'`;
 }

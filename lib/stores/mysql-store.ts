@@ -156,8 +156,10 @@ class MysqlBackend extends StoreBackend {
     const [[flush] = []] = await this.run((session) =>
       session.query('select @@innodb_flush_log_at_trx_commit'),
     );
-    if (flush !== '0' && flush !== '2') return [];
+    const warnings = this.sessions.warnings();
+    if (flush !== '0' && flush !== '2') return warnings;
     return [
+      ...warnings,
       `MySQL's innodb_flush_log_at_trx_commit is ${flush}, so a crash can lose a second of acknowledged changes. Set it to 1`,
     ];
   }

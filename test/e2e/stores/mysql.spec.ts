@@ -357,6 +357,17 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       await eventually(async () => expect(await stateOf(node, 'cart')).toBe('first'));
     });
 
+    it('warns about a DataSource that would give up on its primary', async () => {
+      const place = { url: urlOf(server, database) };
+      const warningsWith = async (options: object) => {
+        const source = await newDataSource({ replication: { master: place, slaves: [place], ...options } });
+        onTestFinished(() => source.destroy());
+        return warningsOf(mysqlStore(source));
+      };
+      expect(await warningsWith({})).toEqual([expect.stringContaining('restoreNodeTimeout')]);
+      expect(await warningsWith({ restoreNodeTimeout: 1_000 })).toEqual([]);
+    });
+
     it('warns about a server that acknowledges commits before they are on disk', async () => {
       expect(await warningsOf(mysqlStore(pool()))).toEqual([]);
       await setGlobal('innodb_flush_log_at_trx_commit', 2);

@@ -32,6 +32,7 @@ export function newDataSource(options: object): Promise<DataSource> {
   return new DataSource({
     type: 'mysql',
     driver: requireClient('mysql2'),
+    connectorPackage: 'mysql2',
     ...options,
   } as DataSourceOptions).initialize();
 }
