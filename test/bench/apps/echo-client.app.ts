@@ -1,5 +1,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { onJsonLine } from './json-lines.js';
+import { rateOf } from './load.js';
+import { payloadOf } from './payload.js';
 import { serve } from './serve.js';
 
 const socket = connect({ port: Number(process.env['PORT']), host: '127.0.0.1', noDelay: true });
@@ -29,4 +32,18 @@ function echoRate(bytes: number, width: number, forMs: number): Promise<number> 
   });
 }
 
-serve('', { echoRate });
+const pending: Array<(reply: unknown) => void> = [];
+if (process.env['JSON']) onJsonLine(socket, (reply) => pending.shift()!(reply));
+
+/** Like `echoRate`, but sends an object as JSON, and parses the reply. */
+function jsonRate(bytes: number, width: number, forMs: number): Promise<number> {
+  const data = payloadOf('object', bytes);
+  const echo = (): Promise<unknown> =>
+    new Promise((resolve) => {
+      pending.push(resolve);
+      socket.write(`${JSON.stringify(data)}\n`);
+    });
+  return rateOf(width, forMs, echo);
+}
+
+serve('', { echoRate, jsonRate });

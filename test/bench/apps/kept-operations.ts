@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SwarmCluster, SwarmRegistry } from 'nestjs-swarm';
+import { SleepingWorker } from './kept.worker.js';
 import { rateOf, timeFor } from './load.js';
 
 export type KeptType = 'backup' | 'moves' | 'retried' | 'store';
@@ -32,6 +33,17 @@ export function keptOperations(
     },
     /** Resolves once every worker from `registerKeptOn` has replied to a call that changes its state. */
     reachKept: (width: number) => timeFor(ofNode.length, width, (index) => reach(ofNode[index]!)),
+    /** Calls the last workers from `registerKeptOn`, which would be the last to restart. */
+    reachLastKept: (count: number) => timeFor(count, count, (index) => reach(ofNode.at(-1 - index)!)),
+    /** Changes each of `count` workers that can sleep, which creates or wakes it, and returns the calls per second. */
+    addToSleeping: async (prefix: string, count: number, width: number) => {
+      const add = (index: number) =>
+        registry.ref(`${prefix}${index}`, SleepingWorker, 0).call('add', { add: 1 });
+      return (count / (await timeFor(count, width, add))) * 1000;
+    },
+    allAsleep: async (prefix: string) => {
+      while (registry.registered({ prefix }).length > 0) await sleep(100);
+    },
     registerKept: (type: KeptType, prefix: string, count: number, bytes: number, width: number) =>
       timeFor(count, width, (index) => registry.register(`${prefix}${index}`, type, bytes)),
     /** Calls the workers round-robin with `width` calls in flight, and returns the number of replies. */

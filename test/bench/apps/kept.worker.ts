@@ -36,3 +36,7 @@ export class MovedWorker extends KeptWorker {}
 /** Requires a store. */
 @SwarmWorker({ type: 'store', durability: 'store' })
 export class StoredWorker extends KeptWorker {}
+
+/** Requires a store. */
+@SwarmWorker({ type: 'sleeping', idleMs: 1_500 })
+export class SleepingWorker extends KeptWorker {}

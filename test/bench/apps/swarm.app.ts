@@ -21,7 +21,7 @@ import { collectionOperations } from './collection-operations.js';
 import { ReplicatedCollectionWorker, StoredCollectionWorker } from './collection.worker.js';
 import { deliveries } from './deliveries.js';
 import { keptOperations } from './kept-operations.js';
-import { BackedUpWorker, MovedWorker, RetriedWorker, StoredWorker } from './kept.worker.js';
+import { BackedUpWorker, MovedWorker, RetriedWorker, SleepingWorker, StoredWorker } from './kept.worker.js';
 import { rateOf, sharedNow, timeFor } from './load.js';
 import { LoopDelayMeter } from './loop-delay.js';
 import { checkEcho, payloadOf, type PayloadKind } from './payload.js';
@@ -79,7 +79,7 @@ class MeterFromStart implements OnModuleInit {
     RetriedWorker,
     StreamingWorker,
     ReplicatedCollectionWorker,
-    ...(store ? [StoredWorker, StoredCollectionWorker] : []),
+    ...(store ? [StoredWorker, SleepingWorker, StoredCollectionWorker] : []),
     MeterFromStart,
   ],
 })

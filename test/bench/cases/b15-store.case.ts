@@ -5,7 +5,12 @@ import type { BenchProcess } from '../harness/bench-process.js';
 import { BenchSwarm } from '../harness/bench-swarm.js';
 
 const WORKERS = 64;
-const IN_FLIGHT = [64, 256];
+const IN_FLIGHT = [1, 8, 64, 256];
+/** The number of workers that one sample creates and wakes, by the number of calls in flight. */
+const SLEEPERS = [
+  [1, 400],
+  [64, 2_000],
+] as const;
 const STATE_BYTES = 200;
 const SAMPLE_MS = 1_000;
 const WARM_UP = 6;
@@ -44,7 +49,31 @@ async function changes(bench: CaseBench, port: string): Promise<void> {
       IN_FLIGHT.flatMap((width) => changing(caller, width)),
       WARM_UP,
     );
+    await bench.measure(
+      SLEEPERS.map(([width, count]) => sleeping(caller, width, count)),
+      1,
+    );
   });
+}
+
+function sleeping(caller: BenchProcess, width: number, count: number): Plan {
+  let samples = 0;
+  return {
+    rows: ['create a stored worker', 'wake a sleeping worker'].map((what) => ({
+      title: `${width} in flight: calls that ${what}`,
+      unit: '/s',
+      note: 'each call also changes the state',
+    })),
+    sample: async () => {
+      const prefix = `sleeper-${width}-${samples++}-`;
+      const addToAll = async (): Promise<number> => {
+        const rate = await caller.ask<number>('addToSleeping', prefix, count, width);
+        await caller.ask('allAsleep', prefix);
+        return rate;
+      };
+      return [await addToAll(), await addToAll()];
+    },
+  };
 }
 
 function changing(caller: BenchProcess, width: number): Plan[] {

@@ -23,6 +23,7 @@ interface Peers {
   /** The same setup in a cluster that has a secret. */
   readonly proved: { readonly swarm: BenchSwarm; readonly elsewhere: string };
   readonly echo: BenchProcess;
+  readonly jsonEcho: BenchProcess;
   readonly nest: BenchProcess;
   readonly moleculer: BenchProcess;
 }
@@ -52,11 +53,16 @@ async function besideOthers(bench: CaseBench, swarm: BenchSwarm, proved: BenchSw
   };
   try {
     const echo = await start('echo-client', { PORT: (await start('echo-server')).address });
+    const json = { JSON: 'true' };
+    const jsonEcho = await start('echo-client', {
+      ...json,
+      PORT: (await start('echo-server', json)).address,
+    });
     const nest = await start('nest-client', { PORT: (await start('nest-server')).address });
     const server = await start('moleculer-server');
     const moleculer = await start('moleculer-client', { SERVER: server.address });
     const peers = { ...(await withWorker(swarm)), proved: await withWorker(proved) };
-    await bench.measure(plansOf({ ...peers, echo, nest, moleculer }), WARM_UP);
+    await bench.measure(plansOf({ ...peers, echo, jsonEcho, nest, moleculer }), WARM_UP);
   } finally {
     await Promise.all(started.map((process) => process.end()));
   }
@@ -67,12 +73,13 @@ async function withWorker(swarm: BenchSwarm): Promise<Peers['proved']> {
   return { swarm, elsewhere: name };
 }
 
-function plansOf({ swarm, elsewhere: worker, proved, echo, nest, moleculer }: Peers): Plan[] {
+function plansOf({ swarm, elsewhere: worker, proved, echo, jsonEcho, nest, moleculer }: Peers): Plan[] {
   const client = swarm.node(0);
   return WIDTHS.flatMap((width) =>
     SIZES.flatMap(({ label, bytes }): Plan[] => {
       const what = `${width} in flight, ${label}`;
-      const limit = `bare node:net echo, ${what}`;
+      const limitOf = (kind: PayloadKind): string =>
+        `${kind === 'object' ? 'JSON' : 'bare node:net'} echo, ${what}`;
       const rate = (
         title: string,
         process: BenchProcess,
@@ -89,7 +96,7 @@ function plansOf({ swarm, elsewhere: worker, proved, echo, nest, moleculer }: Pe
           process,
           'callRate',
           name === undefined ? [kind] : [name, kind],
-          { beside: limit, ...(kind === 'text' && { note: AS_TEXT }) },
+          { beside: limitOf(kind), ...(kind === 'text' && { note: AS_TEXT }) },
         );
       return [
         rate('bare node:net echo', echo, 'echoRate', [], {
@@ -105,6 +112,7 @@ function plansOf({ swarm, elsewhere: worker, proved, echo, nest, moleculer }: Pe
         ),
         sent('@nestjs/microservices TCP', nest, 'text'),
         sent('Moleculer TCP', moleculer, 'text'),
+        rate('JSON echo', jsonEcho, 'jsonRate', [], { note: 'both ends parse and serialize each message' }),
         sent('call a worker elsewhere', client, 'object', worker),
         sent('@nestjs/microservices TCP', nest, 'object'),
         sent('Moleculer TCP', moleculer, 'object'),

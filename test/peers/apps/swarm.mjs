@@ -3,7 +3,16 @@ import 'reflect-metadata';
 import { Controller, Inject, Module, Param, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
-import { staticPeers, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from 'nestjs-swarm';
+import {
+  DurableTask,
+  ReadOnly,
+  staticPeers,
+  SwarmModule,
+  SwarmRegistry,
+  SwarmState,
+  SwarmTask,
+  SwarmWorker,
+} from 'nestjs-swarm';
 
 const decorate = ({ prototype }, name, decorator) =>
   decorator(prototype, name, Object.getOwnPropertyDescriptor(prototype, name));
@@ -26,8 +35,8 @@ const STORES = {
 };
 
 /** Returns the worker class and the root module of one node. */
-export async function application({ node, peers, store, location, retryCalls }) {
-  class Counter {
+export async function application({ node, peers, store, location, retryCalls, hasTask }) {
+  class PlainCounter {
     total = 0;
     add() {
       return ++this.total;
@@ -36,8 +45,28 @@ export async function application({ node, peers, store, location, retryCalls }) 
       return this.total;
     }
   }
-  decorate(Counter, 'total', SwarmState());
-  for (const name of ['add', 'get']) decorate(Counter, name, MessagePattern(name));
+  decorate(PlainCounter, 'total', SwarmState());
+  for (const name of ['add', 'get']) decorate(PlainCounter, name, MessagePattern(name));
+
+  class WorkingCounter extends PlainCounter {
+    task = new DurableTask(async (task) => {
+      for (const name of ['first', 'second', 'third']) await task.step(name, () => name);
+      this.done.resolve(await task.update('add', () => this.add()));
+    });
+    work() {
+      this.done = Promise.withResolvers();
+      this.task.start();
+    }
+    /** A read-only handler can wait for the task without blocking its updates. */
+    result() {
+      return this.done.promise;
+    }
+  }
+  decorate(WorkingCounter, 'task', SwarmTask());
+  for (const name of ['work', 'result']) decorate(WorkingCounter, name, MessagePattern(name));
+  decorate(WorkingCounter, 'result', ReadOnly());
+
+  const Counter = hasTask ? WorkingCounter : PlainCounter;
   SwarmWorker({ retryCalls })(Counter);
 
   class Counters {
@@ -45,7 +74,9 @@ export async function application({ node, peers, store, location, retryCalls }) 
       this.swarm = swarm;
     }
     send(key, pattern) {
-      return this.swarm.ref(key, Counter).call(pattern);
+      const counter = this.swarm.ref(key, Counter);
+      const reply = counter.call(pattern);
+      return pattern === 'work' ? reply.then(() => counter.call('result')) : reply;
     }
   }
   Inject(SwarmRegistry)(Counters, undefined, 0);

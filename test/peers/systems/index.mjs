@@ -48,6 +48,15 @@ export const GROUPS = [
     ],
   },
   {
+    name: 'workflow',
+    title: 'A durable workflow of three steps, called over HTTP',
+    rows: [
+      row('swarm-task-http', 'nestjs-swarm, a task', 'swarm', { store: 'postgres', overHttp: true, pattern: 'work' }, `The start, each step's result, and the change are committed in PostgreSQL, one after the other.`, '3 nodes with Express, and PostgreSQL'),
+      row('restate-workflow-http', 'Restate', 'restate', { pattern: 'work' }, `The call, each step's result, and the change are in Restate's log.`, '1 server and 1 service'),
+      row('dbos-http', 'DBOS', 'dbos', {}, `The start, each step's result, the change, and the output are committed in PostgreSQL.`, '1 process and PostgreSQL'),
+    ],
+  },
+  {
     name: 'single',
     title: 'One process with SQLite, called over HTTP',
     rows: [

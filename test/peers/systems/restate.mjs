@@ -1,6 +1,6 @@
 import { here, http, start, startApp, until, versionOf } from '../harness/lab.mjs';
 
-export async function launch() {
+export async function launch({ pattern = 'add' }) {
   const env = {
     RESTATE_DISABLE_TELEMETRY: 'true',
     RESTATE_BIND_IP: '127.0.0.1',
@@ -18,7 +18,7 @@ export async function launch() {
     admin('/deployments', { body, headers: { 'content-type': 'application/json' } }),
   );
   return {
-    add: (key) => post(`/counter/${key}/add`),
+    add: (key) => post(`/counter/${key}/${pattern}`),
     get: (key) => post(`/counter/${key}/get`),
     version: `${versionOf('@restatedev/restate-server')}, ${versionOf('@restatedev/restate-sdk')}`,
   };

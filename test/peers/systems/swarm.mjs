@@ -22,7 +22,7 @@ const STORES = {
   },
 };
 
-export async function launch({ nodes = 3, store, retryCalls = false, overHttp = false }) {
+export async function launch({ nodes = 3, store, retryCalls = false, overHttp = false, pattern = 'add' }) {
   if (store === 'postgres') await startPostgres();
   const { location, stored } = STORES[store] ?? {};
   const indexes = Array.from({ length: nodes }, (_, index) => index + 1);
@@ -31,6 +31,7 @@ export async function launch({ nodes = 3, store, retryCalls = false, overHttp = 
     store,
     location,
     retryCalls,
+    hasTask: pattern === 'work',
   };
   const ports = indexes.map((index) => 3000 + index);
   for (const index of indexes) {
@@ -43,9 +44,9 @@ export async function launch({ nodes = 3, store, retryCalls = false, overHttp = 
   const client = nodes > 1 || !overHttp ? await joinAsClient(settings) : undefined;
   if (overHttp) await client?.close();
   const post = http(...ports);
-  const send = overHttp ? (key, pattern) => post(`/${key}/${pattern}`) : client.send;
+  const send = overHttp ? (key, handler) => post(`/${key}/${handler}`) : client.send;
   return {
-    add: (key) => send(key, 'add'),
+    add: (key) => send(key, pattern),
     get: (key) => send(key, 'get'),
     stored,
     version: versionOf('nestjs-swarm'),
