@@ -39,7 +39,8 @@ export interface RosterParts {
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   readonly storeConnection: Pick<StoreConnection, 'acceptsWrites' | 'outage'>;
   readonly options: { readonly heartbeatMs: number; readonly suspectAfterMs: number };
-  /** True with `storePeers()`. */
+  readonly discovery: readonly unknown[];
+  /** True if `discovery` includes `storePeers()`. */
   readonly isDiscovery: boolean;
   /** Returns true if the type has state fields in the store, and no quorum. */
   isContestable(type: string): boolean;
@@ -106,7 +107,9 @@ export class Roster {
 
   /** True while discovery can't tell yet whether the listed nodes are running. */
   get isSearching(): boolean {
-    if (!this.parts.isDiscovery || this.isRejected || this.candidates.length > 0) return false;
+    if (!this.parts.isDiscovery || this.candidates.length > 0) return false;
+    // Without another provider, every node would start a cluster of its own.
+    if (this.isRejected) return this.parts.discovery.length === 1;
     if (this.seenAt === -Infinity) return true;
     // Of several hosts that start together, only the one that wins the row may start a cluster.
     if (this.parts.membership.members.self.info.hosting) return this.seen?.node !== this.parts.self;
