@@ -5,6 +5,8 @@ import { FrameKind } from '../../../../lib/protocol/frame.js';
 import type { SimulationOptions } from '../../../simulation/harness/simulated-swarm.js';
 import type { Item, Room } from '../../../support/collection-changes.js';
 import { pushes, ROOM, startRoom } from './support/rooms.js';
+import { LiveSwarmView } from '../../../../lib/dashboard/swarm-view.js';
+import { monitorNode } from '../../../simulation/harness/monitor-node.js';
 
 /** Starts a room with 200 KB of entries, and records the states that its host sends to replica nodes from then on. */
 async function watchedRoom(options: Partial<SimulationOptions> = {}, nodes = 3) {
@@ -129,21 +131,25 @@ it('never moves entries to a node of protocol 4, and logs an error when one join
   );
 });
 
-it('reports the size of each collection, and shows the entries of small ones', async () => {
+it('shows the size of each collection in the dashboard, and the entries of small ones', async () => {
   const room = await startRoom(1);
-  const { monitor } = room.host().kernel;
+  const { kernel, runtime } = room.host();
+  monitorNode(room.host());
+  const view = new LiveSwarmView({ kernel }, { runtime, showState: true });
+  const shown = async () => (await room.swarm.settle(view.name(ROOM)))?.state;
   await room.change(pushes(2));
-  expect(monitor.workerState(ROOM)).toEqual({
+  expect((await shown())?.content).toEqual({
     text: expect.stringMatching(/map: Map\(0\).*count: 2/s) as string,
   });
   await room.change(pushes(3, 100_000));
-  expect(monitor.workerState(ROOM)).toEqual({ text: '{ changes: 5, map: SwarmMap(0), list: SwarmList(5) }' });
-  const { collections, stateBytes } = monitor.workerVitals(ROOM)!;
-  expect(collections).toEqual([
-    { field: 'map', entries: 0 },
-    { field: 'list', entries: 5 },
-  ]);
-  expect(stateBytes).toBeGreaterThan(300_000);
+  expect(await shown()).toMatchObject({
+    bytes: expect.toSatisfy((bytes: number) => bytes > 300_000) as number,
+    collections: [
+      { field: 'map', entries: 0 },
+      { field: 'list', entries: 5 },
+    ],
+    content: { text: '{ changes: 5, map: SwarmMap(0), list: SwarmList(5) }' },
+  });
 });
 
 describe('a conflict', () => {

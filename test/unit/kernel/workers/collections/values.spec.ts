@@ -114,7 +114,10 @@ describe('a stored value', () => {
     expectTypeOf(value?.tags).toEqualTypeOf<readonly string[] | undefined>();
     expectTypeOf(value?.pair).toEqualTypeOf<readonly [number, Date] | undefined>();
     expectTypeOf(value?.seen).toEqualTypeOf<ReadonlySet<number> | undefined>();
-    if (value) map.set('b', { ...value, tags: [...value.tags, 'b'] });
+    if (!value) return;
+    map.set('b', { ...value, tags: [...value.tags, 'b'] });
+    // @ts-expect-error The function returns the new length.
+    map.update('b', ({ tags }) => tags.push('c'));
   });
 });
 
