@@ -148,7 +148,9 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     assertMayAct: (what) => translating(() => scope.assertMayAct(what)),
     kernel: (kernel) =>
       new Proxy(kernel, {
-        get(target, key) {
+        get(target, key, proxy) {
+          // The releases have the monitor's methods on the kernel itself.
+          if (key === 'monitor') return proxy as unknown;
           if (key === 'cast')
             return (name: string, { pattern, data }: OutgoingCast) =>
               translating(() => Reflect.apply(target.cast, target, [name, pattern, data]));

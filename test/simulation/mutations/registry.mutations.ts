@@ -147,12 +147,18 @@ export const registryMutations: readonly Mutation[] = [
     history: contended,
     firstSeed: 4,
     withinSeeds: 20,
-    plant: () =>
+    plant() {
       replaceGetter(
         Orphans,
-        (self) => self['isSettled'],
+        (self) => self.isSettled,
         () => true,
-      ),
+      );
+      replaceGetter(
+        Orphans,
+        (self) => self.areAllKnown,
+        () => true,
+      );
+    },
   },
   {
     name: "restarts a crashed node's temporary workers",

@@ -193,10 +193,10 @@ export const startMutations: readonly Mutation[] = [
     plant: () =>
       replaceGetter(
         RegistryCompleteness,
-        (self) => self['isComplete'],
-        (self, isComplete) => {
+        (self) => self['hasAllRows'],
+        (self, hasAllRows) => {
           const isJoining = [...self['parts'].members.peers()].some(({ status }) => status === 'joining');
-          return !isJoining && isComplete();
+          return !isJoining && hasAllRows();
         },
       ),
   },
