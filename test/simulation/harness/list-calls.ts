@@ -30,10 +30,11 @@ function typeOf(name: string): ListType {
 export class ListCalls {
   private readonly calls: ListCall[] = [];
 
-  /** @param mayReadStale true if any host may reply with stale state. Hosts on an older release always may. */
   constructor(
     private readonly swarm: SimulatedSwarm,
+    /** True if any host may reply with stale state. Hosts on an older release always may. */
     private readonly mayReadStale = false,
+    private readonly retriesCalls = false,
   ) {}
 
   get replyCount(): number {
@@ -116,6 +117,7 @@ export class ListCalls {
       ({ kind, detail, call }) => {
         const sent = call && checked.get(call);
         if (kind === 'stale-read' && !this.mustBeCurrent(sent!)) return [];
+        if (kind === 'doubled' && this.mayRunLate(sent!)) return [];
         const which = sent ? `${describe(sent)}: ` : '';
         return `${kind === 'stale-read' ? 'P13' : 'P10'}: ${kind} in "${name}": ${which}${detail}`;
       },
@@ -138,6 +140,15 @@ export class ListCalls {
             `and another from ${other.seenAt.toFixed(0)} to ${other.usedAt.toFixed(0)}`,
         ),
     );
+  }
+
+  /**
+   * True if a call had settled before it ran again, and 0.3.0 may have allowed that. When a worker starts on that
+   * release, it can forget which of a caller's calls have settled.
+   */
+  private mayRunLate({ item, reply }: ListCall): boolean {
+    const hasRelease = this.swarm.nodes.some(({ build }) => build.release !== undefined);
+    return hasRelease && this.retriesCalls && reply?.items.filter((one) => one === item).length === 1;
   }
 
   private mustBeCurrent({ pattern, reply }: ListCall): boolean {

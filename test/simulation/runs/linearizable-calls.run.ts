@@ -64,6 +64,7 @@ export async function linearizableCalls(
     faults = STORE_FAULTS,
   }: LinearizableSetup = {},
 ): Promise<LinearizableOutcome> {
+  const retryCalls = seed % 3 > 0;
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
@@ -72,11 +73,11 @@ export async function linearizableCalls(
     definitions: (app) =>
       storedLists(app, {
         isLinearizable,
-        retryCalls: seed % 3 > 0,
+        retryCalls,
         form: hasCollections ? COLLECTION_LEDGER : undefined,
       }),
   });
-  const calls = new ListCalls(swarm, !isLinearizable);
+  const calls = new ListCalls(swarm, !isLinearizable, retryCalls);
   return { ...(await outcomeOf(swarm, new LinearizableRun(swarm, calls, faults))), calls };
 }
 
