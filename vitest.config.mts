@@ -60,7 +60,7 @@ export default defineConfig({
       },
       {
         oxc,
-        test: { name: 'retries', include: ['test/soak/retries.spec.ts'], testTimeout: 900_000 },
+        test: { name: 'retries', include: ['test/soak/{retries,tasks}.spec.ts'], testTimeout: 900_000 },
       },
       {
         oxc,

@@ -20,6 +20,7 @@ const SLOW = [
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
   'test/released/api.spec.ts',
+  'test/released/tasks.spec.ts',
 ];
 const QUICK = [
   'test/e2e/boot.spec.ts',

@@ -3,20 +3,16 @@ import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import type { SwarmSnapshot } from '../../../lib/kernel/monitoring/swarm-snapshot.interface.js';
 import { root } from '../../package/support/run.js';
 import { waitUntil } from '../../support/wait-until.js';
 import type { Crash } from '../apps/delivery/main.js';
-import type { TransferOrder } from '../apps/delivery/recipes.js';
 import type { AppProcess } from '../support/app-process.js';
 import { AppSwarm } from '../support/app-swarm.js';
 import { PATIENCE_MS, PATIENT_ENV } from '../support/patience.js';
 import { bundleRecipes, compileRecipes } from './support/recipes.js';
+import { ACCOUNTS, isReplicated, OPENING_BALANCE, transferAt } from './support/task-faults.js';
 
 const HOSTS = 3;
-const ACCOUNTS = Array.from({ length: 10 }, (_, index) => `a${index}`);
-/** More than an account can send in all transfers that aren't meant to be declined. */
-const OPENING_BALANCE = 1_000_000;
 const TRANSFERS = 1_000;
 const STEPS = [
   'Transfer.start',
@@ -50,21 +46,10 @@ async function boot(): Promise<void> {
   ]);
 }
 
-/** True if all nodes agree on who hosts workers, and every worker has a replica. */
-async function isReplicated(): Promise<boolean> {
-  const snapshots = await swarm.all<SwarmSnapshot>('inspect');
-  const living = snapshots.map(({ self }) => `${self.id} ${self.incarnation}`).sort();
-  return snapshots.every(({ nodes, rows, copies }) => {
-    const known = rows.map(({ node, incarnation }) => `${node} ${incarnation}`).sort();
-    const isUp = nodes.every(({ status }) => status === 'up');
-    return isUp && known.join() === living.join() && copies.lacking === 0;
-  });
-}
-
 /** Runs `work`, during which one host is killed right after its third run of `handler`. Then replaces that host. */
 async function withKillAfter<T>(handler: string, work: () => Promise<T>): Promise<T> {
   await swarm.all('ready', HOSTS + 1);
-  await waitUntil(isReplicated, 'every worker has a replica', PATIENCE_MS);
+  await waitUntil(() => isReplicated(swarm), 'every worker has a replica', PATIENCE_MS);
   await swarm.all('arm', { handler, runs: 3, lock: join(folder, randomUUID()) } satisfies Crash);
   const killed = Promise.race(swarm.apps.map((node) => node.exited.then(() => node)));
   const result = await work();
@@ -75,21 +60,6 @@ async function withKillAfter<T>(handler: string, work: () => Promise<T>): Promis
 
 const callAccount = (id: string, pattern: string, data?: unknown): Promise<number> =>
   client.ask('call', 'Account', `account:${id}`, pattern, data);
-
-/** Returns a transfer and its expected status. Each amount is unique, so that mistakes don't cancel out. */
-function transferAt(index: number): TransferOrder & { readonly status: string } {
-  // Every two consecutive transfers go in opposite directions.
-  const pair = Math.floor(index / 2);
-  const ends = [
-    ACCOUNTS[pair % ACCOUNTS.length]!,
-    ACCOUNTS[Math.floor(pair / 7) % ACCOUNTS.length]!,
-  ] as const;
-  const order = { from: ends[index % 2]!, to: ends[1 - (index % 2)]!, cents: index + 1 };
-  if (index % 11 === 0)
-    return { ...order, cents: OPENING_BALANCE * ACCOUNTS.length + index + 1, status: 'declined' };
-  if (index % 7 === 0) return { ...order, to: 'unopened', status: 'refunded' };
-  return { ...order, status: 'completed' };
-}
 
 it('applies each of 1,000 transfers once, with a kill after each kind of step', async () => {
   await boot();

@@ -12,17 +12,20 @@ import { serve } from '../support/operations.js';
 import { storeOfTest } from '../support/store.js';
 import { swarmOptions } from '../support/swarm-options.js';
 import { afterEachStep, loadRecipes, type TransferOrder } from './recipes.js';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A crash after some runs of a handler, before the last run's changes are saved. */
 export interface Crash {
   /** The class and its method or step, such as `Account.deposit`. */
   readonly handler: string;
   runs: number;
-  /** A file that the first process to reach the crash creates, so that the other processes survive. */
+  /** The signal that the process sends to itself. Defaults to `SIGKILL`. */
+  readonly signal?: NodeJS.Signals;
+  /** A file that the first process to reach the crash creates, so that the other processes survive. It has the PID. */
   readonly lock: string;
 }
 
-const { Account, Transfer, TransfersService, Customer, Loyalty } = await loadRecipes(
+const { Account, Transfer, TransfersService, Customer, Loyalty, Conversation, ChatModel } = await loadRecipes(
   dirname(process.argv[1]!),
 );
 let crash: Crash | undefined;
@@ -30,14 +33,23 @@ let crash: Crash | undefined;
 function handlerEnded(handler: string): void {
   if (crash?.handler !== handler || --crash.runs !== 0) return;
   try {
-    writeFileSync(crash.lock, '', { flag: 'wx' });
-    process.kill(process.pid, 'SIGKILL');
+    writeFileSync(crash.lock, `${process.pid}`, { flag: 'wx' });
+    process.kill(process.pid, crash.signal ?? 'SIGKILL');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }
 }
 
-afterEachStep(handlerEnded);
+/** The number of steps that have had their effect and hang, or `undefined` if steps don't hang. */
+let hanging: number | undefined;
+afterEachStep((step) => (hanging === undefined ? handlerEnded(step) : new Promise(() => void hanging!++)));
+
+/** A stand-in for a model. It never finishes, and ignores its signal. */
+const endlessModel = {
+  async *complete() {
+    for (;;) yield await sleep(5, '.');
+  },
+};
 
 const crasher: NestInterceptor = {
   intercept: (context, next) =>
@@ -52,12 +64,15 @@ const crasher: NestInterceptor = {
     TransfersService,
     Customer,
     Loyalty,
+    Conversation,
+    { provide: ChatModel, useValue: endlessModel },
     { provide: APP_INTERCEPTOR, useValue: crasher },
   ],
 })
 class AppModule {}
 
 const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error', 'warn', 'log'] });
+app.enableShutdownHooks();
 const cluster = app.get(SwarmCluster);
 const swarm = app.get(SwarmRegistry);
 const transfers = app.get(TransfersService);
@@ -67,8 +82,9 @@ serve(
     ready: (nodes: number) => cluster.ready({ nodes }),
     inspect: () => cluster.inspect(),
     arm: (next: Crash) => void (crash = next),
-    call: (type: string, name: string, pattern: string, data: unknown) =>
-      swarm.ref(name, type).call(pattern, data),
+    hang: () => (hanging ??= 0),
+    call: (type: string, name: string, pattern: string, data: unknown, key?: string | null) =>
+      swarm.ref(name, type).call(pattern, data, { idempotencyKey: key ?? undefined }),
     transfer: (id: string, order: TransferOrder) => transfers.transfer(id, order),
   },
   cluster.self.id,

@@ -35,9 +35,9 @@ export function loadRecipes(folder: string): Promise<Recipes> {
  * Calls `listener` in each of the recipes' steps once it has its reply, but before that's saved. Returns a function that
  * stops doing so.
  *
- * @param listener receives the step's class and name, such as `Transfer.deposit`. If it throws, the step fails.
+ * @param listener receives the step's class and name, such as `Transfer.deposit`. The step waits for it, and fails if it throws.
  */
-export function afterEachStep(listener: (step: string) => void): () => void {
+export function afterEachStep(listener: (step: string) => unknown): () => void {
   const prototype = SwarmRegistry.prototype as { ref(name: string, type: unknown): WorkerRef };
   const { ref } = prototype;
   prototype.ref = function (name, type) {
@@ -47,7 +47,7 @@ export function afterEachStep(listener: (step: string) => void): () => void {
     if (sender === undefined) return real;
     const call: WorkerRef['call'] = async (pattern: string, ...args) => {
       const reply = await real.call(pattern, ...args);
-      listener(`${sender}.${pattern}`);
+      await listener(`${sender}.${pattern}`);
       return reply;
     };
     return { call } as WorkerRef;
