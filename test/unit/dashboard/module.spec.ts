@@ -1,14 +1,16 @@
 import { Injectable } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
 import { Test } from '@nestjs/testing';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
 import {
+  DurableTask,
   type SwarmContext,
   SwarmCron,
   SwarmModule,
   SwarmRegistry,
   SwarmSingleton,
+  SwarmTask,
   SwarmWorker,
 } from '../../../lib/index.js';
 import { memoryStore } from '../../../lib/testing/index.js';
@@ -70,6 +72,38 @@ describe('SwarmDashboardModule', () => {
     } finally {
       await app.close();
     }
+  });
+
+  it.each([undefined, 1])("lists a worker's tasks without their data, with idleMs %s", async (idleMs) => {
+    @SwarmWorker({ idleMs })
+    class Door {
+      @SwarmTask() private readonly unlock = new DurableTask(async (task, code: string) => {
+        await task.step('check', () => code);
+        await task.wait('knock', { timeoutMs: 3_600_000 });
+      });
+
+      @MessagePattern('enter')
+      enter() {
+        this.unlock.start('sesame', { key: 'guest' });
+      }
+    }
+    const imports = [
+      SwarmModule.forRoot({ cluster: 'doors', discovery: [], store: memoryStore() }),
+      dashboard(),
+    ];
+    const module = await Test.createTestingModule({ imports, providers: [Door] }).compile();
+    const app = module.createNestApplication({ logger: false });
+    onTestFinished(() => app.close());
+    await app.listen(0, '127.0.0.1');
+    await app.get(SwarmRegistry).ref('front', Door).call('enter');
+    await eventually(async () => {
+      const text = await (await fetch(`${await app.getUrl()}/swarm/api/name?name=front`)).text();
+      expect(text).not.toContain('sesame');
+      expect(JSON.parse(text)).toMatchObject({
+        ...{ status: idleMs ? 'asleep' : 'running', reminderCount: 0, taskCount: 1 },
+        tasks: [{ task: 'unlock', key: 'guest', status: 'waiting', step: 'knock', attempts: 0 }],
+      });
+    });
   });
 
   it('shows jobs, reminders, and sleeping workers', async () => {

@@ -57,7 +57,7 @@ export class TaskTurn implements Outgoing {
     if (task && request.kind === 'failure') return this.recordFailure(run, task, request);
     if (run.isEnded) return undefined;
     // After a rollback, the saved journal can be behind the run.
-    if (task?.data.steps.length !== run.task.data.steps.length) return this.runs.remove(run);
+    if (task?.data.steps.length !== run.task.data.steps.length) return this.endRun(run);
     try {
       return this.applyTo(task, run, request);
     } catch (error) {
@@ -76,6 +76,12 @@ export class TaskTurn implements Outgoing {
   save(run: TaskRun, task: SavedTask, next?: () => void): void {
     this.state.reminders.put(task);
     this.continuations.push([run, next]);
+  }
+
+  /** Ends a run that has no task to continue. The turn is then saved, because the signal's listeners may have sent casts. */
+  endRun(run: TaskRun): void {
+    this.runs.remove(run);
+    this.continuations.push([run]);
   }
 
   /** Continues the runs of an earlier turn together with this one's. */
@@ -131,9 +137,8 @@ export class TaskTurn implements Outgoing {
         );
       }
       default:
-        this.runs.remove(run);
         this.state.reminders.remove(task);
-        return void this.continuations.push([run]);
+        return this.endRun(run);
     }
   }
 

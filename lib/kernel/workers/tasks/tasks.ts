@@ -180,7 +180,7 @@ export class Tasks implements TaskListener, TurnRuns {
   /** Ends the runs of canceled tasks, and gives each due task a run. */
   private matchRuns(turn: TaskTurn): void {
     const { owner, runs } = this;
-    for (const run of runs.values()) if (!this.taskOf(run)) this.remove(run);
+    for (const run of runs.values()) if (!this.taskOf(run)) turn.endRun(run);
     for (const saved of this.state.reminders.all) {
       const task = this.owns(saved) && !runs.has(saved.data.id) ? turn.takeIfDue(saved) : undefined;
       if (!task) continue;

@@ -364,6 +364,18 @@ describe('canceling', () => {
     expect([worker.saved().log, worker.savedTasks(), worker.reported]).toEqual([[], [], []]);
   });
 
+  it("sends a cast from a listener of the step's signal", async () => {
+    const worker = await clerkWith((task) =>
+      task.step('hang', ({ signal }) => {
+        signal.addEventListener('abort', () => worker.cast('aborted'));
+        return never();
+      }),
+    );
+    await worker.begin();
+    await worker.run(({ job }) => job.cancel());
+    expect(worker.casts).toEqual(['aborted']);
+  });
+
   it("doesn't run a task that is canceled while its start is being saved", async () => {
     const job = vi.fn(never);
     const worker = await clerkWith(job);
