@@ -8,6 +8,7 @@ import {
   codeOf,
   ERROR_CODES,
   isStuck,
+  LockedRowError,
   type StatementFailure,
   WriteError,
 } from './mongo-errors.js';
@@ -206,11 +207,10 @@ export class MongoCommands {
       await (isComplete ? session.commitTransaction() : session.abortTransaction());
       return isComplete;
     } catch (error) {
-      if (codeOf(error) === ERROR_CODES.WRITE_CONFLICT) {
-        this.lockSeenAt = performance.now();
-        await this.abortAbandoned();
-      }
-      throw error;
+      if (codeOf(error) !== ERROR_CODES.WRITE_CONFLICT) throw error;
+      this.lockSeenAt = performance.now();
+      await this.abortAbandoned();
+      throw new LockedRowError(error);
     } finally {
       // This aborts the transaction if it's still open.
       await session.endSession();

@@ -48,6 +48,15 @@ export class BlockedWriteError extends Error {
   }
 }
 
+/** Replaces a write conflict, whose message tells the reader to retry. */
+export class LockedRowError extends Error {
+  readonly code = ERROR_CODES.WRITE_CONFLICT;
+
+  constructor(cause: unknown) {
+    super('another transaction has locked its row', { cause });
+  }
+}
+
 export function codeOf(error: unknown): unknown {
   return (error as { readonly code?: unknown } | undefined)?.code;
 }

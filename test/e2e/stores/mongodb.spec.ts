@@ -247,7 +247,7 @@ describe('a replica set', () => {
           )
         ).map(describeOutcome);
       await eventually(async () => expect((await claimAll())[0]).toBe('done'));
-      expect((await claimAll())[1]).toMatch(/^locked/);
+      expect((await claimAll())[1]).toBe('locked: another transaction has locked its row');
       expect(await entriesOf(other, 'cart')).toEqual([entryOf(1)]);
     });
 

@@ -60,6 +60,18 @@ declare module 'mysql2/promise' {
     end(): Promise<void>;
   };
 }
+declare module 'typeorm' {
+  export class DataSource {
+    readonly options: { readonly type: string };
+    readonly driver: { obtainMasterConnection(): Promise<unknown> };
+  }
+}
+declare module '@nestjs/typeorm' {
+  export function getDataSourceToken(name: string): string;
+  export class TypeOrmModule {
+    static forRoot(options: { name: string; type: 'mysql'; url?: string; poolSize: number }): import('@nestjs/common').DynamicModule;
+  }
+}
 declare module '@nestjs/mongoose' {
   export function getConnectionToken(name?: string): string;
 }
