@@ -92,7 +92,10 @@ class PostgresBackend extends StoreBackend {
       ? await this.insert(cluster, requests)
       : new Map<string, StoreRow>();
     const others = requests.filter(({ name }) => !inserted.has(name));
-    const rows = await this.change(this.statements.claim, cluster, others);
+    // A claim without a registration is often for a new name, and only the batch statement says by itself that a row is missing.
+    const rows = await (this.queries.prepares && others[0]?.registration === undefined
+      ? this.run<ChangedRow>(this.statements.claim, cluster, others)
+      : this.change(this.statements.claim, cluster, others));
     return Promise.all(
       requests.map(async (request) => {
         const { name, fence, node } = request;

@@ -3,6 +3,8 @@ import type { LoggerService, Type } from '@nestjs/common';
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
+  OnHandoff,
+  restart,
   SwarmCluster,
   SwarmList,
   SwarmMap,
@@ -41,6 +43,17 @@ class Room {
   @MessagePattern('show')
   show(): { lines: unknown[]; topics: unknown[] } {
     return { lines: [...this.lines], topics: [...this.topics] };
+  }
+}
+
+/** Changes its state after it was paused for a move. */
+@SwarmWorker({ type: 'Room', idleMs: MINUTE })
+class LeavingRoom extends Room {
+  @OnHandoff('begin')
+  begin() {
+    this.pop();
+    this.post(['left']);
+    return restart();
   }
 }
 
@@ -328,6 +341,29 @@ describe('moving', () => {
     await post('c');
     expect(store.saves).toMatchObject([{ entries: { replacesAll: false, written: [{ value: '"c"' }] } }]);
     expect(await linesAfterSleep()).toEqual(['a', 'b', 'c']);
+  });
+
+  it('saves the last revision before the move', async () => {
+    const { store, cluster, post, linesAfterSleep } = await boot({ nodes: 2, worker: LeavingRoom });
+    await post('a', 'b');
+    const { node } = store.saves.at(-1)!;
+    await cluster.stop(0);
+    expect(store.saves.at(-1)).toMatchObject({ node, entries: { replacesAll: false, deleted: [2] } });
+    await post('c');
+    expect(await linesAfterSleep()).toEqual(['a', 'left', 'c']);
+  });
+
+  it("moves a revision that can't be saved, and the target saves all of its entries", async () => {
+    const { store, cluster, post, linesAfterSleep } = await boot({ nodes: 2, worker: LeavingRoom });
+    await post('a', 'b');
+    store.isFailing = true;
+    await cluster.stop(0);
+    store.saves.length = 0;
+    store.isFailing = false;
+    await post('c');
+    await store.late[0]!();
+    expect(store.saves[0]).toMatchObject({ entries: { replacesAll: true } });
+    expect(await linesAfterSleep()).toEqual(['a', 'left', 'c']);
   });
 
   it('replaces all entries if the row is older than the state that moved', async () => {

@@ -96,6 +96,17 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     expect(rows).toEqual([{ attcompression: expected }]);
   });
 
+  it('takes three statements to create and save a worker', async () => {
+    const { node, pool } = connect();
+    await firstSave(node, 'first', {});
+    const query = vi.spyOn(pool, 'query');
+    expect(await node.claim([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS)).toEqual([
+      { isDone: false },
+    ]);
+    await firstSave(node, 'cart', {});
+    expect(query).toHaveBeenCalledTimes(3);
+  });
+
   it('adds entries to a table of an earlier release, while several nodes do the same', async () => {
     await operator.query(writtenFile('format-1.postgres.sql'));
     const nodes = Array.from({ length: 4 }, () => connect('postgres', 'written'));
