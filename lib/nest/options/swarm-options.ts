@@ -358,7 +358,7 @@ export interface SwarmModuleOptions {
    *
    * Requires `store`. `@SwarmWorker({ linearizable })` overrides it for one class.
    *
-   * @default false, so a partitioned node may briefly reply with stale state
+   * @default false
    */
   readonly linearizable?: boolean | undefined;
   /**
