@@ -1,3 +1,4 @@
+import { assertName } from './name-rules.js';
 import type { TaskContext } from './task-context.interface.js';
 
 export type TaskFunction = (task: TaskContext, data: unknown) => unknown;
@@ -16,6 +17,8 @@ export interface TaskControl {
  * Tasks are part of the worker's state, so they survive whatever its state fields survive. `start()`, `cancel()`, and
  * `notify()` are saved and rolled back with the calling handler's changes. In a task, call them inside `task.update()`.
  * They return false once this activation has stopped.
+ *
+ * To address all of the field's tasks, omit the key. A key that is passed but `undefined` throws `InvalidNameError`.
  *
  * @example
  * ```ts
@@ -53,7 +56,7 @@ export class DurableTask<D = void, N = unknown> {
 
   /** True if the task with this key is pending. Without a key, true if any of this field's tasks is. */
   has(key?: string): boolean {
-    return this.tasks.has(key);
+    return this.tasks.has(keyIf(arguments.length > 0, key));
   }
 
   /**
@@ -61,7 +64,7 @@ export class DurableTask<D = void, N = unknown> {
    * `signal` is aborted after the calling handler ends, but the step may still take effect.
    */
   cancel(key?: string): boolean {
-    return this.tasks.cancel(key);
+    return this.tasks.cancel(keyIf(arguments.length > 0, key));
   }
 
   /**
@@ -71,14 +74,20 @@ export class DurableTask<D = void, N = unknown> {
    *
    * @throws UnserializableError or PayloadTooLargeError if `value` can't be serialized, or a task would exceed 256 KiB
    */
-  notify(name: string, value: N, options?: { readonly key?: string | undefined }): boolean {
-    return this.tasks.notify(name, value, options?.key);
+  notify(name: string, value: N, options?: { readonly key?: string }): boolean {
+    return this.tasks.notify(name, value, keyIf(Object.hasOwn(options ?? {}, 'key'), options?.key));
   }
 
   private get tasks(): TaskControl {
     if (this.binding.control) return this.binding.control;
     throw new TypeError(
-      "this DurableTask doesn't belong to a running worker; add @SwarmTask() to its field, and use it in handlers or onWorkerStart, not in the constructor",
+      "this DurableTask doesn't belong to a running worker; add @SwarmTask() to its field, don't use it in the constructor, and use createTestWorker() in tests",
     );
   }
+}
+
+/** Rejects a key that was passed but is missing, such as a request's field, so that it can't address all tasks. */
+function keyIf(isPassed: boolean, key: string | undefined): string | undefined {
+  if (isPassed) assertName("the task's key", key);
+  return key;
 }

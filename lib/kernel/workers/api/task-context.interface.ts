@@ -64,6 +64,6 @@ export interface TaskContext<N = unknown> {
    * each name only once. Its worker can sleep in the meantime.
    */
   wait(name: string, options: { readonly timeoutMs: number }): Promise<N | undefined>;
-  /** Resolves after `ms` milliseconds. The worker can sleep in the meantime. */
+  /** Resolves after `ms` milliseconds. A negative time counts as 0. The worker can sleep in the meantime. */
   sleep(ms: number): Promise<void>;
 }

@@ -132,12 +132,12 @@ export function copyOf(codec: PayloadCodec, value: unknown, root = 'result'): un
   return codec.copy(value, { root, instances: 'flatten', maxBytes: Infinity });
 }
 
-/** @throws PayloadTooLargeError if the task's data, journal, and notifications are too large */
-export function checked(codec: PayloadCodec, task: SavedTask): SavedTask {
-  codec.encode(task.data, {
-    root: `the task "${nameOf(task)}"`,
-    instances: 'flatten',
-    maxBytes: MAX_TASK_BYTES,
-  });
+/**
+ * @param inbox the notifications that count. Those that no wait may ever take must not keep the task from finishing.
+ * @throws PayloadTooLargeError if the task's data, journal, and these notifications are too large
+ */
+export function checked(codec: PayloadCodec, task: SavedTask, inbox: TaskData['inbox'] = []): SavedTask {
+  const root = `the task "${nameOf(task)}" with its data and results`;
+  codec.encode({ ...task.data, inbox }, { root, instances: 'flatten', maxBytes: MAX_TASK_BYTES });
   return task;
 }

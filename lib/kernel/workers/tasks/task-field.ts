@@ -81,8 +81,11 @@ export class TaskField implements TaskControl {
       .filter(({ data }) => !data.steps.some((one) => one.kind === 'wait' && one.name === name))
       .map((task) => {
         const { inbox, waiting } = task.data;
-        const dueAt = waiting?.name === name ? Math.floor(runtime.calendar.wallClock()) : undefined;
-        return checked(codec, changed(task, { inbox: [...inbox, notification] }, dueAt));
+        const all = [...inbox, notification];
+        if (waiting?.name !== name) return checked(codec, changed(task, { inbox: all }), all);
+        return checked(codec, changed(task, { inbox: all }, Math.floor(runtime.calendar.wallClock())), [
+          notification,
+        ]);
       });
     for (const task of notified) this.put(task);
     return notified.length > 0;
@@ -91,7 +94,6 @@ export class TaskField implements TaskControl {
   private matching(key: string | undefined): readonly SavedReminder[] {
     const { pattern, state } = this;
     if (key === undefined) return state.reminders.all.filter((one) => one.pattern === pattern);
-    assertName("the task's key", key);
     const task = state.reminders.get({ pattern, key });
     return task ? [task] : [];
   }

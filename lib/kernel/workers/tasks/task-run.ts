@@ -191,11 +191,12 @@ export class TaskRun {
 
   private wait(ms: unknown): void {
     const now = this.owner.hosted.parts.runtime.calendar.wallClock();
-    if (typeof ms !== 'number' || !(ms >= 0 && now + ms <= LATEST_MS))
+    if (typeof ms !== 'number' || !(now + ms <= LATEST_MS))
       throw new RangeError(
-        `${this.place}: ${textOf(this.current!)} needs a non-negative number of milliseconds that ends before the year 10000, not ${describeValue(ms)}`,
+        `${this.place}: ${textOf(this.current!)} needs a number of milliseconds that ends before the year 10000, not ${describeValue(ms)}`,
       );
-    this.request({ kind: 'wait', operation: this.current!, ms });
+    // A deadline can pass during an outage, and no retry would change that.
+    this.request({ kind: 'wait', operation: this.current!, ms: Math.max(0, ms) });
   }
 
   private returned(): void {

@@ -187,7 +187,12 @@ export class TaskTurn implements Outgoing {
     const attempt = attemptOf(task, operation);
     const isFinal = attempt >= maxAttempts && !run.isEnded;
     const reason = truncate(messageOf(error), MAX_REASON_CHARS);
-    hosted.parts.handlerFailed(hosted.definition.type, name, task.pattern, error);
+    hosted.parts.handlerFailed(
+      hosted.definition.type,
+      name,
+      operation ? `${task.pattern}/${operation}` : task.pattern,
+      error,
+    );
     const step = operation || undefined;
     hosted.parts.services.taskFailed({
       name,

@@ -314,6 +314,12 @@ describe('waits', () => {
     expect(worker.saved().log).toEqual([['k', value]]);
   });
 
+  it('ends a sleep and a wait whose deadlines have already passed', async () => {
+    const worker = await clerkWith((task) => task.sleep(-1).then(() => task.wait('go', { timeoutMs: -1 })));
+    await worker.begin();
+    expect([worker.savedTasks(), worker.reasons()]).toEqual([[], []]);
+  });
+
   it('notifies one task by its key, or all of them', async () => {
     const worker = await waiter();
     await worker.run(({ job }) => ['a', 'b', 'c'].map((key) => job.start(0, { key })));

@@ -85,8 +85,8 @@ describe('misuse', () => {
     ["the step's name must not be empty", (task) => task.step('', effect)],
     ['attempts must be a positive integer, not 0', (task) => task.step('a', effect, { attempts: 0 })],
     ['timeoutMs must be above 0', (task) => task.step('a', effect, { timeoutMs: Infinity })],
-    ['a sleep needs a non-negative number', (task) => task.sleep(NaN)],
-    ['the wait "go" needs a non-negative number', (task) => task.wait('go', undefined as never)],
+    ['a sleep needs a number', (task) => task.sleep(NaN)],
+    ['the wait "go" needs a number', (task) => task.wait('go', undefined as never)],
     ['the result of the step "a"', (task) => task.step('a', () => effect, { attempts: 1 })],
     ['the limit is 262144', (task) => task.step('a', () => LARGE, { attempts: 1 })],
   ])('keeps the task, and reports: %s', async (reason, job) => {
@@ -160,6 +160,20 @@ describe('limits', () => {
     expect(effect).toHaveBeenCalledTimes(1_000);
   });
 
+  it('finishes a task that is full of notifications that it never waits for', async () => {
+    const worker = await clerkWith(async (task, clerk) => {
+      const value = await task.wait('go', { timeoutMs: 60_000 });
+      await task.update('log', () => clerk.log.push(value));
+    });
+    await worker.begin();
+    const real = 'y'.repeat(2_000);
+    const { value } = await worker.run(({ job }) => [
+      job.notify('typo', LARGE.slice(1_000)),
+      job.notify('go', real),
+    ]);
+    expect([value, worker.saved().log, worker.savedTasks()]).toEqual([[true, true], [real], []]);
+  });
+
   it('changes no task if data or a notification is invalid', async () => {
     const worker = await clerkWith(never);
     await worker.begin(0, 'small');
@@ -170,7 +184,8 @@ describe('limits', () => {
         () => job.start(LARGE),
         () => job.start(never),
         () => job.start(0, { key: '' }),
-        () => job.cancel(null as never),
+        () => job.cancel(undefined),
+        () => job.notify('go', 1, { key: undefined as never }),
         () => job.notify('go', LARGE.slice(0, 2_000)),
         () => job.notify('go', never),
       ].map(errorOf),
@@ -178,6 +193,7 @@ describe('limits', () => {
     expect(value).toEqual([
       'PayloadTooLargeError',
       'UnserializableError',
+      'InvalidNameError',
       'InvalidNameError',
       'InvalidNameError',
       'PayloadTooLargeError',
