@@ -10,10 +10,22 @@ import { types } from 'node:util';
  */
 export type Frozen = 'exact' | 'inexact' | 'binary';
 
-const MUTATORS = /^(set[A-Z]\w*|set|add|delete|clear|getOrInsert\w*)$/;
+const DATE_PARTS = ['FullYear', 'Month', 'Date', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
 
-/** Maps each prototype of a `Date`, `Map`, or `Set` to its immutable version, and that version to itself. */
-const immutablePrototypes = new WeakMap<object, object>();
+// These hide the methods that change a frozen object. Another prototype would be cheaper, but `isDeepStrictEqual()`
+// would then tell a stored value from an equal one.
+const DATE_GUARDS = guardsFor('Date', [
+  'setTime',
+  'setYear',
+  ...DATE_PARTS.flatMap((part) => [`set${part}`, `setUTC${part}`]),
+]);
+const MAP_GUARDS = guardsFor('Map', [
+  'set',
+  'delete',
+  'clear',
+  ...['getOrInsert', 'getOrInsertComputed'].filter((method) => method in Map.prototype),
+]);
+const SET_GUARDS = guardsFor('Set', ['add', 'delete', 'clear']);
 
 /** Deep-freezes a value that was just serialized, so it has no cycles, and its only class instances are refs. */
 export function freeze(value: unknown, isDecoded = false): Frozen {
@@ -77,12 +89,11 @@ class Freezer {
   private freezeBuiltIn(value: Date | Map<unknown, unknown> | Set<unknown>): void {
     if (types.isMap(value)) for (const key of value.keys()) this.freeze(key);
     if (!types.isDate(value)) for (const item of value.values()) this.freeze(item);
+    const guards = types.isDate(value) ? DATE_GUARDS : types.isMap(value) ? MAP_GUARDS : SET_GUARDS;
     // This fails if the application has frozen the value itself, which leaves its mutators working.
-    const isImmutable = Reflect.setPrototypeOf(
-      value,
-      immutablePrototypeOf(Object.getPrototypeOf(value) as object),
-    );
-    if (!isImmutable || Reflect.ownKeys(value).length > 0) this.markInexact();
+    for (const [method, guard] of guards)
+      if (!Reflect.defineProperty(value, method, guard)) return this.markInexact();
+    return !this.isDecoded && Reflect.ownKeys(value).length > guards.length ? this.markInexact() : undefined;
   }
 
   private markInexact(): void {
@@ -94,26 +105,16 @@ function lastIndexOf(length: number): string | undefined {
   return length === 0 ? undefined : String(length - 1);
 }
 
-function immutablePrototypeOf(prototype: object): object {
-  let immutable = immutablePrototypes.get(prototype);
-  if (immutable) return immutable;
-  // Fake timers create instances of a subclass.
-  let base = prototype;
-  while (!Object.hasOwn(base, 'getTime') && !Object.hasOwn(base, 'has'))
-    base = Object.getPrototypeOf(base) as object;
-  // The codec and test frameworks recognize the type by this property.
-  immutable = Object.create(base, { constructor: { value: base.constructor } }) as object;
-  for (const name of Object.getOwnPropertyNames(base))
-    if (MUTATORS.test(name))
-      Object.defineProperty(immutable, name, { value: rejecting(base.constructor.name, name) });
-  immutablePrototypes.set(prototype, immutable).set(immutable, immutable);
-  return immutable;
-}
-
-function rejecting(type: string, method: string): () => never {
-  return () => {
-    throw new TypeError(
-      `Cannot call ${method}() on a ${type} that is stored in a SwarmMap or SwarmList; change the entry with update()`,
-    );
-  };
+function guardsFor(
+  type: string,
+  methods: readonly string[],
+): ReadonlyArray<readonly [string, PropertyDescriptor]> {
+  return methods.map((method) => {
+    const value = (): never => {
+      throw new TypeError(
+        `Cannot call ${method}() on a ${type} that is stored in a SwarmMap or SwarmList; change the entry with update()`,
+      );
+    };
+    return [method, { value }];
+  });
 }

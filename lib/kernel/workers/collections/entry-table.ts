@@ -67,6 +67,15 @@ export class EntryTable<S extends Slots = Slots> {
     tables.set(collection, this);
   }
 
+  /**
+   * Makes `collection[0] = value` throw, because it wouldn't be saved. Also gives the collection one property, so that
+   * generic code, such as a deep comparison, sees its entries instead of an empty object.
+   */
+  seal(collection: object): void {
+    Object.defineProperty(collection, 'contents', { enumerable: true, get: () => this.toPlain() });
+    Object.preventExtensions(collection);
+  }
+
   get hasWorker(): boolean {
     return !(this.owner instanceof NoWorker);
   }
@@ -127,6 +136,10 @@ export class EntryTable<S extends Slots = Slots> {
   update(slot: Slot, change: (draft: never) => unknown): void {
     const { owner, place } = this;
     owner.assertWritable(this);
+    if (!slot.isBinary && (typeof slot.value !== 'object' || slot.value === null))
+      throw new TypeError(
+        `${place}: update() can't modify ${describeValue(slot.value)}, which isn't an object; use set()`,
+      );
     const draft = slot.isBinary
       ? owner.codec.decode(bytesOf(slot.bytes!))
       : owner.codec.copy(slot.value, this.rules);

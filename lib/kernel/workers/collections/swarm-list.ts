@@ -20,6 +20,7 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
 
   /** @param values the entries of a new worker. A saved state replaces them. */
   constructor(values: Iterable<T> = []) {
+    this.#table.seal(this);
     this.#table.append([...values]);
   }
 
@@ -84,7 +85,7 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
    * Changes an entry. `change` receives a mutable copy of the value, which then replaces it.
    *
    * @throws RangeError if the index is negative or has no entry
-   * @throws TypeError if `change` is async or returns a value
+   * @throws TypeError if the value isn't an object, or if `change` is async or returns a value
    */
   update(index: number, change: (value: T) => undefined | void): void {
     this.#table.update(this.#slotAt(index), change);
@@ -110,6 +111,11 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
   *[Symbol.iterator](): Generator<DeepReadonly<T>, undefined> {
     const { slots } = this.#table;
     for (let index = 0; index < slots.size; index++) yield this.#read(slots.get(index)!);
+  }
+
+  /** Makes `JSON.stringify()` write the list as an array. */
+  toJSON(): Array<DeepReadonly<T>> {
+    return this.slice();
   }
 
   /** Always `'SwarmList'`. */

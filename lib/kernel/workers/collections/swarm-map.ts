@@ -20,6 +20,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
 
   /** @param entries the entries of a new worker. A saved state replaces them. */
   constructor(entries: Iterable<readonly [K, V]> = []) {
+    this.#table.seal(this);
     for (const [key, value] of entries) this.set(key, value);
   }
 
@@ -59,7 +60,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
    * Changes an entry. `change` receives a mutable copy of the value, which then replaces it.
    *
    * @throws RangeError if the key has no entry
-   * @throws TypeError if `change` is async or returns a value
+   * @throws TypeError if the value isn't an object, or if `change` is async or returns a value
    */
   update(key: K, change: (value: V) => undefined | void): void {
     const table = this.#table;
@@ -104,6 +105,11 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
   /** Same as `entries()`. */
   [Symbol.iterator](): Generator<[K, DeepReadonly<V>], undefined> {
     return this.entries();
+  }
+
+  /** Makes `JSON.stringify()` write the map as an object. */
+  toJSON(): Record<string, DeepReadonly<V>> {
+    return Object.fromEntries(this);
   }
 
   /** Always `'SwarmMap'`. */

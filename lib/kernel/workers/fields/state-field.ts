@@ -45,6 +45,8 @@ export function encodeFields(
         codec.encode(values[field.name], { root: placeOf(type, field), ...rules });
       } catch (fieldError) {
         if (!(fieldError instanceof UnserializableError) || field.pack) throw fieldError;
+        // The error for a misplaced collection has its own advice.
+        if (fieldError.reason.includes('@SwarmState()')) throw fieldError;
         throw new UnserializableError(
           fieldError.path,
           `${fieldError.reason}; use the pack and unpack options of @SwarmState() to convert it`,

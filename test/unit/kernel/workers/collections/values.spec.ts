@@ -1,5 +1,5 @@
 // What a collection does with its values, whether or not it belongs to a worker.
-import { inspect } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { createPayloadCodec } from '../../../../../lib/common/payload/payload-codec.js';
@@ -43,11 +43,17 @@ describe('a stored value', () => {
     expect(list.slice()).toMatchObject([newValue(), newValue(), newValue()]);
   });
 
+  it('rejects every setter of a Date', () => {
+    const date = new SwarmList([new Date(1)]).at(0) as unknown as Record<string, (value: number) => void>;
+    for (const method of Object.getOwnPropertyNames(Date.prototype).filter((name) => name.startsWith('set')))
+      expect(() => date[method]!(1), method).toThrow(TypeError);
+  });
+
   it('stays the same object, and can be sent and stored again', () => {
     const value = newValue();
     const map = new SwarmMap<string, Value>([['a', value]]);
-    expect(map.get('a')).toBe(value);
-    map.set('b', map.get('a')!);
+    expect([map.get('a') === value, isDeepStrictEqual(value, newValue())]).toEqual([true, true]);
+    expect(map.set('b', map.get('a')!).get('b')).toBe(value);
     const rules = { root: 'reply', instances: 'refuse', maxBytes: Infinity } as const;
     expect(codec.decode(codec.encode(map.get('b'), rules))).toStrictEqual(newValue());
   });
@@ -148,6 +154,13 @@ describe('a write that throws', () => {
         }),
       /changed my mind/,
     ],
+    [
+      'an update of a primitive',
+      (_, list) => list.update(0, () => undefined),
+      /can't modify 1, which isn't an object/,
+    ],
+    ['an assignment to an index', (_, list) => Object.assign(list, { 0: 2 }), /not extensible/],
+    ['an assignment to a key', (map) => Object.assign(map, { b: 2 }), /not extensible/],
     ['the -1 of findIndex', (_, list) => list.removeAt(-1), /no entry at index -1; its length is 1/],
     ['an index past the end', (_, list) => list.set(1, 2), /no entry at index 1/],
     ['a fractional index', (_, list) => list.update(0.5, () => undefined), /no entry at index 0.5/],
@@ -204,6 +217,12 @@ describe('reading', () => {
       false,
       undefined,
     ]);
+  });
+
+  it('exposes the entries to JSON and to deep comparisons', () => {
+    expect(JSON.stringify([new SwarmMap([['a', 1]]), new SwarmList([1])])).toBe('[{"a":1},[1]]');
+    const equalsOne = (value: number) => isDeepStrictEqual(new SwarmList([1]), new SwarmList([value]));
+    expect([equalsOne(1), equalsOne(2)]).toEqual([true, false]);
   });
 
   it('shows the entries in logs', () => {

@@ -320,7 +320,11 @@ describe('the declaration', () => {
     ],
     ['no decorator', { fields: ROOM_FIELDS.slice(1) }, /Device.map is a collection that wouldn't be saved/],
     ['two fields', { create: () => ({ map: shared, list: shared }) }, /Device.list shares its collection/],
-    ['nesting', { create: () => ({ changes: { inner: new SwarmMap() } }) }, /can only be the initial value/],
+    [
+      'nesting',
+      { create: () => ({ changes: { inner: new SwarmMap() } }) },
+      /can only be the initial value.*new Map\(map\)$/,
+    ],
   ])('fails the start for %s', async (_, more, message) => {
     expect((await startFrom({ revision: 0 }, more)).outcome).toMatch(message);
   });
