@@ -7,6 +7,7 @@ import type { Item, Room } from '../../../support/collection-changes.js';
 import { pushes, ROOM, startRoom } from './support/rooms.js';
 import { LiveSwarmView } from '../../../../lib/dashboard/swarm-view.js';
 import { monitorNode } from '../../../simulation/harness/monitor-node.js';
+import type { NameView } from '../../../../lib/dashboard/swarm-view.interface.js';
 
 /** Starts a room with 200 KB of entries, and records the states that its host sends to replica nodes from then on. */
 async function watchedRoom(options: Partial<SimulationOptions> = {}, nodes = 3) {
@@ -136,9 +137,9 @@ it('shows the size of each collection in the dashboard, and the entries of small
   const { kernel, runtime } = room.host();
   monitorNode(room.host());
   const view = new LiveSwarmView({ kernel }, { runtime, showState: true });
-  const shown = async () => (await room.swarm.settle(view.name(ROOM)))?.state;
+  const shown = async () => ((await room.swarm.settle(view.name(ROOM))) as NameView).state;
   await room.change(pushes(2));
-  expect((await shown())?.content).toEqual({
+  expect((await shown()).content).toEqual({
     text: expect.stringMatching(/map: Map\(0\).*count: 2/s) as string,
   });
   await room.change(pushes(3, 100_000));
