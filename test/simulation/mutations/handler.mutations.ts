@@ -34,7 +34,6 @@ export const handlerMutations: readonly Mutation[] = [
     promise: /^P9: .* counted a message twice/,
     history: stored,
     withinSeeds: 5,
-    plant: () =>
-      replaceMethod(FieldSerializer, FieldSerializer.prototype['restoreSnapshot'], () => undefined),
+    plant: () => replaceMethod(FieldSerializer, FieldSerializer.prototype['restoreSnapshot'], () => []),
   },
 ];

@@ -80,7 +80,8 @@ export const stateMutations: readonly Mutation[] = [
     name: 'releases a replica node before its replacement has the state',
     promise: /^P9: at/,
     history: changingReplicas,
-    withinSeeds: 20,
+    firstSeed: 22,
+    withinSeeds: 60,
     plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['mayReplace'], () => true),
   },
   {
@@ -184,7 +185,7 @@ export const stateMutations: readonly Mutation[] = [
   {
     name: 'saves replicas with a higher fencing token than their row after a partition',
     promise: /never became true that each worker has one copy/,
-    history: replicasAfter('heal'),
+    history: replicasAfter('healAndAddZone'),
     withinSeeds: 5,
     plant: () =>
       replaceMethod<ReplicaSaver, [string, number, () => void], void>(

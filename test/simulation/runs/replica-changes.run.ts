@@ -49,7 +49,7 @@ export const REPLICA_CHANGES = [
   'cut',
   'pause',
 ] as const;
-export type ReplicaChange = (typeof REPLICA_CHANGES)[number];
+export type ReplicaChange = (typeof REPLICA_CHANGES)[number] | 'healAndAddZone';
 
 export function replicaNodeChange(seed: number, change: ReplicaChange, names = NAMES): Promise<Outcome> {
   const swarm = new SimulatedSwarm({
@@ -57,6 +57,7 @@ export function replicaNodeChange(seed: number, change: ReplicaChange, names = N
     // A third of the runs have slow links, and half have skewed clocks.
     latencyMs: (random) => SHORTEST_LATENCY_MS * (1 + random() ** 3 * (seed % 3 === 0 ? 20 : 1)),
     clocks: (port) => ({ wallAheadMs: (seed % 2) * ((port + seed) % 3) * 2_000 }),
+    ...(change === 'healAndAddZone' && { nodesAt: () => ({ zone: 'first' }) }),
     definitions: () => new Map([['Marker', MARKER]]),
   });
   return outcomeOf(swarm, new ReplicaNodeChange(swarm, change, names));
@@ -163,6 +164,13 @@ class ReplicaNodeChange {
     await swarm.settle(
       Promise.all(callers.map((node) => this.keepMarking(node, `heal ${node.key}`, 10, WAIT_MS, isSplit))),
     );
+    await this.recovered();
+  }
+
+  /** After a conflict, moves the replicas of workers that stay where they are, which takes a safer zone. */
+  async healAndAddZone(): Promise<void> {
+    await this.heal();
+    await this.swarm.settle(this.swarm.boot(undefined, { zone: 'second' }).started);
     await this.recovered();
   }
 

@@ -33,14 +33,15 @@ export type Death =
 
 export function durableStates(seed: number, deaths: readonly Death[]): Promise<Outcome> {
   const swarm: SimulatedSwarm = new SimulatedSwarm({
+    ...(deaths.includes('dieWhileReplicasChange') && { nodesAt: () => ({ zone: 'first' }) }),
     seed,
     ...(seed % 2 === 0 && { bytesPerMs: SLOW_BYTES_PER_MS }),
     definitions: (app) => durableWorkers(app, () => swarm),
   });
-  return outcomeOf(swarm, new DurabilityRouter(swarm, deaths));
+  return outcomeOf(swarm, new ReplicatedStates(swarm, deaths));
 }
 
-class DurabilityRouter {
+class ReplicatedStates {
   readonly violations: string[];
   private isLoaded = true;
   private calls = 0;
@@ -90,10 +91,10 @@ class DurabilityRouter {
     this.kill(node);
   }
 
-  /** Crashes an old node while a new node is becoming a replica node. */
+  /** Crashes an old node while replicas are moving to a node in a new zone. */
   async dieWhileReplicasChange(): Promise<void> {
     const { swarm } = this;
-    const { node, started } = swarm.boot();
+    const { node, started } = swarm.boot(undefined, { zone: `zone-${swarm.nodes.length}` });
     await swarm.settle(started);
     await swarm.advance(LONGEST_DELAY_MS * swarm.random());
     this.kill(this.anyOf(this.up.filter((other) => other !== node)));
