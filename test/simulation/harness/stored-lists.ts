@@ -65,7 +65,7 @@ export function storedLists(
       return show(list);
     },
     stopIfShort(list, _, { worker }) {
-      if (list.items.length === 1) worker.stop();
+      if (list.entries.length === 1) worker.stop();
       return show(list);
     },
     read: show,
