@@ -1,8 +1,6 @@
 import { Buffer } from 'node:buffer';
 
 const FIRST_CAPACITY = 4096;
-/** The largest buffer that `reset` keeps for reuse. */
-const MAX_RETAINED_CAPACITY = 1024 * 1024;
 /**
  * The largest content that `take` always copies. Up to this size, copying is cheaper than giving the buffer
  * away and allocating a new one.
@@ -25,11 +23,13 @@ export class ByteWriter {
   private readonly ownMemory = Buffer.allocUnsafeSlow(FIRST_CAPACITY);
   bytes: Buffer = this.ownMemory;
   length = 0;
+  /** The largest buffer that `reset` keeps for reuse. */
+  protected readonly maxRetainedCapacity: number = 1024 * 1024;
 
   /** Discards everything written so far. */
   reset(): void {
     this.length = 0;
-    if (this.bytes.length > MAX_RETAINED_CAPACITY) this.bytes = this.ownMemory;
+    if (this.bytes.length > this.maxRetainedCapacity) this.bytes = this.ownMemory;
   }
 
   /** Makes room for `count` more bytes. */
@@ -146,6 +146,11 @@ export class ByteWriter {
       this.length = 0;
       return taken;
     }
+    return this.copy();
+  }
+
+  protected copy(): Buffer {
+    const { bytes, length } = this;
     const taken = Buffer.allocUnsafe(length);
     taken.set(length === bytes.length ? bytes : bytes.subarray(0, length));
     return taken;

@@ -4,9 +4,12 @@ import type { PayloadRules, RefFactory } from './payload.interface.js';
 import { errorContentOf, rebuildError } from './payload-error.js';
 import { PayloadProblem } from './payload-problem.js';
 import { kindOf, losesItsClass } from './payload-kind.js';
-import { minPayloadBytes, MEASURE_FROM_BYTES } from './payload-meter.js';
+import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
+
+/** The number of bytes copied that triggers an estimate of the value's total size. Most values never get that far. */
+const MEASURE_FROM_BYTES = 512 * 1024;
 
 /**
  * Deep-copies a value with the same result as encoding and then decoding it. `structuredClone` is ten times

@@ -7,7 +7,7 @@ import { ByteWriter } from './byte-writer.js';
 import { errorContentOf } from './payload-error.js';
 import { PayloadProblem } from './payload-problem.js';
 import { kindOf, losesItsClass } from './payload-kind.js';
-import { minPayloadBytes, MEASURE_FROM_BYTES } from './payload-meter.js';
+import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
 
@@ -15,7 +15,19 @@ import { bytesOf, typedArrayKind } from './payload-typed-array.js';
 const SHORT_STRING = 31;
 const SHORT_COUNT = 15;
 
+/** The size that triggers an estimate of the value's total size. The estimate costs as much as encoding a megabyte. */
+const MEASURE_FROM_BYTES = 4 * 1024 * 1024;
+/** The size from which one copy costs less than growing a new buffer for the next value. */
+const COPIED_FROM_BYTES = 128 * 1024;
+
 class BodyWriter extends ByteWriter {
+  protected override readonly maxRetainedCapacity = 4 * 1024 * 1024;
+
+  override take(): Buffer {
+    const isKept = this.length >= COPIED_FROM_BYTES && this.bytes.length <= this.maxRetainedCapacity;
+    return isKept ? this.copy() : super.take();
+  }
+
   protected override allocate(bytes: number): Buffer {
     return bodyPool.allocate(bytes);
   }

@@ -3,11 +3,6 @@ import { kindOf } from './payload-kind.js';
 import { MAX_DEPTH } from './payload-tag.js';
 
 /**
- * The number of bytes written or copied that triggers an estimate of the value's total size. Most values
- * never get that far.
- */
-export const MEASURE_FROM_BYTES = 512 * 1024;
-/**
  * The maximum number of values that a size estimate visits, so that a large value without shared objects
  * isn't fully traversed twice.
  */

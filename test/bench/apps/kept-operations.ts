@@ -42,7 +42,7 @@ export function keptOperations(
       return (count / (await timeFor(count, width, add))) * 1000;
     },
     allAsleep: async (prefix: string) => {
-      while (registry.registered({ prefix }).length > 0) await sleep(100);
+      while (!registry.registered({ prefix }).next().done) await sleep(100);
     },
     registerKept: (type: KeptType, prefix: string, count: number, bytes: number, width: number) =>
       timeFor(count, width, (index) => registry.register(`${prefix}${index}`, type, bytes)),
