@@ -1,3 +1,4 @@
+# Tests run as root, because test/prepare.mjs installs their servers, and partitions need network namespaces.
 name: CI
 
 on:
@@ -8,23 +9,62 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    name: Node.js ${{ matrix.node }}
+  lint:
+    name: Lint and types
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/setup
+      - run: npm run lint
+      - run: npm run typecheck
+
+  quick:
+    name: Quick tests on Node.js ${{ matrix.node }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
     strategy:
       fail-fast: false
       matrix:
         node: [20, 22, 24, 26]
     steps:
       - uses: actions/checkout@v6
-      - uses: actions/setup-node@v6
+      - uses: ./.github/actions/setup
         with:
-          node-version: ${{ matrix.node }}
-      # test/network needs root, iproute2, and nftables. The prometheus package provides promtool, which validates the metrics.
-      - run: sudo apt-get update && sudo apt-get install --yes iproute2 nftables prometheus
-      # The runner's conda installs MySQL and MongoDB for the tests that crash and partition their servers.
-      - run: sudo env "PATH=$PATH" CI=true .ci/run
+          node: ${{ matrix.node }}
+      - run: sudo env "PATH=$PATH" CI=true npm test
+
+  slow:
+    name: Slow tests
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/setup
+      - run: sudo env "PATH=$PATH" CI=true npm run test:full
+
+  network:
+    name: Network tests with long outages
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/setup
+      - run: sudo env "PATH=$PATH" CI=true npm run test:network
+
+  nest:
+    name: Nest ${{ matrix.nest }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        nest: ['11.0', '11', '12.0']
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/setup
+      - run: sudo env "PATH=$PATH" node test/prepare.mjs --quick
+      - run: npm run test:nest${{ matrix.nest }}
 
   # The store contract on the vendors' own images, in the oldest and the latest supported versions.
   databases:
@@ -50,10 +90,8 @@ jobs:
         ports: ['27017:27017']
     steps:
       - uses: actions/checkout@v6
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 24
-      - run: npm ci && node test/clients/install.mjs
+      - uses: ./.github/actions/setup
+      - run: node test/clients/install.mjs
       - run: npx vitest run --project=processes test/e2e/stores/services.spec.ts
         env:
           TEST_MYSQL_URL: mysql://root:test@127.0.0.1:3306/app

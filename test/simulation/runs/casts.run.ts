@@ -64,7 +64,7 @@ class Casts {
 
   async run(): Promise<void> {
     const { swarm, violations } = this;
-    for (let node = 0; node < 3; node++) this.boot();
+    for (let node = 0; node < 3; node++) void this.boot();
     await swarm.settle(Promise.all(swarm.alive.map(({ kernel }) => kernel.ready({ nodes: 3 }))));
     this.send();
     const work: Array<Promise<unknown>> = [];

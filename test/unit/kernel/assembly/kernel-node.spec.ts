@@ -141,7 +141,9 @@ describe('the drain timeout', () => {
       const [other, leaver] = await swarm.form(2, options);
       const name = swarm.nameFor(leaver!);
       await swarm.settle(other!.kernel.register(name, 'Device', undefined, {}));
-      swarm.outcome(other!.kernel.call(name, { pattern: 'echo', data: 1, timeoutMs: 60_000, chain: [] }));
+      void swarm.outcome(
+        other!.kernel.call(name, { pattern: 'echo', data: 1, timeoutMs: 60_000, chain: [] }),
+      );
       await swarm.scheduler.advance(10);
       const began = swarm.scheduler.now;
       await swarm.settle(leaver!.kernel.stop());
