@@ -1,6 +1,8 @@
 import { Buffer } from 'node:buffer';
 
 const FIRST_CAPACITY = 4096;
+/** The largest buffer that `reset` keeps for reuse. */
+const MAX_RETAINED_CAPACITY = 1024 * 1024;
 /**
  * The largest content that `take` always copies. Up to this size, copying is cheaper than giving the buffer
  * away and allocating a new one.
@@ -23,13 +25,11 @@ export class ByteWriter {
   private readonly ownMemory = Buffer.allocUnsafeSlow(FIRST_CAPACITY);
   bytes: Buffer = this.ownMemory;
   length = 0;
-  /** The largest buffer that `reset` keeps for reuse. */
-  protected readonly maxRetainedCapacity: number = 1024 * 1024;
 
   /** Discards everything written so far. */
   reset(): void {
     this.length = 0;
-    if (this.bytes.length > this.maxRetainedCapacity) this.bytes = this.ownMemory;
+    if (this.bytes.length > MAX_RETAINED_CAPACITY) this.bytes = this.ownMemory;
   }
 
   /** Makes room for `count` more bytes. */
@@ -140,13 +140,16 @@ export class ByteWriter {
    */
   take(): Buffer {
     const { bytes, length } = this;
-    if (length > HANDED_OVER_BYTES && length * 2 > bytes.length) {
-      const taken = bytes.subarray(0, length);
-      this.bytes = this.ownMemory;
-      this.length = 0;
-      return taken;
-    }
-    return this.copy();
+    const isHandedOver = length > HANDED_OVER_BYTES && length * 2 > bytes.length;
+    return isHandedOver ? this.detach().subarray(0, length) : this.copy();
+  }
+
+  /** Returns the current buffer, and continues with the initial one. */
+  protected detach(): Buffer {
+    const { bytes } = this;
+    this.bytes = this.ownMemory;
+    this.length = 0;
+    return bytes;
   }
 
   protected copy(): Buffer {

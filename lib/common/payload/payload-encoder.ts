@@ -17,18 +17,22 @@ const SHORT_COUNT = 15;
 
 /** The size that triggers an estimate of the value's total size. The estimate costs as much as encoding a megabyte. */
 const MEASURE_FROM_BYTES = 4 * 1024 * 1024;
-/** The size from which one copy costs less than growing a new buffer for the next value. */
-const COPIED_FROM_BYTES = 128 * 1024;
+/** The sizes of a buffer that is kept for the next large value, because one copy costs less than growing a new buffer. */
+const SPARE_BYTES = { min: 128 * 1024, max: 4 * 1024 * 1024 } as const;
 
 class BodyWriter extends ByteWriter {
-  protected override readonly maxRetainedCapacity = 4 * 1024 * 1024;
+  private spare: Buffer | undefined;
 
   override take(): Buffer {
-    const isKept = this.length >= COPIED_FROM_BYTES && this.bytes.length <= this.maxRetainedCapacity;
-    return isKept ? this.copy() : super.take();
+    const capacity = this.bytes.length;
+    if (capacity < SPARE_BYTES.min || capacity > SPARE_BYTES.max) return super.take();
+    const taken = this.copy();
+    this.spare = this.detach();
+    return taken;
   }
 
   protected override allocate(bytes: number): Buffer {
+    if (bytes >= SPARE_BYTES.min && this.spare && bytes <= this.spare.length) return this.spare;
     return bodyPool.allocate(bytes);
   }
 }

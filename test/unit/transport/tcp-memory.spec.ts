@@ -78,6 +78,8 @@ describe.each([
 
   it('reuses memory only for bodies that are sent once', async () => {
     const [a, b] = await pair(options);
+    // The buffer that the encoder keeps after a large value must not take the pool's place.
+    codec.encode(contentOf(0, 500_000), rules);
     const forMany = codec.encode(contentOf(0, 65_536), rules);
     a.send(b, call(0, forMany));
     const used = new Set<ArrayBufferLike>([forMany.buffer]);
