@@ -36,16 +36,27 @@ function tally(changes: Partial<WorkerDefinition> = {}): WorkerDefinition {
 /** A swarm with a database. Nodes that boot later get the current `types`. */
 class Deployment {
   readonly events: SwarmEvent[] = [];
-  readonly swarm = new SimulatedSwarm({
-    seed: 1,
-    hasDatabase: true,
-    definitions: () => new Map(this.types.map((definition) => [definition.type, definition])),
-  });
+  readonly swarm: SimulatedSwarm;
 
-  constructor(public types = [tally()]) {}
+  constructor(
+    public types = [tally()],
+    rejectsRoster = false,
+  ) {
+    this.swarm = new SimulatedSwarm({
+      seed: 1,
+      hasDatabase: true,
+      rejectsRoster,
+      definitions: () => new Map(this.types.map((definition) => [definition.type, definition])),
+    });
+  }
 
-  static async of(nodes: number, types?: WorkerDefinition[], names = NAMES): Promise<Deployment> {
-    const deployment = new Deployment(types);
+  static async of(
+    nodes: number,
+    types?: WorkerDefinition[],
+    names = NAMES,
+    rejectsRoster = false,
+  ): Promise<Deployment> {
+    const deployment = new Deployment(types, rejectsRoster);
     await deployment.form(nodes);
     await deployment.register(names);
     await deployment.add(5, names);
@@ -231,7 +242,8 @@ describe("a running worker's missing row", () => {
   });
 
   it('stays missing if the other side of a partition may have unregistered it', async () => {
-    const deployment = await Deployment.of(2);
+    // With a roster, one side would stand by.
+    const deployment = await Deployment.of(2, undefined, NAMES, true);
     const { swarm } = deployment;
     const host = deployment.hostOf('name-0');
     const other = swarm.alive.find((node) => node !== host)!;

@@ -133,9 +133,9 @@ describe('SwarmRegistry', () => {
     registry.cast(ref, 'p');
     registry.cast('b', 'q', 1);
     expect(kernel.cast.mock.calls).toEqual([
-      ['a', 'record', 3, undefined, undefined],
-      ['a', 'p', undefined, undefined, undefined],
-      ['b', 'q', 1, undefined, undefined],
+      ['a', { pattern: 'record', data: 3 }],
+      ['a', { pattern: 'p', data: undefined }],
+      ['b', { pattern: 'q', data: 1 }],
     ]);
   });
 
