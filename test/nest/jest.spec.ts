@@ -53,7 +53,9 @@ beforeAll(async () => {
   const manifest = await read(`${APP}/package.json`);
   const added = JSON.parse(block) as { readonly jest: Settings };
   await write(`${APP}/package.json`, { ...manifest, jest: { ...manifest['jest'], ...added.jest } });
-  const workers = [...codeFiles(['docs/workers.md'])].filter(([name]) => /^src\/(orders|carts)\//.test(name));
+  const workers = [...codeFiles(['docs/workers.md', 'docs/sleep.md'])].filter(([name]) =>
+    /^src\/(orders|carts)\/\w+\.worker\.ts$/.test(name),
+  );
   for (const [name, code] of [...workers, ...SPECS, ['src/counters/counter.worker.ts', COUNTER] as const]) {
     await mkdir(dirname(`${APP}/${name}`), { recursive: true });
     await writeFile(`${APP}/${name}`, forJest(code));

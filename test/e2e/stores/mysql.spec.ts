@@ -37,7 +37,7 @@ import {
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { insertAll } from './support/scan-contract.js';
 
-const documented = (heading: string): string => codeBelow('docs/mysql.md', heading)[0]!.code;
+const documented = (heading: string): string => codeBelow('docs/databases.md', heading)[0]!.code;
 const TOTAL = `json_value(state, '$.total')`;
 
 describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
@@ -100,7 +100,7 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
         total: 'ü😀\\',
         ...stateWithReminder(new Date('2031-02-03T04:05:06.007Z')),
       });
-      expect(await sql(documented('## Querying state'))).toEqual([{ name: 'cärt 😀', total: 'ü😀\\' }]);
+      expect(await sql(documented('### Querying MySQL'))).toEqual([{ name: 'cärt 😀', total: 'ü😀\\' }]);
       expect(
         await sql(
           'select cast(due_at as char) as due, abs(timestampdiff(hour, saved_at, utc_timestamp())) as age from swarm_workers',
@@ -113,9 +113,9 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
         `create user ${database}; grant select, insert, update, delete on ${database}.* to ${database}`,
       );
       const node = nodeStore(mysqlStore(closed(newPool(urlOf(server, database, database)))));
-      const [workers, entries] = documented('## Tables').split(';');
+      const [workers, entries] = documented('### MySQL tables').split(';');
       await expect(node.find(['cart'], TIMEOUT_MS)).rejects.toThrow(
-        /`swarm_workers` is missing .*CREATE command denied.* docs\/mysql.md/,
+        /`swarm_workers` is missing .*CREATE command denied.* docs\/databases.md/,
       );
       await sql(workers!);
       await expect(node.prepareEntries(TIMEOUT_MS)).rejects.toThrow('`swarm_workers_entries` is missing');
@@ -143,7 +143,7 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
     ] as const)('refuses a table with %s replaced by %s', async ([from, to, message], { skip }) => {
       if (program === 'mariadb' && to === 'state json') skip("MariaDB's json is text");
       await sql(
-        documented('## Tables')
+        documented('### MySQL tables')
           .split(';')[0]!
           .replaceAll(/1024|1280/g, '200')
           .replace(from, to),

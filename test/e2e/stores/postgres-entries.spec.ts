@@ -10,7 +10,7 @@ import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-co
 import { firstSave, stateWithReminder } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 
-const [workersSql, entriesSql] = codeBelow('docs/stores.md', '## PostgreSQL').map(({ code }) => code);
+const [workersSql, entriesSql] = codeBelow('docs/databases.md', '## PostgreSQL').map(({ code }) => code);
 
 describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
   let server: DatabaseServer;
