@@ -75,7 +75,10 @@ export function retriedCalls(
     latencyMs: (random) => 0.5 + random() ** 3 * (seed % 5 === 0 ? 40 : 4),
     clocks: (port) => ({ wallAheadMs: seed % 7 === 0 ? (port % 3) * 2_000 : 0 }),
     nodesAt: (port) => ({ hosting: port !== CLIENT_PORT }),
-    ...(release && { release, isReleased: (index: number) => index > 0 && releasedIn(seed)(index) }),
+    ...(release && {
+      release,
+      isReleased: (index: number) => index > 0 && !run.isUpgrading && releasedIn(seed)(index),
+    }),
     definitions: (app) => ledgers.definitions(app, options),
   });
   const ledgers: RetriedLedgers = new RetriedLedgers(
@@ -83,10 +86,14 @@ export function retriedCalls(
     NAMES,
     hasCollections ? COLLECTION_LEDGER : undefined,
   );
-  return outcomeOf(swarm, new RetriedCalls(swarm, ledgers, setup, failures));
+  const needsUpgrade = Boolean(hasCollections && release && options.idleMs);
+  const run: RetriedCalls = new RetriedCalls(swarm, ledgers, setup, failures, needsUpgrade);
+  return outcomeOf(swarm, run);
 }
 
 class RetriedCalls {
+  /** True once all new nodes run the current build. */
+  isUpgrading = false;
   private isCalling = true;
 
   constructor(
@@ -94,10 +101,12 @@ class RetriedCalls {
     private readonly ledgers: RetriedLedgers,
     private readonly setup: RetrySetup,
     private readonly failures: readonly RetryFailure[],
+    /** True if workers can sleep in a row format that the older release can't wake. */
+    private readonly needsUpgrade: boolean,
   ) {
     const hidden: readonly RetryFailure[] = HIDDEN_FAILURES;
     ledgers.hidesFailures =
-      setup.release !== '0.2.0' && failures.every((failure) => hidden.includes(failure));
+      setup.release !== '0.2.0' && !needsUpgrade && failures.every((failure) => hidden.includes(failure));
     // A quorum with a 0.2.0 node has no replicas.
     if (setup.release === '0.2.0' && setup.hasQuorum && !setup.hasStore)
       swarm.losses.tolerate('silentLosses');
@@ -130,6 +139,7 @@ class RetriedCalls {
       await this[failure]();
       await this.recover();
     }
+    if (this.needsUpgrade) await this.upgrade();
     this.isCalling = false;
     // A key must outlast all of the disruptions.
     for (const change of ledgers.changes)
@@ -236,6 +246,18 @@ class RetriedCalls {
     swarm.database.crash();
     await (swarm.random() < 0.5 ? this.crash() : this.outage());
     swarm.database.isAway = false;
+  }
+
+  /** Replaces the hosts of the older release, so that every ledger can be read. */
+  private async upgrade(): Promise<void> {
+    const { swarm } = this;
+    this.isUpgrading = true;
+    for (const old of this.hosts.filter(({ build }) => build.release === this.setup.release)) {
+      await swarm.settle(swarm.boot().started);
+      await this.recover();
+      await swarm.settle(swarm.stop(old));
+      await this.recover();
+    }
   }
 
   /**
