@@ -25,7 +25,9 @@ DBOS.setConfig({ name: 'counter', systemDatabaseUrl: connectionString, logLevel:
 await DBOS.launch();
 createServer((request, response) => {
   const [, key, pattern] = request.url.split('/');
-  handlers[pattern](key).then(
+  // DBOS rejects a workflow that is called as a method of a plain object.
+  const handle = handlers[pattern];
+  handle(key).then(
     (total) => response.end(JSON.stringify(total)),
     (error) => response.writeHead(500).end(String(error)),
   );
