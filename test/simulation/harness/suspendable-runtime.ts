@@ -3,7 +3,7 @@ import { VirtualRuntime } from '../../../lib/common/runtime/virtual-runtime.js';
 
 /**
  * The runtime of a machine that can be suspended. Its monotonic clock then stands still, so the node can't tell
- * afterward that it was away. Its wall clock is corrected when it resumes.
+ * afterward that it was suspended. Its wall clock is corrected when it resumes.
  */
 export class SuspendableRuntime extends VirtualRuntime {
   private suspendedAt: number | undefined;
