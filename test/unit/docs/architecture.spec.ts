@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { missingIn } from './source-names.js';
+import { misplacedIn, missingIn } from './source-names.js';
 
 const PAGE = 'docs/architecture.md';
 
@@ -7,4 +7,8 @@ describe.each([PAGE, 'docs/protocol.md'])('%s', (page) => {
   it('mentions only files, classes, and functions that exist', () => {
     expect(missingIn(page)).toEqual([]);
   });
+});
+
+it(`gives the path of each class in ${PAGE} that isn't in the file of the same name`, () => {
+  expect(misplacedIn(PAGE)).toEqual([]);
 });

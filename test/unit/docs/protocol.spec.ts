@@ -10,11 +10,11 @@ const frames = readFileSync(PAGE, 'utf8')
   .split('\n')
   .filter((line) => /^\| `\w+` \| \d+ \|/.test(line))
   .map((line) => {
-    const [name = '', number, , , responses = '', guarantees = '', file = ''] = line
+    const [name = '', number, , , responses = '', guarantees = ''] = line
       .slice(1, -1)
       .split('|')
       .map((cell) => cell.trim().replaceAll('`', ''));
-    return { name, number: Number(number), responses, guarantees, file };
+    return { name, number: Number(number), responses, guarantees };
   });
 
 describe(`the frame table in ${PAGE}`, () => {
@@ -30,14 +30,5 @@ describe(`the frame table in ${PAGE}`, () => {
 
   it('lists a guarantee for every frame', () => {
     expect(frames.filter(({ guarantees }) => !GUARANTEES.test(guarantees))).toEqual([]);
-  });
-
-  it('names the file that handles each frame', () => {
-    const mismatches = frames.filter(({ name, file }) => {
-      const handler = `${name.charAt(0).toLowerCase()}${name.slice(1)}`;
-      const uses = new RegExp(`\\b(${name}Frame|FrameKind\\.${name}|${handler}\\w*\\()`);
-      return !uses.test(readFileSync(`lib/${file}`, 'utf8'));
-    });
-    expect(mismatches.map(({ name, file }) => `${file} does not handle ${name}`)).toEqual([]);
   });
 });

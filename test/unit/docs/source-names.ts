@@ -23,6 +23,18 @@ export function missingIn(page: string): string[] {
   );
 }
 
+/** Returns the classes that the page mentions without a path, and that aren't in the file of the same name. */
+export function misplacedIn(page: string): string[] {
+  const mentions = mentionsIn(readFileSync(page, 'utf8')).filter(({ file }) => file === undefined);
+  return mentions
+    .map(({ name }) => name)
+    .filter((name) => {
+      const [owner = ''] = name.split('.');
+      const file = `/${owner.replaceAll(/(?<=.)[A-Z]/g, '-$&').toLowerCase()}.ts`;
+      return ![...sources].some(([path, source]) => path.endsWith(file) && declares(source, name));
+    });
+}
+
 function problemsIn(line: string): string[] {
   const paths = Array.from(line.matchAll(/`([\w.-]+(?:\/[\w.-]+)*(?:\.ts|\/))`/g), ([, path = '']) => path);
   return [
