@@ -402,10 +402,10 @@ describe('a feed', () => {
         }),
       );
     await eventually(() => expect([seen.ann.length, seen.bob.length]).toEqual([1, 1]));
-    await ref.call('flood', 40);
+    await ref.call('flood', 150);
     const lines = (user: string, length: number) =>
       Array.from({ length }, (_, index) => `${user} line ${index}`);
-    await eventually(() => expect(seen.ann.slice(1)).toEqual(lines('ann', 40)));
+    await eventually(() => expect(seen.ann.slice(1)).toEqual(lines('ann', 150)));
     expect(seen.bob.slice(1)).toEqual(lines('bob', 3));
   });
 

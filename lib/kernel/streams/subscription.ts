@@ -27,11 +27,16 @@ const MAX_RETRY_MS = 1_000;
 
 /** The number of deliveries between two `yield`s, which cost more than a typical callback. */
 const DELIVERIES_PER_STEP = 16;
+/** The most events that a subscriber gets in a row. */
+const MAX_BURST = 64;
 /** The size from which decoding an event costs more than a `yield`. */
 const LARGE_EVENT_BYTES = 256;
 
 /** The maximum number of snapshot requests in flight. A subscription lowers its limit if they overflow a buffer. */
 const MAX_REQUESTS = 256;
+
+/** Work that yields after each step. If it has done several steps' worth since, it yields their number. */
+type Task = Iterable<number | void>;
 
 /** A request for a snapshot that hasn't arrived yet. */
 interface SnapshotRequest {
@@ -65,7 +70,7 @@ export class Subscription implements SubscriberOwner {
   private failures = 0;
   private lastError: Error | undefined;
   /** The work in progress, followed by the work that waits for it. */
-  private readonly tasks: Array<Iterable<void>> = [];
+  private readonly tasks: Task[] = [];
 
   /**
    * @param feed the feed's property, or `undefined` for a live query
@@ -145,18 +150,18 @@ export class Subscription implements SubscriberOwner {
    * Runs a task after the earlier ones. Thousands of subscribers can take seconds to notify, so tasks yield to the
    * event loop as they go. Their order keeps each subscriber's items in order.
    */
-  private enqueue(task: Iterable<void>): void {
-    if (this.tasks.push(task) === 1) runSliced(this.parts.runtime, this.runTasks(), () => undefined);
+  private enqueue(task: Task): void {
+    if (this.tasks.push(task) === 1) runSliced(this.parts.runtime, this.runTasks(), (steps) => steps);
   }
 
-  private *runTasks(): Iterable<void> {
+  private *runTasks(): Task {
     for (let [task] = this.tasks; task; [task] = this.tasks) {
       yield* task;
       this.tasks.shift();
     }
   }
 
-  private *requestSnapshots(): Iterable<void> {
+  private *requestSnapshots(): Task {
     this.isRequestScheduled = false;
     const groups = new Map<string, Subscriber[]>();
     for (const subscriber of this.waiting) {
@@ -214,7 +219,7 @@ export class Subscription implements SubscriberOwner {
     return reader;
   }
 
-  private *receive(reader: ChannelReader, items: readonly StreamItem[]): Iterable<void> {
+  private *receive(reader: ChannelReader, items: readonly StreamItem[]): Task {
     for (const burst of burstsOf(items)) {
       const decoded: SharedItem[] = [];
       let failure: Error | undefined;
@@ -235,7 +240,7 @@ export class Subscription implements SubscriberOwner {
   }
 
   /** Gives each subscriber all events of a burst in turn, because reaching a subscriber costs more than an event. */
-  private *receiveEvents(items: readonly SharedItem[]): Iterable<void> {
+  private *receiveEvents(items: readonly SharedItem[]): Task {
     for (const [snapshot, request] of this.requests) {
       request.events.push(...items);
       for (const { body } of items) request.eventBytes += weightOf(body);
@@ -248,13 +253,13 @@ export class Subscription implements SubscriberOwner {
       subscriber.events(items);
       deliveries += cost;
       if (deliveries < DELIVERIES_PER_STEP) continue;
+      yield deliveries / DELIVERIES_PER_STEP;
       deliveries = 0;
-      yield;
     }
     yield;
   }
 
-  private *receiveSnapshot(snapshot: number, item: SharedItem, reader: ChannelReader): Iterable<void> {
+  private *receiveSnapshot(snapshot: number, item: SharedItem, reader: ChannelReader): Task {
     const request = this.takeRequest(snapshot);
     if (!request) return;
     this.failures = 0;
@@ -266,7 +271,7 @@ export class Subscription implements SubscriberOwner {
     }
   }
 
-  private *requestFailed(snapshot: number, error: Error): Iterable<void> {
+  private *requestFailed(snapshot: number, error: Error): Task {
     const { subscribers } = this.requests.get(snapshot) ?? {};
     if (!subscribers) return;
     const row = this.parts.rowOf(this.name);
@@ -286,7 +291,7 @@ export class Subscription implements SubscriberOwner {
     }
   }
 
-  private *channelEnded(end: StreamEnd, error: SwarmError | undefined): Iterable<void> {
+  private *channelEnded(end: StreamEnd, error: SwarmError | undefined): Task {
     const { registration } = this.reader ?? {};
     const hasOverflowed = error instanceof MailboxFullError;
     // The snapshots themselves may have filled the host's buffer, and would fill it again.
@@ -335,13 +340,12 @@ export class Subscription implements SubscriberOwner {
   }
 }
 
-/** Groups consecutive small events, up to one step's worth. Every other item is a burst of its own. */
+/** Groups consecutive small events, up to `MAX_BURST`. Every other item is a burst of its own. */
 function* burstsOf(items: readonly StreamItem[]): Iterable<readonly StreamItem[]> {
   const isSmallEvent = (item: StreamItem | undefined): boolean =>
     item?.[0] === 0 && item[2].length < LARGE_EVENT_BYTES;
   for (let start = 0, end = 1; start < items.length; start = end++) {
-    if (isSmallEvent(items[start]))
-      while (end - start < DELIVERIES_PER_STEP && isSmallEvent(items[end])) end++;
+    if (isSmallEvent(items[start])) while (end - start < MAX_BURST && isSmallEvent(items[end])) end++;
     yield items.slice(start, end);
   }
 }

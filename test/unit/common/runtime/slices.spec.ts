@@ -36,6 +36,20 @@ describe('runSliced', () => {
     expect(runtime.longestTaskMs).toBeLessThanOrEqual(MAX_BLOCKING_MS);
   });
 
+  it('checks the clock sooner after an item that counts as several', () => {
+    const runtime = new ManualRuntime();
+    let seen = 0;
+    const work = (): number => {
+      runtime.spend(1);
+      seen++;
+      return 8;
+    };
+    runtime.measured(() => runSliced(runtime, Array.from({ length: 100 }), work));
+    runtime.pass(1_000);
+    expect(seen).toBe(100);
+    expect(runtime.longestTaskMs).toBeLessThanOrEqual(MAX_BLOCKING_MS);
+  });
+
   it('calls done if the job stops early', () => {
     const runtime = new ManualRuntime();
     const seen: number[] = [];
