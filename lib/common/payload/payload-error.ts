@@ -1,3 +1,4 @@
+import { withoutStack } from '../errors/without-stack.js';
 import { isForbiddenKey } from './payload-tag.js';
 
 /**
@@ -26,10 +27,7 @@ export function errorContentOf(error: Error): ErrorContent {
 
 /** Recreates a serialized error as a plain `Error` whose `stack` contains only its name and message. */
 export function rebuildError(name: string, message: string, fields: ErrorContent['fields']): Error {
-  const limit = Error.stackTraceLimit;
-  Error.stackTraceLimit = 0;
-  const error = new Error(message);
-  Error.stackTraceLimit = limit;
+  const error = withoutStack(() => new Error(message));
   if (name !== 'Error') {
     Object.defineProperty(error, 'name', { value: name, writable: true, configurable: true });
     error.stack = message === '' ? name : `${name}: ${message}`;

@@ -3,6 +3,7 @@
 // the store rejects the earlier activation's writes.
 import { WorkerStartError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
+import { withoutStack } from '../../common/errors/without-stack.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
@@ -190,8 +191,10 @@ export class StoreSaver {
       if (isRestart && !previous?.replicaNodes?.length)
         this.stateLost(row, 'its node is gone, and the store has no row for it');
     }
-    if (result.worker && result.worker.registration !== registration)
-      throw new StoredNameError(result.worker, result.isDone ? { result, claim } : undefined);
+    const found = result.worker;
+    // Every wake through `ref()` takes this path.
+    if (found && found.registration !== registration)
+      throw withoutStack(() => new StoredNameError(found, result.isDone ? { result, claim } : undefined));
     if (!result.isDone)
       throw new WorkerStartError(name, `${result.worker?.node ?? 'another node'} has claimed its state`);
     const { state, worker, isCleared } = result;

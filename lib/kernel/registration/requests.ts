@@ -11,6 +11,7 @@ import {
 } from '../../common/errors/index.js';
 import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
+import { withoutStack } from '../../common/errors/without-stack.js';
 import type { PendingRequest } from '../messaging/pending-requests.js';
 import { toWireError } from '../messaging/wire-error.js';
 import type { Row } from '../tracker/row.js';
@@ -108,7 +109,7 @@ export function sendResponse(parts: RequestParts, to: NodeId, id: number, reply:
  * running, for the benefit of callers that timed out.
  */
 function wireErrorOf(parts: RequestParts, reply: Reply): WireError | null {
-  if (reply.outcome === 'taken') return toWireError(alreadyRegistered(parts, reply.row));
+  if (reply.outcome === 'taken') return toWireError(withoutStack(() => alreadyRegistered(parts, reply.row)));
   if (reply.outcome === 'elsewhere' || reply.why === undefined) return null;
   return { code: 'ERR_SWARM_WORKER_START', message: truncate(reply.why, MAX_REASON_CHARS), details: {} };
 }
