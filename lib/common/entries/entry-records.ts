@@ -5,6 +5,7 @@
 //
 // Numbers are varints. A record without a body deletes its entry, and the last record of an ID wins.
 import { Buffer } from 'node:buffer';
+import { ByteCursor } from '../payload/byte-cursor.js';
 import type { StateBytes } from '../payload/state-bytes.js';
 import type { Steps } from '../runtime/steps.js';
 
@@ -72,42 +73,11 @@ export function writeBytes(out: Buffer, offset: number, bytes: StateBytes): numb
   return offset + bytes.length;
 }
 
-/** Reads varints and views of bytes. Its methods throw `TypeError` if the input is truncated. */
-export class RecordCursor {
-  constructor(
-    readonly bytes: Uint8Array,
-    public at = 0,
-  ) {}
-
-  get isDone(): boolean {
-    return this.at >= this.bytes.length;
+/** Its methods throw `TypeError` if the input is truncated. */
+export class RecordCursor extends ByteCursor {
+  protected malformed(): TypeError {
+    return new TypeError('the saved entries of its collections are corrupt');
   }
-
-  varint(): number {
-    let value = 0;
-    for (let scale = 1; scale <= 2 ** 49; scale *= 0x80) {
-      const byte = this.bytes[this.skip(1)]!;
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80 && value <= Number.MAX_SAFE_INTEGER) return value;
-    }
-    throw corruptEntries();
-  }
-
-  view(length: number): Uint8Array {
-    return this.bytes.subarray(this.skip(length), this.at);
-  }
-
-  /** Advances by `length` bytes, and returns the previous offset. */
-  skip(length: number): number {
-    const start = this.at;
-    if (length < 0 || length > this.bytes.length - start) throw corruptEntries();
-    this.at += length;
-    return start;
-  }
-}
-
-function corruptEntries(): TypeError {
-  return new TypeError('the saved entries of its collections are corrupt');
 }
 
 /** @throws TypeError if the bytes aren't a series of whole records */

@@ -1,36 +1,16 @@
 // Moves through an encoded value without decoding it, for code that only splits or transcribes it.
 import { Buffer } from 'node:buffer';
+import { ByteCursor } from './byte-cursor.js';
 import { MAX_DEPTH, PayloadTag } from './payload-tag.js';
 
 /** Its methods throw `RangeError` if the bytes are malformed. They check only the structure, which is less than decoding does. */
-export class PayloadCursor {
-  readonly bytes: Buffer;
-  at = 0;
-
+export class PayloadCursor extends ByteCursor<Buffer> {
   constructor(bytes: Uint8Array) {
-    this.bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  }
-
-  /** Advances by `count` bytes, and returns the previous position. */
-  skip(count: number): number {
-    const start = this.at;
-    if (count > this.bytes.length - start) throw malformed();
-    this.at = start + count;
-    return start;
+    super(Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   }
 
   tag(): number {
     return this.bytes[this.skip(1)]!;
-  }
-
-  uint(): number {
-    let value = 0;
-    for (let scale = 1; scale <= 2 ** 49; scale *= 0x80) {
-      const byte = this.tag();
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) return value;
-    }
-    throw malformed();
   }
 
   /** Returns the number of fields if `tag` starts an object, and otherwise -1. */
@@ -38,13 +18,17 @@ export class PayloadCursor {
     return (tag & 0xf0) === PayloadTag.ShortObject
       ? tag & 0x0f
       : tag === PayloadTag.Object
-        ? this.uint()
+        ? this.varint()
         : -1;
   }
 
   /** Returns the number of items if `tag` starts an array, and otherwise -1. */
   itemCount(tag: number): number {
-    return (tag & 0xf0) === PayloadTag.ShortArray ? tag & 0x0f : tag === PayloadTag.Array ? this.uint() : -1;
+    return (tag & 0xf0) === PayloadTag.ShortArray
+      ? tag & 0x0f
+      : tag === PayloadTag.Array
+        ? this.varint()
+        : -1;
   }
 
   /** Returns the number of bytes if `tag` starts a UTF-8 string, and otherwise -1. */
@@ -52,23 +36,27 @@ export class PayloadCursor {
     return (tag & 0xe0) === PayloadTag.ShortString
       ? tag & 0x1f
       : tag === PayloadTag.String
-        ? this.uint()
+        ? this.varint()
         : -1;
   }
 
   assertDone(): void {
-    if (this.at !== this.bytes.length) throw malformed();
+    if (!this.isDone) throw this.malformed();
   }
 
   /** Skips one value. Returns its number of fields if it's an object, and otherwise -1. */
   skipValue(depth = 0): number {
-    if (depth > MAX_DEPTH) throw malformed();
+    if (depth > MAX_DEPTH) throw this.malformed();
     const tag = this.tag();
     if (tag < PayloadTag.ShortString) return -1;
     const fields = this.fieldCount(tag);
     if (fields >= 0) this.skipValues(2 * fields, depth);
     else this.skipOther(tag, depth);
     return fields;
+  }
+
+  protected malformed(): RangeError {
+    return new RangeError('the payload is malformed');
   }
 
   private skipValues(count: number, depth: number): void {
@@ -107,28 +95,24 @@ export class PayloadCursor {
         return this.skip(8);
       case PayloadTag.TypedArray:
         this.skip(1);
-        return this.skip(this.uint());
+        return this.skip(this.varint());
       case PayloadTag.String16:
       case PayloadTag.Buffer:
       case PayloadTag.ArrayBuffer:
       case PayloadTag.BigPositive:
       case PayloadTag.BigNegative:
-        return this.skip(this.uint());
+        return this.skip(this.varint());
       case PayloadTag.Map:
-        return this.skipValues(2 * this.uint(), depth);
+        return this.skipValues(2 * this.varint(), depth);
       case PayloadTag.Set:
-        return this.skipValues(this.uint(), depth);
+        return this.skipValues(this.varint(), depth);
       case PayloadTag.Ref:
         return this.skipValues(2, depth);
       case PayloadTag.Error:
         this.skipValues(2, depth);
-        return this.skipValues(2 * this.uint(), depth);
+        return this.skipValues(2 * this.varint(), depth);
       default:
-        throw malformed();
+        throw this.malformed();
     }
   }
-}
-
-function malformed(): RangeError {
-  return new RangeError('the payload is malformed');
 }
