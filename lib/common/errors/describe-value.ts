@@ -25,6 +25,9 @@ function quoted(text: string): string {
 function described(value: unknown): string {
   if (typeof value === 'function') return `the function ${value.name || '(anonymous)'}`;
   if (Array.isArray(value)) return 'an array';
+  if (typeof value === 'bigint') return `${value}n`;
+  if (types.isMap(value)) return 'a Map';
+  if (types.isSet(value)) return 'a Set';
   if (types.isRegExp(value)) return String(value);
   return typeof value === 'object' && value !== null ? 'an object' : String(value);
 }

@@ -220,8 +220,7 @@ class CollectionsLoad {
 function entriesOf({ kind, place }: EntryTable, saved: unknown): Iterable<readonly [unknown, unknown]> {
   if (kind === 'map' ? saved instanceof Map : Array.isArray(saved))
     return (saved as Map<unknown, unknown> | unknown[]).entries();
-  const found = saved instanceof Map ? 'a Map' : describeValue(saved);
   throw new TypeError(
-    `${place} is a ${kind === 'map' ? 'SwarmMap' : 'SwarmList'}, but its saved value is ${found}. Restore the field's type, or give the collection another name and copy the entries in onWorkerStart`,
+    `${place} is a ${kind === 'map' ? 'SwarmMap' : 'SwarmList'}, but its saved value is ${describeValue(saved)}. Restore the field's type, or give the collection another name and copy the entries in onWorkerStart`,
   );
 }
