@@ -52,7 +52,10 @@ class Freezer {
     else if (prototype === null || Object.getPrototypeOf(prototype) === null) {
       this.markInexact();
       this.freezeFields(value);
-    } else if (value instanceof Error || types.isNativeError(value)) this.markInexact();
+    } else if (!this.isDecoded && (value instanceof Error || types.isNativeError(value))) {
+      // The application still logs or rethrows its error, and a logger such as pino throws if it can't mark it.
+      return this.markInexact();
+    }
     Object.freeze(value);
     return undefined;
   }

@@ -21,6 +21,8 @@ export interface TableOwner {
   changed(table: EntryTable, before: Slot | undefined, after: Slot | undefined): void;
   /** Called when the running code has an entry's value, and could modify the bytes in it. */
   lend(table: EntryTable, slot: Slot, value: unknown): void;
+  /** @throws UnserializableError if a value that `lend` was called with no longer equals this entry */
+  assertEntryUnmodified(slot: Slot): void;
 }
 
 const DETACHED_CODEC = createPayloadCodec({
@@ -41,6 +43,8 @@ class NoWorker implements TableOwner {
   }
 
   lend(): void {}
+
+  assertEntryUnmodified(): void {}
 }
 
 const tables = new WeakMap<object, EntryTable>();
@@ -148,6 +152,8 @@ export class EntryTable<S extends Slots = Slots> {
       throw new TypeError(
         `${place}: the function passed to update() must be synchronous and return nothing, but it returned ${describeValue(result)}. Modify its argument, or use set()`,
       );
+    // The draft comes from the saved bytes, so storing it would silently drop a change to another copy.
+    if (slot.isBinary) owner.assertEntryUnmodified(slot);
     this.put(slot.key, draft, () => {
       if (this.slots.has(slot)) return slot;
       throw new TypeError(`${place}: the function passed to update() replaced or removed its own entry`);

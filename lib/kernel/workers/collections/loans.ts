@@ -18,42 +18,67 @@ interface Loan {
 const MAX_LOANS = 250_000;
 
 export class Loans {
-  private loans: Loan[] = [];
+  private readonly bySlot = new Map<Slot, Loan[]>();
+  private count = 0;
   private bytes = 0;
 
   /** @param maxBytes the most to keep. Beyond it, the loans so far are checked one last time. */
   constructor(private readonly maxBytes: number) {}
 
   add(loan: Loan): void {
-    if (this.bytes + loan.slot.size > this.maxBytes || this.loans.length >= MAX_LOANS) {
-      const modified = this.loans.find(isModified);
+    if (this.bytes + loan.slot.size > this.maxBytes || this.count >= MAX_LOANS) {
+      const modified = this.all().find(isModified);
       this.keep(modified ? [modified] : []);
     }
-    this.loans.push(loan);
-    this.bytes += loan.slot.size;
+    this.insert(loan);
   }
 
   /** Returns the error for a modified value, if there is one. Otherwise, forgets those of finished handlers. */
   check(): UnserializableError | undefined {
-    if (this.loans.length === 0) return undefined;
-    const modified = this.loans.find(isModified);
-    if (modified)
-      return new UnserializableError(
-        modified.table.place,
-        "bytes were modified after they were stored or read, and that can't be saved; change the entry with update(), or copy the bytes first",
-      );
-    this.keep(this.loans.filter(({ scope }) => scope.isRunning));
-    return undefined;
+    if (this.count === 0) return undefined;
+    const loans = this.all();
+    const error = errorFor(loans);
+    if (!error) this.keep(loans.filter(({ scope }) => scope.isRunning));
+    return error;
+  }
+
+  /** Returns the error for a modified value of this entry, if there is one. */
+  checkEntry(slot: Slot): UnserializableError | undefined {
+    return errorFor(this.bySlot.get(slot) ?? []);
   }
 
   clear(): void {
     this.keep([]);
   }
 
-  private keep(loans: Loan[]): void {
-    this.loans = loans;
-    this.bytes = loans.reduce((sum, { slot }) => sum + slot.size, 0);
+  private all(): Loan[] {
+    return [...this.bySlot.values()].flat();
   }
+
+  private keep(loans: readonly Loan[]): void {
+    this.bySlot.clear();
+    this.count = this.bytes = 0;
+    for (const loan of loans) this.insert(loan);
+  }
+
+  private insert(loan: Loan): void {
+    const others = this.bySlot.get(loan.slot);
+    if (others) others.push(loan);
+    else this.bySlot.set(loan.slot, [loan]);
+    this.count++;
+    this.bytes += loan.slot.size;
+  }
+}
+
+function errorFor(loans: readonly Loan[]): UnserializableError | undefined {
+  const modified = loans.find(isModified);
+  return (
+    modified &&
+    new UnserializableError(
+      modified.table.place,
+      "bytes were modified after they were stored or read, and that can't be saved; modify the value that update() passes to your function, or copy the bytes first",
+    )
+  );
 }
 
 /** An entry that has been replaced or removed doesn't count, so reading, modifying, and storing bytes works. */

@@ -1,7 +1,7 @@
 import { describeValue } from '../../../common/errors/describe-value.js';
 import type { DeepReadonly } from './deep-readonly.js';
 import { EntryTable, isMapKey } from './entry-table.js';
-import { MapSlots } from './slots.js';
+import { MapSlots, type Slot } from './slots.js';
 
 /**
  * A map for a state field that saves only the entries that changed. Keys are strings or numbers, and their insertion
@@ -88,18 +88,18 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
   }
 
   /** Iterates over the keys, in insertion order. */
-  *keys(): Generator<K, undefined> {
-    for (const { key } of this.#table.slots) yield key as K;
+  keys(): Generator<K, undefined> {
+    return this.#iterate(({ key }) => key as K);
   }
 
   /** Iterates over the values, in insertion order. */
-  *values(): Generator<DeepReadonly<V>, undefined> {
-    for (const slot of this.#table.slots) yield this.#table.read(slot) as DeepReadonly<V>;
+  values(): Generator<DeepReadonly<V>, undefined> {
+    return this.#iterate((slot) => this.#table.read(slot) as DeepReadonly<V>);
   }
 
   /** Iterates over the keys and values, in insertion order. */
-  *entries(): Generator<[K, DeepReadonly<V>], undefined> {
-    for (const slot of this.#table.slots) yield [slot.key as K, this.#table.read(slot) as DeepReadonly<V>];
+  entries(): Generator<[K, DeepReadonly<V>], undefined> {
+    return this.#iterate((slot) => [slot.key as K, this.#table.read(slot) as DeepReadonly<V>]);
   }
 
   /** Same as `entries()`. */
@@ -120,5 +120,15 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
   /** Makes `console.log()` show the entries. */
   [Symbol.for('nodejs.util.inspect.custom')](): unknown {
     return this.#table.toPlain();
+  }
+
+  *#iterate<T>(itemOf: (slot: Slot) => T): Generator<T, undefined> {
+    let lastId = -Infinity;
+    for (const slot of this.#table.slots) {
+      // A rollback restores the order by adding all entries again, including those that were already visited.
+      if (slot.id <= lastId) continue;
+      lastId = slot.id;
+      yield itemOf(slot);
+    }
   }
 }

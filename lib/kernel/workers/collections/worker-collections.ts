@@ -140,6 +140,11 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
       (this.loans ??= new Loans(this.maxBytes)).add({ scope, table, slot, value });
   }
 
+  assertEntryUnmodified(slot: Slot): void {
+    const error = this.loans?.checkEntry(slot);
+    if (error) throw error;
+  }
+
   /** Returns an error if a handler has modified bytes that it stored or read. It lasts until the next rollback. */
   checkLoans(): UnserializableError | undefined {
     const error = this.loans?.check();

@@ -87,6 +87,14 @@ describe('a stored value', () => {
     ]);
   });
 
+  it('leaves an error usable for the loggers that mark it', () => {
+    const error = new Error('failed');
+    const list = new SwarmList([{ error }]);
+    Object.assign(error, { [Symbol('seen')]: true, message: 'logged' });
+    expect(list.at(0)!.error.message).toBe('failed');
+    expect(() => Object.assign(list.at(0)!.error, { message: 'changed' })).toThrow(TypeError);
+  });
+
   it('is frozen even if it comes from another realm', () => {
     const value = runInNewContext('({ at: new Date(1), seen: new Set([1]) })') as {
       at: Date;
@@ -141,6 +149,7 @@ describe('a write that throws', () => {
     ],
     ['a nested collection', (map, list) => map.set('b', { list }), /can only be the initial value/],
     ['an object as key', (map) => map.set({} as string, 1), /must be a string or a number, not an object/],
+    ['a bigint as key', (map) => map.set(1n as never, 1), /a string or a number, not 1n/],
     ['no key', (map) => map.set(undefined as never, 1), /not undefined/],
     ['an update of a missing key', (map) => map.update('b', () => undefined), /has no entry "b"/],
     ['an update that returns a value', (map) => map.update('a', (() => 1) as never), /return nothing/],

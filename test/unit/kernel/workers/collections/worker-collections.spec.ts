@@ -214,6 +214,19 @@ describe('a rollback', () => {
     ]);
   });
 
+  it.each(['keys', 'values', 'entries'] as const)(
+    "doesn't restart a map's %s() in progress",
+    async (method) => {
+      const room = await startRoom();
+      await room.run(({ map }) => void map.set('a', 'a').set('b', 'b').set('c', 'c').set('d', 'd'));
+      const iterator = room.instance().map[method]();
+      const visited: unknown[] = [iterator.next().value, iterator.next().value];
+      await room.run((own) => void (own.map.delete('c'), (own.changes = Symbol('no'))));
+      await room.run(({ map }) => void (map.delete('d'), map.set('e', 'e')));
+      expect([...visited, ...iterator].map((item) => [item].flat()[0])).toEqual(['a', 'b', 'c', 'e']);
+    },
+  );
+
   it('gives back the room that the undone changes took', async () => {
     const room = await startRoom({}, { maxPayloadBytes: 1_000 });
     for (let count = 0; count < 3; count++)
@@ -257,6 +270,23 @@ describe('binary data', () => {
     outcomes.push(await room.run(({ list }) => list.set(0, (list.at(0) as Buffer).fill(9))));
     expect(outcomes).toEqual([{ value: 1 }, { value: 2 }, { value: undefined }]);
     expect(room.saved()).toMatchObject({ list: [Buffer.of(9), Buffer.of(1)] });
+  });
+
+  it('fails a handler whose update() would drop the bytes that it modified', async () => {
+    const room = await startRoom();
+    await room.run(({ list }) => list.push({ bits: Buffer.of(0), count: 0 }));
+    const list = room.instance().list as SwarmList<unknown> as SwarmList<{ bits: Buffer; count: number }>;
+    const outcome = await room.run(() => {
+      list.at(0)!.bits[0] = 1;
+      list.update(0, (value) => void value.count++);
+    });
+    expect(outcome).toEqual(FAILED);
+    await room.run(() => {
+      list.at(0);
+      list.update(0, (value) => void value.bits.fill(2));
+      list.update(0, (value) => void value.count++);
+    });
+    expect(room.saved()).toMatchObject({ list: [{ bits: Buffer.of(2), count: 1 }] });
   });
 
   it('notices a modification among more reads than it can keep', async () => {
@@ -406,6 +436,7 @@ describe('loading', () => {
 
   it.each<[object, RegExp]>([
     [{ map: { a: 1 } }, /Device.map is a SwarmMap, but its saved value is an object/],
+    [{ list: new Set([1]) }, /Device.list is a SwarmList, but its saved value is a Set/],
     [{ list: new Map() }, /Device.list is a SwarmList, but its saved value is a Map/],
     [{ list: null }, /its saved value is null/],
     [{ map: new Map([[true, 1]]) }, /a key must be a string or a number, but its saved Map has true/],
