@@ -43,6 +43,8 @@ type FieldDecorator = (target: object, field: string | symbol, none?: undefined)
  * state is rolled back. With `durability: 'moves'`, the error may not surface until the next move, which then
  * fails.
  *
+ * Decorating a method, accessor, parameter, or static field is an error at bootstrap.
+ *
  * @example
  * ```ts
  * @SwarmState() total = 0;

@@ -67,6 +67,9 @@ export interface SwarmNodeOptions {
    * This node's failure domain, such as an availability zone or a host. The state of this node's workers is
    * replicated to another zone if there is one. The zone doesn't affect where workers run.
    *
+   * Replicas follow when another zone appears, or when a worker moves into its replica's zone. A node without a zone ignores
+   * zones when it chooses replica nodes. Nodes with a zone choose it after the other zones, but before their own.
+   *
    * @default no zone
    */
   readonly zone?: string | undefined;
@@ -389,8 +392,9 @@ export interface SwarmModuleOptions {
    * its async context. It isn't called for an `HttpException` below 500, or for an error that an exception filter has
    * handled. If it throws, that's logged, and nothing else changes.
    *
-   * In `source`, `name` and `type` identify the worker or job. `kind` is a `SwarmContext.kind`, `'hook'`, or `'job'`.
-   * `pattern` is the message's pattern or the hook's name, such as `'onWorkerStart'` or `'die'`.
+   * In `source`, `name` and `type` identify the worker or job. `kind` is a `SwarmContext.kind`, `'task'`, `'hook'`, or
+   * `'job'`. `pattern` is the message's pattern or the hook's name: `'constructor'`, `'onWorkerStart'`, or an `@OnHandoff`
+   * phase. A job has none.
    *
    * @default none
    */

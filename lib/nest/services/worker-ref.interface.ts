@@ -82,7 +82,12 @@ export interface WorkerRef<W = unknown> {
    * Unless the handler is read-only, it holds the worker's turn until its last item.
    *
    * The stream fails with the same errors as `call`, and is never retried. `for await` applies backpressure to a
-   * generator. Canceling aborts the handler's `ctx.signal` and runs the generator's `finally` block.
+   * generator. Canceling aborts the handler's `ctx.signal` and runs the generator's `finally` block. It also ends the
+   * handler's own `for await` loops over streams, feeds, and live queries. Pass `ctx.signal` to any other source.
+   *
+   * Any other handler streams one item. Interceptors and filters see a generator as an Observable of its items. Items wait
+   * until the changes of earlier handlers are saved. `call` fails on an async generator, and resolves to the last value of
+   * an Observable.
    *
    * @param message the payload, followed by options such as `{ idleTimeoutMs, signal }`
    */
@@ -96,7 +101,11 @@ export interface WorkerRef<W = unknown> {
    * results, but always reaches the latest one.
    *
    * The subscription survives moves, deploys, and crashes of the worker's node. It completes when the worker is
-   * unregistered or stops itself, and fails with `ShuttingDownError` when this node shuts down.
+   * unregistered or stops itself, and fails with `ShuttingDownError` when this node shuts down. Completion and errors
+   * arrive in a later tick. Callbacks run in the `AsyncLocalStorage` context in which you subscribed.
+   *
+   * The worker evaluates queries a few at a time. When writes queue up, they wait for queries for about a tenth of the time,
+   * and otherwise share evaluations. With a `concurrency` above 1, a query can see the changes of running handlers.
    */
   live<K extends HandlerOf<W>>(
     pattern: K,
