@@ -1,5 +1,5 @@
-// The specs that a fresh application runs under Vitest and Jest: those from docs/testing.md, and one that
-// uses fake timers.
+// The specs that a fresh application runs under Vitest and Jest: those from docs/testing.md, and two that
+// use fake timers.
 import { codeFiles } from './pages.js';
 
 const FAKE_TIMERS_SPEC = `
@@ -58,8 +58,52 @@ describe.each(['real', 'fake'])('with %s timers', (timers) => {
 });
 `;
 
+/** Tests a cron job as docs/testing.md describes. */
+const CRON_SPEC = `
+import { Injectable } from '@nestjs/common';
+import { SwarmCron, SwarmModule, SwarmTick } from 'nestjs-swarm';
+import { SwarmTestCluster } from 'nestjs-swarm/testing';
+import { expect, it, vi } from 'vitest';
+
+const DAY = 24 * 60 * 60_000;
+const runs: string[] = [];
+
+@Injectable()
+class Nightly {
+  @SwarmCron('0 3 * * *', { timeZone: 'UTC' })
+  run({ at }: SwarmTick) {
+    runs.push(at.toISOString());
+  }
+}
+
+it('runs once per night', async () => {
+  vi.useFakeTimers({ now: new Date('2030-01-01T12:00Z') });
+  const cluster = await SwarmTestCluster.create({
+    nodes: 2,
+    module: (options) => ({
+      module: class {},
+      imports: [SwarmModule.forRoot(options)],
+      providers: [Nightly],
+    }),
+  });
+  try {
+    await cluster.advance(DAY);
+    await cluster.kill(0);
+    await cluster.advance(DAY);
+    expect(runs).toEqual(['2030-01-02T03:00:00.000Z', '2030-01-03T03:00:00.000Z']);
+  } finally {
+    await cluster.close();
+    vi.useRealTimers();
+  }
+});
+`;
+
 /** Returns the specs by file name, as they're written for Vitest. */
 export function kitSpecs(): Map<string, string> {
   const documented = [...codeFiles(['docs/testing.md'])].filter(([name]) => name.endsWith('.spec.ts'));
-  return new Map([...documented, ['src/orders/fake-timers.spec.ts', FAKE_TIMERS_SPEC]]);
+  return new Map([
+    ...documented,
+    ['src/orders/fake-timers.spec.ts', FAKE_TIMERS_SPEC],
+    ['src/reports/nightly.spec.ts', CRON_SPEC],
+  ]);
 }

@@ -17,12 +17,62 @@ export class LanguageModel {
 }
 `;
 
+/** A stream that changes its worker's state. */
+const ASSISTANT = `
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
+import { SwarmContext, SwarmState, SwarmWorker } from 'nestjs-swarm';
+import { LanguageModel } from './language-model.js';
+
+@SwarmWorker()
+export class Assistant {
+  @SwarmState() private conversation: string[] = [];
+
+  constructor(private readonly model: LanguageModel) {}
+
+  @MessagePattern('ask')
+  async *ask(@Payload() question: string, @Ctx() ctx: SwarmContext) {
+    let reply = '';
+    try {
+      for await (const token of this.model.complete([...this.conversation, question], ctx.signal)) {
+        reply += token;
+        yield token;
+      }
+    } finally {
+      this.conversation.push(question, reply); // Also runs if the reader cancels.
+    }
+  }
+}
+`;
+
+const ANSWER_CONTROLLER = `
+import { Controller, Param, Query, Sse } from '@nestjs/common';
+import { SwarmRegistry } from 'nestjs-swarm';
+import { endWith, map } from 'rxjs';
+import { Assistant } from './assistant.worker.js';
+
+@Controller('rooms/:id')
+export class AnswerController {
+  constructor(private readonly swarm: SwarmRegistry) {}
+
+  @Sse('answer')
+  answer(@Param('id') id: string, @Query('question') question: string) {
+    const tokens = this.swarm.ref('assistant-' + id, Assistant).stream('ask', question);
+    return tokens.pipe(
+      map((token) => ({ data: { token } })),
+      endWith({ type: 'done', data: {} }),
+    );
+  }
+}
+`;
+
 const MAIN = `
 import 'reflect-metadata';
 import { Controller, Get, Module, Param, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { SwarmCluster, SwarmModule } from 'nestjs-swarm';
+import { AnswerController } from './chat/answer.controller.js';
 import { Assistant } from './chat/assistant.worker.js';
+import { ExportController } from './chat/export.controller.js';
 import { LanguageModel } from './chat/language-model.js';
 import { Room } from './chat/room.worker.js';
 import { RoomsController } from './chat/rooms.controller.js';
@@ -66,7 +116,7 @@ const hasGraphQL = INTEGRATIONS.includes('graphql');
     }),
     ...(hasGraphQL ? [(await import('./chat/graphql.js')).ChatGraphQL] : []),
   ],
-  controllers: [RoomsController, ProbeController],
+  controllers: [RoomsController, ExportController, AnswerController, ProbeController],
   providers: [
     Room,
     RoomsService,
@@ -98,7 +148,12 @@ export class ChatApp {
 
   /** Type-checks and compiles the code against the real packages. */
   static async build(): Promise<ChatApp> {
-    const otherFiles = { 'src/chat/language-model.ts': LANGUAGE_MODEL, 'src/main.ts': MAIN };
+    const otherFiles = {
+      'src/chat/language-model.ts': LANGUAGE_MODEL,
+      'src/chat/assistant.worker.ts': ASSISTANT,
+      'src/chat/answer.controller.ts': ANSWER_CONTROLLER,
+      'src/main.ts': MAIN,
+    };
     return new ChatApp(await compilePage('docs/realtime.md', otherFiles));
   }
 

@@ -66,6 +66,7 @@ export function testRealtimePage(platform: 'express' | 'fastify'): void {
     const id = await cluster.idOn(cluster.second, 'room');
     const route = `${cluster.origin}/rooms/${id}`;
     expect((await fetch(`${route}/stats`)).status).toBe(404);
+    expect((await fetch(`${route}/export`)).status).toBe(404);
 
     await cluster.say(id, 'one');
     const room = view(overSse, cluster.origin, id);
@@ -74,6 +75,7 @@ export function testRealtimePage(platform: 'express' | 'fastify'): void {
     await cluster.say(id, 'two');
     await until(() => room.rendered).toEqual([['one'], ['one', 'two']]);
     await until(() => stats.events).toEqual([1, 2].map((lines) => ['message', { lines }]));
+    expect(await (await fetch(`${route}/export`)).text()).toBe('one\ntwo\n');
     expect(await cluster.readers()).toBeGreaterThan(1);
     room.close();
     stats.close();
