@@ -20,6 +20,8 @@ const REJECTED_STATES = /^(22|23|45)/;
  * that doesn't suit a generated column or a functional index, and MySQL's violated check.
  */
 const REJECTED_NUMBERS: ReadonlySet<unknown> = new Set([1197, 1265, 1366, 3751, 3752, 3819]);
+/** What a server sends before it closes a connection: MariaDB after a `kill`, and MySQL after `wait_timeout`. */
+const CLOSING_NUMBERS: ReadonlySet<unknown> = new Set([1927, 4031]);
 
 /** Thrown if the pool hands out a connection on which the application has left a transaction open. */
 export class OpenTransactionError extends Error {
@@ -37,6 +39,14 @@ export class InsertRaceError extends Error {
 
 export function numberOf(error: unknown): unknown {
   return (error as { readonly errno?: unknown } | undefined)?.errno;
+}
+
+/** True if the connection is closed. */
+export function isDisconnection(error: unknown): boolean {
+  return (
+    (error as { readonly fatal?: unknown } | undefined)?.fatal === true ||
+    CLOSING_NUMBERS.has(numberOf(error))
+  );
 }
 
 export function isLockError(error: unknown): boolean {

@@ -4,7 +4,14 @@
 // After an unexpected error, the connection is closed instead. That's how the store recovers from a failover that left connections
 // silent or read-only.
 
-import { ERROR_NUMBERS, isConflict, isRowError, numberOf, OpenTransactionError } from './mysql-errors.js';
+import {
+  ERROR_NUMBERS,
+  isConflict,
+  isDisconnection,
+  isRowError,
+  numberOf,
+  OpenTransactionError,
+} from './mysql-errors.js';
 import { RejectedRowError } from './rejected-row.error.js';
 import { STATEMENT_TIMEOUT_MS } from './store-backend.js';
 
@@ -29,6 +36,7 @@ interface PooledConnection {
 }
 
 interface CallbackPool {
+  readonly config?: { readonly connectionConfig?: { readonly database?: string } };
   getConnection(done: (error: Error | null, connection: PooledConnection) => void): void;
 }
 
@@ -38,8 +46,10 @@ const SETTINGS = {
   autocommit: '0',
   character_set_results: `'utf8mb4'`,
   foreign_key_checks: '1',
+  sql_big_selects: '1',
   sql_safe_updates: '0',
-  sql_select_limit: 'default',
+  // No limit. `default` would be the server's global limit, and the rows beyond it would look deleted.
+  sql_select_limit: '18446744073709551615',
   // A read-only server may be a replica with outdated rows, and it still lets administrators write. Checking for that with an
   // invalid mode saves a round trip.
   sql_mode: `if(replace(concat(@@read_only, @@innodb_read_only), 'OFF', '0') = '00', 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', '${READ_ONLY}')`,
@@ -57,6 +67,15 @@ const IN_TRANSACTION = 1;
 const SMALL_STATEMENT = 256 * 1024;
 /** The length of a packet without its statement. */
 const PACKET_OVERHEAD = 16;
+/** How many closed connections one transaction skips. This is the default size of a pool. */
+const MAX_CLOSED_CONNECTIONS = 10;
+
+/** Returns the database that a client was configured with. Its connections may since have switched to another one. */
+export function databaseOf(client: Mysql2Pool | TypeOrmDataSource): string | undefined {
+  return 'getConnection' in client
+    ? callbackPoolOf(client).config?.connectionConfig?.database
+    : (client.driver as { readonly database?: string }).database;
+}
 
 export class MysqlSessions {
   /** Depends on the server's version, so it's looked up again after a connection has failed. */
@@ -70,20 +89,14 @@ export class MysqlSessions {
    * @param timeoutMs the limit for each statement
    */
   async run<R>(work: (session: MysqlSession) => Promise<R>, timeoutMs = STATEMENT_TIMEOUT_MS): Promise<R> {
-    const connection = await this.connect();
-    const session = new MysqlSession(connection, timeoutMs);
-    let restore: string | undefined;
+    const { connection, session, restore } = await this.open(timeoutMs);
     try {
-      const statements = (this.statements ??= await statementsFor(session));
-      await begin(session, statements.begin);
-      ({ restore } = statements);
       const result = await work(session);
       void this.release(session, connection, restore);
       return result;
     } catch (error) {
       // Wait for the rollback, or the next attempt would find its rows locked.
-      if (restore && (isRowError(error) || isConflict(error)))
-        await this.release(session, connection, restore);
+      if (isRowError(error) || isConflict(error)) await this.release(session, connection, restore);
       else this.discard(connection);
       throw error;
     }
@@ -103,6 +116,25 @@ export class MysqlSessions {
     ];
   }
 
+  /**
+   * Takes a connection and applies the store's settings. If a firewall or the server has closed an idle connection, the pool may
+   * only notice when it's used. Nothing has been read or written by then, so it's safe to take the next one.
+   */
+  private async open(timeoutMs: number) {
+    for (let skipped = 0; ; skipped++) {
+      const connection = await this.connect();
+      const session = new MysqlSession(connection, timeoutMs);
+      try {
+        const statements = (this.statements ??= await statementsFor(session));
+        await begin(session, statements.begin);
+        return { connection, session, restore: statements.restore };
+      } catch (error) {
+        this.discard(connection);
+        if (!isDisconnection(error) || skipped === MAX_CLOSED_CONNECTIONS) throw error;
+      }
+    }
+  }
+
   private release(session: MysqlSession, connection: PooledConnection, restore: string): Promise<void> {
     return session.end(restore).then(
       () => connection.release(),
@@ -120,10 +152,10 @@ export class MysqlSessions {
     const { client } = this;
     if (!('getConnection' in client))
       return client.driver.obtainMasterConnection() as Promise<PooledConnection>;
-    // A pool from `mysql2/promise` wraps one with callbacks.
-    const pool = ((client as { readonly pool?: unknown }).pool ?? client) as CallbackPool;
     return new Promise((resolve, reject) => {
-      pool.getConnection((error, connection) => (error ? reject(error) : resolve(connection)));
+      callbackPoolOf(client).getConnection((error, connection) =>
+        error ? reject(error) : resolve(connection),
+      );
     });
   }
 }
@@ -166,6 +198,11 @@ export class MysqlSession {
     if (!this.isCommitted) await this.query('rollback and no chain no release');
     await this.query(restore);
   }
+}
+
+/** A pool from `mysql2/promise` wraps one with callbacks. */
+function callbackPoolOf(client: Mysql2Pool): CallbackPool {
+  return ((client as { readonly pool?: unknown }).pool ?? client) as CallbackPool;
 }
 
 function typeCast(field: { buffer(): Buffer | null }): string | null {

@@ -33,9 +33,9 @@ export class MysqlStatements {
   readonly table: string;
   readonly entriesTable: string;
 
-  /** @param name a validated table name, optionally qualified with a database */
-  constructor(name: string) {
-    this.table = `\`${name.replace('.', '`.`')}\``;
+  /** Every statement names the database, because the application may run `use` on a pooled connection, for example for a tenant. */
+  constructor(database: string, table: string) {
+    this.table = `${quoted(database)}.${quoted(table)}`;
     this.entriesTable = `${this.table.slice(0, -1)}_entries\``;
   }
 
@@ -205,8 +205,8 @@ function columnsOf(changes: readonly RowChange[]): string[] {
   return all.filter((column) => changes.some(({ columns }) => columns[column] !== undefined));
 }
 
-function quoted(column: string): string {
-  return `\`${column}\``;
+function quoted(identifier: string): string {
+  return `\`${identifier.replaceAll('`', '``')}\``;
 }
 
 /**

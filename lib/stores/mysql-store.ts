@@ -18,6 +18,7 @@ import {
   numberOf,
 } from './mysql-errors.js';
 import {
+  databaseOf,
   type Mysql2Pool,
   type MysqlSession,
   MysqlSessions,
@@ -53,8 +54,8 @@ const LOCKED: Decision = { result: { isDone: false, isLocked: true } };
  * Creates a store that persists worker state as readable JSON in a table of MySQL 8 or later, or MariaDB 10.11 or later. The table
  * is created if it doesn't exist.
  *
- * @param options.table the table name, optionally qualified with a database. The default is `swarm_workers`.
- * @throws SwarmConfigurationError if the client or table name is invalid
+ * @param options.table the table name, optionally qualified with a database. The default is `swarm_workers` in the client's database.
+ * @throws SwarmConfigurationError if the client or table name is invalid, or if neither names a database
  */
 export function mysqlStore(
   client: Mysql2Pool | TypeOrmDataSource,
@@ -72,7 +73,15 @@ export function mysqlStore(
       `table must be a name such as "swarm_workers", of at most 48 characters, not ${JSON.stringify(table)}`,
     );
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlStore');
-  return new MysqlBackend(new MysqlSessions(client), new MysqlStatements(table));
+  const [name, database = databaseOf(client)] = table.split('.').toReversed();
+  if (!database)
+    throw new SwarmConfigurationError(
+      [
+        `the client has no database. Add one to its options, or name one in the table option, such as "app.${table}"`,
+      ],
+      'mysqlStore',
+    );
+  return new MysqlBackend(new MysqlSessions(client), new MysqlStatements(database, name!));
 }
 
 type TableKind = 'workers' | 'entries';

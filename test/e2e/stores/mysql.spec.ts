@@ -293,6 +293,54 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       expect((await own.query('select * from orders'))[0]).toEqual([]);
     });
 
+    it.for(['mysql2', 'TypeORM'])(
+      "stays in its database if the application switches a connection of %s to a tenant's",
+      async (kind) => {
+        const source = await newDataSource({ url: urlOf(server, database), poolSize: 1 });
+        onTestFinished(() => source.destroy());
+        const client = kind === 'TypeORM' ? source : pool({ connectionLimit: 1 });
+        await firstSave(open(), 'cart', { total: 1 });
+        await sql(`create database ${database}_tenant`);
+        await client.query(`use ${database}_tenant`);
+        expect(await stateOf(nodeStore(mysqlStore(client)), 'cart')).toEqual({ total: 1 });
+        expect(await sql(`show tables from ${database}_tenant`)).toEqual([]);
+      },
+    );
+
+    it('needs no default database if the table option names one', async () => {
+      const node = nodeStore(mysqlStore(closed(newPool(urlOf(server, ''))), { table: `${database}.carts` }));
+      await insertAll(node, ['cart']);
+      await node.save([entrySave('cart', 1, { written: [entryOf(1)] })], TIMEOUT_MS);
+      expect(await sql('select id from carts_entries')).toEqual([{ id: 1 }]);
+      expect(await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS)).toEqual([
+        { isDone: true },
+      ]);
+    });
+
+    it.for(['sql_select_limit', 'max_join_size'])(
+      "finds every row despite the server's %s",
+      async (limit) => {
+        const admin = pool({ connectionLimit: 1 });
+        await admin.query(`set global ${limit} = 1`);
+        onTestFinished(async () => void (await admin.query(`set global ${limit} = default`)));
+        const node = open();
+        const names = ['a', 'b', 'c'];
+        await insertAll(node, names);
+        expect(await node.find(names, TIMEOUT_MS)).toMatchObject(names.map((name) => ({ name })));
+      },
+    );
+
+    it('skips pooled connections that were closed while they were idle', async () => {
+      const proxy = await failoverProxy(server);
+      onTestFinished(proxy.close);
+      const own = closed(newPool(urlOf({ ...server, port: proxy.port }, database)));
+      await firstSave(open(), 'cart', { total: 1 });
+      for (const connection of await Promise.all([1, 2, 3].map(() => own.getConnection())))
+        connection.release();
+      proxy.forget();
+      expect(await nodeStore(mysqlStore(own)).find(['cart'], TIMEOUT_MS)).toMatchObject([{ name: 'cart' }]);
+    });
+
     it('restores the settings of a shared connection, even after a rejected row', async () => {
       const own = pool({ connectionLimit: 1 });
       const node = nodeStore(mysqlStore(own));

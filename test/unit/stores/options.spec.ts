@@ -22,6 +22,7 @@ it.each([
     () => mysqlStore({ options: { type: 'postgres' }, driver: { obtainMasterConnection: query } }),
     'of the type "mysql"',
   ],
+  ['a MySQL pool without a database', () => mysqlStore({ getConnection: query }), 'has no database'],
   ['an invalid MySQL table', () => mysqlStore({ getConnection: query }, { table: 'a`b' }), 'table must be'],
   ['a MongoClient', () => mongoStore({ db: query } as never), 'client.db()'],
   ['no client', () => mongoStore(undefined as never), 'client.db()'],

@@ -21,6 +21,14 @@ export async function failoverProxy({ host, port }: { host: string; port: number
     silence(): void {
       for (const socket of sockets) socket.unpipe();
     },
+    /** Resets each existing connection when it's next used, as a firewall does that has forgotten it. */
+    forget(): void {
+      for (const socket of sockets)
+        socket
+          .unpipe()
+          .once('data', () => socket.resetAndDestroy())
+          .resume();
+    },
     close(): void {
       for (const socket of sockets) socket.destroy();
       server.close();
