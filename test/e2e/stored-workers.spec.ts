@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { textOf } from '../package/support/pages.js';
 import { AppSwarm } from './support/app-swarm.js';
-import { databaseKinds, startDatabase } from './support/databases.js';
+import { currentDatabaseKinds, startDatabase } from './support/databases.js';
 import { PATIENCE_MS, PATIENT_ENV } from './support/patience.js';
 
 /** More than one page. */
@@ -19,7 +19,7 @@ it('runs the recipe as it is printed in docs/sleep.md', () => {
   expect(textOf('docs/sleep.md')).toContain(recipe);
 });
 
-it.each(databaseKinds)(
+it.each(currentDatabaseKinds)(
   'wakes sensors and expires visits after a full cluster restart with %s',
   async (kind) => {
     const connections = new Set<Socket>();

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import * as stores from '../../support/all-stores.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
-import { databaseKinds, startServer } from '../support/databases.js';
+import { currentDatabaseKinds, databaseKinds, startServer } from '../support/databases.js';
 import { PATIENT } from '../support/patience.js';
 import { nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { openDatabase, type OpenDatabase } from './support/open-database.js';
@@ -31,7 +31,7 @@ function openMemory(): OpenDatabase {
   };
 }
 
-describe.each(['memory', ...databaseKinds] as const)('%s', (kind) => {
+describe.each(['memory', ...currentDatabaseKinds] as const)('%s', (kind) => {
   const open = async () => (kind === 'memory' ? openMemory() : openDatabase(kind));
 
   it('scans, reads, and marks rows', async () => {

@@ -5,23 +5,30 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 
-export type DatabaseKind = 'postgres' | 'redis' | 'sqlite';
+export type DatabaseKind = 'postgres' | 'redis' | 'sqlite' | 'mariadb';
 
-/** The databases that are available on this machine. */
+/** The databases that are available on this machine, and for which every release since 0.2.0 has a store. */
 export const databaseKinds: readonly DatabaseKind[] = [
   ...(['postgres', 'redis'] as const).filter((kind) => whyNoServer(kind) === undefined),
   'sqlite',
 ];
 
+/** Also MariaDB, which stands in for MySQL because it starts much faster. */
+export const currentDatabaseKinds: readonly DatabaseKind[] = [
+  ...databaseKinds,
+  ...(['mariadb'] as const).filter((kind) => whyNoServer(kind) === undefined),
+];
+
 /** Starts a database server that stops when the test finishes. */
-export async function startServer(kind: 'postgres' | 'redis'): Promise<DatabaseServer> {
-  const server = await DatabaseServer[kind]();
+export async function startServer(kind: Exclude<DatabaseKind, 'sqlite'>): Promise<DatabaseServer> {
+  const server = await (kind === 'mariadb' ? DatabaseServer.mysql(kind) : DatabaseServer[kind]());
   onTestFinished(() => server.end());
   return server;
 }
 
 /** Creates a database for the current test, and returns its value for the DATABASE variable. */
 export async function startDatabase(kind: DatabaseKind): Promise<string> {
+  if (kind === 'mariadb') return `mysql://app@127.0.0.1:${(await startServer(kind)).port}/app`;
   if (kind !== 'sqlite') return `${kind}:${(await startServer(kind)).port}`;
   const folder = mkdtempSync(join(tmpdir(), 'sqlite-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));

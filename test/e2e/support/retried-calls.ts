@@ -3,12 +3,12 @@
 import { onTestFinished } from 'vitest';
 import type { StoringRelease } from '../../released/support/stores.js';
 import type { Outcome } from '../apps/state/serve-tallies.js';
-import { databaseKinds, startDatabase } from './databases.js';
+import { currentDatabaseKinds, startDatabase } from './databases.js';
 import { Tallies, type Version } from './tallies.js';
 import type { AppEnvironment } from './app-swarm.js';
 
 /** Where the workers save their state: in replicas under either strategy, or in a database. */
-export const SETUPS = ['ring()', 'a quorum', ...databaseKinds] as const;
+export const SETUPS = ['ring()', 'a quorum', ...currentDatabaseKinds] as const;
 export type Setup = (typeof SETUPS)[number];
 
 /** Kills three hosts in turn, each time after the replicas are restored. */

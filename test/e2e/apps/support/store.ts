@@ -33,8 +33,13 @@ const STORES: Readonly<Record<string, (place: string) => StateStore>> = {
   },
 };
 
-/** Returns the store for DATABASE, which is `postgres:<port>`, `redis:<port>`, or `sqlite:<file>`. */
+const { DATABASE = '' } = process.env;
+const storeOfUrl = DATABASE.includes('://')
+  ? await (await import('./url-store.js')).urlStore(DATABASE)
+  : undefined;
+
+/** Returns the store for DATABASE, which is `postgres:<port>`, `redis:<port>`, `sqlite:<file>`, or a URL. */
 export function storeOfTest(): StateStore | undefined {
-  const [, kind = '', place = ''] = /^(\w+):(.*)$/.exec(process.env['DATABASE'] ?? '') ?? [];
-  return STORES[kind]?.(place);
+  const [, kind = '', place = ''] = /^(\w+):(.*)$/.exec(DATABASE) ?? [];
+  return storeOfUrl ?? STORES[kind]?.(place);
 }

@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { onTestFinished } from 'vitest';
+import { mysqlStore } from '../../../../lib/stores/mysql-store.js';
 import type * as stores from '../../../support/all-stores.js';
 import { type DatabaseKind, startServer } from '../../support/databases.js';
+import { newPool, urlOf } from './mysql-clients.js';
 import { openSqlite } from './open-sqlite.mjs';
 
 export type OpenStore = (of: typeof stores) => stores.StateStore;
@@ -47,6 +49,17 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
     return {
       openStore: ({ redisStore }) => redisStore(client),
       seed: (count) => client.eval(SEED_SCRIPT, 0, count),
+    };
+  }
+  if (kind === 'mariadb') {
+    const pool = newPool(urlOf({ host, port }));
+    onTestFinished(() => pool.end());
+    return {
+      openStore: () => mysqlStore(pool),
+      seed: (count) =>
+        pool.query(`insert into swarm_workers (${COLUMNS}, saved_at)
+          select 'shop', concat('cart-', seq), 'Cart', '[]', '{"total":1}', 1, 1, 'gone', concat('r-', seq), 1, now()
+          from seq_1_to_${count}`),
     };
   }
   // Connections that are still closing report an error when the test kills the server.
