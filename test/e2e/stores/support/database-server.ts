@@ -107,7 +107,13 @@ export class DatabaseServer {
   static async mysql(program: 'mysql' | 'mariadb', network?: ServerNetwork): Promise<DatabaseServer> {
     const command = findProgram(program) ?? program;
     const folder = mkdtempSync(join(tmpdir(), `${program}-`));
-    const common = ['--no-defaults', `--datadir=${join(folder, 'data')}`, `--user=${userInfo().username}`];
+    // A starting server deletes all temporary tables in its `tmpdir`, including those of other servers.
+    const common = [
+      '--no-defaults',
+      `--datadir=${join(folder, 'data')}`,
+      `--tmpdir=${folder}`,
+      `--user=${userInfo().username}`,
+    ];
     await (program === 'mysql'
       ? promisify(execFile)(command, [...common, '--initialize-insecure'])
       : promisify(execFile)('mariadb-install-db', [...common, '--skip-test-db', '--skip-name-resolve']));
