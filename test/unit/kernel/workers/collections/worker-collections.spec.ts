@@ -326,6 +326,13 @@ describe('limits', () => {
     expect(await room.run(() => (list.set(0, ''), map.set('x'.repeat(200), 1).size))).toEqual({ value: 1 });
   });
 
+  it('accepts data that the same handler has taken out of another field', async () => {
+    const room = await startRoom({}, { maxPayloadBytes: 1_000 });
+    await room.run((own) => void (own.changes = ['x'.repeat(600)]));
+    const moved = await room.run((own) => own.list.push(...own.changes.splice(0)));
+    expect(moved).toEqual({ value: 1 });
+  });
+
   it('rejects more than 250,000 entries in all collections together', async () => {
     const room = await startRoom();
     await room.run(({ map }) => void map.set('a', 1));
