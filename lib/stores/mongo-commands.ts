@@ -5,8 +5,10 @@
 import { performance } from 'node:perf_hooks';
 import {
   BlockedWriteError,
+  CacheFullError,
   codeOf,
   ERROR_CODES,
+  isCacheFull,
   isStuck,
   LockedRowError,
   type StatementFailure,
@@ -207,6 +209,7 @@ export class MongoCommands {
       await (isComplete ? session.commitTransaction() : session.abortTransaction());
       return isComplete;
     } catch (error) {
+      if (isCacheFull(error)) throw new CacheFullError(error);
       if (codeOf(error) !== ERROR_CODES.WRITE_CONFLICT) throw error;
       this.lockSeenAt = performance.now();
       await this.abortAbandoned();

@@ -1,4 +1,5 @@
 // Classifies MongoDB errors.
+import { messageOf } from '../common/errors/thrown.js';
 import { RejectedRowError } from './rejected-row.error.js';
 
 export const ERROR_CODES = {
@@ -8,6 +9,7 @@ export const ERROR_CODES = {
   IMMUTABLE_FIELD: 66,
   WRITE_CONFLICT: 112,
   NOT_IN_STABLE_API: 323,
+  TOO_LARGE_FOR_CACHE: 388,
   DUPLICATE_KEY: 11_000,
 } as const;
 
@@ -17,7 +19,8 @@ export const ERROR_CODES = {
  * large.
  */
 const REJECTED_CODES: ReadonlySet<unknown> = new Set([
-  2, 121, 171, 201, 257, 388, 10_334, 11_000, 16_746, 16_755, 16_766, 17_261, 17_262, 17_419, 17_420,
+  2, 121, 171, 201, 257, 388, 10_334, 11_000, 13_026, 13_027, 13_068, 16_746, 16_755, 16_766, 16_804, 17_261,
+  17_262, 17_419, 17_420,
 ]);
 
 /** A transaction timed out on a collection that is being altered, found its snapshot outdated, or was aborted while this node stalled. */
@@ -55,6 +58,28 @@ export class LockedRowError extends Error {
   constructor(cause: unknown) {
     super('another transaction has locked its row', { cause });
   }
+}
+
+/** Replaces the errors of a transaction that the server rolled back because its changes filled the cache. */
+export class CacheFullError extends Error {
+  readonly code: unknown;
+
+  constructor(cause: unknown) {
+    super(
+      "its transaction doesn't fit in the server's cache. Change fewer entries at once, or raise wiredTigerCacheSizeGB",
+      { cause },
+    );
+    this.code = codeOf(cause);
+  }
+}
+
+/** The server usually reports a full cache as a write conflict, which only the message tells from a locked document. */
+export function isCacheFull(error: unknown): boolean {
+  const code = codeOf(error);
+  return (
+    code === ERROR_CODES.TOO_LARGE_FOR_CACHE ||
+    (code === ERROR_CODES.WRITE_CONFLICT && messageOf(error).includes('oldest pinned transaction'))
+  );
 }
 
 export function codeOf(error: unknown): unknown {

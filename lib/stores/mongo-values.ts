@@ -3,7 +3,7 @@
 // `{"$date": …}` becomes a BSON date, and `{"$payload": …}` becomes binary data. So does an object that MongoDB or its driver
 // would reject or change.
 import { Buffer } from 'node:buffer';
-import { fromReadable } from './readable-payload.js';
+import { fromReadable, undecodable } from './readable-payload.js';
 
 /** MongoDB allows 100 levels, including those of the command and the document around a value. */
 const MAX_DEPTH = 64;
@@ -45,13 +45,16 @@ function isReserved(key: string): boolean {
   return key.startsWith('$') || key === '_bsontype';
 }
 
+/** An operator may have entered a value that JSON would change, such as a Decimal128. Its worker then fails to start. */
 function jsonOf(value: unknown): unknown {
+  if (typeof value === 'number' && !Number.isFinite(value)) return jsonOf(undecodable(String(value)));
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Date) return { $date: String(value.toJSON()) };
   if (Buffer.isBuffer(value)) return { $payload: value.toString('base64') };
   const fields = value as Fields;
-  // An operator may have entered another BSON type, such as an ObjectId, which has its own JSON form.
-  if (fields['_bsontype'] === undefined)
-    for (const key of Object.keys(fields)) fields[key] = jsonOf(fields[key]);
+  // Its JSON is the hexadecimal string.
+  if (fields['_bsontype'] === 'ObjectId') return value;
+  if (fields['_bsontype'] !== undefined || value instanceof RegExp) return jsonOf(undecodable(''));
+  for (const key of Object.keys(fields)) fields[key] = jsonOf(fields[key]);
   return fields;
 }

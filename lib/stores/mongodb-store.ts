@@ -21,9 +21,17 @@ import {
   type Update,
   WITHOUT,
 } from './mongo-documents.js';
-import { ERROR_CODES, isConflict, isInsertRace, isRowError, WriteError } from './mongo-errors.js';
+import {
+  CacheFullError,
+  ERROR_CODES,
+  isConflict,
+  isInsertRace,
+  isRowError,
+  WriteError,
+} from './mongo-errors.js';
 import { scanInOrder } from './ordered-scan.js';
 import { RejectedRowError } from './rejected-row.error.js';
+import { isLarge } from './request-batches.js';
 import type { StateStore } from './state-store.js';
 import {
   orderedPageOf,
@@ -118,7 +126,13 @@ class MongoBackend extends StoreBackend {
       if (!pending.some(({ entries }) => entries)) return this.update(pending, updates);
       const others = entryCommands(this.entriesCollection, cluster, pending);
       const command = { update: this.workers, updates };
-      return (await this.writeAllOrNone(command, pending.length, others, timeoutMs)) ? [] : pending;
+      try {
+        return (await this.writeAllOrNone(command, pending.length, others, timeoutMs)) ? [] : pending;
+      } catch (error) {
+        // A small save is retried, because other writes have filled the cache. A large one would fill it again in every attempt.
+        const isBulk = pending.some((one) => isLarge(one) || one.entries?.replacesAll);
+        throw isBulk && error instanceof CacheFullError ? new RejectedRowError(error.message) : error;
+      }
     };
     return this.run(() => this.settle(cluster, requests, send, refusalUnless(grantsSave)));
   }

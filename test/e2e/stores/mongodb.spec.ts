@@ -117,6 +117,47 @@ describe('a replica set', () => {
       expect(await stateOf(node, 'small')).toEqual({});
     });
 
+    it("can't read a state with an operator's value that JSON would change", async () => {
+      const { Decimal128, Long } = requireClient('mongodb');
+      const node = open();
+      for (const [index, value] of [new Decimal128('1.5'), Long.MAX_VALUE, /a/, NaN, Infinity].entries()) {
+        await firstSave(node, `cart-${index}`, { total: 1 });
+        await workers().updateOne(idOf(`cart-${index}`), { $set: { 'state.total': value } });
+        await expect(stateOf(node, `cart-${index}`), String(value)).rejects.toThrow('unknown type tag');
+      }
+    });
+
+    it("rejects only the save whose entries don't fit in the server's cache", async () => {
+      const admin = connect(set.url).db('admin');
+      const setCache = (size: string) =>
+        admin.command({ setParameter: 1, wiredTigerEngineRuntimeConfig: `cache_size=${size}` });
+      const node = open();
+      await insertAll(node, ['large', 'small']);
+      await node.prepareEntries(TIMEOUT_MS);
+      await setCache('20M');
+      onTestFinished(async () => void (await setCache('1G')));
+      const written = Array.from({ length: 100_000 }, (_, id) => entryOf(id));
+      const saves = [entrySave('large', 1, { written }), entrySave('small', 1, { written: [entryOf(1)] })];
+      expect((await node.save(saves, TIMEOUT_MS)).map(describeOutcome)).toEqual([
+        expect.stringMatching(/^rejected: .* raise wiredTigerCacheSizeGB/),
+        'done',
+      ]);
+      expect([await stateOf(node, 'large'), await entriesOf(node, 'large')]).toEqual([null, []]);
+    });
+
+    it('retries a small save that the server has rolled back to free its cache', async () => {
+      const node = open();
+      await insertAll(node, ['cart']);
+      const message = '-31800: oldest pinned transaction ID rolled back for eviction';
+      const spy = vi.spyOn(requireClient('mongodb').ClientSession.prototype, 'commitTransaction');
+      onTestFinished(() => spy.mockRestore());
+      spy.mockRejectedValueOnce(Object.assign(new Error(message), { code: 112 }));
+      const save = async () =>
+        (await node.save([entrySave('cart', 1, { written: [entryOf(1)] })], TIMEOUT_MS)).map(describeOutcome);
+      expect(await save()).toEqual([expect.stringMatching(/^locked: .* the server's cache/)]);
+      expect(await save()).toEqual(['done']);
+    });
+
     it('round-trips values that MongoDB or its driver would reject or change', async () => {
       const deep = Array.from({ length: 195 }).reduce((inner) => ({ inner }), 1);
       const values = [
@@ -184,6 +225,14 @@ describe('a replica set', () => {
         { createIndexes: 'swarm_workers', indexes: [{ name: 'at', key: { 'state.at': '2dsphere' } }] },
         { at: [999, 999] },
       ],
+      ...[[999, 999], [1], [1, 'a'], ['a', 'b']].map(
+        (at) =>
+          [
+            `2d index with ${JSON.stringify(at)}`,
+            { createIndexes: 'swarm_workers', indexes: [{ name: 'at', key: { 'state.at': '2d' } }] },
+            { at },
+          ] as const,
+      ),
       [
         'text index',
         { createIndexes: 'swarm_workers', indexes: [{ name: 'words', key: { 'state.text': 'text' } }] },
