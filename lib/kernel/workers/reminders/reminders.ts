@@ -338,7 +338,8 @@ export class Reminders {
     if (this.undoLog?.has(id) === false) this.undoLog.set(id, this.byId.get(id));
   }
 
-  private findDueAt(time: number): void {
+  /** Makes sure that the due reminders and tasks are looked for no later than `time`. */
+  findDueAt(time: number): void {
     if (time >= this.timerAt || this.owner.isEnded) return;
     const longestMs = this.clock.isSteady ? Infinity : LONGEST_TIMER_MS;
     const waitMs = Math.max(0, Math.min(time - this.clock.wallClock(), longestMs));

@@ -177,13 +177,18 @@ export class Tasks implements TaskListener, TurnRuns {
     );
   }
 
-  /** Ends the runs of canceled tasks, and gives each due task a run. */
+  /** Ends the runs of canceled tasks, and gives each other task a run or a timer. */
   private matchRuns(turn: TaskTurn): void {
     const { owner, runs } = this;
     for (const run of runs.values()) if (!this.taskOf(run)) turn.endRun(run);
     for (const saved of this.state.reminders.all) {
-      const task = this.owns(saved) && !runs.has(saved.data.id) ? turn.takeIfDue(saved) : undefined;
-      if (!task) continue;
+      if (!this.owns(saved) || runs.has(saved.data.id)) continue;
+      const task = turn.takeIfDue(saved);
+      if (!task) {
+        // The task has no timer if it looked due by another reading of the clock, for example in this turn's update.
+        this.state.reminders.findDueAt(saved.due.getTime());
+        continue;
+      }
       const run = new TaskRun(owner, task, this.queue);
       runs.set(task.data.id, run);
       owner.hosted.parts.runningTasks.set(run.actor, owner.hosted.definition.type);

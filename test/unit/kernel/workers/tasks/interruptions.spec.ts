@@ -185,3 +185,53 @@ describe('other versions', () => {
     expect(worker.steps).toHaveLength(2);
   });
 });
+
+describe('a clock that changes during a turn', () => {
+  /** Returns a function that moves the worker's wall clock, which virtual time never does within synchronous code. */
+  function clockOf({ runtime }: Awaited<ReturnType<typeof clerkWith>>) {
+    const wallClock = runtime.wallClock.bind(runtime);
+    let aheadMs = 0;
+    vi.spyOn(runtime, 'wallClock').mockImplementation(() => wallClock() + aheadMs);
+    return (ms: number) => void (aheadMs += ms);
+  }
+
+  it('runs a task that an update has started', async () => {
+    const worker = await clerkWith((task, clerk, round) =>
+      task.update('next', () => {
+        tick(2);
+        clerk.log.push(round);
+        clerk.job.cancel(task.key);
+        if (round === 1) clerk.job.start(2, { key: task.key });
+      }),
+    );
+    const tick = clockOf(worker);
+    await worker.begin(1);
+    expect([worker.saved().log, worker.savedTasks()]).toEqual([[1, 2], []]);
+  });
+
+  it('runs a task that an update has notified', async () => {
+    const worker = await clerkWith(async (task, clerk) => {
+      if (task.key === 'k') {
+        const value = await task.wait('go', { timeoutMs: HOUR });
+        return task.update('log', () => clerk.log.push(value));
+      }
+      return task.update('notify', () => {
+        tick(2);
+        clerk.job.notify('go', 'notified', { key: 'k' });
+        clerk.job.cancel(task.key);
+      });
+    });
+    const tick = clockOf(worker);
+    await worker.begin();
+    await worker.begin(undefined, 'sender');
+    expect(worker.saved().log).toEqual(['notified']);
+  });
+
+  it('runs a task if the clock is set back after it was due', async () => {
+    const worker = await clerkWith((task, clerk) => task.update('log', () => clerk.log.push('ran')));
+    const tick = clockOf(worker);
+    await worker.run(({ job }) => [job.start(undefined), tick(-5_000)]);
+    await worker.advance(5_000);
+    expect(worker.saved().log).toEqual(['ran']);
+  });
+});
