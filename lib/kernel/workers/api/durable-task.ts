@@ -1,3 +1,4 @@
+import { assertOptions } from './assert-options.js';
 import { assertName } from './name-rules.js';
 import type { TaskContext } from './task-context.interface.js';
 
@@ -51,6 +52,7 @@ export class DurableTask<D = void, N = unknown> {
    * @throws UnserializableError or PayloadTooLargeError if `data` can't be serialized or exceeds 256 KiB
    */
   start(data: D, options?: { readonly key?: string | undefined }): boolean {
+    assertOptions('start()', ['key'], options);
     return this.tasks.start(data, options?.key);
   }
 
@@ -75,6 +77,7 @@ export class DurableTask<D = void, N = unknown> {
    * @throws UnserializableError or PayloadTooLargeError if `value` can't be serialized, or a task would exceed 256 KiB
    */
   notify(name: string, value: N, options?: { readonly key?: string }): boolean {
+    assertOptions('notify()', ['key'], options);
     return this.tasks.notify(name, value, keyIf(Object.hasOwn(options ?? {}, 'key'), options?.key));
   }
 

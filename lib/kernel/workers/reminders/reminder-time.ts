@@ -3,6 +3,7 @@ import { describeValue } from '../../../common/errors/describe-value.js';
 import { Schedule, scheduleProblem } from '../../../common/runtime/cron-schedule.js';
 import type { SavedReminder } from '../../../stores/index.js';
 import type { ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
+import { assertOptions } from '../api/assert-options.js';
 
 /** The latest allowed due time. Databases and ISO dates don't support years after 9999. */
 export const LATEST_MS = Date.UTC(9999, 11, 31);
@@ -28,11 +29,11 @@ export function timingOf(
   if (key !== undefined && typeof key !== 'string')
     throw new RangeError(`a reminder's key must be a string, not ${String(key)}`);
   if (cron !== undefined) {
-    assertOnly(CRON_OPTIONS, options);
+    assertOptions('a reminder with cron', CRON_OPTIONS, options);
     return cronTiming(cron, timeZone, now);
   }
   if (everyMs === undefined) return { due: dueTimeOf(inMs, at, now) };
-  assertOnly(INTERVAL_OPTIONS, options);
+  assertOptions('a reminder with everyMs', INTERVAL_OPTIONS, options);
   if (typeof everyMs !== 'number' || !(everyMs >= 1 && now + everyMs <= LATEST_MS))
     throw new RangeError(
       `everyMs must be at least 1, and small enough to be due before the year 10000, not ${describeValue(everyMs)}`,
@@ -90,13 +91,4 @@ function cronTiming(expression: unknown, zone: unknown, now: number): Repetition
   if (due === undefined || due > LATEST_MS)
     throw new RangeError(`the cron expression "${cron}" has no future occurrence`);
   return { due: new Date(due), cron, ...(timeZone !== undefined && { timeZone }) };
-}
-
-/** Rejects unknown options, because a misspelled one would silently change every occurrence. */
-function assertOnly(known: readonly string[], options: Options): void {
-  const unknown = Object.keys(options).find((name) => options[name] !== undefined && !known.includes(name));
-  if (unknown !== undefined)
-    throw new RangeError(
-      `a reminder with ${known[0]} has no option "${unknown}"; it accepts ${known.slice(1).join(', ')}`,
-    );
 }

@@ -4,6 +4,7 @@ import { describeValue } from '../../../common/errors/describe-value.js';
 import { StepFailedError } from '../../../common/errors/index.js';
 import { stackOf } from '../../../common/errors/thrown.js';
 import { MAX_TIMER_MS } from '../../../common/runtime/runtime.interface.js';
+import { assertOptions } from '../api/assert-options.js';
 import { assertName } from '../api/name-rules.js';
 import type { StepContext, StepOptions, TaskContext } from '../api/task-context.interface.js';
 import { hashOf } from '../handlers/message-id.js';
@@ -28,6 +29,8 @@ export class TaskRun {
   readonly actor: TaskActor;
   /** True once no more of the task's operations may start or take effect. */
   isEnded = false;
+  /** True once the task's function has returned with no operation in progress. */
+  private hasReturned = false;
   /** The index of the current or next operation. */
   private position = 0;
   /** The operation that the task is awaiting. */
@@ -116,6 +119,7 @@ export class TaskRun {
 
   /** Returns an operation's result from the journal. If it isn't there yet, calls `begin` and waits for it. */
   private async perform<T>(operation: Operation, begin: () => void): Promise<T> {
+    if (this.hasReturned) return this.refuse(operation);
     if (this.current) this.fail(this.misuse(`started ${textOf(operation)} during ${textOf(this.current)}`));
     else this.current = operation;
     // Let the caller start a parallel operation first, so that neither takes effect.
@@ -128,6 +132,14 @@ export class TaskRun {
     const error = new StepFailedError(entry.name, entry.failure);
     this.thrown.add(error);
     throw error;
+  }
+
+  /** Reports an operation that nothing was awaiting. The task is finished, so there is nothing to retry. */
+  private refuse(operation: Operation): Promise<never> {
+    const error = this.misuse(`started ${textOf(operation)} after it had returned`);
+    this.report(error);
+    this.owner.hosted.parts.logger.error(stackOf(error));
+    return new Promise(() => undefined);
   }
 
   private async entryOf(operation: Operation, begin: () => void): Promise<JournalEntry | undefined> {
@@ -163,6 +175,7 @@ export class TaskRun {
   }
 
   private runStep(name: string, effect: (step: StepContext) => unknown, options: StepOptions = {}): void {
+    assertOptions(`${this.place}: step()`, ['attempts', 'timeoutMs'], options);
     const { attempts, timeoutMs = STEP_TIMEOUT_MS } = options;
     if (attempts !== undefined && !(Number.isInteger(attempts) && attempts >= 1))
       throw new RangeError(
@@ -203,7 +216,10 @@ export class TaskRun {
     const skipped = this.task.data.steps[this.position];
     if (this.current) this.fail(this.misuse(`returned during ${textOf(this.current)}`));
     else if (skipped) this.fail(this.mismatch('returned', skipped));
-    else this.request({ kind: 'finish' });
+    else {
+      this.hasReturned = true;
+      this.request({ kind: 'finish' });
+    }
   }
 
   private threw(error: unknown): void {

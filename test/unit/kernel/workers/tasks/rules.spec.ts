@@ -84,6 +84,7 @@ describe('misuse', () => {
     ],
     ["the step's name must not be empty", (task) => task.step('', effect)],
     ['attempts must be a positive integer, not 0', (task) => task.step('a', effect, { attempts: 0 })],
+    ['step() has no option "retries"', (task) => task.step('a', effect, { retries: 3 } as never)],
     ['timeoutMs must be above 0', (task) => task.step('a', effect, { timeoutMs: Infinity })],
     ['a sleep needs a number', (task) => task.sleep(NaN)],
     ['the wait "go" needs a number', (task) => task.wait('go', undefined as never)],
@@ -118,6 +119,18 @@ describe('misuse', () => {
     worker.code.job = job;
     await worker.advance(1_000);
     expect([worker.saved().log, pay.mock.calls.length, effect.mock.calls]).toEqual([['paid'], 1, []]);
+  });
+
+  it("reports an operation that starts after the task's function has returned", async () => {
+    let late!: TaskContext;
+    const worker = await clerkWith(async (task) => void (late = task));
+    await worker.begin();
+    void late.step('a', effect);
+    await worker.advance(1_000);
+    expect([worker.reported, effect.mock.calls]).toMatchObject([
+      [{ error: { message: expect.stringContaining('started the step "a" after it had returned') } }],
+      [],
+    ]);
   });
 
   it('explains a field that has no task of its own, and a task that has no worker', async () => {
@@ -188,6 +201,9 @@ describe('limits', () => {
         () => job.notify('go', 1, { key: undefined as never }),
         () => job.notify('go', LARGE.slice(0, 2_000)),
         () => job.notify('go', never),
+        () => job.notify('go', 1, 'small' as never),
+        () => job.notify('go', 1, { id: 'small' } as never),
+        () => job.start(0, { id: 'small' } as never),
       ].map(errorOf),
     );
     expect(value).toEqual([
@@ -198,6 +214,9 @@ describe('limits', () => {
       'InvalidNameError',
       'PayloadTooLargeError',
       'UnserializableError',
+      'RangeError',
+      'RangeError',
+      'RangeError',
     ]);
     expect(worker.savedTasks()).toEqual(before);
   });
