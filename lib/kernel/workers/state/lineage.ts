@@ -72,13 +72,17 @@ function includes({ entries }: Lineage, other: Lineage): boolean {
 }
 
 /** True if a lineage includes a change that belongs to another lineage's past. */
-export function includesChange(lineage: Lineage, change: Change, source: Lineage): boolean {
-  const lists = ({ entries }: Lineage, { activation }: Change): boolean =>
-    entries.some((one) => one.activation === activation);
-  if (source.entries.length < MAX_ENTRIES || lists(source, change))
-    return includes(lineage, { ...source, entries: [change] });
-  // The change is older than all of the source's entries, so it precedes any that the two have in common.
-  return source.entries.some((entry) => lists(lineage, entry));
+export function includesChange({ entries }: Lineage, change: Change, source: Lineage): boolean {
+  const revisionOf = ({ activation }: Change): number =>
+    entries.find((one) => one.activation === activation)?.revision ?? 0;
+  if (revisionOf(change) > 0) return revisionOf(change) >= change.revision;
+  const index = source.entries.findIndex(({ activation }) => activation === change.activation);
+  // Neither lists the activation, so the change is included if it precedes a revision that the two have in common.
+  if (index < 0)
+    return source.entries.some((one) => Math.min(one.revision, revisionOf(one)) >= change.revision);
+  // A full lineage has dropped the entries that precede its oldest.
+  const later = source.entries.slice(index + 1);
+  return entries.length === MAX_ENTRIES && later.some((one) => one.activation === entries[0]!.activation);
 }
 
 /** True if a lineage no longer reaches back to the other's last change, which it then probably includes. */

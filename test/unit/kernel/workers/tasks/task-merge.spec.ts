@@ -53,3 +53,22 @@ it('drops a finished task that is older than both lineages, but not one that the
   const outrun = sideOf('a2', taskOf('a2'));
   expect(keysOf(mergedTasks(outrun, sideOf('b3 c4 d5 e6 f7 g8 h9 i10'), true, 0))).toEqual(['a2']);
 });
+
+it("drops a finished task whose origin has just left the other side's lineage", () => {
+  const paused = sideOf('a1 b2 c3 d4 e5 f6 g7 h8', taskOf('a1'), taskOf('h8'));
+  expect(keysOf(mergedTasks(paused, sideOf('b2 c3 d4 e5 f6 g7 h7 i9'), true, 0))).toEqual(['h8']);
+});
+
+it("keeps a task whose start is its activation's first change, and isn't in a full lineage yet", () => {
+  const paused = sideOf('a1 b2 c3 d4 e5 f6 g7 h8', taskOf('i9'));
+  expect(keysOf(mergedTasks(paused, sideOf('b2 c3 d4 e5 f6 g7 h8 j12'), true, 0))).toEqual(['i9']);
+});
+
+it('drops a finished task that was started by an activation with no entry of its own', () => {
+  expect(mergedTasks(sideOf('b4', taskOf('a1')), sideOf('b3 c5'), true, 0)).toEqual([]);
+});
+
+it('keeps a task that an earlier merge has brought from a third state', () => {
+  const merged = sideOf('c3 d4 e5 f6 g7 x9 h8 i20', taskOf('x9'));
+  expect(keysOf(mergedTasks(merged, sideOf('c3 d4 e5 f6 g7 h8 i15 y16'), true, 0))).toEqual(['x9']);
+});
