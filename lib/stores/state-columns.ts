@@ -25,6 +25,8 @@ export interface SavedReminder {
   readonly due: Date;
   /** Tells the reminder from others that had the same pattern, key, and time. Older releases don't set it. */
   readonly id?: string;
+  /** The change that set the reminder, if a `conflict` hook may merge its state with another. */
+  readonly origin?: { readonly activation: string; readonly revision: number };
   readonly data: unknown;
   /** The number of failed attempts, not counting `crashes`. */
   readonly failures: number;

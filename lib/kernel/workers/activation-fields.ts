@@ -10,6 +10,7 @@ import { copyOfReply, EndedMessage, unsavedOutcome } from './fields/ended-messag
 import { FieldSerializer, type Snapshot } from './fields/field-serializer.js';
 import type { Body, Message } from './mailbox/message.js';
 import { ReminderAttempt } from './reminders/reminder-attempt.js';
+import { mergedReminders } from './reminders/reminder-merge.js';
 import { withoutMarker } from './reminders/reminder-retry.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from './api/reminder-time.interface.js';
 import { ReminderTurn } from './reminders/reminder-turn.js';
@@ -18,7 +19,7 @@ import { alwaysHasState, type HandlerEntry } from './api/worker-definition.inter
 import type { ActivationSpec, PackedFields } from './worker-host.interface.js';
 import { CallRecords } from './retries/call-records.js';
 import { splitRecords, withRecords } from './state/record-format.js';
-import { type Lineage, OwnLineage, readLineage } from './state/lineage.js';
+import { type Lineage, OwnLineage, readLineage, type Verdict } from './state/lineage.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { TurnState } from './reminders/turn-state.interface.js';
 import { needsClaimCheck } from './handlers/hosted-type.js';
@@ -223,7 +224,8 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   /**
    * Takes over the reminders of an activation that lost a conflict. If one state includes the other, only its
-   * reminders survive, because the other's may have run or been canceled since. Tasks are merged one by one.
+   * reminders survive, because the other's may have run or been canceled since. With a hook, they're merged one
+   * by one, as tasks always are.
    *
    * @param mergesFields true if a `conflict` hook gets the other state
    */
@@ -235,7 +237,15 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     const verdict = lineage && this.lineage?.compare(lineage);
     const tasks = lineage && verdict && this.tasks?.merged(reminders, lineage, mergesFields);
     const others = tasks ? reminders.filter((one) => !isSavedTask(one)) : reminders;
-    if (verdict?.isLoss !== false) this.reminders.merge(others);
+    if (lineage && verdict && mergesFields) {
+      const own = this.reminders.all.filter((one) => !tasks || !isSavedTask(one));
+      const includes = (side: Verdict['keeps']): boolean => !verdict.isLoss && verdict.keeps === side;
+      const merged = mergedReminders(
+        { reminders: own, lineage: this.lineage!.current, includesOther: includes('own') },
+        { reminders: others.map(withoutMarker), lineage, includesOther: includes('other') },
+      );
+      this.reminders.replace(own, merged);
+    } else if (verdict?.isLoss !== false) this.reminders.merge(others);
     else if (verdict.keeps === 'other') this.reminders.restore(others);
     if (tasks) this.reminders.replace(this.reminders.all.filter(isSavedTask), tasks);
     if (lineage) this.lineage?.absorb(lineage);
@@ -349,7 +359,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   /** See `WorkerContext.remind`. */
   remind(pattern: string, when: ReminderTime | ReminderSchedule, data: unknown): void {
-    this.reminders.add(pattern, when, data);
+    const { owner, durable, lineage } = this;
+    // The changes of `onWorkerStart` aren't in the lineage.
+    const hasOrigin = durable && owner.hasStarted && owner.hosted.definition.conflict;
+    this.reminders.add(pattern, when, data, hasOrigin ? lineage?.changeIn(durable.revision + 1) : undefined);
     this.reminderChanged(pattern, when.key ?? '');
   }
 

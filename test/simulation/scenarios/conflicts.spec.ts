@@ -206,3 +206,52 @@ it('resolves a conflict whose workers both fail after the loser has serialized i
   expect(swarm.ownRows(NAME), swarm.story.join('\n')).toHaveLength(1);
   expect(await call(other, 'add')).toBe(3);
 });
+
+describe('reminders of a class with a conflict hook', () => {
+  it('keeps what each side of a partition has set, and nothing that either has canceled', async () => {
+    const { swarm, host, other, call } = await twoNodes(KEEPS_MAXIMUM);
+    for (const key of ['kept', 'canceled here', 'canceled there']) await call(host, 'remind', key);
+    swarm.network.cut(host.key, other.key);
+    await swarm.advance(FAILOVER_MS);
+    await call(host, 'cancel', 'canceled here');
+    await call(host, 'remind', 'set here');
+    await call(other, 'cancel', 'canceled there');
+    await call(other, 'remind', 'set there');
+    swarm.network.heal();
+    await swarm.advance(2 * FAILOVER_MS);
+    const keys = (await call(other, 'reminders')) as string[];
+    expect(keys.toSorted()).toEqual(['kept', 'set here', 'set there']);
+  });
+
+  it.each([0, 200])('runs each once if a handler finishes %i ms after a pause', async (finishesAfterMs) => {
+    const ran: unknown[] = [];
+    let finish!: () => void;
+    const gate = new Promise<void>((resolve) => (finish = resolve));
+    const { swarm, host } = await twoNodes({
+      ...KEEPS_MAXIMUM,
+      handler: (pattern) => ({
+        accepts: 'message',
+        async invoke(_, data, { worker }) {
+          if (pattern === 'ring') ran.push(data);
+          if (pattern !== 'slow') return;
+          worker.remind('ring', { inMs: FAILOVER_MS, key: 'once' }, 'once');
+          worker.remind('ring', { inMs: FAILOVER_MS, everyMs: 60_000, key: 'repeating' }, 'repeating');
+          await worker.save();
+          await gate;
+          worker.remind('ring', { inMs: FAILOVER_MS, key: 'late' }, 'late');
+        },
+      }),
+    });
+    const reply = host.kernel.call(NAME, { pattern: 'slow', data: undefined, timeoutMs: 60_000, chain: [] });
+    await swarm.advance(100);
+    swarm.pause(host);
+    await swarm.advance(2 * FAILOVER_MS);
+    expect(ran).toEqual(['once', 'repeating']);
+    swarm.resume(host);
+    await swarm.advance(finishesAfterMs);
+    finish();
+    await swarm.advance(3 * FAILOVER_MS);
+    await reply;
+    expect(ran).toEqual(['once', 'repeating', 'late']);
+  });
+});

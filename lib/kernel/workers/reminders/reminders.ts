@@ -28,6 +28,7 @@ import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/rem
 import { uniqueIdOf } from '../handlers/message-id.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { TaskListener } from './task-listener.interface.js';
+import type { Change } from '../state/lineage.js';
 
 /** Maximum timer duration, because the system clock can be adjusted while a timer is running. */
 const LONGEST_TIMER_MS = 60 * 60_000;
@@ -101,8 +102,13 @@ export class Reminders {
     return this.byId.get(idOf(name));
   }
 
-  /** See `WorkerContext.remind`. */
-  add(pattern: string, when: ReminderTime | ReminderSchedule, data: unknown): void {
+  /** See `WorkerContext.remind` and `SavedReminder.origin`. */
+  add(
+    pattern: string,
+    when: ReminderTime | ReminderSchedule,
+    data: unknown,
+    origin: Change | undefined,
+  ): void {
     const { definition, parts } = this.owner.hosted;
     if (!definition.handler(pattern)) throw new UnknownPatternError(definition.type, pattern);
     const timing = timingOf(when, this.clock.wallClock());
@@ -113,6 +119,7 @@ export class Reminders {
       pattern,
       key,
       id: this.idFor(timing.due, existing),
+      ...(origin && { origin }),
       ...timing,
       data: parts.codec.copy(data, rules),
       failures: 0,
@@ -378,6 +385,6 @@ export class Reminders {
 }
 
 /** Returns a reminder's map key. The separator is safe because patterns can't contain control characters. */
-function idOf({ pattern, key }: ReminderName): string {
+export function idOf({ pattern, key }: ReminderName): string {
   return `${pattern}\n${key}`;
 }
