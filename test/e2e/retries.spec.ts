@@ -2,7 +2,7 @@
 import { it } from 'vitest';
 import { deployAndRollBack, killHosts, SETUPS } from './support/retried-calls.js';
 
-it.each(SETUPS.filter((setup) => setup !== 'redis' && setup !== 'sqlite'))(
+it.each(SETUPS.filter((setup) => !['redis', 'sqlite', 'mongodb'].includes(setup)))(
   'applies every call exactly once through two kills, with %s',
   async (setup) => void (await killHosts(setup, 2)),
 );

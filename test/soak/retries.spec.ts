@@ -17,8 +17,8 @@ describe.each(SETUPS)('with %s', (setup) => {
     report(await killHosts(setup, KILLS));
   });
 
-  // These releases have no MySQL store.
-  describe.skipIf(setup === 'mariadb').each(STORING_RELEASES)('and %s', (release) => {
+  // These releases have no MySQL or MongoDB store.
+  describe.skipIf(setup === 'mariadb' || setup === 'mongodb').each(STORING_RELEASES)('and %s', (release) => {
     it.each(['current', 'released'] as const)(
       'applies every call of a %s node exactly once in two rolling deploys and rollbacks',
       async (caller) => report(await deployAndRollBack(release, setup, caller, 2)),

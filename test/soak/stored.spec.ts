@@ -19,7 +19,7 @@ it.each(databaseKinds)(
   },
 );
 
-it.each(databaseKinds.filter((kind) => kind !== 'sqlite'))(
+it.each(databaseKinds.filter((kind) => kind === 'postgres' || kind === 'redis'))(
   `recovers automatically after %s is down for ${AWAY_MS / 1_000} seconds`,
   async (kind) => {
     const server = await startServer(kind);

@@ -34,8 +34,8 @@ function openMemory(): OpenDatabase {
 describe.each(['memory', ...currentDatabaseKinds] as const)('%s', (kind) => {
   const open = async () => (kind === 'memory' ? openMemory() : openDatabase(kind));
 
-  // mysql.spec.ts has this test for MariaDB, without starting another server.
-  it.skipIf(kind === 'mariadb')('scans, reads, and marks rows', async () => {
+  // The specs of MySQL and MongoDB have this test, without starting another server.
+  it.skipIf(kind === 'mariadb' || kind === 'mongodb')('scans, reads, and marks rows', async () => {
     const store = (await open()).openStore(stores);
     await expectScans(store);
     await expectMarks(store);

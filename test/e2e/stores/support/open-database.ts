@@ -5,9 +5,11 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { onTestFinished } from 'vitest';
+import { mongoStore } from '../../../../lib/stores/mongodb-store.js';
 import { mysqlStore } from '../../../../lib/stores/mysql-store.js';
 import type * as stores from '../../../support/all-stores.js';
-import { type DatabaseKind, startServer } from '../../support/databases.js';
+import { type DatabaseKind, startDatabase, startServer } from '../../support/databases.js';
+import { newClient } from './mongo-clients.js';
 import { newPool, urlOf } from './mysql-clients.js';
 import { openSqlite } from './open-sqlite.mjs';
 
@@ -28,6 +30,17 @@ const SEED_SCRIPT = `for n = 1, tonumber(ARGV[1]) do
   redis.call('HSET', 'swarm:{shop}:cart-' .. n, 'name', 'cart-' .. n, 'type', 'Cart', 'groups', '[]', 'state', '{"total":1}',
     'revision', 1, 'fence', 1, 'node', 'gone', 'registration', 'r-' .. n, 'format', 1)
 end`;
+const documentOf = (n: number) => ({
+  _id: { cluster: 'shop', name: `cart-${n}` },
+  type: 'Cart',
+  groups: [],
+  state: { total: 1 },
+  revision: 1,
+  fence: 1,
+  node: 'gone',
+  registration: `r-${n}`,
+  format: 1,
+});
 
 export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
   if (kind === 'sqlite') {
@@ -40,6 +53,18 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
     return {
       openStore: ({ sqliteStore }) => sqliteStore(database),
       seed: async (count) => database.exec(insertInto('swarm_workers', count)),
+    };
+  }
+  if (kind === 'mongodb') {
+    const client = newClient(await startDatabase(kind));
+    onTestFinished(() => client.close());
+    return {
+      openStore: () => mongoStore(client.db()),
+      seed: (count) =>
+        client
+          .db()
+          .collection('swarm_workers')
+          .insertMany(Array.from({ length: count }, (_, index) => documentOf(index + 1))),
     };
   }
   const { host, port } = await startServer(kind);
