@@ -24,8 +24,8 @@ import type { StoreConnection } from './store-connection.js';
 
 /** How many times per heartbeat a node reads the roster while it waits for a verdict. */
 const TICKS_PER_HEARTBEAT = 4;
-/** How many heartbeats pass between the reads of a healthy node that uses the roster for discovery. */
-const DISCOVERY_HEARTBEATS = 5;
+/** How many heartbeats pass between the reads of a healthy node. Another side may have taken the row from its writer. */
+const HEALTHY_HEARTBEATS = 5;
 /** How many roster statements in a row may fail on a working store before the node continues without the roster. */
 const MAX_REJECTIONS = 3;
 const REJECTED_RETRY_HEARTBEATS = 10;
@@ -184,8 +184,8 @@ export class Roster {
     if ((this.isWaiting && this.standby === undefined) || isSearching || this.rejections > 0) return 0;
     const isUnread = this.seenAt <= this.readDueAt;
     if (isUnread || standing.others.length > 0 || this.isInDoubt || this.hasToWrite()) return heartbeatMs;
-    if (!isDiscovery) return Number.MAX_VALUE;
-    return membership.members.peerCount > 0 ? heartbeatMs * DISCOVERY_HEARTBEATS : heartbeatMs;
+    if (membership.members.peerCount > 0) return heartbeatMs * HEALTHY_HEARTBEATS;
+    return isDiscovery ? heartbeatMs : Number.MAX_VALUE;
   }
 
   /** Returns true if this node is the writer, and has a reason to write. A lone node only corrects the list. */

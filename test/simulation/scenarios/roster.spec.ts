@@ -94,6 +94,18 @@ describe('in a long partition', () => {
   );
 });
 
+it('has every node of the active side stand by once the other side has outgrown it', async () => {
+  const { swarm, nodes, isolate } = await clusterOf(3);
+  const [a, b, lone] = nodes;
+  isolate(lone);
+  await advanceUntil(swarm, 'the node stands by', () => isStandingBy(lone));
+  await swarm.advance(TAKEOVER_MS);
+  for (const { node } of [swarm.boot(), swarm.boot()])
+    for (const { key } of [a, b]) swarm.network.cut(node.key, key);
+  await swarm.advance(3 * TAKEOVER_MS);
+  expect(swarm.nodes.map(isStandingBy)).toEqual([true, true, false, false, false]);
+});
+
 it('lets the only survivor of a power loss take over without standing by', async () => {
   const { swarm, nodes, failedWrites, isolate } = await clusterOf(3);
   const [a, b, survivor] = nodes;
