@@ -32,7 +32,8 @@ export class FoundReplicas {
   constructor(
     /** The number of replicas that an acknowledged change has. */
     private readonly acks: number,
-    private readonly isMember: (node: NodeId) => boolean,
+    /** Returns the first incarnation of a member's process, or `undefined` if the node isn't a member. */
+    private readonly startOf: (node: NodeId) => number | undefined,
   ) {}
 
   get newest(): FoundReplica | undefined {
@@ -81,14 +82,21 @@ export class FoundReplicas {
     return this.failures.size > this.acks && !this.replicas.some((replica) => replica.fence === fence);
   }
 
-  /** Returns true if enough of the row's replica nodes have failed to take an acknowledged change with them. */
-  haveReplicaNodesFailed({ replicaNodes = [], lacksReplicas, node: host }: PreviousRow): boolean {
+  /**
+   * Returns true if enough of the row's replica nodes have failed to take an acknowledged change with them. A row
+   * lists IDs, so it can't tell a failed process from its replacement.
+   *
+   * @param since a fencing token. A process that had been replaced by then doesn't count as failed.
+   */
+  haveReplicaNodesFailed({ replicaNodes = [], lacksReplicas, node: host }: PreviousRow, since = 0): boolean {
     const failed = new Set(this.failures.values());
+    const hasFailed = (node: NodeId): boolean => {
+      const start = this.startOf(node);
+      return start === undefined || (failed.has(node) && start >= since);
+    };
     // A new activation inherits the list, which may name its own node. The previous host then had the state too.
     const listed = lacksReplicas ? replicaNodes.filter((node) => node !== host) : replicaNodes;
-    const gone = listed.filter(
-      (node) => !this.witnesses.includes(node) && (failed.has(node) || !this.isMember(node)),
-    );
+    const gone = listed.filter((node) => !this.witnesses.includes(node) && hasFailed(node));
     return gone.length > 0 && gone.length >= Math.min(this.acks, listed.length);
   }
 }

@@ -252,7 +252,7 @@ export class ReplicaRecovery {
     // A node's protocol version is unknown until its first link opens.
     for (const { info, protocol, linked } of members.peers())
       if (takesFields(protocol) || !linked) awaiting.add(info.id);
-    const found = new FoundReplicas(Math.max(acks, 1), (node) => members.get(node) !== undefined);
+    const found = new FoundReplicas(Math.max(acks, 1), (node) => members.get(node)?.info.firstIncarnation);
     found.addFailures(recentFailures.list());
     const own = this.replicas.find(name, registration);
     if (own) {

@@ -69,9 +69,13 @@ export class RivalStates {
     for (const registration of new Set(rivals.map((rival) => rival.registration))) {
       const found = await this.parts.recovery.find(row.name, registration);
       if (!this.stays(row)) return false;
-      // The replicas of an older activation are released in the normal course of events.
-      const isLost = (rival: Row): boolean =>
-        rival.fence > row.fence ? found.mayLackChangesOf(rival) : found.haveReplicaNodesFailed(rival);
+      const isLost = (rival: Row): boolean => {
+        if (rival.fence > row.fence) return found.mayLackChangesOf(rival);
+        // The replicas of an older activation are released in the normal course of events. If its host has returned,
+        // the restart that replaced it has already reported what earlier failures lost.
+        const wasReplaced = registration === row.registration && !rival.orphaned;
+        return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
+      };
       if (rivals.some((rival) => rival.registration === registration && isLost(rival))) this.reportLoss(row);
       for (const replica of found.replicas)
         if (!(await this.takeReplica(row, replica, registration))) return false;
