@@ -11,6 +11,7 @@ export function nodeLinked(node: Assembly, member: Member): void {
   node.lostNodes.nodeLinked(id);
   node.roster?.nodeLinked(member);
   node.recentFailures.nodeReturned(member.info);
+  node.repeatedDeaths.nodeReturned(member.info);
   node.retryable.nodeSeen(member.info);
   node.logPublisher.nodeLinked(id);
   node.orphans.revive(id, incarnation, (table) => node.peerRows.nodeLinked(id, incarnation, table));
@@ -56,7 +57,7 @@ export function nodeDown(
   if (node.announcedMembers.delete(id)) node.emit({ type: 'node-down', node: id, reason });
   const table = node.peerRows.takeTable(id);
   node.orphans.nodeDied(id, incarnation, table);
-  if (table && hasFailed) node.repeatedDeaths.nodeDown(table);
+  if (table && hasFailed) node.repeatedDeaths.nodeDown(member.info, table);
   if (!isReincarnated) node.incomingMoves.nodeDown(id, incarnation);
   node.recovery.nodeDown(id);
   node.viewLog.nodeDown(id, reason);

@@ -3,6 +3,7 @@
 // the crashed nodes. It doesn't block them, because the overlap could be a coincidence.
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
+import { incarnationKey, type NodeInfo } from '../../protocol/node-info.js';
 import type { RowTable } from '../tracker/row-table.js';
 import { type Row, RowStatus } from '../tracker/row.js';
 
@@ -13,6 +14,8 @@ const WINDOW_MS = 60_000;
 const MAX_NAMES = 10;
 
 interface Death {
+  /** Identifies the process, whose node ID a replacement may reuse. */
+  readonly process: string;
   /** When the node went down, in monotonic time. */
   readonly at: number;
   /** The names of the node's workers, by registration. */
@@ -34,9 +37,10 @@ export class RepeatedNodeDeaths {
   constructor(private readonly parts: RepeatedNodeDeathsParts) {}
 
   /** Records which workers were running on a node that crashed. */
-  nodeDown(table: RowTable): void {
+  nodeDown({ id, firstIncarnation }: NodeInfo, table: RowTable): void {
     const { runtime } = this.parts;
-    const death: Death = { at: runtime.now(), workers: new Map() };
+    const process = incarnationKey(id, firstIncarnation);
+    const death: Death = { process, at: runtime.now(), workers: new Map() };
     // Let more urgent work run first. None of the node's workers will have restarted elsewhere by then.
     runtime.defer(() => {
       let isExplained = false;
@@ -50,6 +54,11 @@ export class RepeatedNodeDeaths {
         if (!isExplained) this.recordDeath(death);
       });
     });
+  }
+
+  /** Forgets a process that was only paused or partitioned. */
+  nodeReturned({ id, firstIncarnation }: NodeInfo): void {
+    this.recent = this.recent.filter(({ process }) => process !== incarnationKey(id, firstIncarnation));
   }
 
   private recordDeath(death: Death): void {

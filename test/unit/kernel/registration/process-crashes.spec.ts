@@ -70,6 +70,21 @@ describe('processes that crash without reporting a cause', () => {
     await hostOf(swarm, 'good', 1_000);
   });
 
+  it("don't include a node that has returned", async () => {
+    const swarm = new KernelSwarm();
+    await swarm.form(3);
+    await swarm.settle(swarm.nodes[0]!.kernel.register('first', 'Device', undefined, {}));
+    const host = await hostOf(swarm, 'first', 2_000);
+    for (let flaps = 0; flaps < 4; flaps++) {
+      for (const { key } of swarm.nodes) if (key !== host.key) swarm.network.cut(host.key, key);
+      await swarm.scheduler.advance(5_000);
+      expect(host.kernel.nodes()).toHaveLength(1);
+      swarm.network.heal();
+      await swarm.scheduler.advance(7_000);
+    }
+    expect(errorsOf(swarm).filter((line) => line.includes('crashed within a minute'))).toEqual([]);
+  });
+
   it.each([
     { apartMs: 5_000, names: ['first'] },
     { apartMs: 31_000, names: [] },
