@@ -28,7 +28,9 @@ export class StoreError extends Error {
     cause: unknown,
     readonly failure: StoreFailure = 'outage',
   ) {
-    super(`${database} could not ${operation} ${listed(names)}: ${reasonOf(cause)}`, { cause });
+    // "Could not find" would suggest that the row is missing.
+    const verb = operation === 'find' ? 'read' : operation;
+    super(`${database} could not ${verb} ${listed(names)}: ${reasonOf(cause)}`, { cause });
   }
 
   /** The client's message, without the operation and the names. */

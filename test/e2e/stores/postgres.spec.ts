@@ -131,7 +131,7 @@ describe.skipIf(skipReason !== undefined)('PostgreSQL', () => {
       expect(await node.claim([firstClaim('cart')], TIMEOUT_MS)).toMatchObject([{ isDone: true }]);
       const other = nodeStore(postgresStore(app, { table: 'other.workers' }));
       await expect(other.find(['cart'], TIMEOUT_MS)).rejects.toThrow(
-        'PostgreSQL could not find "cart": permission denied for database postgres',
+        'PostgreSQL could not read "cart": permission denied for database postgres',
       );
       const columns = `select string_agg(concat_ws(' ', column_name, data_type, is_nullable, column_default, collation_name), ',' order by ordinal_position) as all
         from information_schema.columns where table_schema = $1`;
