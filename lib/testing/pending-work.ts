@@ -54,8 +54,9 @@ function missingRelay(
 function pendingWorkOfPart(kernels: readonly Kernel[]): string | undefined {
   const snapshots = kernels.map((kernel) => kernel.inspect());
   const ids = new Set(snapshots.map(({ self }) => self.id).sort());
+  const isStandingBy = (): boolean => kernels.some(({ monitor }) => monitor.vitals().standby !== undefined);
   for (const snapshot of snapshots) {
-    const reason = incompleteView(snapshot, ids) ?? unfinishedWork(snapshot);
+    const reason = incompleteView(snapshot, ids) ?? unfinishedWork(snapshot, isStandingBy);
     if (reason !== undefined) return `${snapshot.self.id} ${reason}`;
   }
   return replicaDifference(snapshots, ids);
@@ -70,8 +71,11 @@ function incompleteView({ self, nodes }: SwarmSnapshot, ids: ReadonlySet<string>
   return extra.length > 0 ? `still sees ${extra.join(', ')}` : undefined;
 }
 
-function unfinishedWork({ rows, queues }: SwarmSnapshot): string | undefined {
-  const busy = Object.entries(queues).filter(([, length]) => length > 0);
+function unfinishedWork({ rows, queues }: SwarmSnapshot, isStandingBy: () => boolean): string | undefined {
+  // Subscriptions keep requesting snapshots until the partition heals.
+  const awaitsHeal = Boolean(queues.calls || queues.parkedMessages) && isStandingBy();
+  const work = awaitsHeal ? { ...queues, calls: 0, parkedMessages: 0 } : queues;
+  const busy = Object.entries(work).filter(([, length]) => length > 0);
   if (busy.length > 0) return `is busy: ${busy.map(([queue, length]) => `${length} ${queue}`).join(', ')}`;
   const orphaned = rows.reduce((sum, row) => sum + row.orphaned, 0);
   if (orphaned > 0) return `has ${orphaned} workers from dead nodes waiting for failover`;

@@ -139,7 +139,7 @@ describe('a node that is cut off from the other two', () => {
     }
     await eventually(() => expect([...shown.values()]).toEqual(NAMES.map(() => 1)));
     await isolate();
-    await eventually(() => expect(cluster.app(0).get(SwarmCluster).nodes()).toHaveLength(2));
+    await cluster.settled();
     await addToAll(larger);
     cluster.heal();
     await eventually(() => expect([...shown.values()]).toEqual(NAMES.map(() => 2)));
