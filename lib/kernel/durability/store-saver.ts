@@ -477,11 +477,12 @@ export class StoreSaver {
     state.markSaved(revision);
   }
 
-  private refused({ name }: StoredState, worker: StoredWorker | undefined): void {
+  private refused({ name, state }: StoredState, worker: StoredWorker | undefined): void {
     const { rows, clock, tombstones, claimLost, registrationGone } = this.parts;
     this.states.delete(name);
     const row = rows.get(name);
     if (!row) return undefined;
+    state?.reject();
     if (worker?.registration === row.registration) {
       clock.observe(worker.fence);
       return claimLost(row);

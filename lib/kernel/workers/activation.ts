@@ -270,7 +270,11 @@ export class Activation implements ActivationInternals, MailboxOwner {
 
   /** Stops the activation and returns its queued messages. See `WorkerHost.stop` for `endsRegistration`. */
   end(reason: DieReason, endsRegistration: boolean): Message[] {
-    this.durable?.captureIfDue();
+    const { durable } = this;
+    durable?.captureIfDue();
+    // No save or claim check can confirm what a replaced activation still has to send.
+    if (reason === 'conflict' && this.hosted.isStored && (this.isHandling || durable?.waitingCount))
+      durable?.reject();
     // The worker may have called stop(), but it's stopping for another reason, so release any delayed
     // replies.
     if (reason !== 'stopped' || !endsRegistration) this.sendLastReplies();
@@ -333,7 +337,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
     const sleeping = this.sleep?.isAsleep === true;
     const { definition, isPinned } = this.hosted;
     if (this.isHandling || this.currentPause?.isBusy) await this.ensurePause().whenIdle(timeoutMs);
-    if (this.readers && this.endsRegistration) await this.readers.finish();
+    if (this.readers && this.endsRegistration) await this.finishReaders(this.readers);
     try {
       if (!instance || !reason || isPinned || !definition.die) return;
       await this.ensurePause().runMethod('die', timeoutMs, () =>
@@ -345,6 +349,14 @@ export class Activation implements ActivationInternals, MailboxOwner {
       // The worker's timers can keep this activation in memory for a long time, so release the instance.
       this.instance = undefined;
     }
+  }
+
+  /** The store can still refuse a worker's own `stop()`, so its subscribers wait for that outcome, like its last replies. */
+  private async finishReaders(readers: ActivationReaders): Promise<void> {
+    await readers.flush();
+    if (this.hosted.isStored && this.delayedLastReplies)
+      this.delayedLastReplies.push((refusal) => readers.finish(refusal !== undefined));
+    else readers.finish(false);
   }
 
   lateFailure(phase: string, error: unknown): void {

@@ -106,9 +106,19 @@ export class ActivationReaders implements ReadMailboxParts {
     return waiting;
   }
 
-  /** Ends the subscriptions of a registration that has ended. Call it after the last handler has finished. */
-  async finish(): Promise<void> {
+  /** Sends the last events and results of a registration that is ending. Call it after the last handler has finished. */
+  async flush(): Promise<void> {
     await this.topics.flush();
+    this.topics.close();
+  }
+
+  /**
+   * Ends the subscriptions after `flush`.
+   *
+   * @param isReplaced true if the registration continues after all, with another activation
+   */
+  finish(isReplaced: boolean): void {
+    if (isReplaced) return this.close('interrupted');
     const { name, endReason, hosted } = this.owner;
     if (endReason !== 'failed') return this.close('completed');
     this.failure ??= new NodeUnavailableError(
