@@ -329,7 +329,7 @@ describe('limits', () => {
   it('accepts data that the same handler has taken out of another field', async () => {
     const room = await startRoom({}, { maxPayloadBytes: 1_000 });
     await room.run((own) => void (own.changes = ['x'.repeat(600)]));
-    const moved = await room.run((own) => own.list.push(...own.changes.splice(0)));
+    const moved = await room.run((own) => own.list.push(...(own.changes as string[]).splice(0)));
     expect(moved).toEqual({ value: 1 });
   });
 
