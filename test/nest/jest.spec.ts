@@ -12,22 +12,6 @@ import { codeFiles } from '../package/support/pages.js';
 const APP = resolve('jest-app');
 const TIMEOUT_MS = 170_000;
 
-/** Stands in for the worker of the README's quick start. */
-const COUNTER = `
-import { MessagePattern } from '@nestjs/microservices';
-import { SwarmWorker } from 'nestjs-swarm';
-
-@SwarmWorker()
-export class Counter {
-  private total = 0;
-
-  @MessagePattern('add')
-  add(value: number) {
-    return (this.total += value);
-  }
-}
-`;
-
 const SPECS = kitSpecs();
 
 /** Makes the changes that docs/testing.md lists for Jest. */
@@ -53,10 +37,10 @@ beforeAll(async () => {
   const manifest = await read(`${APP}/package.json`);
   const added = JSON.parse(block) as { readonly jest: Settings };
   await write(`${APP}/package.json`, { ...manifest, jest: { ...manifest['jest'], ...added.jest } });
-  const workers = [...codeFiles(['docs/workers.md', 'docs/sleep.md'])].filter(([name]) =>
-    /^src\/(orders|carts)\/\w+\.worker\.ts$/.test(name),
+  const workers = [...codeFiles(['README.md', 'docs/workers.md', 'docs/sleep.md'])].filter(([name]) =>
+    /^src\/(counters|orders|carts)\/\w+\.worker\.ts$/.test(name),
   );
-  for (const [name, code] of [...workers, ...SPECS, ['src/counters/counter.worker.ts', COUNTER] as const]) {
+  for (const [name, code] of [...workers, ...SPECS]) {
     await mkdir(dirname(`${APP}/${name}`), { recursive: true });
     await writeFile(`${APP}/${name}`, forJest(code));
   }

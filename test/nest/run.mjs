@@ -97,7 +97,7 @@ function copy() {
     rmSync(join(folder, name), { recursive: true, force: true });
   }
   symlinkSync(join(folder, 'node_modules/nestjs-swarm/dist'), join(folder, 'lib'), 'junction');
-  for (const name of ['docs', 'sample', 'test']) {
+  for (const name of ['README.md', 'docs', 'sample', 'test']) {
     const filter = (path) => !path.endsWith('node_modules');
     cpSync(join(ROOT, name), join(folder, name), { recursive: true, filter });
   }
