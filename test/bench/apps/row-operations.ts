@@ -1,4 +1,4 @@
-// The baseline for stored workers: each call locks a PostgreSQL row, reads it, updates it, and commits.
+// The baselines for stored workers: each call replaces a PostgreSQL row's state, with one statement or in a transaction that reads it first.
 import { Pool } from 'pg';
 import { rateOf } from './load.js';
 import { payloadOf } from './payload.js';
@@ -10,6 +10,7 @@ interface State {
 
 export function rowOperations(port: number) {
   let pool: Pool;
+  let data: unknown;
 
   async function add(name: string): Promise<number> {
     const client = await pool.connect();
@@ -19,7 +20,7 @@ export function rowOperations(port: number) {
         'select state from bench.rows where name = $1 for update',
         [name],
       );
-      const { total, data } = rows[0]!.state;
+      const { total } = rows[0]!.state;
       const state = JSON.stringify({ total: total + 1, data });
       await client.query('update bench.rows set state = $2 where name = $1', [name, state]);
       await client.query('commit');
@@ -35,7 +36,8 @@ export function rowOperations(port: number) {
       pool = new Pool({ host: '127.0.0.1', port, user: 'postgres', database: 'postgres', max: connections });
       await pool.query('create schema bench');
       await pool.query('create table bench.rows (name text primary key, state json not null)');
-      const state = JSON.stringify({ total: 0, data: payloadOf('object', bytes) });
+      data = payloadOf('object', bytes);
+      const state = JSON.stringify({ total: 0, data });
       await pool.query(
         "insert into bench.rows select 'row-' || number, $2 from generate_series(0, $1::int - 1) as number",
         [count, state],
@@ -47,6 +49,17 @@ export function rowOperations(port: number) {
     changeRows: (count: number, width: number, forMs: number) => {
       let calls = 0;
       return rateOf(width, forMs, () => add(`row-${calls++ % count}`));
+    },
+    /** Like `changeRows`, with one prepared statement for each call. */
+    updateRows: (count: number, width: number, forMs: number) => {
+      let total = 0;
+      return rateOf(width, forMs, () =>
+        pool.query({
+          name: 'update',
+          text: 'update bench.rows set state = $2 where name = $1',
+          values: [`row-${++total % count}`, JSON.stringify({ total, data })],
+        }),
+      );
     },
   };
 }

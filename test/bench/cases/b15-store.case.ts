@@ -77,11 +77,18 @@ function sleeping(caller: BenchProcess, width: number, count: number): Plan {
 }
 
 function changing(caller: BenchProcess, width: number): Plan[] {
-  const title = `${width} in flight: select for update, update and commit for each call`;
+  const note = `${WORKERS} rows, ${CONNECTIONS} connections`;
+  const title = `${width} in flight: one update for each call`;
   return [
     {
-      rows: [{ title, unit: '/s', note: `${WORKERS} rows, ${CONNECTIONS} connections` }],
+      rows: [
+        { title: `${width} in flight: select for update, update and commit for each call`, unit: '/s', note },
+      ],
       sample: async () => [await caller.ask<number>('changeRows', WORKERS, width, SAMPLE_MS)],
+    },
+    {
+      rows: [{ title, unit: '/s', note }],
+      sample: async () => [await caller.ask<number>('updateRows', WORKERS, width, SAMPLE_MS)],
     },
     {
       rows: [{ title: `${width} in flight: calls that change workers`, unit: '/s', beside: title }],

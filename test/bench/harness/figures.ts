@@ -23,6 +23,7 @@ function of(id: string, title: string, label: string, baseline?: string): Figure
 }
 
 const MOVES = "`durability: 'moves'`";
+const BARE_UPDATE = 'one bare update per call';
 const replicated = (width: number): string =>
   `calls that change 200 B of replicated state, ${width} in flight`;
 const failover = (durability: string): string =>
@@ -32,6 +33,11 @@ const failover = (durability: string): string =>
 export const HEADLINES: readonly Figure[] = [
   of('B14', replicated(64), 'Calls that change the state of remote workers, 64 in flight'),
   of('B14', replicated(1), 'The same calls, one at a time'),
+  of(
+    'B6',
+    'called workers reply after SIGKILL of a node with 50 k',
+    'Time from `kill -9` of a node with 50,000 workers until a called one replies',
+  ),
   of(
     'B15',
     failover('backup'),
@@ -106,14 +112,27 @@ export const SECTIONS: readonly Section[] = [
   {
     heading: 'Store overhead',
     introduction:
-      'These results use a [PostgreSQL store](stores.md) on the same machine, and 200 B of state.',
+      'These results use a [store](stores.md) on the same machine, and 200 B of state. The database is PostgreSQL, unless the row names another.',
     figures: [
-      ...[64, 256].map((width) =>
+      ...['create a stored worker', 'wake a sleeping worker'].flatMap((what) =>
+        [1, 64].map((width) =>
+          of('B15', `${width} in flight: calls that ${what}`, `Calls that ${what}, ${width} in flight`),
+        ),
+      ),
+      ...[1, 8, 64, 256].map((width) =>
         of(
           'B15',
           `${width} in flight: calls that change workers`,
           `Calls that change 64 workers, ${width} in flight`,
-          'one transaction per call',
+          BARE_UPDATE,
+        ),
+      ),
+      ...['MySQL', 'MariaDB', 'MongoDB'].map((database) =>
+        of(
+          'B21',
+          `${database}, 64 in flight: calls that change workers`,
+          `${database}: calls that change 64 workers, 64 in flight`,
+          BARE_UPDATE,
         ),
       ),
       of(

@@ -35,11 +35,11 @@ function allFigures({ before, repeats, rows }: Results): string[] {
   const versions = Object.entries(before.versions).map(([name, version]) => `${name} ${version}`);
   return [
     `The following figures are medians of ${repeats} samples, from one run of \`npm run bench\` on ${before.cpu} with ${before.cores} cores` +
-      ` (${versions.join(', ')}). All processes share those cores and connect over loopback, so the ratios matter more than the absolute numbers.`,
+      ` (${versions.join(', ')}). All processes share those cores and connect over loopback, so the ratios matter more than the absolute numbers. Each ratio compares samples that alternated with the baseline's.`,
     '',
     '### Calls',
     '',
-    'The table shows calls per second to one worker without state on another node, which echoes the message:',
+    'The table shows calls per second to one worker without state on another node, which echoes the message. The bare echo uses `node:net`, and parses objects as JSON:',
     '',
     ...callTable(rows),
     '',
@@ -54,10 +54,12 @@ function allFigures({ before, repeats, rows }: Results): string[] {
 function tableOf(figures: readonly Figure[], rows: readonly Row[]): string[] {
   const lines = figures.map(({ case: id, title, label, baseline }) => {
     const { summary, unit, ratio } = measured(rows, id, title);
-    const compared = baseline === undefined ? '' : ` (${ratio?.median.toFixed(2)}× ${baseline})`;
-    return `| ${label} | ${figure(summary.median, unit)}${compared} |`;
+    const range = `${rounded(summary.min)}–${rounded(summary.max)}`;
+    if (baseline === undefined || !ratio) return `| ${label} | ${figure(summary.median, unit)} | ${range} |`;
+    const [median, min, max] = [ratio.median, ratio.min, ratio.max].map((value) => value.toFixed(2));
+    return `| ${label} | ${figure(summary.median, unit)} (${median}× ${baseline}) | ${range} (${min}–${max}×) |`;
   });
-  return ['| Measurement | Median |', '| --- | --- |', ...lines];
+  return ['| Measurement | Median | Range |', '| --- | --- | --- |', ...lines];
 }
 
 function measured(rows: readonly Row[], id: string, title: string): Row & { summary: Summary } {
@@ -80,7 +82,7 @@ export function withFigures(page: string, lines: readonly string[]): string {
 
 function callTable(rows: readonly Row[]): string[] {
   const table = [
-    '| Message | In flight | Bare `node:net` echo | nestjs-swarm | Ratio to echo | Nest TCP | Moleculer TCP |',
+    '| Message | In flight | Bare echo | nestjs-swarm | Ratio to echo | Nest TCP | Moleculer TCP |',
     '| --- | --- | --- | --- | --- | --- | --- |',
   ];
   for (const kind of ['Buffer', 'object']) {
@@ -93,7 +95,8 @@ function callTable(rows: readonly Row[]): string[] {
         const peers = ['@nestjs/microservices TCP', 'Moleculer TCP'].map((peer) => of(`${peer}, ${kind}`));
         const message = `${kind === 'object' ? 'Object' : 'Buffer'}, ${size}`;
         const share = own.ratio ? own.ratio.median.toFixed(2) : '';
-        const cells = [message, width, rate(of('bare node:net echo')), rate(own), share, ...peers.map(rate)];
+        const echo = of(kind === 'object' ? 'JSON echo' : 'bare node:net echo');
+        const cells = [message, width, rate(echo), rate(own), share, ...peers.map(rate)];
         table.push(`| ${cells.join(' | ')} |`);
       }
     }
