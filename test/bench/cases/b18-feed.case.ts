@@ -5,7 +5,7 @@ import { BenchSwarm } from '../harness/bench-swarm.js';
 
 /** The number of subscribers in each process. */
 const SUBSCRIBERS = [3_334, 3_333, 3_333];
-const EVENTS = 128;
+const EVENTS = 1_024;
 const IN_FLIGHT = 64;
 const WARM_UP = 2;
 const BASELINE = 'Redis pub/sub with an in-process fan-out';

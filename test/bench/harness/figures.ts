@@ -144,6 +144,41 @@ export const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    heading: 'Collections',
+    introduction:
+      'These workers have one [`SwarmMap`](collections.md) with entries of 500 B. The store is PostgreSQL.',
+    figures: [
+      ...['replicated', 'stored'].map((kind) =>
+        of(
+          'B20',
+          `CPU of all nodes to change one entry, ${kind} collection, 50 MB`,
+          `CPU time to change one of 100,000 ${kind} entries, 1 in flight`,
+          'a map with one entry',
+        ),
+      ),
+      of(
+        'B20',
+        'PostgreSQL WAL to change one entry in 1 MB',
+        "PostgreSQL's write-ahead log for one of 2,000 entries, between checkpoints",
+      ),
+      of(
+        'B20',
+        'PostgreSQL CPU per save, 64 in flight, one entry in 1 MB',
+        "PostgreSQL's CPU time for that save, 64 in flight",
+        'a tiny plain state',
+      ),
+      of('B20', 'iterate over 10 k values', 'Iterating over 10,000 values'),
+      ...['move', 'failover', 'start from PostgreSQL'].flatMap((how) => [
+        of(
+          'B20',
+          `${how} of 50 MB: CPU of the new host`,
+          `The new host's CPU time for a ${how} of 100,000 entries`,
+        ),
+        of('B20', `${how} of 50 MB: longest tick`, `The longest tick during that ${how}`),
+      ]),
+    ],
+  },
+  {
     heading: 'Streams, feeds, and groups',
     introduction: 'Subscribers and group members are spread over three nodes.',
     figures: [

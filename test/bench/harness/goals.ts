@@ -134,7 +134,20 @@ export const goals: readonly Goal[] = [
   // The streams' own baseline, Nest TCP, varies fivefold between samples, so it can't anchor a limit.
   against('B17', 'stream from an Observable', { atLeast: 1.2 }, ['B3', ECHO], 'echo'),
   against('B17', 'stream from an async generator', { atLeast: 1 }, ['B3', ECHO], 'echo'),
-  ratio('B18', 'feed of a replicated worker', { atLeast: 0.15 }, 'Redis'),
+  ratio('B18', 'feed of a replicated worker', { atLeast: 0.4 }, 'Redis'),
   ratio('B19', 'with retryCalls, 1 worker', { atMost: 1.6 }, 'plain calls'),
   ratio('B19', 'with retryCalls, 64 workers', { atMost: 1.6 }, 'plain calls'),
+  ...['replicated', 'stored'].map((kind) =>
+    ratio(
+      'B20',
+      `CPU of all nodes to change one entry, ${kind} collection, 50 MB`,
+      { atMost: 2 },
+      'one entry',
+    ),
+  ),
+  ratio('B20', 'PostgreSQL CPU per save, 64 in flight, one entry in 1 MB', { atMost: 4 }, 'plain states'),
+  amount('B20', 'PostgreSQL WAL to change one entry in 1 MB', 1_000, 'B'),
+  ...['MySQL', 'MariaDB', 'MongoDB'].map((database) =>
+    ratio('B21', `${database}, 64 in flight: calls that change workers`, { atLeast: 0.9 }, 'bare updates'),
+  ),
 ];
