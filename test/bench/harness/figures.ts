@@ -172,7 +172,7 @@ export const SECTIONS: readonly Section[] = [
         of(
           'B20',
           `${how} of 50 MB: CPU of the new host`,
-          `The new host's CPU time for a ${how} of 100,000 entries`,
+          `The new host's CPU time for a ${how}, with 100,000 entries`,
         ),
         of('B20', `${how} of 50 MB: longest tick`, `The longest tick during that ${how}`),
       ]),

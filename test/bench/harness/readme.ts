@@ -34,7 +34,7 @@ function headlines({ before, rows }: Results): string[] {
 function allFigures({ before, repeats, rows }: Results): string[] {
   const versions = Object.entries(before.versions).map(([name, version]) => `${name} ${version}`);
   return [
-    `The following figures are medians of ${repeats} samples, from one run of \`npm run bench\` on ${before.cpu} with ${before.cores} cores` +
+    `The following figures are medians of ${repeats} samples, from \`npm run bench\` on ${before.cpu} with ${before.cores} cores` +
       ` (${versions.join(', ')}). All processes share those cores and connect over loopback, so the ratios matter more than the absolute numbers. Each ratio compares samples that alternated with the baseline's.`,
     '',
     '### Calls',
