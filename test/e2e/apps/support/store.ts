@@ -26,9 +26,14 @@ const STORES: Readonly<Record<string, (place: string) => StateStore>> = {
     const builtIn = process.getBuiltinModule('node:sqlite') as { DatabaseSync: unknown } | undefined;
     const Database = (builtIn?.DatabaseSync ?? load('libsql')) as new (file: string) => SqliteDatabase;
     const database = new Database(file);
-    database.exec(
-      'pragma busy_timeout = 5000; pragma journal_mode = wal; pragma synchronous = full; pragma busy_timeout = 0',
-    );
+    database.exec('pragma busy_timeout = 5000');
+    try {
+      database.exec('pragma journal_mode = wal');
+    } catch {
+      // If another process is switching the same new file, SQLite ignores the timeout. Wait for that process.
+      database.exec('begin immediate; commit; pragma journal_mode = wal');
+    }
+    database.exec('pragma synchronous = full; pragma busy_timeout = 0');
     return sqliteStore(database);
   },
 };

@@ -8,8 +8,13 @@ export async function openSqlite(file) {
   const { DatabaseSync } = await import(builtIn).catch(() => ({}));
   const Database = DatabaseSync ?? (await import(installed)).default;
   const database = new Database(file);
-  database.exec(
-    'pragma busy_timeout = 5000; pragma journal_mode = wal; pragma synchronous = full; pragma busy_timeout = 0',
-  );
+  database.exec('pragma busy_timeout = 5000');
+  try {
+    database.exec('pragma journal_mode = wal');
+  } catch {
+    // If another process is switching the same new file, SQLite ignores the timeout. Wait for that process.
+    database.exec('begin immediate; commit; pragma journal_mode = wal');
+  }
+  database.exec('pragma synchronous = full; pragma busy_timeout = 0');
   return database;
 }
