@@ -35,7 +35,7 @@ const LARGE_EVENT_BYTES = 256;
 /** The maximum number of snapshot requests in flight. A subscription lowers its limit if they overflow a buffer. */
 const MAX_REQUESTS = 256;
 
-/** Work that yields after each step. If it has done several steps' worth since, it yields their number. */
+/** A generator for `runSliced`. It yields after each step, or yields the number of steps since its last `yield`. */
 type Task = Iterable<number | void>;
 
 /** A request for a snapshot that hasn't arrived yet. */

@@ -98,10 +98,10 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   }
 
   assertRoom(entries: number, bytes: number): void {
-    const left = this.maxBytes - this.bytes - bytes;
+    const roomForHead = this.maxBytes - this.bytes - bytes;
     // The handler may have taken the data out of another field, and would lose it if the write failed. Serializing the
     // fields updates `headBytes`.
-    if (bytes > 0 && left >= 0 && left < this.headBytes) this.owner.fields?.encodeFields();
+    if (bytes > 0 && roomForHead >= 0 && roomForHead < this.headBytes) this.owner.fields?.encodeFields();
     const size = this.headBytes + this.bytes + bytes;
     if (bytes > 0 && size > this.maxBytes) throw new PayloadTooLargeError(this.what, size, this.maxBytes);
     if (this.count + entries > MAX_ENTRIES)
