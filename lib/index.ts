@@ -102,7 +102,7 @@ export {
   type WorkerPage,
   type WorkerRef,
 } from './nest/services/index.js';
-export { StateStore } from './stores/state-store.js';
+export { StateStore } from './stores/backend/state-store.js';
 export { SwarmModule } from './swarm.module.js';
 export type {
   SwarmDrainOptions,

@@ -1,8 +1,8 @@
 import { type DynamicModule, Module } from '@nestjs/common';
-import { decorated } from './controller-decorators.js';
-import { dashboardController } from './dashboard.controller.js';
+import { decorated } from './http/controller-decorators.js';
+import { dashboardController } from './http/dashboard.controller.js';
 import { resolveDashboardOptions, type SwarmDashboardOptions } from './dashboard-options.js';
-import { LiveStreams } from './live-streams.js';
+import { LiveStreams } from './http/live-streams.js';
 import { swarmViewProvider } from './swarm-view.provider.js';
 
 /**

@@ -12,7 +12,7 @@ import { assertName } from '../kernel/workers/api/name-rules.js';
 import { Activity } from './activity.js';
 import type { ActivityView } from './activity-view.interface.js';
 import { EventFeed } from './event-feed.js';
-import { findingsOf } from './findings.js';
+import { findingsOf } from './findings/findings.js';
 import { explain, hitOf, isKnown, type KnownName, sleepingHit, whyPaused } from './name-text.js';
 import { sentenceOf, withNodes } from './sentences.js';
 import { type SleepingOf, SleepingWorkers } from './sleeping-workers.js';

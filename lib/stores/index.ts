@@ -1,6 +1,6 @@
 // What the kernel needs from a store. The stores themselves have their own entry points, so that an application loads
 // only the one that it uses.
-export { StateStore } from './state-store.js';
+export { StateStore } from './backend/state-store.js';
 export {
   MAX_ROW_FORMAT,
   MAX_SCANNED_ROWS,
@@ -15,9 +15,9 @@ export {
   type ScanRequest,
   type StoreClaim,
   type StoreEntry,
-} from './store-backend.js';
-export type { ColumnDigests } from './unchanged-columns.js';
-export { StoreError, type StoreOperation } from './store.error.js';
+} from './backend/store-backend.js';
+export type { ColumnDigests } from './json/unchanged-columns.js';
+export { StoreError, type StoreOperation } from './backend/store.error.js';
 export {
   asStateObject,
   LINEAGE,
@@ -26,8 +26,8 @@ export {
   remindersOfColumn,
   type SavedReminder,
   TASK_PREFIX,
-} from './state-columns.js';
-export { addEntries, entryChangesOf, NO_ENTRIES } from './readable-entries.js';
+} from './json/state-columns.js';
+export { addEntries, entryChangesOf, NO_ENTRIES } from './json/readable-entries.js';
 export { extraMsFor, isLarge, MAX_BATCH_NAMES } from './request-batches.js';
 export {
   WorkerStore,

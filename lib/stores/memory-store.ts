@@ -1,6 +1,6 @@
-import { grantsClaim, grantsRemoval, grantsSave } from './claim-rules.js';
-import { scanInOrder } from './ordered-scan.js';
-import type { StateStore } from './state-store.js';
+import { grantsClaim, grantsRemoval, grantsSave } from './backend/claim-rules.js';
+import { scanInOrder } from './backend/ordered-scan.js';
+import type { StateStore } from './backend/state-store.js';
 import {
   orderedPageOf,
   RowFormat,
@@ -19,7 +19,7 @@ import {
   type RowSave,
   type ScanPage,
   type ScanRequest,
-} from './store-backend.js';
+} from './backend/store-backend.js';
 
 /**
  * Creates a store that keeps worker state in memory for as long as the returned object exists. Pass one to a

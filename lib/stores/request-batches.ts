@@ -1,6 +1,6 @@
 // Splits a node's requests into statements of a limited size, and says how much longer a large statement may take.
 import { extraTimeMs } from '../common/entries/index.js';
-import { type EntryChanges, RowFormat } from './store-backend.js';
+import { type EntryChanges, RowFormat } from './backend/store-backend.js';
 
 /** The maximum number of names in a batch. A full batch blocks Redis or SQLite for a few milliseconds. */
 export const MAX_BATCH_NAMES = 500;

@@ -2,7 +2,7 @@
 // context.
 import { NodeAsyncContext } from '../common/runtime/node-async-context.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
-import type { StoreBackend } from './store-backend.js';
+import type { StoreBackend } from './backend/store-backend.js';
 
 /**
  * The maximum number of concurrent statements, so that the store can't exhaust a pool that it shares with the

@@ -2,12 +2,12 @@
 // a row that the database rejects from failing the rest of its batch.
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { withProperties } from '../common/collections/with-properties.js';
-import { fromReadable, toReadable } from './readable-payload.js';
-import { columnsOfState, stateOfColumns } from './state-columns.js';
+import { fromReadable, toReadable } from './json/readable-payload.js';
+import { columnsOfState, stateOfColumns } from './json/state-columns.js';
 import { type BatchedRequest, batchesOf, extraMsFor, MAX_BATCH_NAMES } from './request-batches.js';
-import { asleepSinceOf, withSleepMark } from './sleep-mark.js';
+import { asleepSinceOf, withSleepMark } from './json/sleep-mark.js';
 import { StatementRunner, type StatementWrapper } from './statement-runner.js';
-import type { StateStore } from './state-store.js';
+import type { StateStore } from './backend/state-store.js';
 import {
   StoreBackend,
   type EntryChanges,
@@ -23,9 +23,9 @@ import {
   type FullRow,
   type ScanPage,
   type ScanRequest,
-} from './store-backend.js';
-import { StoreError, type StoreFailure, type StoreOperation } from './store.error.js';
-import { type ColumnDigests, digestsOf, unchangedColumns } from './unchanged-columns.js';
+} from './backend/store-backend.js';
+import { StoreError, type StoreFailure, type StoreOperation } from './backend/store.error.js';
+import { type ColumnDigests, digestsOf, unchangedColumns } from './json/unchanged-columns.js';
 
 /** The registration data of a stored worker. Only `groups` can change while the worker is registered. */
 export interface StoredRegistration {

@@ -1,7 +1,7 @@
 // Replaces the compiled test applications with bundles that include the library and all dependencies.
 // Resolving a thousand modules takes two thirds of a process's startup time, and the tests start hundreds of
 // processes. The samples and `test/package` still cover unbundled loading.
-import { readdirSync, realpathSync } from 'node:fs';
+import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
@@ -31,6 +31,17 @@ const LIBRARIES = {
   '0.3.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.3/dist/', import.meta.url)),
 };
 
+/** Maps each store subpath that a build exports to its file. */
+function storePaths(dist) {
+  const { exports } = JSON.parse(readFileSync(join(dist, '../package.json'), 'utf8'));
+  return Object.fromEntries(
+    STORES.filter((store) => `./${store}` in exports).map((store) => [
+      `nestjs-swarm/${store}`,
+      join(dist, '..', exports[`./${store}`].default),
+    ]),
+  );
+}
+
 /** Bundles the given applications with one version of the library. */
 async function bundle(apps, library, target) {
   const bundled = await rolldown({
@@ -43,12 +54,7 @@ async function bundle(apps, library, target) {
     ],
     resolve: {
       alias: {
-        ...Object.fromEntries(
-          STORES.map((store) => [
-            `nestjs-swarm/${store}`,
-            join(LIBRARIES[library], `stores/${store}${library === '0.2.0' ? '.' : '-'}store.js`),
-          ]),
-        ),
+        ...storePaths(LIBRARIES[library]),
         'nestjs-swarm/opentelemetry': join(LIBRARIES[library], 'opentelemetry/index.js'),
         'nestjs-swarm': join(LIBRARIES[library], 'index.js'),
       },

@@ -8,7 +8,7 @@ import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import * as current from '../../lib/index.js';
 import { REMINDERS } from '../../lib/stores/index.js';
-import { sqliteStore } from '../../lib/stores/sqlite-store.js';
+import { sqliteStore } from '../../lib/stores/sqlite/sqlite-store.js';
 import { encoded, firstClaim, nodeStore, TIMEOUT_MS, remindersOf } from '../e2e/stores/support/contract.js';
 import { openSqlite } from '../e2e/stores/support/open-sqlite.mjs';
 import { freePort } from '../support/free-port.js';

@@ -1,6 +1,6 @@
 // The current stores in one module, like `stores/index` of 0.2.0, so that a test can run with either release.
 export * from '../../lib/stores/index.js';
 export { memoryStore } from '../../lib/stores/memory-store.js';
-export { postgresStore } from '../../lib/stores/postgres-store.js';
-export { redisStore } from '../../lib/stores/redis-store.js';
-export { sqliteStore } from '../../lib/stores/sqlite-store.js';
+export { postgresStore } from '../../lib/stores/postgres/postgres-store.js';
+export { redisStore } from '../../lib/stores/redis/redis-store.js';
+export { sqliteStore } from '../../lib/stores/sqlite/sqlite-store.js';

@@ -4,7 +4,7 @@ import { request as httpsRequest } from 'node:https';
 import { unescape } from 'node:querystring';
 import { Readable } from 'node:stream';
 import { json } from 'node:stream/consumers';
-import type { LiveMessage } from '../live-message.interface.js';
+import type { LiveMessage } from '../http/live-message.interface.js';
 import { messagesOf } from '../text/event-stream.js';
 import { CommandError, EXIT } from './exit-code.js';
 

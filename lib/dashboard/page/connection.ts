@@ -1,6 +1,6 @@
 // Maintains the page's live stream. It disconnects while the tab is hidden and reconnects with exponential
 // backoff.
-import type { LiveMessage } from '../live-message.interface.js';
+import type { LiveMessage } from '../http/live-message.interface.js';
 import { messagesOf } from '../text/event-stream.js';
 
 /**

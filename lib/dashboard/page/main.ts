@@ -1,5 +1,5 @@
 // The page's entry point. Routes the URL fragment to a view and redraws it on each live update.
-import type { Head, LiveMessage } from '../live-message.interface.js';
+import type { Head, LiveMessage } from '../http/live-message.interface.js';
 import { clock } from '../text/quantities.js';
 import { visibleText } from '../text/unseen.js';
 import { LEVELS, nodeName, verdict, worstOf } from '../text/words.js';

@@ -1,4 +1,4 @@
-import type { Head } from '../live-message.interface.js';
+import type { Head } from '../http/live-message.interface.js';
 
 /** The context that every view receives along with its own data. */
 export interface Situation {

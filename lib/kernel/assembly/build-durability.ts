@@ -1,22 +1,22 @@
 // Builds the layer that saves and recovers state, with replicas or a store.
 import { protocolHas } from '../../protocol/versions.js';
 import { type StateStore, WorkerStore } from '../../stores/index.js';
-import { ClaimChecks } from '../durability/claim-checks.js';
+import { ClaimChecks } from '../durability/store/claim-checks.js';
 import { durabilityPolicy } from '../durability/durability-policy.js';
 import { DurabilityRouter } from '../durability/durability-router.js';
-import { HostedReplicas } from '../durability/hosted-replicas.js';
-import { MissedQuorums } from '../durability/missed-quorums.js';
-import { QuorumReplicas } from '../durability/quorum-replicas.js';
-import { RecentFailures } from '../durability/recent-failures.js';
-import { ReplicaNodeChoice } from '../durability/replica-node-choice.js';
-import { ReplicaRecovery } from '../durability/replica-recovery.js';
-import { ReplicaSaver } from '../durability/replica-saver.js';
-import { Roster } from '../durability/roster.js';
-import { ROSTER_CLUSTER_PREFIX, RosterRow } from '../durability/roster-row.js';
-import { StoreConnection } from '../durability/store-connection.js';
-import { StoreSaver } from '../durability/store-saver.js';
-import { StoredNames } from '../durability/stored-names.js';
-import { StoredWorkers } from '../durability/stored-workers.js';
+import { HostedReplicas } from '../durability/replicas/hosted-replicas.js';
+import { MissedQuorums } from '../durability/replicas/missed-quorums.js';
+import { QuorumReplicas } from '../durability/replicas/quorum-replicas.js';
+import { RecentFailures } from '../durability/replicas/recent-failures.js';
+import { ReplicaNodeChoice } from '../durability/replicas/replica-node-choice.js';
+import { ReplicaRecovery } from '../durability/replicas/replica-recovery.js';
+import { ReplicaSaver } from '../durability/replicas/replica-saver.js';
+import { Roster } from '../durability/store/roster.js';
+import { ROSTER_CLUSTER_PREFIX, RosterRow } from '../durability/store/roster-row.js';
+import { StoreConnection } from '../durability/store/store-connection.js';
+import { StoreSaver } from '../durability/store/store-saver.js';
+import { StoredNames } from '../durability/store/stored-names.js';
+import { StoredWorkers } from '../durability/store/stored-workers.js';
 import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type {
   DurabilityLayer,

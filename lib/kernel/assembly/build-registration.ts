@@ -1,13 +1,13 @@
 // Builds the layers that start, stop, and move workers.
 import type { RegistrationResponseFrame } from '../../protocol/frame.js';
-import { Conflicts } from '../handoff/conflicts.js';
+import { Conflicts } from '../handoff/conflicts/conflicts.js';
 import { Drain } from '../handoff/drain.js';
 import type { HandoffParts } from '../handoff/handoff-parts.js';
 import { IncomingMoves } from '../handoff/incoming-moves.js';
 import { OutgoingMoves } from '../handoff/outgoing-moves.js';
 import { Rebalancer } from '../handoff/rebalancer.js';
 import { RemainingWorkers } from '../handoff/remaining-workers.js';
-import { ReplicaOffers } from '../handoff/replica-offers.js';
+import { ReplicaOffers } from '../handoff/conflicts/replica-offers.js';
 import { PendingRequests } from '../messaging/pending-requests.js';
 import { CalledOrphans } from '../registration/called-orphans.js';
 import { DueReminders } from '../registration/due-reminders.js';

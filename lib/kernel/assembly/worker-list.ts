@@ -6,7 +6,7 @@ import { finalizeHash, HASH_SEED, hashString } from '../../common/collections/st
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { MAX_BATCH_NAMES } from '../../stores/index.js';
-import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { NameSearch } from '../tracker/name-search.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import { RowStatus } from '../tracker/row.js';

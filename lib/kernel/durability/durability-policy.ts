@@ -1,7 +1,7 @@
 // Decides where the state of a worker type is saved. A store takes precedence over replicas.
 import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
-import type { QuorumReplicas } from './quorum-replicas.js';
+import type { QuorumReplicas } from './replicas/quorum-replicas.js';
 
 export interface DurabilityPolicy {
   /** True if states of this type are persisted to the store. */

@@ -9,13 +9,13 @@ import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
 import type { SavedStateSource } from '../workers/state/durable-state.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
-import type { QuorumReplicas } from './quorum-replicas.js';
-import type { ReplicaRecovery } from './replica-recovery.js';
-import type { ReplicaSaver } from './replica-saver.js';
-import type { StoreConnection } from './store-connection.js';
-import type { StartOrigin, StoreSaver } from './store-saver.js';
-import type { FoundReplica } from './found-replicas.js';
-import type { HostedReplicas } from './hosted-replicas.js';
+import type { QuorumReplicas } from './replicas/quorum-replicas.js';
+import type { ReplicaRecovery } from './replicas/replica-recovery.js';
+import type { ReplicaSaver } from './replicas/replica-saver.js';
+import type { StoreConnection } from './store/store-connection.js';
+import type { StartOrigin, StoreSaver } from './store/store-saver.js';
+import type { FoundReplica } from './replicas/found-replicas.js';
+import type { HostedReplicas } from './replicas/hosted-replicas.js';
 
 /** The state size that triggers a warning, because every change sends all plain fields. */
 const LARGE_STATE_BYTES = 1024 * 1024;

@@ -8,7 +8,7 @@ import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { IncomingMoves } from './incoming-moves.js';
-import type { Conflicts } from './conflicts.js';
+import type { Conflicts } from './conflicts/conflicts.js';
 import type { DrainReport } from './drain-report.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { LastCallers } from './last-callers.js';

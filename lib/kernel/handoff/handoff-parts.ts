@@ -6,7 +6,7 @@ import type { Supervisor } from '../registration/supervisor.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { ReplicaRecovery } from '../durability/replica-recovery.js';
+import type { ReplicaRecovery } from '../durability/replicas/replica-recovery.js';
 import type { WorkerStarts } from '../registration/worker-starts.js';
 
 /** The dependencies shared by the handoff classes. */

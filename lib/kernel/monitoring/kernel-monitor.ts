@@ -1,5 +1,5 @@
 // A node's data for metrics, health checks, and the dashboard.
-import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { FoundNames, NameQuery } from '../tracker/name-search.js';
 import type { MailboxLength } from '../workers/worker-host.interface.js';
 import type { MonitoredNode } from './monitored-node.interface.js';

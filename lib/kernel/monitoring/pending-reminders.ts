@@ -1,6 +1,6 @@
 // Lists upcoming reminders for monitoring. Reminders of stored workers, including sleeping ones, come from
 // the store. All others come from the worker's host.
-import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { type SavedReminder, MAX_BATCH_NAMES, remindersOfColumn, TASK_PREFIX } from '../../stores/index.js';

@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { messageOf } from '../../common/errors/thrown.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS } from '../../stores/index.js';
-import { decodeStored } from '../../stores/readable-payload.js';
+import { decodeStored } from '../../stores/json/readable-payload.js';
 import { COLLECTIONS, KEYS, RECORDS, summaryOf } from '../../common/entries/index.js';
 
 /** The size of the largest state that is formatted. An open page asks every second, and decoding blocks the node. */

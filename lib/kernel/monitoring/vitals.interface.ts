@@ -1,4 +1,4 @@
-import type { StoreStatus } from '../durability/store-connection.js';
+import type { StoreStatus } from '../durability/store/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
 import type { ListedReminder } from './pending-reminders.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';

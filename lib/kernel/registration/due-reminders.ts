@@ -5,7 +5,7 @@
 // A running task stays overdue, so the list of due workers can start with thousands that are awake. A poll then reads
 // only the end of the list, where new entries appear, and one page of the rest.
 import type { Members } from '../cluster/members.js';
-import type { StoreConnection } from '../durability/store-connection.js';
+import type { StoreConnection } from '../durability/store/store-connection.js';
 import { UnknownWorkerTypeError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { LimitedLogger } from '../../common/runtime/limited-logger.js';
@@ -14,7 +14,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { MAX_BATCH_NAMES } from '../../stores/index.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
-import type { Roster } from '../durability/roster.js';
+import type { Roster } from '../durability/store/roster.js';
 
 /**
  * The store polling interval. A worker can wake early by up to this long, and then waits for its reminder's

@@ -12,13 +12,13 @@ import { runSliced } from '../../common/runtime/slices.js';
 import { batched } from '../../protocol/batches.js';
 import type { MarkRequest, WorkerRecord } from '../../stores/index.js';
 import type { Members } from '../cluster/members.js';
-import type { StoredWorkers } from '../durability/stored-workers.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
-import type { Roster } from '../durability/roster.js';
+import type { Roster } from '../durability/store/roster.js';
 
 /** The pause between two sweeps is a tenth of `expireAfterMs`, within these limits. */
 const MIN_INTERVAL_MS = 1_000;

@@ -1,7 +1,7 @@
 import type { Membership } from '../cluster/membership.js';
-import type { HostedReplicas } from '../durability/hosted-replicas.js';
+import type { HostedReplicas } from '../durability/replicas/hosted-replicas.js';
 import type { DurabilityRouter } from '../durability/durability-router.js';
-import type { StoredNames } from '../durability/stored-names.js';
+import type { StoredNames } from '../durability/store/stored-names.js';
 import type { Placements } from '../distribution/placements.js';
 import type { PendingRequests } from '../messaging/pending-requests.js';
 import type { PlacementHistory, SwarmEventContent } from '../../common/events/index.js';
@@ -24,7 +24,7 @@ import type { Transport } from '../../protocol/transport.interface.js';
 import type { IdleWaiters } from '../../common/runtime/idle-waiters.js';
 import type { Message } from '../workers/mailbox/message.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
-import type { Roster } from '../durability/roster.js';
+import type { Roster } from '../durability/store/roster.js';
 
 /** The dependencies shared by the registration classes. */
 export interface RegistrationParts {

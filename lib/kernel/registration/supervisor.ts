@@ -2,7 +2,7 @@
 // A worker that fails to start is retried indefinitely, because it may be waiting for a resource to recover.
 // Its row stays suspended in the meantime, which preserves its name and groups and keeps other nodes from
 // starting it.
-import { isStoredNameFailure } from '../durability/store-saver.js';
+import { isStoredNameFailure } from '../durability/store/store-saver.js';
 import { WorkerStartError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { SwarmEventContent } from '../../common/events/index.js';

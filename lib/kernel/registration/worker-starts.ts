@@ -8,7 +8,7 @@ import {
   WorkerStartError,
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
-import { EndedAsleepError, type StartOrigin, StoredNameError } from '../durability/store-saver.js';
+import { EndedAsleepError, type StartOrigin, StoredNameError } from '../durability/store/store-saver.js';
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';

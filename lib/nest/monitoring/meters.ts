@@ -5,7 +5,7 @@
 // caller, so it's counted by the node that handles or drops it.
 import { RemoteError } from '../../common/errors/index.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { StatementKind, StoreObserver } from '../../kernel/durability/store-connection.js';
+import type { StatementKind, StoreObserver } from '../../kernel/durability/store/store-connection.js';
 import type { CallObserver } from '../../kernel/messaging/call-observer.interface.js';
 import { DispatchChannel } from '../../kernel/workers/handlers/dispatch-channel.js';
 import type { DispatchObserver, Evictions } from '../../kernel/workers/handlers/hosted-type.js';

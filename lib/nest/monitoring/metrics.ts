@@ -1,7 +1,7 @@
 // Formats a node's metrics for Prometheus: https://prometheus.io/docs/instrumenting/exposition_formats/
 import { EVENT_TYPES } from '../../common/events/index.js';
 import type { SwarmVitals } from '../../kernel/monitoring/vitals.interface.js';
-import { STORE_OPERATIONS } from '../../kernel/durability/store-connection.js';
+import { STORE_OPERATIONS } from '../../kernel/durability/store/store-connection.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { Latency } from './activity-report.js';
 import type { FailureCounts } from './failure-counts.js';

@@ -9,7 +9,7 @@ import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
 import { MAX_WEIGHT } from '../../protocol/node-info.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { MessageTracer } from '../context/message-tracer.js';
-import { StateStore } from '../../stores/state-store.js';
+import { StateStore } from '../../stores/backend/state-store.js';
 
 /** The upper limit for size options. A Buffer of this size works on every platform. */
 const MAX_BYTES = 1_073_741_824;

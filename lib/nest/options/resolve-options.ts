@@ -12,8 +12,8 @@ import type { SwarmModuleOptions } from './swarm-options.js';
 import type { SwarmTlsOptions } from '../../transport/tcp/tls-options.js';
 import { MAX_ARGS_BYTES } from '../../transport/tcp/wire.js';
 import { nearestPackage } from './nearest-package.js';
-import type { StateStore } from '../../stores/state-store.js';
-import { ROSTER_CLUSTER_PREFIX } from '../../kernel/durability/roster-row.js';
+import type { StateStore } from '../../stores/backend/state-store.js';
+import { ROSTER_CLUSTER_PREFIX } from '../../kernel/durability/store/roster-row.js';
 
 /** The default port on non-loopback addresses. It's fixed because peer addresses usually omit the port. */
 const DEFAULT_PORT = 7946;

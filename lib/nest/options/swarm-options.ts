@@ -4,7 +4,7 @@ import type { SwarmTlsOptions } from '../../transport/tcp/tls-options.js';
 import type { ContextStorage } from '../context/context-storage.interface.js';
 import type { SwarmTelemetry } from '../context/swarm-telemetry.js';
 import type { SwarmJobOverrides } from '../jobs/index.js';
-import type { StateStore } from '../../stores/state-store.js';
+import type { StateStore } from '../../stores/backend/state-store.js';
 
 /** Options for this node's identity, address, and role in the cluster. */
 export interface SwarmNodeOptions {

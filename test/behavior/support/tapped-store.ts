@@ -1,7 +1,7 @@
 // A memory store whose saves a test can watch and disturb.
 import { vi } from 'vitest';
 import type { StoreBackend, StoreEntry } from '../../../lib/stores/index.js';
-import type { RowSave } from '../../../lib/stores/store-backend.js';
+import type { RowSave } from '../../../lib/stores/backend/store-backend.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 
 interface StoredRow {

@@ -6,7 +6,7 @@ import type { Pool } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import { openTelemetry } from '../../../lib/opentelemetry/index.js';
-import { postgresStore } from '../../../lib/stores/postgres-store.js';
+import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import { hasClients, requireClient } from '../support/clients.js';
 import { PATIENCE_MS } from '../support/patience.js';

@@ -5,7 +5,7 @@ import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ActivityView } from '../../../lib/dashboard/activity-view.interface.js';
 import { SwarmRegistry } from '../../../lib/index.js';
-import { postgresStore } from '../../../lib/stores/postgres-store.js';
+import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import { Cart, gates, Order, type Shop, startShop } from './support/shop.app.js';
 

@@ -2,7 +2,7 @@ import { ExpressAdapter } from '@nestjs/platform-express';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { LiveStreams } from '../../../lib/dashboard/live-streams.js';
+import { LiveStreams } from '../../../lib/dashboard/http/live-streams.js';
 import { freePort } from '../../support/free-port.js';
 import { waitUntil } from '../../support/wait-until.js';
 import { Browser, hasBrowser, type Page } from './support/browser.js';

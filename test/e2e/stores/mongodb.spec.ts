@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { STATEMENT_TIMEOUT_MS } from '../../../lib/stores/index.js';
-import { type Document, MongoCommands } from '../../../lib/stores/mongo-commands.js';
-import { mongoStore } from '../../../lib/stores/mongodb-store.js';
+import { type Document, MongoCommands } from '../../../lib/stores/mongodb/mongo-commands.js';
+import { mongoStore } from '../../../lib/stores/mongodb/mongodb-store.js';
 import { codeBelow } from '../../package/support/pages.js';
 import { eventually } from '../../support/eventually.js';
 import { requireClient } from '../support/clients.js';

@@ -7,8 +7,8 @@ import {
 } from 'typeorm-transactional';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { STATEMENT_TIMEOUT_MS } from '../../../lib/stores/index.js';
-import { MysqlSession } from '../../../lib/stores/mysql-sessions.js';
-import { mysqlStore } from '../../../lib/stores/mysql-store.js';
+import { MysqlSession } from '../../../lib/stores/mysql/mysql-sessions.js';
+import { mysqlStore } from '../../../lib/stores/mysql/mysql-store.js';
 import { codeBelow } from '../../package/support/pages.js';
 import { eventually } from '../../support/eventually.js';
 import {

@@ -18,7 +18,7 @@ import {
   SwarmWorker,
   type WorkerContext,
 } from '../../../lib/index.js';
-import { type PostgresClient, postgresStore } from '../../../lib/stores/postgres-store.js';
+import { type PostgresClient, postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
 import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';

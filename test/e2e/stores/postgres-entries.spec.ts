@@ -2,7 +2,7 @@
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SaveRequest } from '../../../lib/stores/index.js';
-import { postgresStore } from '../../../lib/stores/postgres-store.js';
+import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
 import { codeBelow } from '../../package/support/pages.js';
 import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';

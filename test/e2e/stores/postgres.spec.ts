@@ -1,8 +1,8 @@
 import { Pool } from 'pg';
 import postgres from 'postgres';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { postgresStatements } from '../../../lib/stores/postgres-statements.js';
-import { postgresStore, type PostgresClient } from '../../../lib/stores/postgres-store.js';
+import { postgresStatements } from '../../../lib/stores/postgres/postgres-statements.js';
+import { postgresStore, type PostgresClient } from '../../../lib/stores/postgres/postgres-store.js';
 import { countThroughCrashes } from './support/crashes.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { codeBelow } from '../../package/support/pages.js';

@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis';
 import { createClient, RESP_TYPES } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { redisStore } from '../../../lib/stores/redis-store.js';
-import type { StoreBackend } from '../../../lib/stores/store-backend.js';
+import { redisStore } from '../../../lib/stores/redis/redis-store.js';
+import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { countThroughCrashes } from './support/crashes.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';

@@ -1,6 +1,6 @@
 import { memoryStore } from '../../../lib/stores/memory-store.js';
 import { StoreBackend } from '../../../lib/stores/index.js';
-import { RowFormat, type RowResult } from '../../../lib/stores/store-backend.js';
+import { RowFormat, type RowResult } from '../../../lib/stores/backend/store-backend.js';
 import type { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runtime/virtual-runtime.js';
 
 /** Maximum one-way latency for a statement or its result. */

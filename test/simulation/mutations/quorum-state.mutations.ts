@@ -1,9 +1,9 @@
 // Mutations in the replication of quorum workers' state (guarantee P9).
 import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
-import { InSyncList } from '../../../lib/kernel/durability/in-sync-list.js';
-import { MissedQuorums } from '../../../lib/kernel/durability/missed-quorums.js';
-import { QuorumReplicas } from '../../../lib/kernel/durability/quorum-replicas.js';
-import { ReplicaRecovery } from '../../../lib/kernel/durability/replica-recovery.js';
+import { InSyncList } from '../../../lib/kernel/durability/replicas/in-sync-list.js';
+import { MissedQuorums } from '../../../lib/kernel/durability/replicas/missed-quorums.js';
+import { QuorumReplicas } from '../../../lib/kernel/durability/replicas/quorum-replicas.js';
+import { ReplicaRecovery } from '../../../lib/kernel/durability/replicas/replica-recovery.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceMethod, type Mutation } from './mutation.interface.js';
 import { quorumStates, type QuorumFailure } from '../runs/quorum-state.run.js';

@@ -3,12 +3,12 @@
 import type { Member } from '../../../lib/kernel/cluster/member.js';
 import { Membership } from '../../../lib/kernel/cluster/membership.js';
 import { Stall } from '../../../lib/kernel/cluster/stall.js';
-import { FoundReplicas } from '../../../lib/kernel/durability/found-replicas.js';
-import { ReplicaSaver } from '../../../lib/kernel/durability/replica-saver.js';
+import { FoundReplicas } from '../../../lib/kernel/durability/replicas/found-replicas.js';
+import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-saver.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
-import { ReplicaOffers } from '../../../lib/kernel/handoff/replica-offers.js';
-import { RivalStates } from '../../../lib/kernel/handoff/rival-states.js';
-import { Rivals } from '../../../lib/kernel/handoff/rivals.js';
+import { ReplicaOffers } from '../../../lib/kernel/handoff/conflicts/replica-offers.js';
+import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.js';
+import { Rivals } from '../../../lib/kernel/handoff/conflicts/rivals.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
 import { OwnLineage } from '../../../lib/kernel/workers/state/lineage.js';

@@ -1,10 +1,13 @@
 // Mutations in state replication, which lets a worker's state survive a node crash (guarantees P9 and P10).
-import { ReplicaWindow } from '../../../lib/kernel/durability/replica-window.js';
-import { HostedReplicas } from '../../../lib/kernel/durability/hosted-replicas.js';
-import { ReplicaNodeChoice } from '../../../lib/kernel/durability/replica-node-choice.js';
-import { ReplicaRecovery } from '../../../lib/kernel/durability/replica-recovery.js';
-import { ReplicaSaver, type ReplicaSaverParts } from '../../../lib/kernel/durability/replica-saver.js';
-import { Conflicts } from '../../../lib/kernel/handoff/conflicts.js';
+import { ReplicaWindow } from '../../../lib/kernel/durability/replicas/replica-window.js';
+import { HostedReplicas } from '../../../lib/kernel/durability/replicas/hosted-replicas.js';
+import { ReplicaNodeChoice } from '../../../lib/kernel/durability/replicas/replica-node-choice.js';
+import { ReplicaRecovery } from '../../../lib/kernel/durability/replicas/replica-recovery.js';
+import {
+  ReplicaSaver,
+  type ReplicaSaverParts,
+} from '../../../lib/kernel/durability/replicas/replica-saver.js';
+import { Conflicts } from '../../../lib/kernel/handoff/conflicts/conflicts.js';
 import { Drain } from '../../../lib/kernel/handoff/drain.js';
 import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';

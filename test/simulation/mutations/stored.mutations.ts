@@ -1,5 +1,5 @@
 import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
-import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store-saver.js';
+import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
 import {
   DurableState,
   type Outgoing,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { EventFeed } from '../../../lib/dashboard/event-feed.js';
-import { findingsOf } from '../../../lib/dashboard/findings.js';
-import type { FindingsSource } from '../../../lib/dashboard/findings-source.interface.js';
+import { findingsOf } from '../../../lib/dashboard/findings/findings.js';
+import type { FindingsSource } from '../../../lib/dashboard/findings/findings-source.interface.js';
 import type { JobView } from '../../../lib/dashboard/swarm-view.interface.js';
 import type { SwarmEventContent } from '../../../lib/common/events/index.js';
 import { mergedLatency } from '../../../lib/nest/monitoring/index.js';

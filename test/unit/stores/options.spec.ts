@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { mongoStore } from '../../../lib/stores/mongodb-store.js';
-import { mysqlStore } from '../../../lib/stores/mysql-store.js';
-import { postgresStore } from '../../../lib/stores/postgres-store.js';
-import { redisStore } from '../../../lib/stores/redis-store.js';
-import { sqliteStore } from '../../../lib/stores/sqlite-store.js';
+import { mongoStore } from '../../../lib/stores/mongodb/mongodb-store.js';
+import { mysqlStore } from '../../../lib/stores/mysql/mysql-store.js';
+import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
+import { redisStore } from '../../../lib/stores/redis/redis-store.js';
+import { sqliteStore } from '../../../lib/stores/sqlite/sqlite-store.js';
 
 const query = async () => [];
 

@@ -1,8 +1,13 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createPayloadCodec } from '../../../lib/common/payload/payload-codec.js';
-import { columnsOfState, RECORDS, REMINDERS, stateOfColumns } from '../../../lib/stores/state-columns.js';
-import { fromReadable, toReadable } from '../../../lib/stores/readable-payload.js';
+import {
+  columnsOfState,
+  RECORDS,
+  REMINDERS,
+  stateOfColumns,
+} from '../../../lib/stores/json/state-columns.js';
+import { fromReadable, toReadable } from '../../../lib/stores/json/readable-payload.js';
 
 class Ref {
   constructor(

@@ -10,7 +10,7 @@ import {
   type SaveRequest,
   type StateStore,
 } from '../../../lib/stores/index.js';
-import type { RowResult, RowSave } from '../../../lib/stores/store-backend.js';
+import type { RowResult, RowSave } from '../../../lib/stores/backend/store-backend.js';
 
 const DONE: RowResult = { isDone: true };
 

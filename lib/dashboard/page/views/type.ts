@@ -1,5 +1,5 @@
 // A worker type's detail view. Shows its handlers, and lists its workers 50 at a time, filtered by name prefix.
-import type { TypeDetails } from '../../answers.js';
+import type { TypeDetails } from '../../http/answers.js';
 import type { NameHit, TypeView } from '../../swarm-view.interface.js';
 import { count, counted } from '../../text/quantities.js';
 import { DURABILITY_LABELS, mayHaveSleeping, sleepingCount, STATUSES } from '../../text/words.js';

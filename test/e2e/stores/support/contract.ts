@@ -9,7 +9,7 @@ import {
   type StoreClaim,
   StoreError,
 } from '../../../../lib/stores/index.js';
-import { toReadable } from '../../../../lib/stores/readable-payload.js';
+import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 import { describeEntries } from './entry-contract.js';
 import {
   type Database,

@@ -9,7 +9,7 @@ import {
   type StoreBackend,
   type StoreEntry,
 } from '../../../../lib/stores/index.js';
-import { toReadable } from '../../../../lib/stores/readable-payload.js';
+import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 import {
   type Database,
   decoded,

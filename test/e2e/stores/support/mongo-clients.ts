@@ -1,8 +1,12 @@
 // Connects to MongoDB with each supported client.
 import { beforeEach } from 'vitest';
-import type { Document } from '../../../../lib/stores/mongo-commands.js';
-import { fromBson, toBson } from '../../../../lib/stores/mongo-values.js';
-import { type MongoDb, type MongooseConnection, mongoStore } from '../../../../lib/stores/mongodb-store.js';
+import type { Document } from '../../../../lib/stores/mongodb/mongo-commands.js';
+import { fromBson, toBson } from '../../../../lib/stores/mongodb/mongo-values.js';
+import {
+  type MongoDb,
+  type MongooseConnection,
+  mongoStore,
+} from '../../../../lib/stores/mongodb/mongodb-store.js';
 import { requireClient } from '../../support/clients.js';
 import type { Database } from './contract.js';
 

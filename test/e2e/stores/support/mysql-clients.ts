@@ -1,6 +1,6 @@
 // Connects to MySQL or MariaDB with each supported client.
 import { DataSource, type DataSourceOptions } from 'typeorm';
-import { type Mysql2Pool, mysqlStore } from '../../../../lib/stores/mysql-store.js';
+import { type Mysql2Pool, mysqlStore } from '../../../../lib/stores/mysql/mysql-store.js';
 import { requireClient } from '../../support/clients.js';
 import { type Database, describeStore } from './contract.js';
 

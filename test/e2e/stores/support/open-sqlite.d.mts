@@ -1,3 +1,3 @@
-import type { SqliteDatabase } from '../../../../lib/stores/sqlite-store.js';
+import type { SqliteDatabase } from '../../../../lib/stores/sqlite/sqlite-store.js';
 
 export declare function openSqlite(file: string): Promise<SqliteDatabase & { close(): void }>;

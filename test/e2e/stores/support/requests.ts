@@ -1,7 +1,7 @@
 // Request helpers shared by the database-specific tests.
 import { expect } from 'vitest';
 import { REMINDERS, type StateStore } from '../../../../lib/stores/index.js';
-import type { StoreBackend } from '../../../../lib/stores/store-backend.js';
+import type { StoreBackend } from '../../../../lib/stores/backend/store-backend.js';
 import { decoded, encoded, firstClaim, type NodeStore, TIMEOUT_MS } from './contract.js';
 
 /** Inserts a name for node `a` with fencing token 1, and saves revision 1. */

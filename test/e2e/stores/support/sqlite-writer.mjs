@@ -3,7 +3,7 @@
 // Arguments: the file, followed by the worker names.
 import process from 'node:process';
 import { NodeRuntime } from '../../../../dist/common/runtime/node-runtime.js';
-import { sqliteStore } from '../../../../dist/stores/sqlite-store.js';
+import { sqliteStore } from '../../../../dist/stores/sqlite/sqlite-store.js';
 import { WorkerStore } from '../../../../dist/stores/index.js';
 import { openSqlite } from './open-sqlite.mjs';
 

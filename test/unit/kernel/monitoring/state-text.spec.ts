@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { stateTextOf } from '../../../../lib/kernel/monitoring/state-text.js';
 import { REMINDERS } from '../../../../lib/stores/index.js';
-import { encodeStored } from '../../../../lib/stores/readable-payload.js';
+import { encodeStored } from '../../../../lib/stores/json/readable-payload.js';
 
 const textOf = (state: unknown) => stateTextOf(() => encodeStored(state));
 

@@ -1,7 +1,7 @@
 // The background work of `Expiry` in virtual time. Each node sees only its own workers, as in a network partition.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { VirtualRuntime, VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
-import { StoredWorkers } from '../../../../lib/kernel/durability/stored-workers.js';
+import { StoredWorkers } from '../../../../lib/kernel/durability/store/stored-workers.js';
 import { Expiry, type ExpiryParts } from '../../../../lib/kernel/registration/expiry.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
 import { type StoreBackend, WorkerStore } from '../../../../lib/stores/index.js';

@@ -9,7 +9,7 @@ import type { INestApplicationContext } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { expect, it, onTestFinished } from 'vitest';
 import * as current from '../../../../lib/index.js';
-import { sqliteStore } from '../../../../lib/stores/sqlite-store.js';
+import { sqliteStore } from '../../../../lib/stores/sqlite/sqlite-store.js';
 import { releasedModule } from '../../../released/released-build.js';
 import { openSqlite } from '../../../e2e/stores/support/open-sqlite.mjs';
 import { PATIENT } from '../../../e2e/support/patience.js';

@@ -1,0 +1,102 @@
+// Detects the problems that callers notice even though every node is up.
+import { OTHER } from '../../nest/monitoring/index.js';
+import { Activity } from '../activity.js';
+import type { FindingsSource } from './findings-source.interface.js';
+import { listed, node, sentenceOf, worker } from '../sentences.js';
+import { sumOf } from '../swarm-picture.js';
+import type { Finding, Sentence } from '../swarm-view.interface.js';
+import { count, counted, percent } from '../text/quantities.js';
+
+/** A worker type is failing if more than this share of at least `MIN_CALLS` calls failed in the last minute. */
+const MAX_FAILED_SHARE = 0.05;
+const MIN_CALLS = 10;
+
+/** Reports that this node is standing by. The nodes that it can reach are on the same side. */
+export function standby({ picture: { vitals } }: FindingsSource): Finding[] {
+  if (vitals.standby === undefined) return [];
+  return [
+    {
+      level: 'act',
+      title: 'This node is standing by',
+      text: [`${vitals.standby}. `, 'It reports that it is not ready, and its calls to those workers fail.'],
+      remedy: ['Check the network and the discovery settings of these nodes. They reunite automatically.'],
+    },
+  ];
+}
+
+/** Reports the nodes that can't use the store. */
+export function unavailableStore({ picture: { vitals }, reports }: FindingsSource): Finding[] {
+  const stores = vitals.nodes.flatMap(({ id }) => {
+    // This node's own status is newer than its report.
+    const own = vitals.store && { reason: vitals.store.outage ?? null, unsaved: vitals.store.unsaved };
+    const store = id === vitals.self.id ? own : reports.get(id)?.store;
+    return store ? { id, ...store } : [];
+  });
+  const affected = stores.filter(({ reason }) => reason !== null);
+  const reason = affected[0]?.reason;
+  if (typeof reason !== 'string') return [];
+  const unsaved = sumOf(affected.map((store) => store.unsaved));
+  return [
+    {
+      level: 'act',
+      title: 'The store is unavailable',
+      text: [
+        'On ',
+        ...listed(affected.map(({ id }) => node(id))),
+        `: ${reason.replace(/[^.!?…]$/, '$&.')} `,
+        'Sleeping workers cannot wake, and calls that change persisted state time out.',
+        ...(unsaved > 0 ? [` ${counted(unsaved, 'worker is', 'workers are')} waiting to save.`] : []),
+      ],
+      remedy: ['Check the database and its connection settings. The nodes retry automatically.'],
+    },
+  ];
+}
+
+/** Reports worker types with many failed calls, starting with the most failures. */
+export function failingCalls({ reports }: FindingsSource): Finding[] {
+  const activity = new Activity([...reports.values()].flatMap((report) => report.activity ?? []));
+  return activity
+    .types()
+    .filter(({ calls, failures }) => calls >= MIN_CALLS && failures > calls * MAX_FAILED_SHARE)
+    .sort((a, b) => b.failures - a.failures)
+    .map(({ type, calls, failures }) => {
+      const [last] = activity.errors((error) => error.type === type);
+      const example: Sentence = last
+        ? [' The latest was to ', worker(last.name), ` (${last.pattern}): ${sentenceOf(last.message)}`]
+        : [];
+      return {
+        level: 'act',
+        title: `${percent(failures / calls)} of calls to ${type === OTHER ? 'workers of unknown type' : type} failed`,
+        text: [`${count(failures)} of ${counted(calls, 'call')} failed in the last minute.`, ...example],
+        remedy: [
+          "Fix the cause of the errors. The dashboard's Activity page lists them by handler and worker.",
+        ],
+      };
+    });
+}
+
+/** Reports worker types that have evicted idempotency keys, or their replies, before they expired. */
+export function evictedKeys({ reports }: FindingsSource): Finding[] {
+  const all = [...reports.values()].flatMap(({ types }) => types);
+  return [...new Set(all.map(({ type }) => type))].flatMap((type): Finding | [] => {
+    const evictions = all.flatMap((report) => (report.type === type && report.evictedLastHour) || []);
+    const keys = sumOf(evictions.map((one) => one.keys));
+    const replies = sumOf(evictions.map((one) => one.replies));
+    if (keys > 0)
+      return {
+        level: 'act',
+        title: `${type} evicted ${counted(keys, 'idempotency key')} in the last hour`,
+        text: ["The keys hadn't expired. If one of their calls is repeated, it's applied again."],
+        remedy: [
+          "Raise the class's idempotency.maxKeys and idempotency.maxBytes, lower its idempotency.ttlMs, or set idempotency.whenFull to 'reject'.",
+        ],
+      };
+    if (replies === 0) return [];
+    return {
+      level: 'watch',
+      title: `${type} evicted ${counted(replies, 'recorded reply', 'recorded replies')} in the last hour`,
+      text: ["If one of these calls is repeated, it isn't applied again, but fails with IdempotencyError."],
+      remedy: ["Return smaller replies, or raise the class's idempotency.maxBytes."],
+    };
+  });
+}

@@ -1,0 +1,381 @@
+// Detects cluster problems, called findings. Each one describes its impact and what to do about it, reusing
+// the remedies from docs/events.md if one applies.
+import { REMEDIES } from '../../common/events/index.js';
+import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
+import { evictedKeys, failingCalls, standby, unavailableStore } from './call-findings.js';
+import type { FindingsSource } from './findings-source.interface.js';
+import { listed, node, remedyFor, sentenceOf, withNodes, worker } from '../sentences.js';
+import type { SwarmPicture } from '../swarm-picture.js';
+import type { Finding, FindingLevel, NodeView, Sentence } from '../swarm-view.interface.js';
+import { counted, span } from '../text/quantities.js';
+
+/** The maximum age of an event that can produce a finding. */
+const RECENT_MS = 600_000;
+/** How many times a node must be suspected within `RECENT_MS` to be reported. */
+const OFTEN = 3;
+
+/** Returns all current findings, most severe first. */
+export function findingsOf(source: FindingsSource): Finding[] {
+  // A leaving node stops getting updates, so it can't judge the other nodes.
+  if (source.picture.vitals.self.status === 'leaving') return [departure(source)];
+  const found = [
+    ...standby(source),
+    ...haltedTypes(source),
+    ...unreachableNodes(source),
+    ...lostLeases(source),
+    ...unavailableStore(source),
+    ...blockedWorkers(source),
+    ...failingCalls(source),
+    ...evictedKeys(source),
+    ...surplusNodes(source),
+    ...hungJobs(source),
+    ...failedJobs(source),
+    ...crashedNodes(source),
+    ...uncertainNodes(source),
+    ...splitBrain(source),
+    ...failingWorkers(source),
+    ...silentNodes(source),
+    ...stallingNodes(source),
+    ...versions(source),
+    ...lostStates(source),
+  ];
+  const ranks: readonly FindingLevel[] = ['act', 'watch', 'note'];
+  return ranks.flatMap((rank) => found.filter(({ level }) => level === rank));
+}
+
+function names(nodes: ReadonlyArray<{ readonly name: string }>): string {
+  const all = nodes.map(({ name }) => name);
+  return all.length > 5 ? `${all.slice(0, 4).join(', ')}, and ${all.length - 4} others` : all.join(', ');
+}
+
+const links = (nodes: ReadonlyArray<{ readonly id: string }>): Sentence =>
+  listed(nodes.map(({ id }) => node(id)));
+const areOrIs = (count: number): string => (count === 1 ? 'is' : 'are');
+
+function departure({ picture }: FindingsSource): Finding {
+  return {
+    level: 'watch',
+    title: 'This node is leaving or has left the cluster',
+    text: ['The data shown here may be out of date.'],
+    remedy: ['Open the dashboard on another node, and restart ', node(picture.vitals.self.id), '.'],
+  };
+}
+
+/** Reports worker types that have too few nodes for their quorum. */
+function haltedTypes({ picture }: FindingsSource): Finding[] {
+  const away = picture.nodes.filter(({ status }) => status === 'unreachable');
+  const elsewhere: Sentence =
+    away.length === 0
+      ? []
+      : [
+          '. If ',
+          ...links(away),
+          ' can reach each other and form a quorum, the workers are running there. Open the dashboard on that side to check',
+        ];
+  return picture.types.flatMap(({ type, halted, notAtWork }): Finding | [] => {
+    if (halted === undefined) return [];
+    return {
+      level: 'act',
+      title: `${type} has no quorum: ${halted}`,
+      text: [
+        `${counted(notAtWork, 'worker')} ${areOrIs(notAtWork)} paused to prevent duplicate activations. Calls and registrations fail.`,
+      ],
+      remedy: [...remedyFor(REMEDIES['quorum-lost']), ...elsewhere, '.'],
+    };
+  });
+}
+
+/** Reports unreachable nodes, which may still be running on the other side of a network partition. */
+function unreachableNodes({ picture }: FindingsSource): Finding[] {
+  const { nodes, vitals } = picture;
+  const unheard = nodes.filter(
+    ({ id, status }) => status === 'unreachable' && !vitals.nodes.some((one) => one.id === id),
+  );
+  if (unheard.length === 0) return [];
+  const times = vitals.lost.filter(({ id }) => unheard.some((one) => one.id === id)).map(({ at }) => at);
+  const areTimesKnown = times.length === unheard.length && times.length > 1;
+  const isTogether = areTimesKnown && Math.max(...times) - Math.min(...times) < 5_000;
+  return [
+    {
+      level: 'act',
+      title: `${counted(unheard.length, 'node')} ${areOrIs(unheard.length)} unreachable: ${names(unheard)}`,
+      text: [
+        'No connected node can reach ',
+        unheard.length === 1 ? 'it' : 'them',
+        isTogether ? '. They stopped responding together, which suggests a network partition.' : '.',
+      ],
+      remedy: [
+        'Check that the machines are up, and then check the network from ',
+        node(vitals.self.id),
+        ' to ',
+        ...links(unheard),
+        '.',
+      ],
+    },
+  ];
+}
+
+/** Reports nodes that have no lease for a worker type, even though the type has a quorum. */
+function lostLeases({ picture }: FindingsSource): Finding[] {
+  const halted = new Set(picture.types.filter((type) => type.halted !== undefined).map(({ type }) => type));
+  const byTypes = new Map<string, NodeView[]>();
+  for (const one of picture.nodes) {
+    const lost = (one.lostLeases ?? []).filter((type) => !halted.has(type));
+    if (lost.length === 0 || one.status !== 'up') continue;
+    const types = lost.join(', ');
+    byTypes.set(types, [...(byTypes.get(types) ?? []), one]);
+  }
+  return Array.from(byTypes, ([types, nodes]) => ({
+    level: 'act',
+    title: `${names(nodes)} ${nodes.length === 1 ? 'has' : 'have'} no lease for ${types}`,
+    text: [
+      'Too few peers are acknowledging ',
+      ...links(nodes),
+      `. The ${types} workers there are paused and keep their state.`,
+    ],
+    remedy: [...remedyFor(REMEDIES['lease-lost']), '.'],
+  }));
+}
+
+function blockedWorkers({ feed, picture, isSuspended }: FindingsSource): Finding[] {
+  const events = feed.since('worker-blocked', picture.now - 3_600_000);
+  const blocked = events.filter(({ event }) => isSuspended(event.name));
+  return blocked.slice(0, 5).map(({ event }) => ({
+    level: 'act',
+    title: `A worker of type ${event.workerType} is blocked after crashing two processes`,
+    text: [worker(event.name), `: ${sentenceOf(event.reason)} Calls to it fail.`],
+    remedy: [...remedyFor(REMEDIES['worker-blocked']), '.'],
+  }));
+}
+
+/** Reports nodes beyond what a quorum size supports. This is normal during a deploy. */
+function surplusNodes({ picture }: FindingsSource): Finding[] {
+  const { exceeded } = picture.vitals;
+  return exceeded.map(({ type, nodes }) => ({
+    level: isDeploying(picture) ? 'note' : 'act',
+    title: `${counted(nodes.length, 'node')} too many for the ${type} quorum`,
+    text: [...listed(nodes.map(node)), ` will not host this type.`],
+    remedy: [...remedyFor(REMEDIES['quorum-exceeded']), '.'],
+  }));
+}
+
+function isDeploying({ nodes, now }: SwarmPicture): boolean {
+  return nodes.some(
+    ({ status, upSince }) => status === 'joining' || status === 'leaving' || now - (upSince ?? 0) < 120_000,
+  );
+}
+
+function hungJobs({ jobs, picture }: FindingsSource): Finding[] {
+  return jobs.flatMap(({ name, runs, isHung }): Finding | [] => {
+    const run = runs.find(({ tookMs }) => tookMs === null);
+    if (!isHung || !run) return [];
+    const hasTimedOut = run.error !== undefined;
+    return {
+      level: 'act',
+      title: `${name} may be hung`,
+      text: [
+        'Its run on ',
+        node(run.node),
+        ` started ${span(picture.now - run.startedAt)} ago, and has outlasted ${hasTimedOut ? 'its timeout' : 'the next due time'}. Due times are skipped until the method returns.`,
+      ],
+      remedy: [
+        `Restart that node to end the run. To prevent this, ${hasTimedOut ? '' : 'set timeoutMs and '}pass the signal to everything that the method awaits.`,
+      ],
+    };
+  });
+}
+
+function failedJobs({ jobs }: FindingsSource): Finding[] {
+  return jobs.flatMap(({ name, runs }): Finding | [] => {
+    const last = runs.findLast(({ tookMs }) => tookMs !== null);
+    const isRerunning = runs.some(({ due, tookMs }) => tookMs === null && due === last?.due);
+    if (last?.error === undefined || isRerunning) return [];
+    return {
+      level: 'act',
+      title: `The last run of ${name} failed`,
+      text: ['On ', node(last.node), `: ${sentenceOf(last.error)}`],
+      remedy: ['Fix the error. The job runs again at its next due time.'],
+    };
+  });
+}
+
+/** Reports nodes whose process exited without shutting down gracefully. */
+function crashedNodes({ picture }: FindingsSource): Finding[] {
+  const gone = picture.vitals.lost.filter(({ wasSilent }) => !wasSilent);
+  if (gone.length === 0) return [];
+  const rows = picture.sumOf(({ node: id, isMember }) => !isMember && gone.some((one) => one.id === id));
+  const waiting = rows.waiting + rows.paused;
+  const [first] = gone as [LostNode];
+  return [
+    {
+      level: 'watch',
+      title: `${names(gone)} ${areOrIs(gone.length)} down${waiting > 0 ? `, ${counted(waiting, 'worker')} waiting to restart` : ''}`,
+      text: [
+        gone.length === 1 ? sentenceOf(first.reason) : 'Connections to these nodes are refused.',
+        waiting > 0
+          ? ' The affected workers are restarting on other nodes, and calls to them are queued until then.'
+          : ' The affected workers are now running on other nodes.',
+      ],
+      remedy: [
+        'The workers recover automatically. ',
+        ...remedyFor(REMEDIES['node-down'], { node: first.id }),
+        '.',
+      ],
+    },
+  ];
+}
+
+/**
+ * Reports workers with a quorum strategy that can't restart because their previous node may still be running
+ * them.
+ */
+function uncertainNodes({ picture }: FindingsSource): Finding[] {
+  return picture.vitals.missing.flatMap(({ node: id, workerTypes }): Finding[] => {
+    const types = workerTypes.filter((type) => picture.type(type)?.isBelowQuorum === false);
+    const rows = picture.sumOf((one) => one.node === id && !one.isMember && types.includes(one.type));
+    const count = rows.unreachable + rows.waiting;
+    if (count === 0) return [];
+    return [
+      {
+        level: 'watch',
+        title: `${counted(count, `${types.join(', ')} worker`)} ${areOrIs(count)} waiting for a node to be confirmed stopped`,
+        text: [
+          node(id),
+          ` may still be running them, and restarting them now could create duplicates. Confirmation takes a few seconds.`,
+        ],
+        remedy: ['Nothing.'],
+      },
+    ];
+  });
+}
+
+/** Warns that workers without a quorum strategy run on both sides of a network partition. */
+function splitBrain({ picture }: FindingsSource): Finding[] {
+  if (!picture.vitals.lost.some(({ wasSilent }) => wasSilent)) return [];
+  const types = picture.types.filter(
+    ({ type, workers }) => workers > 0 && picture.type(type)?.quorum === undefined,
+  );
+  if (types.length === 0) return [];
+  const shown = types.length > 3 ? `${types.length} worker types` : types.map(({ type }) => type).join(', ');
+  return [
+    {
+      level: 'watch',
+      title: 'Workers may be running on both sides of a partition',
+      text: [
+        `${shown} ${types.length === 1 ? 'does' : 'do'} not use a quorum, so each side runs its own activations. When the partition heals, one activation of each worker wins and can merge the other's state.`,
+      ],
+      remedy: ['Nothing yet. Review the conflicts after the partition heals.'],
+    },
+  ];
+}
+
+/** Reports failed workers that are waiting to restart. */
+function failingWorkers({ picture, feed }: FindingsSource): Finding[] {
+  const recent = feed.since('worker-failed', picture.now - RECENT_MS);
+  return picture.types.flatMap(({ type, halted }): Finding | [] => {
+    if (halted !== undefined) return [];
+    const suspended = picture.vitals.rows
+      .filter(
+        (rows) => rows.type === type && rows.isMember && picture.whyPaused(rows.node, type) === undefined,
+      )
+      .reduce((sum, rows) => sum + rows.suspended, 0);
+    const last = recent.find(({ event }) => event.workerType === type);
+    if (suspended === 0 || !last) return [];
+    return {
+      level: 'watch',
+      title: `${counted(suspended, `${type} worker`)} failed and ${areOrIs(suspended)} waiting to restart`,
+      text: [
+        worker(last.event.name),
+        ' on ',
+        ...listed(last.nodes.map(node)),
+        `: ${sentenceOf(last.event.reason)}`,
+      ],
+      remedy: [
+        'Fix the cause of the error, such as an unavailable database. Restarts are retried automatically.',
+      ],
+    };
+  });
+}
+
+/** Reports cluster members that don't respond to the dashboard's queries. */
+function silentNodes({ picture }: FindingsSource): Finding[] {
+  const silent = picture.nodes.filter(
+    ({ id, status }) => status === 'up' && picture.whySilent(id) !== undefined,
+  );
+  const [first] = silent;
+  if (!first) return [];
+  const isOne = silent.length === 1;
+  return [
+    {
+      level: 'watch',
+      title: `${names(silent)} ${isOne ? 'is' : 'are'} not responding`,
+      text: [
+        ...links(silent),
+        ` ${isOne ? 'is' : 'are'} in the cluster but did not respond to a status query. Calls may be slow too. `,
+        ...withNodes(sentenceOf(picture.whySilent(first.id) ?? ''), [first.id]),
+      ],
+      remedy: [...remedyFor(REMEDIES['node-suspected'], { node: first.id }), '.'],
+    },
+  ];
+}
+
+/** Reports nodes that are repeatedly suspected. */
+function stallingNodes({ picture, feed, reports }: FindingsSource): Finding[] {
+  const counts = new Map<string, number>();
+  for (const { event } of feed.since('node-suspected', picture.now - RECENT_MS))
+    counts.set(event.node, (counts.get(event.node) ?? 0) + 1);
+  return picture.nodes.flatMap(({ id, name, status, workers }): Finding | [] => {
+    const count = counts.get(id) ?? 0;
+    if (status !== 'up' || count < OFTEN) return [];
+    const delay = reports.get(id)?.loopDelayMs ?? 0;
+    return {
+      level: 'watch',
+      title: `${name} keeps stalling${delay > 0 ? `, recently for ${delay.toLocaleString('en-US')} ms` : ''}`,
+      text: [
+        `Its peers suspected it ${count} times in the last 10 minutes. Calls to its ${counted(workers, 'worker')} may be slow.`,
+      ],
+      remedy: [
+        'Check its network, and look for anything that blocks its event loop, such as a very large message. To move its workers, drain ',
+        node(id),
+        '.',
+      ],
+    };
+  });
+}
+
+function versions({ reports, feed, picture }: FindingsSource): Finding[] {
+  const counts = new Map<string, number>();
+  for (const { version } of reports.values())
+    if (version !== null) counts.set(version, (counts.get(version) ?? 0) + 1);
+  if (counts.size < 2) return [];
+  const [[newest, count] = ['', 0], ...others] = [...counts].sort(([a], [b]) =>
+    b.localeCompare(a, 'en', { numeric: true }),
+  );
+  const lost = feed.since('state-lost', picture.now - RECENT_MS).reduce((sum, one) => sum + one.count, 0);
+  return [
+    {
+      level: 'note',
+      title: `Deploy in progress: ${count} of ${counted(reports.size, 'node')} on ${newest}, the rest on ${others.map(([version]) => version).join(', ')}`,
+      text: [
+        lost === 0
+          ? 'No worker has lost its state so far.'
+          : `${counted(lost, 'worker')} lost state in the last 10 minutes.`,
+      ],
+      remedy: ['Nothing.'],
+    },
+  ];
+}
+
+function lostStates({ feed, picture }: FindingsSource): Finding[] {
+  const counts = new Map<string, number>();
+  for (const { event, count } of feed.since('state-lost', picture.now - RECENT_MS))
+    counts.set(event.workerType, (counts.get(event.workerType) ?? 0) + count);
+  return Array.from(counts, ([type, count]) => ({
+    level: 'note',
+    title: `${counted(count, `${type} worker`)} may have lost state`,
+    text: [
+      'Either too many nodes failed at once to leave a replica that is known to be current, or both sides of a network partition changed the state.',
+    ],
+    remedy: [...remedyFor(REMEDIES['state-lost']), '.'],
+  }));
+}

@@ -1,0 +1,575 @@
+// Replicates the state of this node's workers after each change, and decides when enough nodes have confirmed
+// a revision (guarantee P9). A worker's row lists its replica nodes. A replica node is dropped only once the
+// others have every acknowledged change.
+//
+// Under a quorum, the row lists the in-sync nodes instead: the host and the replica nodes that have every
+// acknowledged change. While they're being replaced, nothing is acknowledged, so the list stays true.
+//
+// Without a quorum, a host lists itself only if it has acknowledged changes without any replica. Its crash is then
+// reported as a loss.
+import type { Members } from '../../cluster/members.js';
+import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import { RepeatedScan } from '../../../common/runtime/repeated-scan.js';
+import {
+  FrameKind,
+  type SavedState,
+  type SaveStatesFrame,
+  type StatesSavedFrame,
+} from '../../../protocol/frame.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { takesEntries, takesFields } from '../../../protocol/versions.js';
+import type { Transport } from '../../../protocol/transport.interface.js';
+import type { OwnRows } from '../../tracker/own-rows.js';
+import type { LogPublisher } from '../../tracker/log-publisher.js';
+import type { PacedSender } from '../../tracker/paced-sender.js';
+import type { Row } from '../../tracker/row.js';
+import type { SavedStateSource } from '../../workers/state/durable-state.js';
+import type { WorkerHost } from '../../workers/worker-host.interface.js';
+import { ReplicaWindow, type SaveEnd } from './replica-window.js';
+import type { ReplicaNodeChoice } from './replica-node-choice.js';
+import type { HostedReplicas } from './hosted-replicas.js';
+import { InSyncList } from './in-sync-list.js';
+import type { QuorumReplicas } from './quorum-replicas.js';
+import { runSliced } from '../../../common/runtime/slices.js';
+import type { StateBytes } from '../../../common/payload/state-bytes.js';
+
+/** Target size of a frame of replicated states. The limit keeps one frame from delaying others. */
+const BYTES_PER_FRAME = 56 * 1024;
+/** How long to wait for a broken link to reconnect before choosing other replica nodes. */
+const LINKS_WITHIN_MS = 100;
+
+/** A node that has, or is about to receive, a replica of a worker's state. */
+interface ReplicaNode {
+  readonly backup: Backup;
+  readonly node: NodeId;
+  readonly incarnation: number;
+  /** The latest revision that the node has confirmed. */
+  confirmed: number;
+  /** That revision's position in the entry log, from which the next delta starts. Unset if it needs a full state. */
+  position?: number | undefined;
+  /** True while a revision is waiting to be sent or confirmed. Only one is in flight at a time. */
+  isSaving: boolean;
+  /** True if the node had no room for the last revision sent to it. */
+  isRefused: boolean;
+}
+
+/** The replication status of one local worker's state. */
+interface Backup {
+  readonly name: string;
+  readonly type: string;
+  readonly registration: string;
+  readonly state: SavedStateSource;
+  /** The fencing token sent with the replicas, which makes them supersede earlier activations' replicas. */
+  fence: number;
+  /**
+   * The replica nodes listed in the worker's row: the chosen nodes, plus former ones that are still needed.
+   */
+  replicaNodes: ReplicaNode[];
+  /** The nodes that should have replicas. */
+  chosen: readonly NodeId[];
+  /**
+   * The latest acknowledged revision at the time the replica nodes (`chosen`) were selected. Once all of them
+   * have this revision, confirmations from former replica nodes stop counting.
+   */
+  acknowledgedAtChoice: number;
+  /** The latest revision that may have been acknowledged to a caller. */
+  acknowledged: number;
+  /** True if changes were acknowledged without a replica, and no replica node has caught up since. */
+  isAlone: boolean;
+  isLacking: boolean;
+  /** True if the state is under-replicated, and a chosen node has yet to catch up. */
+  isCopying: boolean;
+  /** True if the state needs a new replica, and the transfer is queued in `ReplicaWindow`. */
+  awaitsTransfer: boolean;
+  /** Set only if the worker's type has a quorum. */
+  readonly inSync: InSyncList | undefined;
+}
+
+/** The states in a frame that hasn't been confirmed yet. */
+interface SentStates {
+  readonly node: NodeId;
+  readonly states: readonly SentState[];
+}
+
+type SentState = readonly [replicaNode: ReplicaNode, revision: number, position: number | undefined];
+
+export interface ReplicaSaverParts {
+  readonly self: NodeId;
+  readonly runtime: Runtime;
+  readonly transport: Transport;
+  readonly members: Members;
+  readonly rows: OwnRows;
+  readonly logPublisher: LogPublisher;
+  readonly host: WorkerHost;
+  readonly logger: KernelLogger;
+  /** Sends states only as fast as the links accept them. */
+  readonly sender: PacedSender;
+  /** The number of other nodes that must confirm a change before the reply is sent. */
+  readonly acks: number;
+  readonly quorumReplicas: QuorumReplicas;
+  /** Returns true if a worker must neither replicate nor acknowledge, because it may have been replaced. */
+  mustWait(name: string, type: string): boolean;
+}
+
+export class ReplicaSaver {
+  private readonly backups = new Map<string, Backup>();
+  /** Replicas that are waiting for the next frame, by destination node. */
+  private readonly waiting = new Map<NodeId, Set<ReplicaNode>>();
+  private readonly sent = new Map<number, SentStates>();
+  /** The workers that `ReplicaSaverParts.mustWait` has held up. */
+  private readonly held = new Set<Backup>();
+  private lastId = 0;
+  private lackingCount = 0;
+  private copyingCount = 0;
+  private readonly scan: RepeatedScan<Backup>;
+  private readonly window: ReplicaWindow<Backup>;
+  /** True if other nodes can hold replicas of workers without a quorum. Quorum workers stop without them. */
+  private hasOthers = false;
+
+  constructor(
+    private readonly parts: ReplicaSaverParts,
+    private readonly choice: ReplicaNodeChoice,
+    private readonly replicas: HostedReplicas,
+  ) {
+    this.scan = new RepeatedScan(
+      parts.runtime,
+      () => this.backups.values(),
+      (backup) => this.checkReplicaNodes(backup),
+      () => this.warnIfAlone(),
+    );
+    this.window = new ReplicaWindow(parts.runtime, (backup, node) => this.startTransfer(backup, node));
+  }
+
+  /** The number of local workers whose acknowledged state has too few replicas. */
+  get lacking(): number {
+    return this.lackingCount;
+  }
+
+  /**
+   * The number of under-replicated workers whose replicas are being rebuilt. Other under-replicated workers
+   * already have as many replicas as the current nodes can hold.
+   */
+  get copying(): number {
+    return this.copyingCount;
+  }
+
+  /** Called when a worker has a new revision to replicate. */
+  stateChanged(name: string, state: SavedStateSource): void {
+    const known = this.backups.get(name);
+    if (known?.state === state) {
+      // Skip the transfer queue, because a reply is waiting and the former replica nodes may have crashed.
+      if (known.awaitsTransfer) return this.chooseReplicaNodes(known);
+      this.save(known);
+      if (known.chosen.length === 0 || this.parts.acks === 0) this.update(known);
+      return;
+    }
+    const row = this.parts.rows.get(name);
+    // A worker that is moving here is saved once the source node releases it.
+    if (!row || row.isPrepared) return;
+    const { type, registration, fence, lacksReplicas } = row;
+    const backup: Backup = {
+      name,
+      type,
+      registration,
+      state,
+      fence,
+      replicaNodes: [],
+      chosen: [],
+      acknowledgedAtChoice: 0,
+      acknowledged: lacksReplicas ? state.revision : 0,
+      isAlone: false,
+      isLacking: false,
+      isCopying: false,
+      awaitsTransfer: false,
+      inSync: InSyncList.of(row, this.parts, this.replicas, () => this.update(backup)),
+    };
+    this.backups.set(name, backup);
+    this.chooseReplicaNodes(backup);
+  }
+
+  /** Called when the row's worker starts running on this node. */
+  workerRuns(row: Row): void {
+    const state = this.parts.host.stateOf(row.name);
+    if (state && state.revision > 0) this.stateChanged(row.name, state);
+    // There's nothing to save, so earlier activations' replicas aren't needed.
+    else if (row.lacksReplicas) this.setReplicaNodes(row, [], false);
+  }
+
+  /**
+   * Called when an activation stops. Retains its state on this node until the next activation has saved that
+   * state.
+   */
+  stateEnded(name: string, endsRegistration: boolean): void {
+    const backup = this.backups.get(name);
+    if (!backup) return;
+    this.backups.delete(name);
+    this.held.delete(backup);
+    backup.awaitsTransfer = false;
+    backup.inSync?.close();
+    this.setLacking(backup, false, false);
+    if (endsRegistration) return;
+    const { registration, fence, state } = backup;
+    const bytes = state.replicaBytes(state.isRejected);
+    this.replicas.retain(name, { registration, fence, revision: state.revision, state: bytes });
+  }
+
+  /** Continues the saves of one worker, or of all workers, that `ReplicaSaverParts.mustWait` has held up. */
+  resume(name?: string): void {
+    if (name === undefined)
+      return runSliced(this.parts.runtime, [...this.held], (one) => this.resume(one.name));
+    const backup = this.backups.get(name);
+    if (!backup || !this.held.delete(backup)) return undefined;
+    this.save(backup);
+    return this.update(backup);
+  }
+
+  private isHeld(backup: Backup): boolean {
+    if (backup.inSync || !backup.state.lineage || !this.parts.mustWait(backup.name, backup.type))
+      return false;
+    this.held.add(backup);
+    return true;
+  }
+
+  /**
+   * Replicates a new revision that supersedes other activations' replicas, and calls `done` once it's saved.
+   * Used after a worker has won a name conflict or merged another activation's state.
+   */
+  outrankReplicas(name: string, fence: number, done: () => void): void {
+    const state = this.parts.host.stateOf(name);
+    if (!state || (state.revision === 0 && !this.backups.has(name))) return done();
+    state.renew();
+    const backup = this.backups.get(name);
+    if (backup) backup.fence = fence;
+    return state.whenSaved(done);
+  }
+
+  /**
+   * Chooses every worker's replica nodes again. Called when members have joined, left, or changed, or may
+   * have room again.
+   */
+  membersChanged(): void {
+    this.choice.membersChanged();
+    if (this.backups.size > 0) this.scan.request();
+  }
+
+  /**
+   * Called when a link breaks, which loses the states in flight on it. If the node reconnects within
+   * `LINKS_WITHIN_MS`, those states are resent. Otherwise, they're sent to other nodes.
+   */
+  nodeUnlinked(node: NodeId): void {
+    this.parts.runtime.after(LINKS_WITHIN_MS, () => {
+      if (this.parts.members.get(node)?.linked === false) this.membersChanged();
+    });
+    for (const replicaNode of this.waiting.get(node) ?? []) this.saveEnded(replicaNode, 'dropped');
+    this.waiting.delete(node);
+    for (const [id, { node: to, states }] of this.sent) {
+      if (to !== node) continue;
+      this.sent.delete(id);
+      for (const [replicaNode] of states) this.saveEnded(replicaNode, 'dropped');
+    }
+  }
+
+  onStatesSaved(from: NodeId, { id, refused, mismatched }: StatesSavedFrame): void {
+    const sent = this.sent.get(id);
+    if (sent?.node !== from) return;
+    this.sent.delete(id);
+    for (const [replicaNode, revision, position] of sent.states) {
+      const { backup } = replicaNode;
+      this.saveEnded(replicaNode, 'replied');
+      replicaNode.isRefused = refused.includes(backup.name);
+      if (replicaNode.isRefused) continue;
+      const isSaved = !mismatched.includes(backup.name);
+      if (isSaved) replicaNode.confirmed = revision;
+      if (backup.state.entries) replicaNode.position = isSaved ? position : undefined;
+      if (!this.isCurrent(replicaNode)) continue;
+      this.update(backup);
+      this.save(backup);
+    }
+    if (refused.length > 0) this.nodeFull(from);
+  }
+
+  private saveEnded(replicaNode: ReplicaNode, end: SaveEnd): void {
+    replicaNode.isSaving = false;
+    this.window.saveEnded(replicaNode.backup, replicaNode.node, end);
+  }
+
+  private nodeFull(node: NodeId): void {
+    this.parts.logger.warn(
+      `${node} has no room for more replicas, so other nodes will be used instead. Raise maxBackupBytes on that node, or add nodes`,
+    );
+    this.choice.nodeFull(node);
+    this.membersChanged();
+  }
+
+  private warnIfAlone(): void {
+    const hasOthers = this.hasAnyReplicaNodes();
+    if (this.hasOthers && !hasOthers)
+      this.parts.logger.warn(
+        "no other node is left to hold replicas: if this process crashes now, its workers' state will be lost",
+      );
+    this.hasOthers = hasOthers;
+  }
+
+  private hasAnyReplicaNodes(): boolean {
+    for (const backup of this.backups.values())
+      if (!backup.inSync && this.choose(backup).length > 0) return true;
+    return false;
+  }
+
+  private choose({ name, type, replicaNodes, chosen, inSync }: Backup): readonly NodeId[] {
+    const holdsState = (node: NodeId): boolean =>
+      replicaNodes.some(
+        (replicaNode) => replicaNode.node === node && replicaNode.confirmed > 0 && !replicaNode.isRefused,
+      );
+    // Under a quorum, the seats decide.
+    return this.choice.replicaNodesOf(name, type, holdsState, inSync ? undefined : chosen);
+  }
+
+  /**
+   * Updates a worker's replica nodes if necessary. If no save is in progress, a new replica is created in the
+   * background.
+   */
+  private checkReplicaNodes(backup: Backup): void {
+    const { replicaNodes, state } = backup;
+    backup.inSync?.seatsChanged(backup.acknowledged > 0);
+    for (const replicaNode of replicaNodes) replicaNode.isRefused &&= this.choice.isFull(replicaNode.node);
+    const chosen = this.choose(backup);
+    if (chosen === backup.chosen && this.isReplicatedTo(chosen, backup)) return;
+    const alive = replicaNodes.filter((replicaNode) => this.isAlive(replicaNode));
+    const added = chosen.find((node) => !alive.some((replicaNode) => replicaNode.node === node));
+    if (added === undefined || !state.isSaved || replicaNodes.some(({ isSaving }) => isSaving))
+      return this.chooseReplicaNodes(backup, chosen);
+    backup.awaitsTransfer = true;
+    this.countReplicas(backup, alive, chosen);
+    this.window.add(backup, added);
+  }
+
+  /**
+   * Starts sending a state to a new replica node. Returns the state's size, or `undefined` if nothing is
+   * sent.
+   */
+  private startTransfer(backup: Backup, node: NodeId): number | undefined {
+    // Without a link, states would pile up beyond the transfer limit. They're queued again by the scan that
+    // follows every broken link.
+    if (!backup.awaitsTransfer || !this.parts.members.get(node)?.linked) return undefined;
+    this.chooseReplicaNodes(backup);
+    const isSent = backup.replicaNodes.some(
+      (replicaNode) => replicaNode.node === node && replicaNode.isSaving,
+    );
+    return isSent ? backup.state.byteLength : undefined;
+  }
+
+  private chooseReplicaNodes(backup: Backup, chosen = this.choose(backup)): void {
+    const { members } = this.parts;
+    backup.awaitsTransfer = false;
+    const { inSync } = backup;
+    inSync?.seatsChanged(backup.acknowledged > 0);
+    // Under a quorum, former replica nodes confirm no more changes. They only retain what they have.
+    const replicaNodes = backup.replicaNodes.filter(
+      (replicaNode) => this.isAlive(replicaNode) && (!inSync || chosen.includes(replicaNode.node)),
+    );
+    let hasChanged = replicaNodes.length < backup.replicaNodes.length;
+    for (const node of chosen) {
+      if (replicaNodes.some((replicaNode) => replicaNode.node === node)) continue;
+      const incarnation = members.get(node)?.info.incarnation ?? 0;
+      replicaNodes.push({ backup, node, incarnation, confirmed: 0, isSaving: false, isRefused: false });
+      hasChanged = true;
+    }
+    if (backup.chosen !== chosen || hasChanged) backup.acknowledgedAtChoice = backup.acknowledged;
+    backup.chosen = chosen;
+    backup.replicaNodes = replicaNodes;
+    if (chosen.length > 0 && !inSync) this.hasOthers = true;
+    if (hasChanged && inSync) inSync.invalidate();
+    else if (hasChanged) this.listReplicaNodes(backup);
+    this.save(backup);
+    this.update(backup);
+  }
+
+  /** True if exactly these nodes have the latest revision. */
+  private isReplicatedTo(chosen: readonly NodeId[], { replicaNodes, state }: Backup): boolean {
+    if (chosen.length === 0 || replicaNodes.length !== chosen.length) return false;
+    for (const replicaNode of replicaNodes) {
+      if (replicaNode.confirmed < state.revision || replicaNode.isRefused || !this.isAlive(replicaNode))
+        return false;
+    }
+    return true;
+  }
+
+  /** True if the node is still the same process as when it became a replica node. */
+  private isAlive({ node, incarnation }: ReplicaNode): boolean {
+    return this.parts.members.get(node)?.info.incarnation === incarnation;
+  }
+
+  private listReplicaNodes(
+    { name, registration, replicaNodes, chosen, isAlone }: Backup,
+    lacksReplicas?: boolean,
+  ): void {
+    const row = this.parts.rows.get(name);
+    if (row?.registration !== registration) return;
+    const nodes = replicaNodes.length === chosen.length ? chosen : replicaNodes.map(({ node }) => node);
+    this.setReplicaNodes(
+      row,
+      isAlone ? [this.parts.self, ...nodes] : nodes,
+      lacksReplicas ?? row.lacksReplicas,
+    );
+  }
+
+  private setReplicaNodes(row: Row, replicaNodes: readonly NodeId[], lacksReplicas: boolean): void {
+    this.parts.rows.setReplicaNodes(row, replicaNodes, lacksReplicas);
+    this.replicas.rowChanged(row.name);
+  }
+
+  /**
+   * Sends the latest revision to every replica node that doesn't have it yet, unless another revision is in
+   * flight to that node.
+   */
+  private save(backup: Backup): void {
+    const { members, transport, runtime, sender, quorumReplicas } = this.parts;
+    if (backup.inSync && !quorumReplicas.maySend(backup.type)) return;
+    for (const replicaNode of backup.replicaNodes) {
+      const { node } = replicaNode;
+      if (replicaNode.isSaving || replicaNode.isRefused || replicaNode.confirmed >= backup.state.revision)
+        continue;
+      // A link relayed through an older node doesn't support these frames.
+      if (!members.get(node)?.linked || !takesFields(transport.protocolOf(node))) continue;
+      replicaNode.isSaving = true;
+      const waiting = this.waiting.get(node);
+      if (waiting) {
+        waiting.add(replicaNode);
+        continue;
+      }
+      const opened = new Set([replicaNode]);
+      this.waiting.set(node, opened);
+      runtime.defer(() => sender.send(node, this.frames(node, opened)));
+    }
+  }
+
+  /** Builds frames lazily, when the link is ready, so that only each state's latest revision is sent. */
+  private *frames(node: NodeId, waiting: Set<ReplicaNode>): IterableIterator<SaveStatesFrame> {
+    while (this.waiting.get(node) === waiting) {
+      const states: SavedState[] = [];
+      const sent: SentState[] = [];
+      const receiver = { takesEntries: takesEntries(this.parts.transport.protocolOf(node)) };
+      let bytes = 0;
+      for (const replicaNode of waiting) {
+        const { name, registration, fence, state } = replicaNode.backup;
+        const delta = receiver.takesEntries ? deltaFor(replicaNode) : undefined;
+        if (states.length > 0 && bytes + (delta?.length ?? state.byteLength) > BYTES_PER_FRAME) break;
+        waiting.delete(replicaNode);
+        if (!this.isCurrent(replicaNode) || this.isHeld(replicaNode.backup)) {
+          this.saveEnded(replicaNode, 'dropped');
+          continue;
+        }
+        const replica = delta ?? state.replicaBytes(false, receiver);
+        states.push([name, registration, fence, state.revision, replica]);
+        sent.push([replicaNode, state.revision, receiver.takesEntries ? state.entries?.position : undefined]);
+        bytes += replica.length + name.length + registration.length;
+      }
+      if (waiting.size === 0) this.waiting.delete(node);
+      if (states.length === 0) continue;
+      const id = ++this.lastId;
+      this.sent.set(id, { node, states: sent });
+      yield { kind: FrameKind.SaveStates, id, seq: this.parts.logPublisher.log.seq, states };
+    }
+  }
+
+  private isCurrent(replicaNode: ReplicaNode): boolean {
+    const { backup } = replicaNode;
+    return this.backups.get(backup.name) === backup && backup.replicaNodes.includes(replicaNode);
+  }
+
+  /** Recomputes the saved revision after replica nodes have changed or confirmed a revision. */
+  private update(backup: Backup): void {
+    if (backup.inSync) return this.updateUnderQuorum(backup, backup.inSync);
+    if (this.isHeld(backup)) return undefined;
+    const { acks, rows } = this.parts;
+    const { state, replicaNodes, chosen, name } = backup;
+    const needed = Math.min(acks, chosen.length);
+    const future =
+      replicaNodes.length === chosen.length
+        ? replicaNodes
+        : replicaNodes.filter(({ node }) => chosen.includes(node));
+    // Until the chosen nodes catch up, the former ones count too, so that replies don't wait for a full state
+    // transfer.
+    const counting = allConfirmed(future, backup.acknowledgedAtChoice) ? future : replicaNodes;
+    const saved = needed === 0 ? state.revision : confirmedBy(counting, needed);
+    backup.acknowledged = Math.max(backup.acknowledged, saved);
+    const isAlone = future.length === 0;
+    if (
+      this.mayReplace(future, backup.acknowledged) &&
+      (replicaNodes.length > future.length || isAlone !== backup.isAlone || rows.get(name)?.lacksReplicas)
+    ) {
+      backup.replicaNodes = future;
+      backup.isAlone = isAlone;
+      this.listReplicaNodes(backup, false);
+    }
+    this.countReplicas(backup, backup.replicaNodes, chosen);
+    // Do this last, because the replies that it sends can stop the worker.
+    return state.markSaved(saved);
+  }
+
+  /** Like `update`, but never settles for fewer replicas than the quorum needs. */
+  private updateUnderQuorum(backup: Backup, inSync: InSyncList): void {
+    const { state, replicaNodes, chosen } = backup;
+    const saved = inSync.needed === 0 ? state.revision : confirmedBy(replicaNodes, inSync.needed);
+    if (saved >= Math.max(backup.acknowledged, 1)) inSync.publish(chosen);
+    if (inSync.isKnown) backup.acknowledged = Math.max(backup.acknowledged, saved);
+    // While a transfer is queued, `replicaNodes` may still include nodes that are down.
+    if (!backup.awaitsTransfer) this.countReplicas(backup, replicaNodes, chosen);
+    if (inSync.isKnown) state.markSaved(saved);
+  }
+
+  /** True if the chosen nodes have every acknowledged change, so the former replica nodes can be dropped. */
+  private mayReplace(chosen: readonly ReplicaNode[], acknowledged: number): boolean {
+    return allConfirmed(chosen, acknowledged);
+  }
+
+  /**
+   * Updates whether a state is under-replicated, which means that too few of these replica nodes have every
+   * acknowledged change.
+   */
+  private countReplicas(
+    backup: Backup,
+    replicaNodes: readonly ReplicaNode[],
+    chosen: readonly NodeId[],
+  ): void {
+    const { inSync } = backup;
+    const wanted = inSync?.needed ?? Math.max(this.parts.acks, 1);
+    let count = 0;
+    for (const { confirmed } of replicaNodes) if (confirmed >= backup.acknowledged) count++;
+    const isUnlisted = inSync?.isKnown === false && count >= wanted;
+    const isLacking = backup.acknowledged > 0 && (count < wanted || isUnlisted);
+    this.setLacking(backup, isLacking, isLacking && (count < chosen.length || isUnlisted));
+  }
+
+  private setLacking(backup: Backup, isLacking: boolean, isCopying: boolean): void {
+    this.lackingCount += Number(isLacking) - Number(backup.isLacking);
+    this.copyingCount += Number(isCopying) - Number(backup.isCopying);
+    backup.isLacking = isLacking;
+    backup.isCopying = isCopying;
+  }
+}
+
+function deltaFor({ backup, confirmed, position }: ReplicaNode): StateBytes | undefined {
+  return position === undefined ? undefined : backup.state.deltaBytes(confirmed, position);
+}
+
+/**
+ * True if all of these nodes have confirmed the revision. Uses a plain loop, because it runs on every state
+ * change.
+ */
+function allConfirmed(replicaNodes: readonly ReplicaNode[], revision: number): boolean {
+  for (const { confirmed } of replicaNodes) if (confirmed < revision) return false;
+  return true;
+}
+
+/**
+ * Returns the latest revision that at least `count` of these nodes have confirmed, or 0 if there are fewer
+ * nodes than that.
+ */
+function confirmedBy(replicaNodes: readonly ReplicaNode[], count: number): number {
+  if (count > 1) return replicaNodes.map(({ confirmed }) => confirmed).sort((a, b) => b - a)[count - 1] ?? 0;
+  let newest = 0;
+  for (const { confirmed } of replicaNodes) newest = Math.max(newest, confirmed);
+  return newest;
+}

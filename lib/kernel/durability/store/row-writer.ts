@@ -1,0 +1,196 @@
+// Decides what a save writes to a worker's row, and loads the entries of a row that has some.
+//
+// A save sends only what the row lacks, so it depends on knowing what the row has. Under one claim, a revision identifies a row's
+// content, because the row changes its format only together with its revision. A partial save names the revision that it builds on, and
+// the store refuses it if the row has another one.
+import { EntryLog, extraTimeMs } from '../../../common/entries/index.js';
+import { WorkerStartError } from '../../../common/errors/index.js';
+import { bytesOf } from '../../../common/payload/state-bytes.js';
+import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import { runInSlices } from '../../../common/runtime/steps.js';
+import {
+  addEntries,
+  type ClaimResult,
+  type EntryChanges,
+  entryChangesOf,
+  MAX_ROW_FORMAT,
+  NO_ENTRIES,
+  RowFormat,
+  type RowVersion,
+  type SaveRequest,
+  type SaveResult,
+  type StoredWorker,
+} from '../../../stores/index.js';
+import type { SavedStateSource } from '../../workers/state/durable-state.js';
+import type { ActivationSpec, WorkerHost } from '../../workers/worker-host.interface.js';
+import type { StoreConnection } from './store-connection.js';
+
+const FIRST_PAGE_ENTRIES = 500;
+const MAX_PAGE_ENTRIES = 5_000;
+/** The size that later pages aim for. SQLite's clients block the event loop while they read one. */
+const PAGE_BYTES = 2 * 1024 * 1024;
+/** How long to save plain forms before checking again whether the store can hold entries. */
+const RECHECK_MS = 10_000;
+
+/** What this node knows about the content of a row that it has claimed. */
+export interface RowContents extends RowVersion {
+  readonly format: number;
+  /**
+   * A position in the worker's entry log whose earlier records are all in the row, if one is known. `found` stands for the position at
+   * which the activation started.
+   */
+  readonly position?: number | 'found' | undefined;
+}
+
+export const NO_CONTENTS: RowContents = { revision: 0, format: RowFormat.plain };
+
+export interface WriteOutcome {
+  /** The revision that was sent. */
+  readonly revision: number;
+  readonly result: SaveResult;
+  /** What the row contains now. `undefined` if the save was refused for another reason than an outdated `RowContents`. */
+  readonly contents: RowContents | undefined;
+}
+
+export interface RowWriterParts {
+  readonly runtime: Runtime;
+  readonly logger: KernelLogger;
+  readonly host: Pick<WorkerHost, 'extendStart'>;
+  /** True if a node that can't read entries hosts workers, and may therefore have to start any of them from its row. */
+  hasOlderHosts(): boolean;
+}
+
+type Target = Pick<SaveRequest, 'name' | 'fence' | 'node' | 'groups'>;
+type Granted = Extract<ClaimResult, { readonly isDone: true }>;
+
+/** @param isFound true if the row has the state that the activation started with */
+export function contentsOfClaim({ worker, digests, isCleared }: Granted, isFound: boolean): RowContents {
+  const { revision, format } = worker;
+  const position = isFound && !isCleared && format === RowFormat.entries ? 'found' : undefined;
+  return { revision, format, digests, position };
+}
+
+export class RowWriter {
+  private canStoreEntries = false;
+  private check: Promise<void> | undefined;
+  private recheckAt = -Infinity;
+  private loggedObstacle: string | undefined;
+
+  constructor(
+    private readonly parts: RowWriterParts,
+    private readonly storeConnection: StoreConnection,
+  ) {}
+
+  /**
+   * Loads the entries of a row that was just claimed.
+   *
+   * @throws StoreError, or WorkerStartError if the row changes meanwhile
+   */
+  async load({ name, fence, node, revision }: StoredWorker, spec: ActivationSpec): Promise<EntryLog> {
+    const { runtime, host } = this.parts;
+    const log = new EntryLog();
+    let cursor: string | undefined;
+    let limit = FIRST_PAGE_ENTRIES;
+    do {
+      const page = await this.storeConnection.entries(
+        { name, fence, node, ifRevision: revision, cursor, limit },
+        spec.assertWanted,
+      );
+      if (!page)
+        throw new WorkerStartError(name, 'its row was claimed or changed while its entries were loading');
+      const { length } = log;
+      await runInSlices(runtime, addEntries(log, page.entries));
+      spec.assertWanted?.();
+      const [count, bytes] = [page.entries.length, log.length - length];
+      host.extendStart(name, extraTimeMs(count, bytes));
+      if (count > 0) limit = Math.min(Math.ceil((count * PAGE_BYTES) / bytes), MAX_PAGE_ENTRIES);
+      ({ cursor } = page);
+    } while (cursor !== undefined);
+    return log;
+  }
+
+  /**
+   * Saves a state's latest revision.
+   *
+   * @throws StoreError
+   */
+  async write(target: Target, known: RowContents, state: SavedStateSource): Promise<WriteOutcome> {
+    const hasEntries = known.format === RowFormat.entries;
+    if (state.entries && !hasEntries && !this.canStoreEntries && !this.parts.hasOlderHosts())
+      await this.checkStore();
+    const { revision } = state;
+    const keepsFormat = revision === known.revision;
+    const usesEntries = keepsFormat
+      ? hasEntries
+      : (hasEntries || this.canStoreEntries) && !this.parts.hasOlderHosts();
+    const log = usesEntries ? state.entries : undefined;
+    const position = log?.position;
+    const bytes = bytesOf(state.entries && !log ? state.plainBytes() : state.bytes);
+    let entries = hasEntries ? NO_ENTRIES : undefined;
+    if (log) {
+      const from = known.position === 'found' ? state.foundPosition : known.position;
+      const delta = from === undefined ? undefined : log.since(from);
+      const changes = runInSlices<EntryChanges>(
+        this.parts.runtime,
+        entryChangesOf(delta ?? log.records, !delta),
+      );
+      // A small save is sent synchronously, before this node writes to its peers.
+      entries = changes instanceof Promise ? await changes : changes;
+    }
+    const { name, fence, node, groups } = target;
+    const result = await this.storeConnection.save({
+      name,
+      fence,
+      node,
+      groups,
+      revision,
+      state: bytes,
+      base: known,
+      entries,
+    });
+    const format = log ? RowFormat.entries : RowFormat.plain;
+    const sent = { revision, format, position, digests: result.isDone ? result.digests : undefined };
+    return {
+      revision,
+      result,
+      contents: result.isDone ? sent : contentsAfterMismatch(result.worker, target, known, sent),
+    };
+  }
+
+  /** Checks whether the store can hold entries. If it can't, rows stay plain, which is slower but loses nothing. */
+  private async checkStore(): Promise<void> {
+    if (this.parts.runtime.now() < this.recheckAt) return;
+    await (this.check ??= this.checkNow().finally(() => (this.check = undefined)));
+  }
+
+  private async checkNow(): Promise<void> {
+    const { runtime, logger } = this.parts;
+    const obstacle = await this.storeConnection.prepareEntries();
+    this.canStoreEntries = obstacle === undefined;
+    this.recheckAt = runtime.now() + RECHECK_MS;
+    if (obstacle === undefined || obstacle === this.loggedObstacle) return;
+    this.loggedObstacle = obstacle;
+    logger.warn(
+      `The store can't hold the entries of collections, so every change saves a worker's whole state until you fix this (see docs/databases.md): ${this.loggedObstacle}`,
+    );
+  }
+}
+
+/**
+ * Returns what a row contains if it still has this activation's claim, but isn't as `known`. Either a save that timed out has committed,
+ * or a backup was restored.
+ */
+function contentsAfterMismatch(
+  row: StoredWorker | undefined,
+  { fence, node }: Target,
+  known: RowContents,
+  sent: RowContents,
+): RowContents | undefined {
+  if (row?.fence !== fence || row.node !== node) return undefined;
+  const { revision, format } = row;
+  if (format > MAX_ROW_FORMAT || revision > sent.revision) return undefined;
+  if (revision === known.revision && format === known.format) return undefined;
+  if (format !== RowFormat.entries || revision < known.revision) return { revision, format };
+  // The records since the known position include those of the saves that timed out, and applying them again is harmless.
+  return { revision, format, position: revision === sent.revision ? sent.position : known.position };
+}

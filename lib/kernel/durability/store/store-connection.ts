@@ -1,0 +1,278 @@
+// A node's access to the store. Every statement passes through here, so this is where the node learns whether the store is
+// available, and why a worker's row can't be written.
+import { messageOf } from '../../../common/errors/thrown.js';
+import type { SwarmEventContent } from '../../../common/events/index.js';
+import { keepLatest } from '../../../common/collections/keep-latest.js';
+import { jitteredDelay, backoffMs } from '../../../common/runtime/backoff.js';
+import { PromiseQueue } from '../../../common/runtime/promise-queue.js';
+import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import {
+  type ClaimRequest,
+  type ClaimResult,
+  type EntryPage,
+  type EntryPageRequest,
+  isLarge,
+  type StoreOutcome,
+  type RemoveRequest,
+  type SaveRequest,
+  type SaveResult,
+  STATEMENT_TIMEOUT_MS,
+  type StoredWorker,
+  StoreError,
+  type WorkerStore,
+  type WriteResult,
+} from '../../../stores/index.js';
+import { StoreRequests } from './store-requests.js';
+
+/**
+ * The request used to check the store's availability. It's a write that changes nothing, because no worker
+ * has an empty name. Unlike a read, it fails on a read-only database.
+ */
+const PROBE: ClaimRequest = { name: '', fence: 0, node: '' };
+const RETRY_MS = 50;
+const RETRY_MAX_MS = 1_000;
+const MAX_ROW_FAILURES = 10_000;
+
+/** Describes whether a node can use its store. */
+export interface StoreStatus {
+  /** False until the store has accepted a statement from this node. */
+  readonly hasReplied: boolean;
+  /** The database's latest error while the store is unavailable. */
+  readonly outage: string | undefined;
+  /** The number of workers whose latest save failed and is being retried. */
+  readonly unsaved: number;
+}
+
+/** The kinds of statements. `find` includes all reads. */
+export const STORE_OPERATIONS = ['claim', 'save', 'remove', 'find'] as const;
+export type StatementKind = (typeof STORE_OPERATIONS)[number];
+
+/** Observes a node's database statements. */
+export interface StoreObserver {
+  /** @param isFailed true if the statement failed as a whole, or if the database rejected one of its rows */
+  statementEnded(operation: StatementKind, durationMs: number, isFailed: boolean): void;
+}
+
+export interface StoreConnectionParts {
+  readonly observer?: StoreObserver | undefined;
+  readonly runtime: Runtime;
+  readonly logger: KernelLogger;
+  emit(event: SwarmEventContent): void;
+  /** Called when `hasReplied` or `outage` has changed. */
+  statusChanged(): void;
+}
+
+/** Requests with many entries have their own queue, because they would delay the rest of a batch by seconds. */
+type BySize<T> = Readonly<Record<'small' | 'large', T>>;
+
+export class StoreConnection implements StoreStatus {
+  hasReplied = false;
+  outage: string | undefined;
+  unsaved = 0;
+  readonly claims: StoreRequests<ClaimRequest, ClaimResult>;
+  readonly searches: StoreRequests<{ readonly name: string }, StoredWorker | undefined>;
+  private readonly saves: BySize<StoreRequests<SaveRequest, SaveResult>>;
+  private readonly removals: BySize<StoreRequests<RemoveRequest, WriteResult>>;
+  /** Pages of entries take turns in these, so that many starting workers can't crowd out saves. */
+  private readonly pageQueues = [new PromiseQueue(), new PromiseQueue()];
+  private pageCount = 0;
+  /**
+   * Errors caused by a single database row, by worker name. Each is cleared when a request for that name
+   * succeeds.
+   */
+  private readonly rowFailures = new Map<string, string>();
+  private isProbing = false;
+
+  constructor(
+    private readonly parts: StoreConnectionParts,
+    private readonly store: WorkerStore,
+  ) {
+    this.claims = this.coalesced(
+      'claim',
+      (claims) => store.claim(claims, STATEMENT_TIMEOUT_MS),
+      // Small writes can succeed while saves don't, for example when the disk is full.
+      () => this.unsaved === 0,
+    );
+    const saves = () =>
+      this.coalesced<SaveRequest, SaveResult>(
+        'save',
+        (requests) => store.save(requests, STATEMENT_TIMEOUT_MS),
+        () => true,
+      );
+    const removals = () =>
+      this.coalesced<RemoveRequest, WriteResult>('remove', (requests) =>
+        store.remove(requests, STATEMENT_TIMEOUT_MS),
+      );
+    this.saves = { small: saves(), large: saves() };
+    this.removals = { small: removals(), large: removals() };
+    this.searches = this.coalesced('find', (requests) =>
+      store.find(
+        requests.map(({ name }) => name),
+        STATEMENT_TIMEOUT_MS,
+      ),
+    );
+  }
+
+  /** True until the first statement has succeeded or failed. */
+  get isConnecting(): boolean {
+    return !this.hasReplied && this.outage === undefined;
+  }
+
+  /** Checks the store in the background until it's available. */
+  async probe(): Promise<void> {
+    if (this.isProbing) return;
+    this.isProbing = true;
+    for (let failures = 0; !this.hasReplied || this.outage !== undefined; failures++) {
+      await this.acceptsWrites();
+      if (!this.hasReplied || this.outage !== undefined) await this.backOff(failures);
+    }
+    this.isProbing = false;
+  }
+
+  /** @throws StoreError */
+  save(request: SaveRequest): Promise<SaveResult> {
+    return this.saves[isLarge(request) ? 'large' : 'small'].add(request);
+  }
+
+  /** @throws StoreError */
+  remove(request: RemoveRequest): Promise<WriteResult> {
+    return this.removals[isLarge(request) ? 'large' : 'small'].add(request);
+  }
+
+  /**
+   * Returns a page of a worker's entries, or `undefined` if its row has a different claim or revision.
+   *
+   * @param assertWanted throws if the page is no longer needed when its turn comes
+   * @throws StoreError
+   */
+  entries(request: EntryPageRequest, assertWanted?: () => void): Promise<EntryPage | undefined> {
+    const { pageQueues } = this;
+    return pageQueues[this.pageCount++ % pageQueues.length]!.add(() => {
+      assertWanted?.();
+      return this.observed('find', this.store.entries(request, STATEMENT_TIMEOUT_MS));
+    });
+  }
+
+  /**
+   * Prepares the store for entries. Resolves to the database's error if the store is available but can't hold them, for example for lack
+   * of a privilege.
+   *
+   * @throws StoreError if the store is unavailable
+   */
+  async prepareEntries(): Promise<string | undefined> {
+    try {
+      await this.store.prepareEntries(STATEMENT_TIMEOUT_MS);
+      return undefined;
+    } catch (error) {
+      await this.claims.add(PROBE);
+      return error instanceof StoreError ? error.reason : messageOf(error);
+    }
+  }
+
+  /** Resolves to true if the store accepts a write now. A failure counts as an outage. */
+  acceptsWrites(): Promise<boolean> {
+    return this.claims.add(PROBE).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Returns the database's error message if requests for this name are failing. */
+  failureOf(name: string): string | undefined {
+    return this.outage ?? this.rowFailures.get(name);
+  }
+
+  /** Waits before retrying a request that has failed `failures` times before. */
+  backOff(failures: number): Promise<void> {
+    return jitteredDelay(this.parts, backoffMs(RETRY_MS, failures, RETRY_MAX_MS));
+  }
+
+  /**
+   * Returns the names of running and sleeping workers with a reminder that is due within `withinMs`.
+   *
+   * @throws StoreError
+   */
+  due(withinMs: number, skip: number): Promise<string[]> {
+    const at = this.parts.runtime.calendar.wallClock() + withinMs;
+    return this.observed('find', this.store.due(at, skip, STATEMENT_TIMEOUT_MS));
+  }
+
+  /**
+   * Creates a queue that batches requests into statements.
+   *
+   * @param provesAvailability returns true if a successful statement shows that the store is working
+   */
+  private coalesced<Q extends { readonly name: string }, R>(
+    operation: StatementKind,
+    send: (requests: readonly Q[]) => Promise<Array<StoreOutcome<R>>>,
+    provesAvailability = (): boolean => false,
+  ): StoreRequests<Q, R> {
+    return new StoreRequests<Q, R>(this.parts.runtime, async (requests) => {
+      const outcomes = await this.observed(operation, send(requests));
+      for (const [index, outcome] of outcomes.entries()) {
+        if (outcome instanceof StoreError)
+          keepLatest(this.rowFailures, requests[index]!.name, outcome.message, MAX_ROW_FAILURES);
+        else if (this.rowFailures.size > 0) this.rowFailures.delete(requests[index]!.name);
+      }
+      if (provesAvailability()) this.becameAvailable();
+      return outcomes;
+    });
+  }
+
+  private observed<R>(operation: StatementKind, statement: Promise<R>): Promise<R> {
+    const { runtime, observer } = this.parts;
+    const sentAt = runtime.now();
+    const ended = (isFailed: boolean): void =>
+      observer?.statementEnded(operation, runtime.now() - sentAt, isFailed);
+    statement.then(
+      (result) => ended(Array.isArray(result) && result.some(isRejectedRow)),
+      (error: unknown) => {
+        ended(true);
+        this.becameUnavailable(error instanceof StoreError ? error.reason : messageOf(error));
+      },
+    );
+    return statement;
+  }
+
+  private becameUnavailable(cause: string): void {
+    const { logger, emit, statusChanged } = this.parts;
+    const wasAvailable = this.outage === undefined;
+    const reason = `${this.store.database} is unavailable: ${cause}`;
+    this.outage = reason;
+    if (!wasAvailable) return;
+    logger.warn(
+      `${reason}. Until it recovers, stored workers can't start here, and calls that change their state wait`,
+    );
+    emit({ type: 'store-unavailable', reason });
+    statusChanged();
+    void this.probe();
+  }
+
+  private becameAvailable(): void {
+    const { hasReplied, outage } = this;
+    if (hasReplied && outage === undefined) return;
+    const { logger, emit, statusChanged } = this.parts;
+    this.hasReplied = true;
+    this.outage = undefined;
+    if (outage !== undefined) {
+      logger.log(`${this.store.database} has recovered`);
+      emit({ type: 'store-recovered' });
+    }
+    statusChanged();
+    if (!hasReplied) void this.logWarnings();
+  }
+
+  private async logWarnings(): Promise<void> {
+    const { logger } = this.parts;
+    try {
+      for (const warning of await this.store.warnings(STATEMENT_TIMEOUT_MS)) logger.warn(warning);
+    } catch (error) {
+      logger.warn(`Could not check the settings of ${this.store.database}: ${messageOf(error)}`);
+    }
+  }
+}
+
+/** A locked row isn't an error, because its request is retried. */
+function isRejectedRow(outcome: unknown): boolean {
+  return outcome instanceof StoreError && outcome.failure !== 'locked';
+}

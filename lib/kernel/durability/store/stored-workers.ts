@@ -1,0 +1,247 @@
+// Works on stored rows without waking their workers, for listings, monitoring, and expiry. These statements run one at a time, so
+// that they can't crowd out saves, and their failures don't count as an outage, because they may only lack a permission.
+import { NoNodeAvailableError } from '../../../common/errors/index.js';
+import { messageOf } from '../../../common/errors/thrown.js';
+import { PromiseQueue } from '../../../common/runtime/promise-queue.js';
+import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import { withTimeout } from '../../../common/runtime/with-timeout.js';
+import {
+  extraMsFor,
+  type MarkRequest,
+  MAX_SCANNED_ROWS,
+  remindersOfColumn,
+  RowFormat,
+  type SavedReminder,
+  type ScannedRow,
+  type ScanPage,
+  type ScanRequest,
+  STATEMENT_TIMEOUT_MS,
+  type StoredWorker,
+  StoreError,
+  type WorkerRecord,
+  type WorkerStore,
+} from '../../../stores/index.js';
+import type { RegistryIndex } from '../../tracker/registry-index.js';
+import type { StoreStatus } from './store-connection.js';
+
+/** How long monitoring waits for one statement. */
+const MONITORING_TIMEOUT_MS = 2_000;
+/** How long a count or a search continues before it returns what it has. */
+const SEARCH_MS = 1_000;
+const MAX_COUNTED_ROWS = 20_000;
+const COUNT_TTL_MS = 10_000;
+
+export interface SleepingCount {
+  readonly byType: ReadonlyMap<string, number>;
+  /** False if counting stopped at a limit, so the numbers are lower bounds. */
+  readonly isComplete: boolean;
+}
+
+export interface SleepingQuery {
+  readonly prefix: string;
+  readonly type?: string | undefined;
+  /** If set, only names that sort after this one match. */
+  readonly after?: string | undefined;
+  readonly limit: number;
+}
+
+export interface FoundSleeping {
+  readonly workers: readonly ScannedRow[];
+  /** True if there may be more matches. */
+  readonly hasMore: boolean;
+  /** True if the search stopped early, and may have missed names that belong on this page. */
+  readonly isPartial: boolean;
+}
+
+/** A stored row, for display. `node` is the worker's last host. */
+export interface StoredDetails extends Pick<
+  StoredWorker,
+  'name' | 'type' | 'registration' | 'groups' | 'node'
+> {
+  /** The state fields as readable JSON, or null before the first save. */
+  readonly state: string | null;
+  readonly reminders: readonly SavedReminder[];
+}
+
+export interface StoredWorkersParts {
+  readonly runtime: Runtime;
+  readonly logger: KernelLogger;
+  readonly index: Pick<RegistryIndex, 'get'>;
+  readonly connection: Pick<StoreStatus, 'outage'>;
+  readonly store: Pick<WorkerStore, 'scansInOrder' | 'scan' | 'due' | 'find' | 'read' | 'mark' | 'remove'>;
+}
+
+/** Every method rejects with `NoNodeAvailableError` if the store fails, and does so immediately during a known outage. */
+export class StoredWorkers {
+  private readonly statements = new PromiseQueue();
+  private count: { readonly result: Promise<SleepingCount>; until: number } | undefined;
+
+  constructor(private readonly parts: StoredWorkersParts) {}
+
+  /** Returns a page of the stored rows, whether their workers are running or asleep. */
+  scan(request: ScanRequest, timeoutMs = STATEMENT_TIMEOUT_MS): Promise<ScanPage> {
+    return this.run(timeoutMs, (leftMs) => this.parts.store.scan(request, leftMs));
+  }
+
+  /** Returns the first page of the names with a reminder that is due by `at`, in milliseconds since the Unix epoch. */
+  due(at: number): Promise<string[]> {
+    return this.run(MONITORING_TIMEOUT_MS, (leftMs) => this.parts.store.due(at, 0, leftMs));
+  }
+
+  /** Returns the type in each name's row, or `undefined` if the name has no readable row. */
+  async typesOf(names: readonly string[]): Promise<Array<string | undefined>> {
+    if (names.length === 0) return [];
+    const rows = await this.run(STATEMENT_TIMEOUT_MS, (leftMs) => this.parts.store.find(names, leftMs));
+    return rows.map((row) => (row instanceof StoreError ? undefined : row?.type));
+  }
+
+  /** Returns the rows of the names that have a readable one, without their state. */
+  async records(names: readonly string[]): Promise<WorkerRecord[]> {
+    if (names.length === 0) return [];
+    const records = await this.run(STATEMENT_TIMEOUT_MS, (leftMs) =>
+      this.parts.store.read(names, { withState: false }, leftMs),
+    );
+    return records.filter(
+      (record): record is WorkerRecord => record !== undefined && !(record instanceof StoreError),
+    );
+  }
+
+  /** Sets or clears the time at which workers fell asleep. Skips rows that are locked or have changed since they were read. */
+  async mark(requests: readonly MarkRequest[]): Promise<void> {
+    if (requests.length === 0) return;
+    const outcomes = await this.run(STATEMENT_TIMEOUT_MS, (leftMs) =>
+      this.parts.store.mark(requests, leftMs),
+    );
+    this.reportRejections(outcomes);
+  }
+
+  /** Deletes the rows that haven't been claimed or saved since they were read, and returns those. */
+  async removeUnchanged(records: readonly WorkerRecord[]): Promise<WorkerRecord[]> {
+    const removed = await this.remove(records.filter(({ format }) => format !== RowFormat.entries));
+    // Each of these can take seconds, and other statements shouldn't wait for all of them.
+    for (const record of records)
+      if (record.format === RowFormat.entries) removed.push(...(await this.remove([record])));
+    return removed;
+  }
+
+  /** Counts the sleeping workers by type. The result is cached for `COUNT_TTL_MS`. */
+  async countSleeping(): Promise<SleepingCount> {
+    const { runtime } = this.parts;
+    this.assertAvailable();
+    if (this.count && runtime.now() < this.count.until) return this.count.result;
+    const count = (this.count = { result: this.countNow(), until: Infinity });
+    count.result.then(
+      () => (count.until = runtime.now() + COUNT_TTL_MS),
+      () => (count.until = -Infinity),
+    );
+    return count.result;
+  }
+
+  /** Finds sleeping workers by the prefix of their names, and returns them in name order. */
+  async findSleeping({ limit, ...filter }: SleepingQuery): Promise<FoundSleeping> {
+    const { scansInOrder } = this.parts.store;
+    // In an unordered scan, the first name may come last.
+    const wanted = scansInOrder ? limit + 1 : Infinity;
+    const { sleeping, isComplete } = await this.collect(filter, wanted);
+    sleeping.sort((one, other) => (one.name < other.name ? -1 : 1));
+    return {
+      workers: sleeping.slice(0, limit),
+      hasMore: !isComplete || sleeping.length > limit,
+      isPartial: !isComplete && (!scansInOrder || sleeping.length < limit),
+    };
+  }
+
+  /** Returns a name's row, or `undefined` if it has none. */
+  read(name: string): Promise<StoredDetails | undefined> {
+    return this.run(MONITORING_TIMEOUT_MS, async (leftMs) => {
+      const [record] = await this.parts.store.read([name], { withState: true }, leftMs);
+      if (record instanceof StoreError) throw record;
+      if (!record) return undefined;
+      const { type, registration, groups, node, state, reminders } = record;
+      return { name, type, registration, groups, node, state, reminders: remindersOfColumn(reminders) };
+    });
+  }
+
+  private async remove(records: readonly WorkerRecord[]): Promise<WorkerRecord[]> {
+    if (records.length === 0) return [];
+    const requests = records.map(({ name, fence, node, revision, format }) => ({
+      name,
+      fence,
+      node,
+      ifRevision: revision,
+      format,
+    }));
+    const extraMs = extraMsFor(requests);
+    const outcomes = await this.run(STATEMENT_TIMEOUT_MS + extraMs, (leftMs) =>
+      this.parts.store.remove(requests, leftMs - extraMs),
+    );
+    this.reportRejections(outcomes);
+    return records.filter((_, at) => {
+      const outcome = outcomes[at]!;
+      return !(outcome instanceof StoreError) && outcome.isDone;
+    });
+  }
+
+  private async countNow(): Promise<SleepingCount> {
+    const { sleeping, isComplete } = await this.collect({ prefix: '' }, MAX_COUNTED_ROWS);
+    const byType = new Map<string, number>();
+    for (const { type } of sleeping) byType.set(type, (byType.get(type) ?? 0) + 1);
+    return { byType, isComplete };
+  }
+
+  /** Scans until it has found `wanted` sleeping workers, or for `SEARCH_MS`. */
+  private async collect(
+    { prefix, type, after = '' }: Omit<SleepingQuery, 'limit'>,
+    wanted: number,
+  ): Promise<{ readonly sleeping: ScannedRow[]; readonly isComplete: boolean }> {
+    const { runtime, index, store } = this.parts;
+    const deadline = runtime.now() + SEARCH_MS;
+    const sleeping = new Map<string, ScannedRow>();
+    let cursor = store.scansInOrder ? after : undefined;
+    do {
+      const page = await this.scan({ prefix, type, cursor, limit: MAX_SCANNED_ROWS }, MONITORING_TIMEOUT_MS);
+      for (const row of page.rows) if (row.name > after && !index.get(row.name)) sleeping.set(row.name, row);
+      ({ cursor } = page);
+    } while (cursor !== undefined && sleeping.size < wanted && runtime.now() < deadline);
+    return { sleeping: [...sleeping.values()], isComplete: cursor === undefined };
+  }
+
+  /** Runs a statement after the earlier ones. The timeout includes the wait. */
+  private async run<R>(timeoutMs: number, statement: (leftMs: number) => Promise<R>): Promise<R> {
+    const { runtime } = this.parts;
+    this.assertAvailable();
+    const deadline = runtime.now() + timeoutMs;
+    const late = `no reply within ${timeoutMs} ms`;
+    const result = this.statements.add(async () => {
+      // SQLite's clients are synchronous, so a scan would otherwise block the event loop until its last page.
+      await new Promise<void>((resolve) => runtime.deferSlice(resolve));
+      if (runtime.now() >= deadline) throw new Error(late);
+      return statement(deadline - runtime.now());
+    });
+    try {
+      return await withTimeout(runtime, timeoutMs, late, () => result);
+    } catch (error) {
+      throw unavailableError(messageOf(error));
+    }
+  }
+
+  /** Logs the first of the rows that a constraint or trigger has rejected. Such a row must not hold up the others. */
+  private reportRejections(outcomes: readonly unknown[]): void {
+    const rejection = outcomes.find(
+      (outcome) => outcome instanceof StoreError && outcome.failure === 'rejected',
+    );
+    if (rejection)
+      this.parts.logger.warn(
+        `${messageOf(rejection)}. Expiry will try again. Check the table's constraints and triggers`,
+      );
+  }
+
+  private assertAvailable(): void {
+    const { outage } = this.parts.connection;
+    if (outage !== undefined) throw unavailableError(outage);
+  }
+}
+
+function unavailableError(reason: string): NoNodeAvailableError {
+  return new NoNodeAvailableError(`Can't access the stored workers: ${reason}`);
+}

@@ -1,0 +1,450 @@
+// Resolves conflicts between activations of the same name, typically after a partition heals (guarantee P3).
+// Every node picks the same winner (`winsConflict`), and the loser's node takes action: it serializes its
+// worker's state, offers the state to the winner, and stops the worker once the winner has accepted it.
+//
+//   rivals.ts          makes workers with replicated state wait until the conflict is resolved
+//   rival-states.ts    merges the loser's state, or makes an outdated winner step down
+//   replica-offers.ts  does the same for a replica whose activation has crashed
+import { messageOf } from '../../../common/errors/thrown.js';
+import { jitteredDelay } from '../../../common/runtime/backoff.js';
+import { RowStatus, type Row } from '../../tracker/row.js';
+import { winsConflict } from '../../tracker/registry-index.js';
+import { keepLatest } from '../../../common/collections/keep-latest.js';
+import { FifoMap } from '../../../common/collections/fifo-map.js';
+import { runSliced } from '../../../common/runtime/slices.js';
+import { FrameKind, type StateOfferResultFrame, type StateOfferFrame } from '../../../protocol/frame.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { rowContentOf } from '../../../protocol/row-content.js';
+import { joinState, splitState, type MovedState } from '../../../protocol/moved-state.js';
+import { payloadSizeError } from '../../../protocol/payload-limit.js';
+import { protocolHas, takesEntries, takesFields } from '../../../protocol/versions.js';
+import { FrameBatches } from '../../tracker/frame-batches.js';
+import type { HandoffParts } from '../handoff-parts.js';
+import type { OutgoingMoves } from '../outgoing-moves.js';
+import { isDifferentClass } from '../class-identity.js';
+import type { PackedFields } from '../../workers/worker-host.interface.js';
+import { RivalStates } from './rival-states.js';
+import { Rivals } from './rivals.js';
+import { toPlainForm } from '../../../common/entries/index.js';
+import { bytesOf } from '../../../common/payload/state-bytes.js';
+
+/** The delay before a rejected offer is retried, with ±50% jitter. */
+const RETRY_MS = 50;
+/** How long to wait before rechecking a winner that isn't running yet or is unreachable. */
+const RECHECK_MS = 1_000;
+/** The number of merge results to remember, so that a state isn't merged twice if the reply is lost. */
+const MAX_MERGED = 65_536;
+
+type Offer = StateOfferFrame['offers'][number];
+
+/**
+ * The placeholder that a conflict's loser offers if it has no state. A real serialized state is never empty.
+ */
+const NO_STATE = new Uint8Array(0);
+
+/** A losing worker's serialized state. */
+type PackedState = MovedState & Partial<PackedFields>;
+
+export class Conflicts {
+  readonly rivals: Rivals;
+  readonly rivalStates: RivalStates;
+  /**
+   * Local workers that lost a name conflict and must give up their name (yield). Those that haven't started
+   * yielding are also in `queue`.
+   */
+  private readonly yielding = new Set<string>();
+  private readonly queue = new FifoMap<string, true>();
+  /** Local names that another node also hosts. */
+  private readonly contested = new Set<string>();
+  /**
+   * Names that have both an orphan and a row on a live node. These conflicts are resolved only after all of
+   * the live node's rows have arrived.
+   */
+  private readonly awaitingSync = new Set<string>();
+  /** Local names whose workers need a new fencing token once this node has a lease again. */
+  private readonly awaitingLease = new Set<string>();
+  private readonly toCheck = new Set<string>();
+  /** State offers sent to conflict winners and still awaiting a reply, by name. */
+  private readonly offers = new Map<
+    string,
+    { to: NodeId; loserFence: number; answer: (taken: boolean) => void }
+  >();
+  /** The result of merging each offer received from another node. */
+  private readonly merged = new Map<string, Promise<boolean>>();
+  private readonly offerBatches: FrameBatches<Offer>;
+  private readonly resultBatches: FrameBatches<StateOfferResultFrame['results'][number]>;
+  private active = 0;
+  private isStartDue = false;
+
+  constructor(
+    private readonly parts: HandoffParts,
+    private readonly moves: OutgoingMoves,
+  ) {
+    const { runtime, sender, stateSender } = parts;
+    this.rivalStates = new RivalStates(parts, moves, (name) => this.renewFenceLater(name));
+    this.rivals = new Rivals(parts, moves, this.rivalStates, (name) => this.check(name));
+    this.offerBatches = new FrameBatches(
+      runtime,
+      stateSender,
+      ([name, , , state]) => name.length + state.length + 24,
+      (offers) => ({ kind: FrameKind.StateOffer, offers }),
+    );
+    this.resultBatches = new FrameBatches(
+      runtime,
+      sender,
+      ([name]) => name.length + 16,
+      (results) => ({ kind: FrameKind.StateOfferResult, results }),
+      // If the winner has stepped down, the loser then sees that along with the reply.
+      () => parts.logPublisher.log.flush(),
+    );
+  }
+
+  /** The number of local workers that are giving up their name after losing a conflict. */
+  get size(): number {
+    return this.yielding.size;
+  }
+
+  /** Schedules a conflict check for a name that is, or was, on several nodes. */
+  check(name: string): void {
+    if (this.toCheck.size === 0) this.parts.runtime.defer(() => this.resolveAll());
+    this.toCheck.add(name);
+  }
+
+  /** Called when all of a peer's rows have arrived, or a stall has ended. Rechecks the waiting conflicts. */
+  nodeSynced(): void {
+    runSliced(this.parts.runtime, [...this.contested, ...this.awaitingSync], (name) => this.check(name));
+  }
+
+  /** Called when this node has regained a lease. Renews the fencing tokens that were waiting for it. */
+  leaseRegained(): void {
+    const names = [...this.awaitingLease];
+    this.awaitingLease.clear();
+    runSliced(this.parts.runtime, names, (name) => this.renewFenceLater(name));
+  }
+
+  /** Gives a local worker a new fencing token once it has no rival, even if it has none now. */
+  private renewFenceLater(name: string): void {
+    this.contested.add(name);
+    this.check(name);
+  }
+
+  isContested(name: string): boolean {
+    return this.contested.has(name);
+  }
+
+  /** Fails the pending offers to a node, because their replies can't arrive. */
+  nodeUnlinked(node: NodeId): void {
+    for (const { to, answer } of [...this.offers.values()]) if (to === node) answer(false);
+  }
+
+  onStateOffer(from: NodeId, { offers }: StateOfferFrame): void {
+    runSliced(this.parts.runtime, offers, (offer) => void this.takeOffer(from, offer));
+  }
+
+  onStateOfferResult(from: NodeId, { results }: StateOfferResultFrame): void {
+    for (const [name, loserFence, taken] of results) {
+      const offer = this.offers.get(name);
+      if (offer?.to === from && offer.loserFence === loserFence) offer.answer(taken === 1);
+    }
+  }
+
+  private resolveAll(): void {
+    const names = [...this.toCheck];
+    this.toCheck.clear();
+    runSliced(this.parts.runtime, names, (name) => this.resolveConflict(name));
+  }
+
+  /**
+   * Resolves a name conflict. Drops any orphan superseded by a live worker. If the local worker loses to
+   * another activation, schedules it to give up the name.
+   */
+  private resolveConflict(name: string): void {
+    const { index, orphans, rows, peerRows, rowSettled, membership } = this.parts;
+    peerRows.rowContested(name);
+    const isWaiting = this.rivals.review(name, this.yielding.has(name));
+    const [best, ...others] = index.rowsOf(name);
+    this.awaitingSync.delete(name);
+    const holder = index.rowsOf(name).find((row) => this.isRival(row));
+    if (holder && index.rowsOf(name).some((row) => row.orphaned)) {
+      if (!membership.members.isSynced(holder.node)) this.awaitingSync.add(name);
+      else
+        for (const orphan of orphans.dropSuperseded(name, holder)) void this.rivalStates.reportIfLost(orphan);
+    }
+    let own = rows.get(name);
+    const before = own;
+    const rivals = own?.occupiesName ? others.concat(best ?? []).filter((row) => row !== before) : [];
+    if (own && !isWaiting && rivals.some((row) => row.orphaned && row.registration === before?.registration))
+      own = this.replaceOrphan(own);
+    const isContested = isWaiting || rivals.some((row) => this.isRival(row));
+    // Force a save, so that the store decides which activation may write.
+    if (isContested && own?.isRunning && !this.contested.has(name) && this.parts.isStored(own.type))
+      this.parts.durability.outrankOthers(own);
+    if (isContested) this.contested.add(name);
+    else if (this.contested.delete(name) && own) {
+      // The losers had newer fencing tokens, and nodes that saw those tokens would reject this worker's
+      // messages. So give the worker a new token.
+      const canRenew = own === before && own.status === RowStatus.running && !this.moves.has(name);
+      if (own.isSuspended && this.parts.isStored(own.type)) this.parts.supervisor.cancelBackoff(own);
+      rowSettled(canRenew ? this.renewFence(own) : own);
+    }
+    const current = own;
+    if (current && rivals.some((row) => this.isSyncedRival(row) && winsConflict(row, current)))
+      this.yieldLater(current);
+  }
+
+  /**
+   * Gives the local worker a new fencing token and drops the orphan of the same registration. The orphan's
+   * token may be newer than the worker's if the orphan's node crashed while the worker was moving there or
+   * also running there.
+   */
+  private replaceOrphan(own: Row): Row {
+    if (own.status !== RowStatus.running || this.moves.has(own.name) || this.yielding.has(own.name))
+      return own;
+    const renewed = this.renewFence(own);
+    if (renewed === own) return own;
+    this.parts.orphans.dropSuperseded(own.name, renewed);
+    return renewed;
+  }
+
+  /** Gives a running worker a new fencing token without restarting it, unless it has to wait for a lease. */
+  private renewFence(own: Row): Row {
+    const { rows, clock, host, durability } = this.parts;
+    if (!durability.mayOutrank(own.type)) {
+      this.awaitingLease.add(own.name);
+      return own;
+    }
+    const renewed = rows.replace(own, { ...rowContentOf(own), fence: clock.next() });
+    host.resume(own.name, renewed.fence);
+    durability.outrankOthers(renewed);
+    return renewed;
+  }
+
+  private yieldLater({ name }: Row): void {
+    if (this.yielding.has(name)) return;
+    this.yielding.add(name);
+    this.queue.set(name, true);
+    this.startYielding();
+  }
+
+  private startYielding(): void {
+    if (this.isStartDue) return;
+    this.isStartDue = true;
+    const { runtime, handoff, idleWaiters } = this.parts;
+    runtime.deferSlice(() => {
+      this.isStartDue = false;
+      const until = runtime.sliceEnd();
+      while (this.queue.size > 0) {
+        if (this.active >= handoff.concurrency) return;
+        if (runtime.now() >= until) return this.startYielding();
+        const [name] = this.queue.takeFirst()!;
+        this.active++;
+        void this.yieldToWinner(name).finally(() => {
+          this.active--;
+          this.yielding.delete(name);
+          idleWaiters.recheck();
+          // New conflicts over this name were ignored while the worker was yielding.
+          this.check(name);
+          this.startYielding();
+        });
+      }
+    });
+  }
+
+  private async yieldToWinner(name: string): Promise<void> {
+    const { rows, host, emit, history, trace, stops, orphans } = this.parts;
+    const row = rows.get(name);
+    if (!row?.occupiesName || !this.winnerOver(row)) return;
+    this.parts.cancelMove(row);
+    let packed: PackedState = {};
+    let isPacked = false;
+    while (rows.has(row)) {
+      const winner = this.winnerOver(row);
+      if (!winner) {
+        // The winner is gone or has a newer fencing token, so this activation wins after all. Don't renew the
+        // token while another node has the name: if both nodes kept renewing, they would yield to each other
+        // forever. A worker that is already moving has sent its state, so it resumes only if the move fails.
+        if (row.status === RowStatus.running && !this.moves.has(name)) host.resume(name);
+        return;
+      }
+      if (row.status === RowStatus.running && !isPacked) {
+        packed = await this.packState(row);
+        isPacked = true;
+        continue;
+      }
+      // The worker was suspended after its state was serialized. Drop the state to avoid a deadlock: the
+      // winner accepts state only once it's running, and can't start while this row exists.
+      if (row.isSuspended && winner.isSuspended) packed = {};
+      let given = this.canTakeState(row, winner) ? this.stateFor(winner, packed) : null;
+      if (given && this.isTooLarge(row, winner, given.length - (packed.recordBytes ?? 0))) {
+        packed = {};
+        given = null;
+      }
+      // Make an offer even without state, because the winner must confirm that it's staying. Otherwise, two
+      // workers acting on outdated rows could each yield to the other.
+      if (!(await this.offerState(row, winner, given ?? NO_STATE))) continue;
+      if (!rows.has(row)) return;
+      // The worker was still starting when the offer was made. It may have handled messages since, and may
+      // now be the winner.
+      if (row.status === RowStatus.running && !isPacked) continue;
+      this.discardState(row, winner, given !== null);
+      orphans.yieldedTo(winner);
+      stops.yieldName(row);
+      emit({ type: 'conflict-resolved', name, winner: winner.node, loser: row.node });
+      history.note(name, `yielded to the activation on ${winner.node}`);
+      trace(
+        () => `"${name}" is also running on ${winner.node} with fencing token ${winner.fence}, which wins`,
+      );
+    }
+  }
+
+  private canTakeState(row: Row, { type, isPinned, node }: Row): boolean {
+    const { members } = this.parts.membership;
+    return (
+      type === row.type && !isPinned && !isDifferentClass(type, members.self.info, members.get(node)?.info)
+    );
+  }
+
+  private stateFor({ node }: Row, packed: MovedState): Uint8Array | null {
+    const { state, fields } = packed;
+    const protocol = this.parts.membership.members.get(node)?.protocol ?? 0;
+    // An older release skips its `conflict` hook if the result of `begin` comes with fields.
+    if (state && !protocolHas(protocol, 'StateOffer.lineage')) return state;
+    if (!fields || takesEntries(protocol)) return joinState(packed);
+    if (!takesFields(protocol)) return null;
+    return joinState({ ...packed, fields: bytesOf(toPlainForm(this.parts.codec, fields)) });
+  }
+
+  /**
+   * Drops a losing worker's unacknowledged changes. Reports its acknowledged changes as lost if the winner neither
+   * merged nor compared them.
+   */
+  private discardState(row: Row, winner: Row, wasOffered: boolean): void {
+    const { host, durability, membership, emit } = this.parts;
+    const { name, type } = row;
+    if (!row.isRunning || !durability.mayDiverge(row)) return;
+    const state = host.stateOf(name);
+    const isDiscarded = durability.pausesSaving(row);
+    if (isDiscarded && !state?.isSaved) state?.reject();
+    const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
+    if (state?.lineage?.saved.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
+      emit({ type: 'state-lost', name, workerType: type });
+  }
+
+  /**
+   * Pauses a worker and serializes its state for the winner. Uses the result of `@OnHandoff('begin')` if
+   * there is one, and the state fields if they're replicated or there is none. Returns an empty object if there is no state to offer.
+   */
+  private async packState(row: Row): Promise<PackedState> {
+    const { rows, host, handoff, logger, membership, durability } = this.parts;
+    const { name, type } = row;
+    // Without a lease, the worker may already have a successor, which must not receive this stale state.
+    if (row.isPinned || !membership.leases.isHeld(type)) return {};
+    try {
+      // The worker is already waiting, and a pause would wait in turn for changes that aren't being saved.
+      if (durability.pausesSaving(row)) return { ...host.packFields(name, true) };
+      await host.pause(name, handoff.timeoutMs);
+      // The winner continues from the state in the store. Only a worker with no stored fields has anything to
+      // offer.
+      const isInStore = this.parts.isStored(type) && host.stateOf(name) !== undefined;
+      if (!rows.has(row) || isInStore) return {};
+      const answer = await host.packState(name, handoff.timeoutMs);
+      const state = answer.kind === 'resume' ? answer.state : undefined;
+      if (!rows.has(row) || (state && !host.stateOf(name)?.lineage)) return { state };
+      return { state, ...host.packFields(name) };
+    } catch (error) {
+      logger.warn(
+        `${type} "${name}" lost a conflict, and its state is lost because it couldn't be serialized: ${messageOf(error)}`,
+      );
+      return {};
+    }
+  }
+
+  private isTooLarge({ type, name }: Row, { node }: Row, bytes: number): boolean {
+    const { maxPayloadBytesFor, logger } = this.parts;
+    const tooLarge = payloadSizeError(node, maxPayloadBytesFor(node), 'state', bytes);
+    if (tooLarge)
+      logger.warn(`${type} "${name}" lost a conflict, and its state is lost: ${tooLarge.message}`);
+    return tooLarge !== undefined;
+  }
+
+  /**
+   * Returns true if the row competes for its name. A row doesn't compete if its node has released the worker
+   * or its registration has ended.
+   */
+  private isRival(row: Row): boolean {
+    const { peerRows, tombstones } = this.parts;
+    return row.occupiesName && !peerRows.isReleased(row) && !tombstones.has(row.registration);
+  }
+
+  /**
+   * Returns true if the row competes for its name and all of its node's rows have arrived. The second
+   * condition keeps a worker from losing a conflict to an outdated row.
+   */
+  private isSyncedRival(row: Row): boolean {
+    return this.isRival(row) && this.parts.membership.members.isSynced(row.node);
+  }
+
+  private winnerOver(row: Row): Row | undefined {
+    return this.parts.index
+      .rowsOf(row.name)
+      .find((other) => other !== row && this.isSyncedRival(other) && winsConflict(other, row));
+  }
+
+  /**
+   * Offers a losing worker's state to the conflict's winner, and resolves to true if the offer is accepted.
+   * Otherwise, resolves to false after a delay, and the caller must look up the winner again.
+   */
+  private async offerState(row: Row, winner: Row, state: Uint8Array): Promise<boolean> {
+    const { runtime, membership, handoff, waiters } = this.parts;
+    const { name, fence } = row;
+    const isReady = winner.isRunning || state.length === 0;
+    if (!isReady || !membership.members.get(winner.node)?.linked) {
+      await waiters.untilChanged(name, runtime.now() + RECHECK_MS);
+      return false;
+    }
+    const taken = await new Promise<boolean>((resolve) => {
+      const answer = (isTaken: boolean): void => {
+        timeout.cancel();
+        this.offers.delete(name);
+        resolve(isTaken);
+      };
+      const timeout = runtime.after(2 * handoff.timeoutMs, () => answer(false));
+      this.offers.set(name, { to: winner.node, loserFence: fence, answer });
+      this.offerBatches.add(winner.node, [name, winner.fence, fence, state]);
+    });
+    if (taken) return true;
+    if (this.winnerOver(row)) await jitteredDelay(this.parts, RETRY_MS);
+    return false;
+  }
+
+  /** Passes an offered state to the local winner. A repeated offer isn't merged again. */
+  private async takeOffer(from: NodeId, offer: Offer): Promise<void> {
+    const [name, , loserFence] = offer;
+    const key = `${from} ${loserFence} ${name}`;
+    const merged = this.merged.get(key) ?? this.consider(from, offer);
+    keepLatest(this.merged, key, merged, MAX_MERGED);
+    const isTaken = await merged;
+    // Nothing was merged, so treat a retry as a new offer.
+    if (!isTaken) this.merged.delete(key);
+    this.resultBatches.add(from, [name, loserFence, isTaken ? 1 : 0]);
+  }
+
+  /** Resolves to true if the local winner stays, and the loser can stop. */
+  private async consider(from: NodeId, [name, winnerFence, loserFence, bytes]: Offer): Promise<boolean> {
+    const { rows, peerRows, durability, membership } = this.parts;
+    const row = rows.get(name);
+    if (row?.fence !== winnerFence || !row.occupiesName || this.winnerOver(row)) return false;
+    if (this.moves.has(name) || this.yielding.has(name) || (bytes.length > 0 && !row.isRunning)) return false;
+    const state = bytes.length > 0 ? splitState(bytes) : undefined;
+    const rival = peerRows.tableOf(from)?.get(name);
+    const loser = { registration: rival?.registration ?? row.registration, fence: loserFence };
+    if (!durability.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
+    // A stalled node may not know all of its rivals yet.
+    if (!row.isRunning || rival?.fence !== loserFence || membership.stall.isStalled) return false;
+    // The loser's replicas are retained only for as long as it has a row.
+    if (!state?.fields && !(await this.rivalStates.compareReplicas(row, [rival]))) return false;
+    if (state && !(await this.rivalStates.takeOffer(row, state, loser))) return false;
+    this.rivals.compared(rival);
+    return true;
+  }
+}

@@ -1,0 +1,175 @@
+// Decides what a local worker does with the state of another activation of its name (guarantees P3 and P10):
+//
+// - If the class has a `conflict` hook, the hook merges the two.
+// - Otherwise, their lineages decide. If the other state survives, the local worker steps down: it stops, and its
+//   row is parked. A running rival then wins the conflict in every release. If there is none, the worker restarts
+//   from the other state.
+//
+// Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
+import { messageOf } from '../../../common/errors/thrown.js';
+import { bytesOf } from '../../../common/payload/state-bytes.js';
+import type { MovedState } from '../../../protocol/moved-state.js';
+import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
+import type { Row } from '../../tracker/row.js';
+import { type Lineage, readLineage } from '../../workers/state/lineage.js';
+import { lineageTextOf } from '../../workers/state/record-format.js';
+import { WorkerBusyError } from '../../workers/worker-busy.error.js';
+import type { HandoffParts } from '../handoff-parts.js';
+import type { OutgoingMoves } from '../outgoing-moves.js';
+
+/** The activation that a state comes from. */
+type Source = Pick<Row, 'registration' | 'fence'>;
+
+type RivalStatesParts = Pick<
+  HandoffParts,
+  | 'clock'
+  | 'codec'
+  | 'rows'
+  | 'tombstones'
+  | 'host'
+  | 'durability'
+  | 'recovery'
+  | 'stops'
+  | 'logger'
+  | 'history'
+  | 'emit'
+  | 'rowSettled'
+  | 'handoff'
+>;
+
+export class RivalStates {
+  /** @param renewFence gives a local worker a token that supersedes the replicas of the states it has taken */
+  constructor(
+    private readonly parts: RivalStatesParts,
+    private readonly moves: Pick<OutgoingMoves, 'has'>,
+    private readonly renewFence: (name: string) => void,
+  ) {}
+
+  /**
+   * Takes the state of an activation that lost a conflict. Resolves to false if the loser must keep it, because the
+   * local worker was busy or has stepped down.
+   */
+  async takeOffer(row: Row, offer: MovedState, loser: Source): Promise<boolean> {
+    const own = this.parts.host.stateOf(row.name)?.lineage;
+    if (!own || !offer.fields) return this.merge(row, offer, loser);
+    const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
+    const { keeps, isLoss } = own.compare(lineage);
+    if (this.hasHook(row, offer)) return this.merge(row, offer, loser, lineage);
+    if (isLoss) this.reportLoss(row);
+    if (keeps === 'own') return !isLoss || this.merge(row, offer, loser, lineage);
+    this.stepDown(row);
+    return false;
+  }
+
+  /**
+   * Compares the replicas of rivals that can't offer their states. Resolves to false if that must be repeated, or
+   * if the local worker has stepped down.
+   */
+  async compareReplicas(row: Row, rivals: readonly Row[]): Promise<boolean> {
+    for (const registration of new Set(rivals.map((rival) => rival.registration))) {
+      const found = await this.parts.recovery.find(row.name, registration);
+      if (!this.stays(row)) return false;
+      const isLost = (rival: Row): boolean => {
+        if (rival.fence > row.fence) return found.mayLackChangesOf(rival);
+        // The replicas of an older activation are released in the normal course of events. If its host has returned,
+        // the restart that replaced it has already reported what earlier failures lost.
+        const wasReplaced = registration === row.registration && !rival.orphaned;
+        return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
+      };
+      if (rivals.some((rival) => rival.registration === registration && isLost(rival))) this.reportLoss(row);
+      for (const replica of found.replicas)
+        if (!(await this.takeReplica(row, replica, registration))) return false;
+    }
+    return this.stays(row);
+  }
+
+  /** Like `takeOffer`, but for a replica whose activation has stopped. */
+  async takeReplica(row: Row, replica: FoundReplica, registration: string): Promise<boolean> {
+    const { host, clock, durability, rowSettled } = this.parts;
+    const { fence, revision } = replica;
+    const own = host.stateOf(row.name)?.lineage;
+    if (!this.stays(row) || !own) return false;
+    clock.observe(fence);
+    const state = { fields: bytesOf(replica.state), revision };
+    const lineage = this.lineageOf(row, state.fields, revision, { registration, fence });
+    const { keeps, isLoss } = own.compare(lineage);
+    if (isLoss && this.hasHook(row, state)) return this.merge(row, state, { registration, fence }, lineage);
+    if (isLoss) this.reportLoss(row);
+    if (keeps === 'own') {
+      if (fence > row.fence) this.renewFence(row.name);
+      return !isLoss || this.merge(row, state, { registration, fence }, lineage);
+    }
+    this.stepDown(row);
+    durability.retain(row, { ...replica, fence: clock.next() });
+    rowSettled(row);
+    return false;
+  }
+
+  /**
+   * Called for an orphan whose name was registered again by a node that never knew it. Its replicas are offered to the
+   * new worker, but no other node may know that there should be any.
+   */
+  async reportIfLost(orphan: Row): Promise<void> {
+    const { recovery, tombstones } = this.parts;
+    const found = await recovery.find(orphan.name, orphan.registration);
+    if (!tombstones.has(orphan.registration) && found.mayLackChangesOf(orphan)) this.reportLoss(orphan);
+  }
+
+  private stays(row: Row): boolean {
+    const { rows } = this.parts;
+    return rows.phaseOf(row) === 'running' && !this.moves.has(row.name);
+  }
+
+  /** Returns true if `@OnHandoff('conflict')` gets this state. With `begin`, it expects that hook's result. */
+  private hasHook({ type }: Row, { state }: MovedState): boolean {
+    const { conflict, begin } = this.parts.host.definition(type) ?? {};
+    return conflict !== undefined && (state !== undefined || !begin);
+  }
+
+  private lineageOf(
+    row: Row,
+    fields: Uint8Array,
+    revision: number,
+    { registration, fence }: Source,
+  ): Lineage {
+    // If an older release registered the name a second time, it created that state no later than its token.
+    const createdAt = registration === row.registration ? 0 : fence;
+    return readLineage(lineageTextOf(this.parts.codec, fields), revision, createdAt);
+  }
+
+  private reportLoss({ name, type }: Row): void {
+    this.parts.emit({ type: 'state-lost', name, workerType: type });
+  }
+
+  private stepDown(row: Row): void {
+    const { host, stops, history } = this.parts;
+    host.stateOf(row.name)?.reject();
+    stops.stepDown(row);
+    history.note(row.name, "stepped down in favor of another activation's state");
+  }
+
+  /**
+   * Passes a state to the `conflict` hook, if there is one, and takes over its reminders. Resolves to true once the
+   * other activation can stop.
+   */
+  private async merge(row: Row, state: MovedState, { fence }: Source, lineage?: Lineage): Promise<boolean> {
+    const { rows, host, durability, clock, handoff, logger } = this.parts;
+    const { name, type } = row;
+    try {
+      await host.mergeState(name, state, handoff.timeoutMs, lineage);
+    } catch (error) {
+      // The worker never received the state, because it was busy or has stopped.
+      if (error instanceof WorkerBusyError || rows.get(name)?.fence !== row.fence) return false;
+      logger.error(`${type} "${name}" threw in @OnHandoff('conflict'): ${messageOf(error)}`);
+      if (lineage) this.reportLoss(row);
+    }
+    // The merged state must supersede the other's replicas. An offer can arrive before its row, so the clock may
+    // not have seen that token yet.
+    clock.observe(fence);
+    // A worker that doesn't save during a conflict has merged no fields, and saves its reminders afterward.
+    if (!durability.pausesSaving(row))
+      await new Promise<void>((saved) => durability.outrankOthers(row, saved, clock.next()));
+    if (host.stateOf(name)) this.renewFence(name);
+    return true;
+  }
+}

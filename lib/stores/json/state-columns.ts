@@ -1,0 +1,182 @@
+// Maps a worker's state to and from its row's columns. Reminders and call records are part of the encoded
+// state, so that they're saved, replicated, and moved with it, but a store keeps each in a separate column.
+import { Buffer } from 'node:buffer';
+import { RECORDS } from '../../common/entries/index.js';
+import { describeValue } from '../../common/errors/describe-value.js';
+import { PayloadCursor } from '../../common/payload/payload-cursor.js';
+import { PayloadTag } from '../../common/payload/payload-tag.js';
+import { decodeStored, encodeStored, fromReadable, toReadable, undecodable } from './readable-payload.js';
+import type { StateColumns } from '../backend/store-backend.js';
+
+/** The key that holds the reminders in an encoded state. */
+export const REMINDERS = '@reminders';
+/** Starts the pattern of a reminder that is a task. */
+export const TASK_PREFIX = '@task:';
+
+export { RECORDS };
+
+/** The key that holds the lineage in a replicated state. Its value is a `Buffer`, and it's never stored. */
+export const LINEAGE = '@swarm.lineage';
+
+/** A reminder in the form that is saved with a worker's state. */
+export interface SavedReminder {
+  readonly pattern: string;
+  readonly key: string;
+  readonly due: Date;
+  /** Tells the reminder from others that had the same pattern, key, and time. Older releases don't set it. */
+  readonly id?: string;
+  /** The change that set the reminder, if a `conflict` hook may merge its state with another. */
+  readonly origin?: { readonly activation: string; readonly revision: number };
+  readonly data: unknown;
+  /** The number of failed attempts, not counting `crashes`. */
+  readonly failures: number;
+  readonly everyMs?: number;
+  readonly cron?: string;
+  readonly timeZone?: string;
+  /**
+   * The original scheduled time of a reminder that was postponed by a retry. Its message ID and its later
+   * occurrences are computed from this time.
+   */
+  readonly occurrence?: Date;
+  /** The number of consecutive attempts interrupted by a crash. */
+  readonly crashes?: number;
+  /**
+   * True while an attempt is in progress that might crash the process. It's saved before the attempt starts.
+   */
+  readonly isRunning?: true;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** @throws TypeError if a decoded state isn't an object of fields, which happens if a row was edited by hand */
+export function asStateObject(state: unknown): Fields {
+  if (isPlainObject(state)) return state;
+  throw new TypeError(
+    `its saved state must be a JSON object with one key per field, not ${describeValue(state)}. Fix the row, or set its state to null to start fresh`,
+  );
+}
+
+function isPlainObject(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+}
+
+export function columnsOfState(bytes: Uint8Array): StateColumns {
+  const parts = partsOf(bytes);
+  if (!parts) return { state: toReadable(bytes), reminders: null, dueAt: null, answers: null };
+  const { fields, reminders, records } = parts;
+  return {
+    state: toReadable(fields),
+    reminders: reminders?.value ? toReadable(reminders.bytes) : null,
+    dueAt: reminders?.value ? earliestDueOf(reminders.value) : null,
+    answers: Buffer.isBuffer(records) ? `{"records":"${records.toString('base64')}"}` : null,
+  };
+}
+
+interface StateParts {
+  /** The encoded state without its reminders and records. */
+  fields: Uint8Array;
+  reminders?: { readonly bytes: Uint8Array; readonly value: readonly SavedReminder[] | undefined };
+  records?: unknown;
+}
+
+/** Splits a state without decoding its fields. Returns `undefined` if it has only fields, or isn't an encoded object. */
+function partsOf(state: Uint8Array): StateParts | undefined {
+  const cursor = new PayloadCursor(state);
+  const { bytes } = cursor;
+  if (!bytes.includes(REMINDERS) && !bytes.includes(RECORDS)) return undefined;
+  const parts: StateParts = { fields: state };
+  const others: Uint8Array[] = [];
+  try {
+    for (let left = cursor.fieldCount(cursor.tag()); left > 0; left--) {
+      const start = cursor.at;
+      const key = decodeStored(nextValue(cursor));
+      const value = nextValue(cursor);
+      if (key === RECORDS) parts.records = decodeStored(value);
+      else if (key === REMINDERS)
+        parts.reminders = { bytes: value, value: decodeStored(value) as SavedReminder[] };
+      else others.push(bytes.subarray(start, cursor.at));
+    }
+    cursor.assertDone();
+  } catch {
+    return undefined;
+  }
+  parts.fields = Buffer.concat([objectHeadOf(others.length), ...others]);
+  return parts;
+}
+
+function objectHeadOf(count: number): Uint8Array {
+  if (count <= 0x0f) return Uint8Array.of(PayloadTag.ShortObject | count);
+  const head: number[] = [PayloadTag.Object];
+  let rest = count;
+  for (; rest > 0x7f; rest >>>= 7) head.push((rest & 0x7f) | 0x80);
+  return Uint8Array.of(...head, rest);
+}
+
+function nextValue(cursor: PayloadCursor): Uint8Array {
+  const start = cursor.at;
+  cursor.skipValue();
+  return cursor.bytes.subarray(start, cursor.at);
+}
+
+function earliestDueOf(reminders: readonly SavedReminder[]): Date {
+  let earliest = Infinity;
+  for (const { due } of reminders) earliest = Math.min(earliest, due.getTime());
+  // Clamp to the epoch: databases reject years before 1, and all past times are equally due.
+  return new Date(Math.max(earliest, 0));
+}
+
+/**
+ * Reverses `columnsOfState`, returning the original bytes. Corrupt columns produce bytes that can't be
+ * decoded.
+ */
+export function stateOfColumns(
+  state: string,
+  reminders: string | null | undefined,
+  answers: string | null | undefined,
+): Uint8Array {
+  const bytes = fromReadable(state);
+  if (!reminders && !answers) return bytes;
+  const saved = fieldsOf(bytes);
+  if (!isPlainObject(saved)) return bytes;
+  // Records in the state column are newer than the answers column: a node that doesn't know them has received
+  // them in a move, and saved them like a field.
+  const { [RECORDS]: movedRecords, ...fields } = saved;
+  try {
+    const records = movedRecords ?? recordsOfColumn(answers);
+    return encodeStored({
+      ...fields,
+      ...(reminders && { [REMINDERS]: decodeStored(fromReadable(reminders)) }),
+      ...(records !== undefined && { [RECORDS]: records }),
+    });
+  } catch {
+    // The worker fails to start instead of overwriting the damaged column.
+    return undecodable(`${reminders ?? ''}${answers ?? ''}`);
+  }
+}
+
+/**
+ * Parses the answers column. It's a JSON object, and keys other than `records` are ignored.
+ *
+ * @throws SyntaxError or TypeError if the column is corrupt
+ */
+function recordsOfColumn(answers: string | null | undefined): Buffer | undefined {
+  const { records } = (JSON.parse(answers || 'null') ?? {}) as { readonly records?: string };
+  return records === undefined ? undefined : Buffer.from(records, 'base64');
+}
+
+/** Parses the reminders column. Returns an empty array if the column is null or corrupt. */
+export function remindersOfColumn(reminders: string | null | undefined): readonly SavedReminder[] {
+  try {
+    return reminders ? (decodeStored(fromReadable(reminders)) as readonly SavedReminder[]) : [];
+  } catch {
+    return [];
+  }
+}
+
+function fieldsOf(bytes: Uint8Array): Fields | undefined {
+  try {
+    return decodeStored(bytes) as Fields;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,318 @@
+// The MongoDB store. A write's filter contains its condition, so a row needs no transaction unless it has entries. A reply doesn't say
+// why a filter didn't match, so the store reads those rows afterward.
+import { SwarmConfigurationError } from '../../common/errors/index.js';
+import { grantsClaim, grantsRemoval, grantsSave } from '../backend/claim-rules.js';
+import { prepareEntries, prepareWorkers } from './mongo-collections.js';
+import { type Document, MongoCommands, type MongoDb, type MongooseConnection } from './mongo-commands.js';
+import {
+  claimFilter,
+  claimUpdate,
+  entriesFilter,
+  entryCommands,
+  entryOf,
+  failingIfUnmatched,
+  idOf,
+  markUpdate,
+  nameOf,
+  newDocument,
+  rowOf,
+  saveUpdate,
+  scanFilter,
+  type Update,
+  WITHOUT,
+} from './mongo-documents.js';
+import {
+  CacheFullError,
+  ERROR_CODES,
+  isConflict,
+  isInsertRace,
+  isRowError,
+  WriteError,
+} from './mongo-errors.js';
+import { scanInOrder } from '../backend/ordered-scan.js';
+import { RejectedRowError } from '../backend/rejected-row.error.js';
+import { isLarge } from '../request-batches.js';
+import type { StateStore } from '../backend/state-store.js';
+import {
+  orderedPageOf,
+  RowFormat,
+  StoreBackend,
+  type EntryPage,
+  type EntryPageRequest,
+  type FullRow,
+  type RowClaim,
+  type RowMark,
+  type RowRemoval,
+  type RowResult,
+  type RowSave,
+  type ScanPage,
+  type ScanRequest,
+  type StoreRow,
+} from '../backend/store-backend.js';
+
+export type { MongoDb, MongooseConnection };
+
+const COLLECTION = /^(?!system\.)[a-z_][\w.-]{0,99}$/i;
+/** How often a request is sent if its row keeps changing. After that, it's reported as locked, and the node retries it later. */
+const MAX_ROUNDS = 3;
+const DONE: RowResult = { isDone: true };
+const LOCKED: RowResult = { isDone: false, isLocked: true };
+const NEEDS_TRANSACTIONS =
+  'saving the entries of a collection needs transactions, which a standalone MongoDB server lacks. ' +
+  'Run it as a replica set, which may have a single member: start mongod with --replSet rs0, and run rs.initiate()';
+
+/**
+ * Creates a store that persists worker state as documents in a collection of MongoDB 7 or later. The collection is created if it
+ * doesn't exist.
+ *
+ * @param options.collection the collection's name. The default is `swarm_workers`.
+ * @throws SwarmConfigurationError if the client or collection name is invalid
+ */
+export function mongoStore(
+  client: MongoDb | MongooseConnection,
+  options: { readonly collection?: string | undefined } = {},
+): StateStore {
+  const { collection = 'swarm_workers' } = options;
+  const { command, databaseName, getClient } = (client ?? {}) as Partial<MongoDb & MongooseConnection>;
+  const faults: string[] = [];
+  if (typeof getClient !== 'function' && (typeof command !== 'function' || databaseName === undefined))
+    faults.push('the client must be a database from client.db() of mongodb, or a Mongoose connection');
+  if (!COLLECTION.test(collection))
+    faults.push(`collection must be a name such as "swarm_workers", not ${JSON.stringify(collection)}`);
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mongoStore');
+  return new MongoBackend(new MongoCommands(client), collection, `${collection}_entries`);
+}
+
+/** Returns a request's result, or `undefined` if it has to be sent again. */
+type Judge<Q> = (request: Q, row: FullRow | undefined) => RowResult | undefined;
+
+class MongoBackend extends StoreBackend {
+  readonly database = 'MongoDB';
+  /** After an unexpected error, the server and the collection are checked again. */
+  private isReady = false;
+
+  constructor(
+    private readonly commands: MongoCommands,
+    private readonly workers: string,
+    private readonly entriesCollection: string,
+  ) {
+    super();
+  }
+
+  claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
+    const missing = new Set<RowClaim>();
+    const send = async (pending: readonly RowClaim[]): Promise<readonly RowClaim[]> => {
+      const updates = pending.filter((one) => !missing.has(one)).map((one) => claimUpdate(cluster, one));
+      const documents = [...missing].map((one) => newDocument(cluster, one));
+      missing.clear();
+      if (updates.length > 0) await this.writeClaims({ update: this.workers, updates });
+      if (documents.length > 0) await this.writeClaims({ insert: this.workers, documents });
+      // A granted claim needs the row's state, so all rows are read.
+      return pending;
+    };
+    const judge: Judge<RowClaim> = (request, row) => {
+      if (!row && request.insert) return void missing.add(request);
+      if (!row || !grantsClaim(row, request)) return { isDone: false, row };
+      const { fence, node, state, reminders, answers } = row;
+      const isGranted = fence === request.fence && node === request.node;
+      return isGranted ? { isDone: true, row, state, reminders, answers } : undefined;
+    };
+    return this.run(() => this.settle(cluster, requests, send, judge, WITHOUT.nothing));
+  }
+
+  save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
+    const send = async (pending: readonly RowSave[]): Promise<readonly RowSave[]> => {
+      const updates = pending.map((request) => saveUpdate(cluster, request));
+      if (!pending.some(({ entries }) => entries)) return this.update(pending, updates);
+      const others = entryCommands(this.entriesCollection, cluster, pending);
+      const command = { update: this.workers, updates };
+      try {
+        return (await this.writeAllOrNone(command, pending.length, others, timeoutMs)) ? [] : pending;
+      } catch (error) {
+        // A small save is retried, because other writes have filled the cache. A large one would fill it again in every attempt.
+        const isBulk = pending.some((one) => isLarge(one) || one.entries?.replacesAll);
+        throw isBulk && error instanceof CacheFullError ? new RejectedRowError(error.message) : error;
+      }
+    };
+    return this.run(() => this.settle(cluster, requests, send, refusalUnless(grantsSave)));
+  }
+
+  mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]> {
+    const send = (pending: readonly RowMark[]) =>
+      this.update(
+        pending,
+        pending.map((request) => markUpdate(cluster, request)),
+      );
+    return this.run(() => this.settle(cluster, requests, send, refusalUnless(grantsRemoval)));
+  }
+
+  remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]> {
+    // The first round only reads, because a row's format says whether it has entries.
+    const formats = new Map<RowRemoval, number>();
+    const send = async (pending: readonly RowRemoval[]): Promise<readonly RowRemoval[]> => {
+      if (formats.size === 0) return pending;
+      const deletes = pending.map((one) => ({
+        q: { ...claimFilter(cluster, one), format: formats.get(one) },
+        limit: 1,
+      }));
+      const ofEntries = pending
+        .filter((one) => formats.get(one) !== RowFormat.plain)
+        .map(({ name }) => ({ q: entriesFilter(cluster, name), limit: 0 }));
+      const command = { delete: this.workers, deletes };
+      const others = ofEntries.length > 0 ? [{ delete: this.entriesCollection, deletes: ofEntries }] : [];
+      const isDone =
+        others.length > 0 || this.commands.expectsLocks
+          ? await this.writeAllOrNone(command, pending.length, others, timeoutMs)
+          : (await this.commands.write(command)).n === pending.length;
+      return isDone ? [] : pending;
+    };
+    const judge: Judge<RowRemoval> = (request, row) => {
+      if (!row) return formats.has(request) ? DONE : { isDone: false };
+      return grantsRemoval(row, request) ? void formats.set(request, row.format) : { isDone: false, row };
+    };
+    return this.run(() => this.settle(cluster, requests, send, judge));
+  }
+
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+    return this.run(() => this.rows(cluster, names, WITHOUT.stateColumns));
+  }
+
+  read(cluster: string, names: readonly string[], withState: boolean): Promise<Array<FullRow | undefined>> {
+    return this.run(() => this.rows(cluster, names, withState ? WITHOUT.nothing : WITHOUT.state));
+  }
+
+  entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const { name, cursor, limit } = request;
+    const filter = entriesFilter(cluster, name, Number(cursor ?? -1));
+    return this.run(async () => {
+      const entries = await this.commands.find(this.entriesCollection, filter, { sort: { _id: 1 }, limit });
+      const [row] = await this.rows(cluster, [name], WITHOUT.stateColumns);
+      return row && grantsRemoval(row, request) ? orderedPageOf(entries.map(entryOf), limit) : undefined;
+    });
+  }
+
+  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
+    const filter = { '_id.cluster': cluster, dueAt: { $lte: at } };
+    const options = { projection: { _id: 1 }, sort: { dueAt: 1, '_id.name': 1 }, skip, limit };
+    return (await this.run(() => this.commands.find(this.workers, filter, options))).map(nameOf);
+  }
+
+  scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
+    return scanInOrder(request, async (after, limit) => {
+      const filter = scanFilter(cluster, request.prefix, after);
+      const options = { projection: { type: 1 }, sort: { _id: 1 }, limit };
+      const documents = await this.run(() => this.commands.find(this.workers, filter, options));
+      return documents.map((document) => ({ name: nameOf(document), type: String(document['type']) }));
+    });
+  }
+
+  override prepareEntries(): Promise<void> {
+    return this.run(async () => {
+      if (!this.commands.hasTransactions) throw new Error(NEEDS_TRANSACTIONS);
+      await prepareEntries(this.commands, this.entriesCollection);
+    });
+  }
+
+  override isBusy(error: unknown): boolean {
+    return isConflict(error);
+  }
+
+  override isRowError(error: unknown): boolean {
+    return isRowError(error);
+  }
+
+  /**
+   * Sends requests until each has a result.
+   *
+   * @param send returns the requests that `judge` has to decide by their current rows. The others are done.
+   */
+  private async settle<Q extends { readonly name: string }>(
+    cluster: string,
+    requests: readonly Q[],
+    send: (pending: readonly Q[]) => Promise<readonly Q[]>,
+    judge: Judge<Q>,
+    projection: Document = WITHOUT.stateColumns,
+  ): Promise<RowResult[]> {
+    const results = new Map<Q, RowResult>();
+    let pending = requests;
+    for (let round = 0; round < MAX_ROUNDS && pending.length > 0; round++) {
+      const unclear = await send(pending);
+      const names = unclear.map(({ name }) => name);
+      const rows = await this.rows(cluster, names, projection);
+      pending = unclear.filter((request, index) => {
+        const result = judge(request, rows[index]);
+        if (result) results.set(request, result);
+        return !result;
+      });
+    }
+    for (const request of pending) results.set(request, LOCKED);
+    return requests.map((request) => results.get(request) ?? DONE);
+  }
+
+  private async writeClaims(command: Document): Promise<void> {
+    const { commands } = this;
+    try {
+      if (commands.expectsLocks) await commands.transaction((write) => write(command).then(() => true));
+      else await commands.write(command, { isExpected: isInsertRace, isFollowedByRead: true });
+    } catch (error) {
+      if (!(error instanceof WriteError && isInsertRace(error.failure))) throw error;
+    }
+  }
+
+  /** Runs one update for each request, and returns the requests whose updates weren't applied. */
+  private async update<Q>(requests: readonly Q[], updates: readonly Update[]): Promise<readonly Q[]> {
+    const { commands, workers } = this;
+    if (commands.expectsLocks)
+      return (await this.writeAllOrNone({ update: workers, updates }, updates.length)) ? [] : requests;
+    const { writeErrors = [] } = await commands.write(
+      { update: workers, updates: updates.map(failingIfUnmatched) },
+      { isExpected: ({ code }) => code === ERROR_CODES.IMMUTABLE_FIELD },
+    );
+    return writeErrors.map(({ index }) => requests[index]!);
+  }
+
+  /** If `command` matches `count` rows, commits it together with `others`, and returns true. Otherwise, changes nothing. */
+  private writeAllOrNone(
+    command: Document,
+    count: number,
+    others: Iterable<Document> = [],
+    timeoutMs?: number,
+  ): Promise<boolean> {
+    if (!this.commands.hasTransactions) throw new RejectedRowError(NEEDS_TRANSACTIONS);
+    return this.commands.transaction(async (write) => {
+      if ((await write(command)).n !== count) return false;
+      for (const other of others) await write(other);
+      return true;
+    }, timeoutMs);
+  }
+
+  private async rows(
+    cluster: string,
+    names: readonly string[],
+    projection: Document,
+  ): Promise<Array<FullRow | undefined>> {
+    if (names.length === 0) return [];
+    const filter = { _id: { $in: names.map((name) => idOf(cluster, name)) } };
+    const documents = await this.commands.find(this.workers, filter, { projection });
+    const rows = new Map(documents.map((document) => [nameOf(document), rowOf(document)]));
+    return names.map((name) => rows.get(name));
+  }
+
+  private async run<R>(work: () => Promise<R>): Promise<R> {
+    try {
+      if (!this.isReady) {
+        await this.commands.detectServer();
+        await prepareWorkers(this.commands, this.workers);
+        this.isReady = true;
+      }
+      return await work();
+    } catch (error) {
+      if (!isRowError(error) && !isConflict(error)) this.isReady = false;
+      throw error;
+    }
+  }
+}
+
+function refusalUnless<Q>(grants: (row: StoreRow, request: Q) => boolean): Judge<Q> {
+  return (request, row) => (row && grants(row, request) ? undefined : { isDone: false, row });
+}

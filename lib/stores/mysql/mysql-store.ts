@@ -1,0 +1,279 @@
+import { SwarmConfigurationError } from '../../common/errors/index.js';
+import { grantsRemoval } from '../backend/claim-rules.js';
+import {
+  decideClaim,
+  decideMark,
+  decideRemoval,
+  decideSave,
+  type Decision,
+  type RowChange,
+} from './mysql-changes.js';
+import {
+  blameTable,
+  ERROR_NUMBERS,
+  InsertRaceError,
+  isConflict,
+  isLockError,
+  isRowError,
+  numberOf,
+} from './mysql-errors.js';
+import {
+  databaseOf,
+  type Mysql2Pool,
+  type MysqlSession,
+  MysqlSessions,
+  type TypeOrmDataSource,
+} from './mysql-sessions.js';
+import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
+import { prepareTable } from './mysql-tables.js';
+import { scanInOrder } from '../backend/ordered-scan.js';
+import type { StateStore } from '../backend/state-store.js';
+import {
+  orderedPageOf,
+  StoreBackend,
+  type EntryPage,
+  type EntryPageRequest,
+  type FullRow,
+  type RowClaim,
+  type RowMark,
+  type RowRemoval,
+  type RowResult,
+  type RowSave,
+  type ScanPage,
+  type ScanRequest,
+  type StoreRow,
+} from '../backend/store-backend.js';
+
+export type { Mysql2Pool, TypeOrmDataSource };
+
+/** Matches a table name with an optional database. The names that are derived from the table's must fit in 64 characters. */
+const TABLE = /^([\w-]{1,64}\.)?[a-z_]\w{0,47}$/i;
+const LOCKED: Decision = { result: { isDone: false, isLocked: true } };
+
+/**
+ * Creates a store that persists worker state as readable JSON in a table of MySQL 8 or later, or MariaDB 10.11 or later. The table
+ * is created if it doesn't exist.
+ *
+ * @param options.table the table name, optionally qualified with a database. The default is `swarm_workers` in the client's database.
+ * @throws SwarmConfigurationError if the client or table name is invalid, or if neither names a database
+ */
+export function mysqlStore(
+  client: Mysql2Pool | TypeOrmDataSource,
+  options: { readonly table?: string | undefined } = {},
+): StateStore {
+  const { table = 'swarm_workers' } = options;
+  const { getConnection, options: source } = (client ?? {}) as Partial<Mysql2Pool & TypeOrmDataSource>;
+  const faults: string[] = [];
+  if (typeof getConnection !== 'function' && source?.type !== 'mysql' && source?.type !== 'mariadb')
+    faults.push(
+      'the client must be a pool from createPool() of mysql2, or a TypeORM DataSource of the type "mysql" or "mariadb"',
+    );
+  if (!TABLE.test(table))
+    faults.push(
+      `table must be a name such as "swarm_workers", of at most 48 characters, not ${JSON.stringify(table)}`,
+    );
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlStore');
+  const [name, database = databaseOf(client)] = table.split('.').toReversed();
+  if (!database)
+    throw new SwarmConfigurationError(
+      [
+        `the client has no database. Add one to its options, or name one in the table option, such as "app.${table}"`,
+      ],
+      'mysqlStore',
+    );
+  return new MysqlBackend(new MysqlSessions(client), new MysqlStatements(database, name!));
+}
+
+type TableKind = 'workers' | 'entries';
+
+class MysqlBackend extends StoreBackend {
+  readonly database = 'MySQL';
+  /** The tables that have been checked. After an unexpected error, they're checked again. */
+  private readonly readyTables = new Set<TableKind>();
+
+  constructor(
+    private readonly sessions: MysqlSessions,
+    private readonly statements: MysqlStatements,
+  ) {
+    super();
+  }
+
+  claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
+    return this.run((session) => this.change(session, cluster, requests, decideClaim, 'state'));
+  }
+
+  save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
+    return this.run(async (session) => {
+      if (requests.some(({ entries }) => entries)) await this.prepare(session, 'entries');
+      return this.change(session, cluster, requests, decideSave);
+    }, timeoutMs);
+  }
+
+  remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]> {
+    return this.run((session) => this.change(session, cluster, requests, decideRemoval), timeoutMs);
+  }
+
+  mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]> {
+    return this.run((session) => this.change(session, cluster, requests, decideMark));
+  }
+
+  find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+    return this.select(cluster, names, 'row');
+  }
+
+  read(cluster: string, names: readonly string[], withState: boolean): Promise<Array<FullRow | undefined>> {
+    return this.select(cluster, names, withState ? 'state' : 'records');
+  }
+
+  entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const { name, cursor, limit } = request;
+    const sql = this.statements.selectEntries(cluster, name, Number(cursor ?? -1), limit);
+    return this.run(async (session) => {
+      await this.prepare(session, 'entries');
+      const entries = await session.query(sql).catch(blameTable);
+      const row = (await this.rows(session, cluster, [name], 'row').catch(blameTable)).get(name);
+      return row && grantsRemoval(row, request) ? orderedPageOf(entries.map(entryOf), limit) : undefined;
+    });
+  }
+
+  override prepareEntries(): Promise<void> {
+    return this.run((session) => this.prepare(session, 'entries'));
+  }
+
+  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
+    const sql = this.statements.due(cluster, at, skip, limit);
+    return (await this.run((session) => session.query(sql).catch(blameTable))).map(([name]) => name!);
+  }
+
+  scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
+    return scanInOrder(request, async (after, count) => {
+      const sql = this.statements.scan(cluster, request.prefix, after, count);
+      const rows = await this.run((session) => session.query(sql).catch(blameTable));
+      return rows.map(([name, type]) => ({ name: name!, type: type! }));
+    });
+  }
+
+  override isBusy(error: unknown): boolean {
+    return isConflict(error);
+  }
+
+  override isRowError(error: unknown): boolean {
+    return isRowError(error);
+  }
+
+  override async warnings(): Promise<string[]> {
+    const [[flush] = []] = await this.run((session) =>
+      session.query('select @@innodb_flush_log_at_trx_commit'),
+    );
+    const warnings = this.sessions.warnings();
+    if (flush !== '0' && flush !== '2') return warnings;
+    return [
+      ...warnings,
+      `MySQL's innodb_flush_log_at_trx_commit is ${flush}, so a crash can lose a second of acknowledged changes. Set it to 1`,
+    ];
+  }
+
+  private async select(
+    cluster: string,
+    names: readonly string[],
+    detail: Detail,
+  ): Promise<Array<FullRow | undefined>> {
+    const rows = await this.run((session) => this.rows(session, cluster, names, detail).catch(blameTable));
+    return names.map((name) => rows.get(name));
+  }
+
+  private async change<Q extends { readonly name: string }>(
+    session: MysqlSession,
+    cluster: string,
+    requests: readonly Q[],
+    decide: (request: Q, row: FullRow | undefined) => Decision,
+    detail: Detail = 'row',
+  ): Promise<RowResult[]> {
+    const names = requests.map(({ name }) => name);
+    const { rows, locked } = await this.lock(session, cluster, names, detail);
+    const decisions = requests.map((request) =>
+      locked?.has(request.name) ? LOCKED : decide(request, rows.get(request.name)),
+    );
+    const changes = decisions.flatMap(({ change }) => change ?? []);
+    await this.write(session, cluster, changes);
+    await session.commit().catch(blameTable);
+    return decisions.map(({ result }) => result);
+  }
+
+  /** Locks and reads rows. One transaction serves many workers, so it skips the rows that another one has locked. */
+  private async lock(
+    session: MysqlSession,
+    cluster: string,
+    names: readonly string[],
+    detail: Detail,
+  ): Promise<{ readonly rows: Map<string, FullRow>; readonly locked?: Map<string, unknown> }> {
+    try {
+      return { rows: await this.rows(session, cluster, names, detail, 'for update nowait') };
+    } catch (error) {
+      if (!isLockError(error)) throw error;
+    }
+    // SKIP LOCKED doesn't tell a locked row from a missing one, so it takes two more statements.
+    const rows = await this.rows(session, cluster, names, detail, 'for update skip locked').catch(blameTable);
+    const skipped = names.filter((name) => !rows.has(name));
+    const locked = await this.rows(session, cluster, skipped, 'row');
+    const missing = skipped.filter((name) => !locked.has(name));
+    // This throws if one of them is an uncommitted insert.
+    const added = await this.rows(session, cluster, missing, detail, 'for update nowait');
+    return { rows: new Map([...rows, ...added]), locked };
+  }
+
+  private async write(session: MysqlSession, cluster: string, changes: readonly RowChange[]): Promise<void> {
+    const { statements } = this;
+    const inserts = changes.filter(({ kind }) => kind === 'insert');
+    const updates = changes.filter(({ kind }) => kind === 'update' || kind === 'save');
+    const deleted = changes.filter(({ kind }) => kind === 'delete').map(({ name }) => name);
+    if (inserts.length > 0) await this.insert(session, cluster, inserts);
+    for (const sql of statements.update(cluster, updates)) await session.query(sql);
+    for (const sql of statements.changeEntries(cluster, updates)) await session.query(sql);
+    if (deleted.length > 0) await session.query(statements.delete(cluster, deleted));
+  }
+
+  private async insert(session: MysqlSession, cluster: string, inserts: readonly RowChange[]): Promise<void> {
+    try {
+      await session.query(this.statements.insert(cluster, inserts));
+    } catch (error) {
+      if (numberOf(error) !== ERROR_NUMBERS.DUPLICATE_KEY) throw error;
+      // Either another node has just inserted one of the names, or a unique index of the user's rejects a row.
+      const names = inserts.map(({ name }) => name);
+      throw (await this.rows(session, cluster, names, 'row')).size > 0 ? new InsertRaceError() : error;
+    }
+  }
+
+  private async rows(
+    session: MysqlSession,
+    cluster: string,
+    names: readonly string[],
+    detail: Detail,
+    lock?: Lock,
+  ): Promise<Map<string, FullRow>> {
+    if (names.length === 0) return new Map();
+    const rows = await session.query(this.statements.select(cluster, names, detail, lock));
+    return new Map(rows.map(rowOf).map((row) => [row.name, row]));
+  }
+
+  private async run<R>(work: (session: MysqlSession) => Promise<R>, timeoutMs?: number): Promise<R> {
+    try {
+      return await this.sessions.run(async (session) => {
+        await this.prepare(session, 'workers');
+        return work(session);
+      }, timeoutMs);
+    } catch (error) {
+      if (!isRowError(error) && !isConflict(error)) this.readyTables.clear();
+      throw error;
+    }
+  }
+
+  /** Call this before locking rows, because creating a table commits the transaction. */
+  private async prepare(session: MysqlSession, kind: TableKind): Promise<void> {
+    if (this.readyTables.has(kind)) return;
+    const { statements } = this;
+    if (kind === 'workers') await prepareTable(session, statements.table, statements.makeTable());
+    else await prepareTable(session, statements.entriesTable, statements.makeEntriesTable());
+    this.readyTables.add(kind);
+  }
+}

@@ -1,0 +1,47 @@
+// Creates the MySQL store's tables. If the user has created them, checks the properties that a schema tool is likely to change.
+import { messageOf } from '../../common/errors/thrown.js';
+import { blameTable, ERROR_NUMBERS, numberOf } from './mysql-errors.js';
+import type { MysqlSession } from './mysql-sessions.js';
+
+const HELP = 'Create it as shown in docs/databases.md';
+/** Each pattern matches the output of `show create table` for a table that would lose or change state. */
+const FAULTS: ReadonlyArray<readonly [RegExp, string]> = [
+  [/ENGINE=(?!InnoDB)/, "doesn't use InnoDB, so it has no transactions"],
+  [
+    /^ +`?(name|cluster)`? (?!varbinary)/m,
+    "has a key column that isn't varbinary, so it confuses similar names",
+  ],
+  [
+    /^ +`?(state|args|reminders|key|value)`? json/m,
+    'has a json column, which reorders keys and rewrites numbers',
+  ],
+  [
+    /^ +`?(state|value)`? \w+ CHARACTER SET (?!utf8mb4)|DEFAULT CHARSET=(?!utf8mb4)/m,
+    "doesn't use utf8mb4, so it can't hold every character",
+  ],
+];
+
+export async function prepareTable(session: MysqlSession, table: string, makeTable: string): Promise<void> {
+  const definition = await definitionOf(session, table);
+  if (definition === undefined) {
+    await session.query(makeTable).catch((cause: unknown) => {
+      throw new Error(`the table ${table} is missing or inaccessible (${messageOf(cause)}). ${HELP}`, {
+        cause,
+      });
+    });
+    return;
+  }
+  const faults = FAULTS.filter(([pattern]) => pattern.test(definition)).map(([, fault]) => fault);
+  if (faults.length > 0) throw new Error(`the table ${table} ${faults.join(', and ')}. ${HELP}`);
+}
+
+async function definitionOf(session: MysqlSession, table: string): Promise<string | undefined> {
+  try {
+    return String((await session.query(`show create table ${table}`))[0]?.[1]);
+  } catch (error) {
+    const number = numberOf(error);
+    return number === ERROR_NUMBERS.NO_TABLE || number === ERROR_NUMBERS.TABLE_DENIED
+      ? undefined
+      : blameTable(error);
+  }
+}

@@ -1,0 +1,132 @@
+// Sends statements through the application's PostgreSQL client.
+//
+// Any client with a `query` method works, but a `pg` Pool can do more. It prepares the frequent statements, which roughly halves
+// PostgreSQL's work. It also replaces a connection whose statement failed or timed out, which is how the store recovers from a failover
+// that left connections silent or read-only.
+import { finalizeHash, hashString, HASH_SEED } from '../../common/collections/string-hash.js';
+import { sqlStateOf } from './postgres-errors.js';
+import { STATEMENT_TIMEOUT_MS } from '../backend/store-backend.js';
+
+/** A `pg` Pool, a TypeORM DataSource, or any object that runs one statement with `$1` parameters and returns its rows. */
+export interface PostgresClient {
+  // oxlint-disable-next-line typescript/no-explicit-any
+  query(text: string, values: unknown[]): Promise<{ rows: any[] } | any[]>;
+}
+
+interface PgPool {
+  readonly options?: { readonly query_timeout?: number | undefined };
+  listenerCount?(event: string): number;
+  query(statement: {
+    readonly name: string | undefined;
+    readonly text: string;
+    readonly values: unknown[];
+    readonly query_timeout: number;
+  }): ReturnType<PostgresClient['query']>;
+}
+
+/**
+ * The error codes for a prepared statement that is missing or already exists. Either way, the statement
+ * didn't run. This happens behind a pooler such as PgBouncer, which may use a different connection for each
+ * statement.
+ */
+const NAME_ERRORS: ReadonlySet<unknown> = new Set(['26000', '42P05']);
+
+/** The table's size is read at most this often, and only after this many prepared statements, so that it's a small part of any load. */
+const SIZE_CHECK = { intervalMs: 1_000, statements: 16 } as const;
+
+export class PostgresQueries {
+  private readonly names = new Map<string, string>();
+  private mayPrepare = true;
+  /**
+   * The logarithm of the table's size, which is part of each prepared statement's name. PostgreSQL keeps a plan until the next ANALYZE,
+   * and one that was made for a tiny table reads all rows, however many there are by then.
+   */
+  private sizeClass = 0;
+  private sizeReadAt = -Infinity;
+  private preparedSinceSizeRead = 0;
+
+  /** @param tableSizeText returns one row with the table's size in `bytes` */
+  constructor(
+    private readonly client: PostgresClient,
+    private readonly tableSizeText: string,
+  ) {}
+
+  /** True if `runPrepared` prepares its statements. */
+  get prepares(): boolean {
+    return this.mayPrepare && this.pool !== undefined;
+  }
+
+  async run<R>(text: string, values: unknown[], limitMs = STATEMENT_TIMEOUT_MS, name?: string): Promise<R[]> {
+    const { pool } = this;
+    const timeoutMs = Math.min(pool?.options?.query_timeout || Infinity, limitMs);
+    const result = await (pool
+      ? pool.query({ name, text, values, query_timeout: timeoutMs })
+      : this.client.query(text, values));
+    return (Array.isArray(result) ? result : result.rows) as R[];
+  }
+
+  /** Like `run`, for a frequent statement with few variants of its text. */
+  async runPrepared<R>(text: string, values: unknown[], limitMs?: number): Promise<R[]> {
+    if (!this.prepares) return this.run(text, values, limitMs);
+    const isDue =
+      ++this.preparedSinceSizeRead > SIZE_CHECK.statements &&
+      performance.now() - this.sizeReadAt >= SIZE_CHECK.intervalMs;
+    if (isDue) await this.readSize();
+    try {
+      return await this.run(text, values, limitMs, `${this.nameOf(text)}_${this.sizeClass}`);
+    } catch (error) {
+      if (!NAME_ERRORS.has(sqlStateOf(error))) throw error;
+      this.mayPrepare = false;
+      return this.run(text, values, limitMs);
+    }
+  }
+
+  /** Returns warnings about a client that can lose state or crash the process. */
+  warnings(): string[] {
+    const { client, pool } = this;
+    // Detect a `pg` Client or a TypeORM QueryRunner.
+    if ('connectionParameters' in client || 'isTransactionActive' in client)
+      return [
+        'postgresStore was given a single connection. Its statements join any transaction that is open on it, so a rollback loses ' +
+          'acknowledged changes, and it never reconnects. Give the store its own Pool instead',
+      ];
+    if (pool?.listenerCount?.('error') === 0)
+      return [
+        "The Pool of postgresStore has no 'error' listener, so the process will crash when PostgreSQL restarts. " +
+          "Add one: pool.on('error', (error) => logger.warn(error.message))",
+      ];
+    return [];
+  }
+
+  private async readSize(): Promise<void> {
+    this.sizeReadAt = performance.now();
+    this.preparedSinceSizeRead = 0;
+    const [row] = await this.run<{ readonly bytes: string | null }>(this.tableSizeText, []);
+    // A plan stays good until the table has grown fourfold.
+    this.sizeClass = Math.floor(Math.log2(1 + Number(row?.bytes)) / 2);
+  }
+
+  /**
+   * The underlying `pg` Pool, if any. For a TypeORM DataSource, the store uses the Pool directly, because
+   * `DataSource.query` doesn't discard broken connections. This isn't cached, because a DataSource creates a
+   * new Pool each time it's initialized.
+   */
+  private get pool(): PgPool | undefined {
+    const { client } = this;
+    const inner: object =
+      (client as { readonly driver?: { readonly master?: object } }).driver?.master ?? client;
+    return 'totalCount' in inner && 'idleCount' in inner ? (inner as unknown as PgPool) : undefined;
+  }
+
+  /**
+   * Returns a prepared statement's name. It's a hash of the SQL, because other library versions or tables may
+   * share the connections.
+   */
+  private nameOf(text: string): string {
+    const known = this.names.get(text);
+    if (known !== undefined) return known;
+    const name = `swarm_${(finalizeHash(hashString(HASH_SEED, text)) >>> 0).toString(36)}`;
+    this.names.set(text, name);
+    return name;
+  }
+}

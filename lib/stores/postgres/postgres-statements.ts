@@ -1,0 +1,340 @@
+// The SQL for the PostgreSQL store.
+//
+// Clients differ in how they handle integers, booleans, JSON, and arrays, so every value is passed as text.
+// Some clients only return rows from a SELECT, so every statement is a SELECT.
+//
+// One statement serves many workers, so it must not block on a single row. It skips and reports rows that
+// another transaction has locked.
+import { type EntrySteps, entryPageText, entryQueries, entryTableStatements } from './postgres-entries.js';
+import { tableStatusText, type TableStatements, WITH_LZ4 } from './postgres-table.js';
+import { MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
+
+/**
+ * A statement that handles a batch of requests. `$1` is the cluster name, followed by the `columns` of each
+ * request in order. It ignores a request whose name is null.
+ */
+export interface BatchStatement {
+  readonly columns: readonly string[];
+  textFor(requests: number): string;
+}
+
+/**
+ * A batch statement that modifies rows. It returns an `outcome` for each existing row: `done`, `refused`, or
+ * `locked`.
+ */
+export interface ChangeStatement extends BatchStatement {
+  /**
+   * A variant of the statement for a single request, which takes half the time. It returns no row unless the
+   * outcome is `done`.
+   */
+  readonly quickText: string;
+  /**
+   * A variant of the batch statement that returns only the name and outcome of requests that are `done`. It
+   * takes a quarter less time, because there's less to plan.
+   */
+  readonly doneOnly: BatchStatement;
+}
+
+export interface PostgresStatements {
+  readonly table: TableStatements;
+  readonly entryTable: TableStatements;
+  /** Returns one row with the size of the workers table in `bytes`. */
+  readonly tableSize: string;
+  readonly insert: BatchStatement;
+  readonly claim: ChangeStatement;
+  readonly save: ChangeStatement;
+  /** Returns a variant of `save` that also changes entries. */
+  saveWithEntries(steps: EntrySteps): ChangeStatement;
+  readonly remove: ChangeStatement;
+  readonly find: BatchStatement;
+  /** A variant of `find` for the single name in `$2`, which takes a third less time. */
+  readonly findOne: string;
+  /** Lists names with a due reminder. The parameters are the cluster, time, offset, and limit. */
+  readonly due: string;
+  /** Lists names and types in order. The parameters are the cluster, the previous name, a LIKE pattern, and the limit. */
+  readonly scan: string;
+  readonly read: BatchStatement;
+  readonly mark: ChangeStatement;
+  /** See `entryPageText`. */
+  readonly entryPage: string;
+}
+
+/** The batch sizes that are prepared. A batch is padded to the next one. In larger batches, planning is a small part of the work. */
+export const PREPARED_SIZES: readonly number[] = [1, 2, 4, 8, 16, 24, 32, 48, 64];
+
+const COLUMNS = `stored.name, stored.registration, stored.type, stored.args::text as args, stored.groups::text as groups,
+  stored.fence::text as fence, stored.node, stored.revision::text as revision, stored.format::text as format`;
+const CLAIMED_COLUMNS = `${COLUMNS}, stored.state::text as state, stored.reminders::text as reminders,
+  stored.answers::text as answers`;
+/**
+ * SQL that selects the full row for a refused request, but only the name for a granted request, because start
+ * arguments can be large.
+ */
+const REFUSING_ROWS_AND_CHANGED_NAMES = `
+select ${COLUMNS}, 'refused' as outcome from stored where stored.name not in (select name from changed)
+union all
+select name, null, null, null, null, null, null, null, null, 'done' from changed`;
+/**
+ * Limits the lock waits that SKIP LOCKED can't avoid: an uncommitted insert of the same name, or a lock that
+ * a user's trigger needs.
+ */
+const WITH_LOCK_TIMEOUT = `(select set_config('lock_timeout', '250ms', true)) is not null`;
+
+const CHANGE_COLUMNS = { name: 'text', fence: 'bigint', node: 'text' };
+/**
+ * The SQL equivalents of `grantsClaim`, `grantsRemoval`, and `grantsSave`. Claims commit asynchronously,
+ * which halves their latency. A database crash can therefore lose a claim, but never one that precedes an
+ * acknowledged save.
+ */
+const GRANTS_CLAIM = `stored.format <= ${MAX_ROW_FORMAT}
+    and (request.registration is null or request.registration = stored.registration)
+    and ((stored.fence = request.fence and stored.node = request.node)
+      or (stored.fence < request.fence and (stored.node = coalesce(request.ifNode, stored.node) or stored.revision = 0)))
+    and set_config('synchronous_commit', 'off', true) = 'off'`;
+const HAS_CLAIM = `stored.format <= ${MAX_ROW_FORMAT} and stored.fence = request.fence and stored.node = request.node`;
+const GRANTS_REMOVAL = `${HAS_CLAIM} and stored.revision = coalesce(request.ifRevision, stored.revision)`;
+const GRANTS_SAVE = `${GRANTS_REMOVAL} and stored.revision <= request.revision
+    and (request.format is not null or stored.format = ${RowFormat.plain})`;
+
+/**
+ * The SQL fragments for an update. It takes a weaker row lock than a delete, which doesn't conflict with
+ * foreign keys that refer to the row.
+ */
+const UPDATE = { join: 'from', lock: 'for no key update skip locked' } as const;
+const DELETE = { join: 'using', lock: 'for update skip locked' } as const;
+
+/**
+ * Builds the store's SQL statements.
+ *
+ * @param name a validated table name, optionally qualified with a schema
+ */
+export function postgresStatements(name: string): PostgresStatements {
+  const parts = name.split('.').map((part) => `"${part}"`);
+  const table = parts.join('.');
+  const entryTable = `${table.slice(0, -1)}_entries"`;
+
+  /**
+   * Joins each name to its row by index lookup. With a plain join and stale statistics, the planner scans the
+   * whole table for a few hundred names. `offset 0` stops it from flattening the subquery into such a join.
+   */
+  const rowOf = (names: string, lock = '') => `cross join lateral (
+    select * from ${table} as row where row.cluster = $1::text and row.name = ${names}.name offset 0 ${lock}
+  ) as stored`;
+
+  /**
+   * Builds a statement that modifies the rows for which `granted` is true.
+   *
+   * @param action returns the UPDATE or DELETE clause for `target`, and can refer to the current row as
+   * `stored`
+   * @param result the batch statement's final SELECT, over `stored` and `changed`
+   * @param returned the columns that `result` selects
+   * @param quickColumns the columns that `quickText` selects
+   * @param more returns further WITH queries. `done` joins `changed` and `request` for the requests that are done.
+   */
+  const change = (
+    types: Record<string, string>,
+    { join, lock }: typeof UPDATE | typeof DELETE,
+    action: (target: string) => string,
+    granted: string,
+    result: string,
+    returned = COLUMNS,
+    quickColumns = 'stored.name',
+    more = (_done: string) => '',
+  ): ChangeStatement => {
+    const storedAndChanged = `, stored as (
+  select stored.* from request ${rowOf('request', lock)}
+), changed as (
+  ${action(`${table} as target`)} ${join} stored join request on request.name = stored.name
+  where target.cluster = $1::text and target.name = stored.name and ${granted} and ${WITH_LOCK_TIMEOUT}
+  returning target.name
+)${more('changed join request on request.name = changed.name')}`;
+    return {
+      ...batch(
+        types,
+        `${storedAndChanged}
+${result}
+union all
+select ${returned}, 'locked' from (select name from request except select name from stored) as skipped ${rowOf('skipped')}`,
+      ),
+      doneOnly: batch(types, `${storedAndChanged}\nselect name, 'done' as outcome from changed`),
+      quickText: withValues(
+        types,
+        `with changed as (
+  ${action(`${table} as stored`)}
+  where stored.cluster = $1::text and stored.name = request.name and ${granted} and ${WITH_LOCK_TIMEOUT}
+    and exists (select from ${table} as row where row.cluster = $1::text and row.name = request.name ${lock})
+  returning stored.*
+)${more('changed')}
+select ${quickColumns}, 'done' as outcome from changed as stored`,
+      ),
+    };
+  };
+
+  const save = (moreTypes: Record<string, string>, more?: (done: string) => string) =>
+    change(
+      {
+        ...CHANGE_COLUMNS,
+        ifRevision: 'bigint',
+        revision: 'bigint',
+        format: 'smallint',
+        state: 'json',
+        reminders: 'json',
+        due_at: 'timestamptz',
+        groups: 'json',
+        answers: 'json',
+        keepsReminders: 'boolean',
+        keepsAnswers: 'boolean',
+        ...moreTypes,
+      },
+      UPDATE,
+      (
+        target,
+      ) => `update ${target} set revision = request.revision, format = coalesce(request.format, stored.format),
+    state = coalesce(request.state, stored.state), due_at = request.due_at,
+    reminders = case when request.keepsReminders then stored.reminders else request.reminders end,
+    answers = case when request.keepsAnswers then stored.answers else request.answers end,
+    groups = coalesce(request.groups, stored.groups), saved_at = now()`,
+      GRANTS_SAVE,
+      REFUSING_ROWS_AND_CHANGED_NAMES,
+      COLUMNS,
+      'stored.name',
+      more,
+    );
+
+  const entrySaves: ChangeStatement[] = [];
+
+  return {
+    table: {
+      status: tableStatusText(table, parts.length > 1 ? parts[0] : undefined),
+      makeSchema: `create schema if not exists ${parts[0]}`,
+      make: [
+        `create table if not exists ${table} (
+  cluster text collate "C" not null,
+  name text collate "C" not null,
+  type text not null,
+  args json,
+  groups json not null,
+  state json${WITH_LZ4},
+  saved_at timestamptz not null default now(),
+  revision bigint not null,
+  fence bigint not null,
+  node text not null,
+  registration text not null,
+  format smallint not null,
+  reminders json,
+  due_at timestamptz,
+  answers json,
+  primary key (name, cluster)
+)`,
+        `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at) where due_at is not null`,
+      ],
+    },
+    tableSize: `select pg_relation_size(to_regclass('${table}'))::text as bytes`,
+    entryTable: entryTableStatements(entryTable, table),
+    insert: batch(
+      {
+        ...{ name: 'text', registration: 'text', type: 'text', args: 'json', groups: 'json' },
+        ...{ fence: 'bigint', node: 'text', revision: 'bigint', format: 'smallint' },
+      },
+      `, inserted as (
+  insert into ${table} (cluster, name, registration, type, args, groups, fence, node, revision, format)
+  select $1::text, request.* from request
+  where request.name is not null
+    and not exists (select from ${table} as row where row.cluster = $1::text and row.name = request.name offset 0)
+    and ${WITH_LOCK_TIMEOUT}
+  order by name
+  on conflict (cluster, name) do nothing
+  returning name
+)
+select name from inserted`,
+    ),
+    claim: change(
+      { name: 'text', registration: 'text', fence: 'bigint', node: 'text', ifNode: 'text' },
+      UPDATE,
+      (target) => `update ${target} set fence = request.fence, node = request.node`,
+      GRANTS_CLAIM,
+      `select ${CLAIMED_COLUMNS}, case when stored.name in (select name from changed) then 'done' else 'refused' end as outcome from stored`,
+      CLAIMED_COLUMNS,
+      CLAIMED_COLUMNS,
+    ),
+    save: save({}),
+    saveWithEntries: (steps) => {
+      const key = Number(steps.deletes) + 2 * Number(steps.replacesAll);
+      return (entrySaves[key] ??= save(...entryQueries(entryTable, steps)));
+    },
+    mark: change(
+      { ...CHANGE_COLUMNS, ifRevision: 'bigint', answers: 'json' },
+      UPDATE,
+      (target) => `update ${target} set answers = request.answers`,
+      GRANTS_REMOVAL,
+      REFUSING_ROWS_AND_CHANGED_NAMES,
+    ),
+    remove: change(
+      { ...CHANGE_COLUMNS, ifRevision: 'bigint' },
+      DELETE,
+      (target) => `delete from ${target}`,
+      GRANTS_REMOVAL,
+      REFUSING_ROWS_AND_CHANGED_NAMES,
+    ),
+    find: batch(
+      { name: 'text' },
+      `
+select ${COLUMNS} from request ${rowOf('request')}`,
+    ),
+    findOne: `select ${COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
+    entryPage: entryPageText(entryTable, table),
+    due: `select name from ${table} where cluster = $1::text and due_at <= $2::text::timestamptz
+order by due_at, name offset $3::text::integer limit $4::text::integer`,
+    scan: `select name, type from ${table} where cluster = $1::text and name > $2::text and name like $3::text
+order by name limit $4::text::integer`,
+    read: batch(
+      { name: 'text', withState: 'boolean' },
+      `
+select ${COLUMNS}, case when request.withState then stored.state::text end as state,
+  stored.reminders::text as reminders, stored.answers::text as answers from request ${rowOf('request')}`,
+    ),
+  };
+}
+
+/**
+ * Builds a batch statement.
+ *
+ * @param types maps each request column to its SQL type
+ * @param statement SQL that reads the requests from a table named `request`
+ */
+function batch(types: Readonly<Record<string, string>>, statement: string): BatchStatement {
+  const preparedTexts: string[] = [];
+  const textFor = (requests: number): string => `${requestTable(types, requests)}${statement}`;
+  return {
+    columns: Object.keys(types),
+    textFor: (requests) =>
+      PREPARED_SIZES.includes(requests) ? (preparedTexts[requests] ??= textFor(requests)) : textFor(requests),
+  };
+}
+
+/**
+ * Builds a single-request statement by replacing each `request.<column>` with a parameter, which makes
+ * planning faster.
+ */
+function withValues(types: Readonly<Record<string, string>>, statement: string): string {
+  const columns = Object.keys(types);
+  return statement.replaceAll(
+    /request\.(\w+)/g,
+    (_, column: string) => `$${2 + columns.indexOf(column)}::text::${types[column]}`,
+  );
+}
+
+/** Returns the WITH clause that defines the `request` table. */
+function requestTable(types: Readonly<Record<string, string>>, requests: number): string {
+  const columns = Object.keys(types);
+  const typed = Object.entries(types).map(([column, type]) => `${column}::${type} as ${column}`);
+  // The planner knows how many rows VALUES has, so it uses the primary key. With a JSON array, it would scan
+  // the whole table.
+  const rows = Array.from({ length: requests }, (_, row) => {
+    const first = 2 + row * columns.length;
+    return `(${columns.map((_column, index) => `$${first + index}::text`).join()})`;
+  });
+  return `with request as (
+  select ${typed.join(', ')} from (values ${rows.join()}) as request(${columns.join(', ')})
+)`;
+}

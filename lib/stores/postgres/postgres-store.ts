@@ -1,0 +1,313 @@
+import { SwarmConfigurationError } from '../../common/errors/index.js';
+import { withProperties } from '../../common/collections/with-properties.js';
+import { entryColumnsOf, entryPageOf, type EntryPageRow } from './postgres-entries.js';
+import { isConflict, isRowError } from './postgres-errors.js';
+import { type PostgresClient, PostgresQueries } from './postgres-queries.js';
+import {
+  postgresStatements,
+  PREPARED_SIZES,
+  type BatchStatement,
+  type ChangeStatement,
+  type PostgresStatements,
+} from './postgres-statements.js';
+import { PostgresTable } from './postgres-table.js';
+import { scanInOrder } from '../backend/ordered-scan.js';
+import type { StateStore } from '../backend/state-store.js';
+import {
+  RowFormat,
+  type EntryPage,
+  type EntryPageRequest,
+  StoreBackend,
+  withNumbers,
+  type StoreRow,
+  type RowClaim,
+  type RowRemoval,
+  type RowResult,
+  type FullRow,
+  type RowMark,
+  type RowSave,
+  type ScannedRow,
+  type ScanPage,
+  type ScanRequest,
+} from '../backend/store-backend.js';
+
+export type { PostgresClient };
+
+/** Matches a table name with an optional schema. Both parts are quoted in SQL, so they're case-sensitive. */
+const TABLE = /^[a-z_]\w*(\.[a-z_]\w*)?$/i;
+
+/**
+ * Creates a store that persists worker state as readable JSON in a PostgreSQL table. The table is created if
+ * it doesn't exist.
+ *
+ * @param options.table the table name, optionally qualified with a schema. The default is `swarm.workers`.
+ * @throws SwarmConfigurationError if the client or table name is invalid
+ */
+export function postgresStore(
+  client: PostgresClient,
+  options: { readonly table?: string | undefined } = {},
+): StateStore {
+  const { table = 'swarm.workers' } = options;
+  const faults: string[] = [];
+  if (typeof client?.query !== 'function')
+    faults.push('the client must have a query(text, values) method, like a pg Pool');
+  if (!TABLE.test(table))
+    faults.push(`table must be a name such as "swarm.workers", not ${JSON.stringify(table)}`);
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'postgresStore');
+  const statements = postgresStatements(table);
+  return new PostgresBackend(new PostgresQueries(client, statements.tableSize), statements);
+}
+
+/** A row as it was before a statement tried to change it, along with the outcome. */
+interface ChangedRow extends StoreRow {
+  readonly outcome: 'done' | 'refused' | 'locked';
+  /** The saved state. This column, `reminders`, and `answers` are only returned by a claim. */
+  readonly state?: string | null;
+  readonly reminders?: string | null;
+  readonly answers?: string | null;
+}
+
+interface RunOptions {
+  readonly timeoutMs?: number | undefined;
+  readonly isUnprepared?: boolean;
+}
+
+class PostgresBackend extends StoreBackend {
+  readonly database = 'PostgreSQL';
+  private readonly table: PostgresTable;
+  private readonly entryTable: PostgresTable;
+
+  constructor(
+    private readonly queries: PostgresQueries,
+    private readonly statements: PostgresStatements,
+  ) {
+    super();
+    this.table = new PostgresTable(queries, statements.table);
+    this.entryTable = new PostgresTable(queries, statements.entryTable);
+  }
+
+  async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
+    // Skip the await if there's nothing to insert, so that the claim is sent synchronously.
+    const inserted = requests.some(({ insert }) => insert)
+      ? await this.insert(cluster, requests)
+      : new Map<string, StoreRow>();
+    const others = requests.filter(({ name }) => !inserted.has(name));
+    // A claim without a registration is often for a new name, and only the batch statement says by itself that a row is missing.
+    const rows = await (this.queries.prepares && others[0]?.registration === undefined
+      ? this.run<ChangedRow>(this.statements.claim, cluster, others)
+      : this.change(this.statements.claim, cluster, others));
+    return Promise.all(
+      requests.map(async (request) => {
+        const { name, fence, node } = request;
+        const [row, newRow] = [rows.get(name), inserted.get(name)];
+        if (newRow) return { isDone: true, row: newRow };
+        // The row that blocked the insert was deleted before it could be claimed, so try again.
+        if (!row && request.insert) return (await this.claim(cluster, [request]))[0] as RowResult;
+        if (row?.outcome !== 'done') return refusalBy(row);
+        const { state, reminders, answers } = row;
+        return { isDone: true, row: { ...row, fence, node }, state, reminders, answers };
+      }),
+    );
+  }
+
+  async save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
+    const changes = requests.map(saveColumnsOf);
+    if (!requests.some(({ entries }) => entries))
+      return this.saveWith(this.statements.save, cluster, changes, { timeoutMs });
+    const deletes = requests.some(({ entries }) => entries?.deleted.length);
+    const replacesAll = requests.some(({ entries }) => entries?.replacesAll);
+    const statement = this.statements.saveWithEntries({ deletes, replacesAll });
+    // A plan for a deletion that was cached while the table was small would scan all of it.
+    const options = { timeoutMs, isUnprepared: deletes || replacesAll };
+    return this.withEntryTable(() => this.saveWith(statement, cluster, changes, options));
+  }
+
+  async remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]> {
+    return this.write(this.statements.remove, cluster, requests, { timeoutMs });
+  }
+
+  async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const { name, fence, node, ifRevision, cursor = -1, limit } = request;
+    const values = [cluster, name, fence, node, ifRevision, cursor, limit].map(String);
+    const rows = await this.withEntryTable(() =>
+      this.queries.run<EntryPageRow>(this.statements.entryPage, values),
+    );
+    return entryPageOf(rows, limit);
+  }
+
+  /** PostgreSQL checks columns and privileges even if a statement changes nothing, and no worker has an empty name. */
+  override async prepareEntries(cluster: string): Promise<void> {
+    const entries = { format: RowFormat.entries, replacesAll: true, written: [], deleted: [] };
+    await this.save(cluster, [
+      { name: '', fence: 0, node: '', ifRevision: 0, revision: 0, dueAt: null, entries },
+    ]);
+  }
+
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+    const requests = names.map((name) => ({ name }));
+    const { find, findOne } = this.statements;
+    const rows = await this.run<StoreRow>(
+      find,
+      cluster,
+      requests,
+      {},
+      names.length === 1 ? findOne : undefined,
+    );
+    return names.map((name) => rows.get(name));
+  }
+
+  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
+    const values = [cluster, at.toISOString(), skip, limit].map(String);
+    const rows = await this.table.use(() =>
+      this.queries.run<{ readonly name: string }>(this.statements.due, values),
+    );
+    return rows.map(({ name }) => name);
+  }
+
+  scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
+    const pattern = `${request.prefix.replaceAll(/[\\%_]/g, '\\$&')}%`;
+    return scanInOrder(request, (after, count) =>
+      this.table.use(() =>
+        this.queries.run<ScannedRow>(this.statements.scan, [cluster, after, pattern, String(count)]),
+      ),
+    );
+  }
+
+  async read(
+    cluster: string,
+    names: readonly string[],
+    withState: boolean,
+  ): Promise<Array<FullRow | undefined>> {
+    const requests = names.map((name) => ({ name, withState }));
+    const rows = await this.run<FullRow>(this.statements.read, cluster, requests);
+    return names.map((name) => rows.get(name));
+  }
+
+  async mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]> {
+    return this.write(this.statements.mark, cluster, requests);
+  }
+
+  override isBusy(error: unknown): boolean {
+    return isConflict(error);
+  }
+
+  override isRowError(error: unknown): boolean {
+    return isRowError(error);
+  }
+
+  override statementTimedOut(): void {
+    this.table.statementTimedOut();
+    this.entryTable.statementTimedOut();
+  }
+
+  override async warnings(): Promise<string[]> {
+    return this.queries.warnings();
+  }
+
+  /** Inserts rows for new names, and returns those rows. */
+  private async insert(cluster: string, requests: readonly RowClaim[]): Promise<Map<string, StoreRow>> {
+    const rows = requests.flatMap(({ name, fence, node, insert }) =>
+      insert ? [withProperties(insert, { name, fence, node, revision: 0, format: RowFormat.plain })] : [],
+    );
+    const inserted = await this.run(this.statements.insert, cluster, rows);
+    return new Map(rows.filter(({ name }) => inserted.has(name)).map((row) => [row.name, row]));
+  }
+
+  private async saveWith(
+    statement: ChangeStatement,
+    cluster: string,
+    changes: readonly RowRemoval[],
+    options: RunOptions,
+  ): Promise<RowResult[]> {
+    if (changes.length === 1) return this.write(statement, cluster, changes, options);
+    // Saves are rarely refused or locked, so only those that were skipped need the statement that says why.
+    const saved = await this.run<ChangedRow>(statement.doneOnly, cluster, changes, options);
+    const skipped = changes.filter(({ name }) => !saved.has(name));
+    const explained = await this.run<ChangedRow>(statement, cluster, skipped, options);
+    return changes.map(({ name }) => writeResultOf(saved.get(name) ?? explained.get(name)));
+  }
+
+  private withEntryTable<R>(query: () => Promise<R>): Promise<R> {
+    return this.table.use(() => this.entryTable.use(query));
+  }
+
+  private async write(
+    statement: ChangeStatement,
+    cluster: string,
+    requests: readonly RowRemoval[],
+    options?: RunOptions,
+  ): Promise<RowResult[]> {
+    const rows = await this.change(statement, cluster, requests, options);
+    return requests.map(({ name }) => writeResultOf(rows.get(name)));
+  }
+
+  private async change(
+    statement: ChangeStatement,
+    cluster: string,
+    requests: ReadonlyArray<{ readonly name: string }>,
+    options?: RunOptions,
+  ): Promise<Map<string, ChangedRow>> {
+    const [first] = requests;
+    if (first && requests.length === 1) {
+      const rows = await this.run<ChangedRow>(statement, cluster, requests, options, statement.quickText);
+      if (rows.size > 0) return rows;
+      const [known] = await this.find(cluster, [first.name]);
+      if (!known) return new Map();
+    }
+    return this.run(statement, cluster, requests, options);
+  }
+
+  /**
+   * Runs a statement for a batch of requests, and returns the resulting rows by name.
+   *
+   * @param quickText the single-request variant to run instead
+   */
+  private async run<R extends StoreRow>(
+    statement: BatchStatement,
+    cluster: string,
+    requests: readonly object[],
+    { timeoutMs, isUnprepared }: RunOptions = {},
+    quickText?: string,
+  ): Promise<Map<string, R>> {
+    if (requests.length === 0) return new Map();
+    const { queries } = this;
+    const preparedSize =
+      isUnprepared || !queries.prepares ? undefined : PREPARED_SIZES.find((size) => size >= requests.length);
+    const size = preparedSize ?? requests.length;
+    const values: Array<string | null> = [cluster];
+    for (let at = 0; at < size; at++) {
+      const request = requests[at] as Record<string, unknown> | undefined;
+      for (const column of statement.columns) values.push(textOrNull(request?.[column]));
+    }
+    const text = quickText ?? statement.textFor(size);
+    const rows = await this.table.use(() =>
+      preparedSize === undefined
+        ? queries.run<R>(text, values, timeoutMs)
+        : queries.runPrepared<R>(text, values, timeoutMs),
+    );
+    return new Map(rows.map((row) => [row.name, withNumbers(row)]));
+  }
+}
+
+/** Adds the request columns of a save that aren't among its properties. */
+function saveColumnsOf(request: RowSave): RowSave {
+  const { dueAt, reminders, answers, entries } = request;
+  const columns = {
+    due_at: dueAt?.toISOString(),
+    keepsReminders: reminders === undefined,
+    keepsAnswers: answers === undefined,
+  };
+  return withProperties(request, entries ? withProperties(columns, entryColumnsOf(entries)) : columns);
+}
+
+function writeResultOf(row: ChangedRow | undefined): RowResult {
+  return row?.outcome === 'done' ? { isDone: true } : refusalBy(row);
+}
+
+function refusalBy(row: ChangedRow | undefined): RowResult {
+  return { isDone: false, row, isLocked: row?.outcome === 'locked' };
+}
+
+function textOrNull(value: unknown): string | null {
+  return value === undefined || value === null ? null : String(value);
+}

@@ -1,0 +1,227 @@
+// The Lua scripts of the Redis store. Redis runs each one atomically.
+//
+// A cluster's keys form a keyspace: a sorted set of the names with reminders, scored by the next due time, and a hash
+// `<sorted set>:<name>` for each worker, which also has the worker's entries (see `redis-entries.ts`). KEYS[1] is always the sorted set.
+//
+// ioredis applies its `keyPrefix` to these commands only since 5.9, so with that option rows can be in two keyspaces: the client's own,
+// and the alternate one that the other versions of ioredis use. The scripts look in both, update a row where it is, and insert into the
+// client's own. Rows never move, so a node that reads only its own keyspace still finds them. ARGV[1] is the alternate keyspace's
+// sorted set, or empty. It can't be in KEYS, where the client would prefix it.
+import { RedisScript } from './redis-client.js';
+import { MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
+
+/**
+ * The row fields that `rowsScript` returns, in order, after a flag that says whether the request was granted.
+ */
+export const RETURNED_FIELDS = [
+  'registration',
+  'type',
+  'args',
+  'groups',
+  'fence',
+  'node',
+  'revision',
+  'format',
+] as const;
+
+/**
+ * The error code that `rowsScript` returns when one row causes a batch to fail. In that case, the script has
+ * written nothing.
+ */
+export const ROW_ERROR = 'BADROW';
+
+/**
+ * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request the
+ * arguments that `argumentsOf` returns. The operation `entries` has one request, followed by a cursor and a count. Fencing tokens and revisions are compared as numbers but stored as
+ * the strings that were sent, because Lua rounds large numbers when it formats them.
+ *
+ * Redis checks `maxmemory` only on a script's first write, and not at all if that is a deletion. So inserts and saves start with HSET,
+ * and fail if Redis is full. Claims of existing rows and marks start with an HDEL that deletes nothing, because `unregister` and expiry
+ * need them before they can free memory. Redis also rejects that HDEL on a replica, whose stale rows must not decide a request.
+ */
+export const rowsScript = new RedisScript(`
+local alternate, operation = ARGV[1], ARGV[2]
+
+local function read(due, name)
+  local row = {due = due, key = due .. ':' .. name}
+  local fields = redis.pcall('HMGET', row.key, 'format', 'registration', 'fence', 'node', 'revision')
+  if fields.err then
+    row.fault = fields.err
+  elseif fields[1] then
+    row.format, row.fence, row.revision = tonumber(fields[1]), tonumber(fields[3]), tonumber(fields[5])
+    row.exists, row.registration, row.node = true, fields[2], fields[4]
+    row.is_known = row.format and row.format <= ${MAX_ROW_FORMAT}
+    if not row.format or (row.is_known and not (row.fence and row.revision)) then
+      row.fault = 'format, fence, and revision must be numbers'
+    end
+  end
+  return row
+end
+
+-- Returns a name's row, and the row that it shadows if both keyspaces have one. A worker that has
+-- run on nodes of both kinds has the same registration in both, and its later claim wins.
+local function locate(name)
+  local own = read(KEYS[1], name)
+  if alternate == '' or own.fault then return own end
+  local other = read(alternate, name)
+  if not own.exists and (other.exists or other.fault) then return other end
+  if not other.exists then return own end
+  if other.registration == own.registration and (other.fence or 0) > (own.fence or 0) then return other, own end
+  return own, other
+end
+
+-- Sends a command with any number of arguments, although unpack() takes only a few thousand.
+local function in_chunks(command, key, values)
+  for first = 1, #values, 1000 do
+    redis.call(command, key, unpack(values, first, math.min(first + 999, #values)))
+  end
+end
+
+local function lines_of(text)
+  local lines, at = {}, 1
+  while at <= #text do
+    local stop = string.find(text, '\\n', at, true) or #text + 1
+    lines[#lines + 1], at = string.sub(text, at, stop - 1), stop + 1
+  end
+  return lines
+end
+
+local function entry_fields(key)
+  local fields = {}
+  for _, field in ipairs(redis.call('HKEYS', key)) do
+    if string.sub(field, 1, 1) == '#' then fields[#fields + 1] = field end
+  end
+  return fields
+end
+
+local function reject(row, reason)
+  return redis.error_reply('${ROW_ERROR} key "' .. row.key .. '": ' .. reason)
+end
+
+local requests, at = {}, 3
+for index = 2, #KEYS do
+  local name = string.sub(KEYS[index], #KEYS[1] + 2)
+  local row, shadowed = locate(name)
+  if row.fault then
+    -- Any other error, such as a missing permission, affects all rows.
+    if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
+    return reject(row, row.fault)
+  end
+  local fence, node, revision, if_revision, registration, if_node, due_at, entries, deleted, written, count =
+    unpack(ARGV, at, at + 10)
+  requests[index - 1] = {
+    name = name, row = row, shadowed = shadowed, fence = fence, node = node, revision = revision,
+    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 11, at + 10 + count)},
+    entries = entries, deleted = deleted, written = written,
+    is_own = row.is_known and row.fence == tonumber(fence) and row.node == node,
+    has_revision = if_revision == '' or row.revision == tonumber(if_revision),
+    has_node = if_node == '' or row.node == if_node or row.revision == 0,
+  }
+  at = at + 11 + count
+end
+
+for _, request in ipairs(requests) do
+  local row = request.row
+  if operation == 'claim' and not row.exists and #request.values > 0 then
+    local reply = redis.pcall('HSET', row.key, unpack(request.values))
+    if type(reply) == 'table' then
+      -- The claims of existing rows would succeed without this one.
+      return string.find(reply.err, 'OOM') and reject(row, reply.err) or reply
+    end
+    request.done = true
+  elseif operation == 'save' and request.is_own and request.has_revision and row.revision <= tonumber(request.revision)
+      and (request.entries ~= '' or row.format == ${RowFormat.plain}) then
+    -- A script that fails keeps its writes, so a command that the user may lack comes first.
+    local replaced = request.entries == 'all' and entry_fields(row.key) or {}
+    redis.call('HSET', row.key, unpack(request.values))
+    in_chunks('HDEL', row.key, replaced)
+    in_chunks('HDEL', row.key, lines_of(request.deleted))
+    in_chunks('HSET', row.key, lines_of(request.written))
+    if request.due_at == '' then
+      redis.call('ZREM', row.due, request.name)
+    else
+      redis.call('ZADD', row.due, request.due_at, request.name)
+    end
+    request.done = true
+  end
+end
+
+if operation == 'entries' then
+  local request = requests[1]
+  if not (request.is_own and request.has_revision) then return {} end
+  return redis.call('HSCAN', request.row.key, ARGV[at], 'MATCH', '#*', 'COUNT', ARGV[at + 1])
+end
+
+local is_read = operation == 'read' or operation == 'read state'
+if operation ~= 'find' and not is_read then redis.call('HDEL', requests[1].row.key, '') end
+
+local results = {}
+for index, request in ipairs(requests) do
+  local row, shadowed = request.row, request.shadowed
+  if operation == 'claim' and row.is_known and (request.registration == '' or request.registration == row.registration)
+      and (request.is_own or (row.fence < tonumber(request.fence) and request.has_node)) then
+    redis.call('HSET', row.key, 'fence', request.fence, 'node', request.node)
+    -- Otherwise, the shadowed row's reminder would wake the worker forever.
+    if shadowed then redis.call('ZREM', shadowed.due, request.name) end
+    request.done = true
+  elseif operation == 'mark' and request.is_own and request.has_revision then
+    redis.call('HSET', row.key, unpack(request.values))
+    request.done = true
+  elseif operation == 'remove' and request.is_own and request.has_revision then
+    for _, removed in ipairs({row, shadowed}) do
+      -- UNLINK frees many entries without blocking. An ACL that predates collections may allow only DEL.
+      if removed.format ~= ${RowFormat.entries} or redis.pcall('UNLINK', removed.key) ~= 1 then redis.call('DEL', removed.key) end
+      redis.call('ZREM', removed.due, request.name)
+    end
+    request.done = true
+  end
+  if request.done and operation ~= 'claim' then
+    results[index] = {1}
+  else
+    local result = redis.call('HMGET', row.key, ${RETURNED_FIELDS.map((field) => `'${field}'`).join(', ')})
+    table.insert(result, 1, request.done and 1 or 0)
+    if request.done or is_read then
+      for _, field in ipairs({'state', 'reminders', 'answers'}) do
+        table.insert(result, (field ~= 'state' or operation ~= 'read') and redis.call('HGET', row.key, field))
+      end
+    end
+    results[index] = result
+  end
+end
+return results`);
+
+/**
+ * Returns a page of the names with a due reminder. ARGV: the alternate keyspace, the time, the offset, and the limit. The alternate
+ * keyspace's names follow the client's own, because merging them by time would read all earlier pages again.
+ */
+export const dueScript = new RedisScript(`
+local alternate, at, skip, limit = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
+local names = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', at, 'LIMIT', skip, limit)
+if alternate == '' or #names == limit then return names end
+skip = math.max(0, skip - redis.call('ZCOUNT', KEYS[1], '-inf', at))
+for _, name in ipairs(redis.call('ZRANGEBYSCORE', alternate, '-inf', at, 'LIMIT', skip, limit - #names)) do
+  table.insert(names, name)
+end
+return names`);
+
+/**
+ * Detects whether the client applies its `keyPrefix`. ARGV holds the sorted set's key without and with the
+ * prefix. Returns the key that the client doesn't use, plus an error if scripts can't read it, for example
+ * because of an ACL.
+ */
+export const alternateScript = new RedisScript(`
+local alternate = KEYS[1] == ARGV[1] and ARGV[2] or ARGV[1]
+return {alternate, redis.pcall('HMGET', alternate .. ':', 'format').err}`);
+
+/** Fails if the user may not run the commands that only entries need. No worker has an empty name. */
+export const entryCommandsScript = new RedisScript(`
+redis.call('HKEYS', KEYS[1] .. ':')
+redis.call('HSCAN', KEYS[1] .. ':', '0')`);
+
+/**
+ * Returns the eviction policy, or nil if the user may not run INFO. Managed services disable CONFIG, but not INFO. In a Redis Cluster,
+ * the script runs on the node that has the rows.
+ */
+export const evictionScript = new RedisScript(`
+local info = redis.pcall('INFO', 'memory')
+return type(info) == 'string' and string.match(info, 'maxmemory_policy:(%S+)')`);

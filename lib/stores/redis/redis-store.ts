@@ -1,0 +1,326 @@
+import { messageOf } from '../../common/errors/thrown.js';
+import { withProperties } from '../../common/collections/with-properties.js';
+import { type RedisClient, type RoutingRedisClient, ScriptRunner } from './redis-client.js';
+import { entryLinesOf, entryPageOf, fieldOfId } from './redis-entries.js';
+import {
+  alternateScript,
+  dueScript,
+  entryCommandsScript,
+  evictionScript,
+  RETURNED_FIELDS,
+  ROW_ERROR,
+  rowsScript,
+} from './redis-script.js';
+import { scanArgumentsOf, scanPageOf, scanScript } from './redis-scan.js';
+import type { StateStore } from '../backend/state-store.js';
+import {
+  RowFormat,
+  type EntryChanges,
+  type EntryPage,
+  type EntryPageRequest,
+  StoreBackend,
+  withNumbers,
+  type StoreRow,
+  type RowClaim,
+  type RowRemoval,
+  type RowResult,
+  type FullRow,
+  type RowMark,
+  type RowSave,
+  type ScanPage,
+  type ScanRequest,
+} from '../backend/store-backend.js';
+import type { StoreOperation } from '../backend/store.error.js';
+
+export type { RedisClient };
+
+/** Options for `redisStore()`. */
+export interface RedisStoreOptions {
+  /**
+   * The prefix for all of the store's keys.
+   *
+   * @default 'swarm:'
+   */
+  readonly prefix?: string | undefined;
+}
+
+/**
+ * Creates a store that persists each worker in a Redis hash, using a node-redis client from `createCluster`
+ * or `createSentinel`.
+ */
+export function redisStore(client: RoutingRedisClient, options?: RedisStoreOptions): StateStore;
+/**
+ * Creates a store that persists each worker in a Redis hash, with its state as readable JSON.
+ *
+ * @throws SwarmConfigurationError if `client` isn't a Redis client
+ */
+export function redisStore(client: RedisClient, options?: RedisStoreOptions): StateStore;
+export function redisStore(
+  client: RedisClient | RoutingRedisClient,
+  options: RedisStoreOptions = {},
+): StateStore {
+  return new RedisBackend(new ScriptRunner(client), options.prefix ?? 'swarm:');
+}
+
+/**
+ * The keyspace used by ioredis versions that handle `keyPrefix` differently from the installed one. See
+ * `redis-script.ts`.
+ */
+interface AlternateKeyspace {
+  readonly key: string;
+  /** The reason that scripts can't read this keyspace, or `undefined` if they can. */
+  readonly obstacle: string | undefined;
+}
+
+/** Matches a hash tag: the first part of a key in braces, which determines its Redis Cluster slot. */
+const HASH_TAG = /\{[^}]+\}/;
+
+type Fields = Readonly<Record<string, string | number | null | undefined>>;
+
+/** `read state` is a `read` that includes the state. */
+type ScriptOperation = StoreOperation | 'entries' | 'read' | 'read state';
+
+/** One request to `rowsScript`. */
+interface ScriptRequest extends Partial<RowRemoval> {
+  readonly name: string;
+  readonly revision?: number;
+  readonly registration?: string | undefined;
+  readonly ifNode?: string | undefined;
+  readonly dueAt?: Date | null;
+  readonly entries?: EntryChanges | undefined;
+  /** The fields to write. A save deletes those that are null. */
+  readonly fields?: Fields | undefined;
+}
+
+class RedisBackend extends StoreBackend {
+  readonly database = 'Redis';
+  override readonly scansInOrder = false;
+  /** The alternate keyspace for each cluster name. */
+  private readonly alternates = new Map<string, AlternateKeyspace>();
+
+  constructor(
+    private readonly scripts: ScriptRunner,
+    private readonly prefix: string,
+  ) {
+    super();
+  }
+
+  async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
+    const savedAt = new Date().toISOString();
+    const claims = requests.map((request) => {
+      const { name, fence, node, insert } = request;
+      const fields =
+        insert &&
+        withProperties(insert, { name, fence, node, savedAt, revision: 0, format: RowFormat.plain });
+      return withProperties(request, { fields });
+    });
+    return this.run('claim', cluster, claims);
+  }
+
+  async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
+    const savedAt = new Date().toISOString();
+    const saves = requests.map((request) => {
+      const { revision, state, reminders, answers, groups, entries } = request;
+      const dueAt = request.dueAt?.toISOString() ?? null;
+      return withProperties(request, {
+        fields: { revision, state, reminders, dueAt, answers, groups, savedAt, format: entries?.format },
+      });
+    });
+    return this.run('save', cluster, saves);
+  }
+
+  async remove(cluster: string, requests: readonly RowRemoval[]): Promise<RowResult[]> {
+    return this.run('remove', cluster, requests);
+  }
+
+  async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
+    const { cursor = '0', limit } = request;
+    return entryPageOf(await this.runRowsScript('entries', cluster, [request], [cursor, String(limit)]));
+  }
+
+  override async prepareEntries(cluster: string): Promise<void> {
+    await this.scripts.run(entryCommandsScript, [this.keyOf(cluster)], []);
+  }
+
+  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+    const requests = names.map((name) => ({ name }));
+    return (await this.run('find', cluster, requests)).map(({ row }) => row);
+  }
+
+  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
+    const args = [await this.readableAlternate(cluster), ...[at.getTime(), skip, limit].map(String)];
+    return (await this.scripts.run(dueScript, [this.keyOf(cluster)], args)) as string[];
+  }
+
+  async scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
+    const args = [await this.readableAlternate(cluster), ...scanArgumentsOf(request)];
+    const reply = await this.scripts.run(scanScript, [this.keyOf(cluster)], args);
+    return scanPageOf(reply as string[], request.limit);
+  }
+
+  async read(
+    cluster: string,
+    names: readonly string[],
+    withState: boolean,
+  ): Promise<Array<FullRow | undefined>> {
+    const requests = names.map((name) => ({ name }));
+    const results = await this.run(withState ? 'read state' : 'read', cluster, requests);
+    return results.map(
+      ({ row, state = null, reminders = null, answers = null }) =>
+        row && withProperties(row, { state, reminders, answers }),
+    );
+  }
+
+  async mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]> {
+    const marks = requests.map((request) =>
+      withProperties(request, { fields: { answers: request.answers } }),
+    );
+    return this.run('mark', cluster, marks);
+  }
+
+  override isRowError(error: unknown): boolean {
+    return messageOf(error).startsWith(ROW_ERROR);
+  }
+
+  override async warnings(cluster: string): Promise<string[]> {
+    const warnings: string[] = [];
+    const key = this.keyOf(cluster);
+    const policy = await this.scripts.run(evictionScript, [key], []);
+    if (typeof policy === 'string' && policy.startsWith('allkeys-'))
+      warnings.push(
+        `Redis has maxmemory-policy ${policy}, so it evicts worker state when it runs out of memory. Set the policy to noeviction`,
+      );
+    if (this.scripts.keyPrefix === '') return warnings;
+    const alternate = await this.alternateOf(cluster);
+    if (alternate.key !== key)
+      warnings.push(
+        `ioredis before 5.9 ignores keyPrefix for the store, so its keys start with "${key}", and applications that differ ` +
+          'only in keyPrefix share their workers. Read docs/upgrading.md before you change ioredis or the prefix',
+      );
+    if (alternate.obstacle !== undefined)
+      warnings.push(
+        `the store can't look for workers that other versions of ioredis saved under "${alternate.key}": ${alternate.obstacle}. ` +
+          'Give redisStore a client without keyPrefix, and set its prefix option to match your keys (see docs/upgrading.md)',
+      );
+    return warnings;
+  }
+
+  /**
+   * Returns a cluster's base key. The hash tag keeps all of its workers in one Redis Cluster slot, because a
+   * script can't span slots.
+   */
+  private keyOf(cluster: string): string {
+    return `${this.prefix}{${encodeURIComponent(cluster)}}`;
+  }
+
+  private async run(
+    operation: ScriptOperation,
+    cluster: string,
+    requests: readonly ScriptRequest[],
+  ): Promise<RowResult[]> {
+    const results = await this.runRowsScript(operation, cluster, requests);
+    return requests.map(({ name }, index) => resultOf(results[index] as unknown[], name));
+  }
+
+  private async runRowsScript(
+    operation: ScriptOperation,
+    cluster: string,
+    requests: readonly ScriptRequest[],
+    lastArgs: readonly string[] = [],
+  ): Promise<unknown[]> {
+    const key = this.keyOf(cluster);
+    const hashes = requests.map(({ name }) => `${key}:${name}`);
+    const args = [
+      await this.readableAlternate(cluster),
+      operation,
+      ...requests.flatMap(argumentsOf),
+      ...lastArgs,
+    ];
+    return (await this.scripts.run(rowsScript, [key, ...hashes], args)) as unknown[];
+  }
+
+  /**
+   * Returns the alternate keyspace's key for use as a script argument, or an empty string if there's none or
+   * it's unreadable.
+   */
+  private async readableAlternate(cluster: string): Promise<string> {
+    if (this.scripts.keyPrefix === '') return '';
+    const { key, obstacle } = await this.alternateOf(cluster);
+    return obstacle === undefined ? key : '';
+  }
+
+  /**
+   * Detects the alternate keyspace. It caches the result rather than the promise, so that a hung or failed
+   * command doesn't affect later ones.
+   */
+  private async alternateOf(cluster: string): Promise<AlternateKeyspace> {
+    const known = this.alternates.get(cluster);
+    if (known) return known;
+    const { keyPrefix, isIoredisCluster } = this.scripts;
+    const bare = this.keyOf(cluster);
+    const reply = await this.scripts.run(alternateScript, [bare], [bare, keyPrefix + bare]);
+    const [key, error] = reply as [string, string?];
+    // The script's read may succeed by chance, but only until one of the two slots moves.
+    const isInOtherSlot = isIoredisCluster && HASH_TAG.test(keyPrefix);
+    const alternate = {
+      key,
+      obstacle: isInOtherSlot ? 'the hash tag in keyPrefix selects another slot' : error,
+    };
+    this.alternates.set(cluster, alternate);
+    return alternate;
+  }
+}
+
+/**
+ * Returns a request's ARGV entries in the order that `rowsScript` expects. Entries are joined into lines, because clients take a
+ * command's arguments on the stack.
+ */
+function argumentsOf(request: ScriptRequest): string[] {
+  const { fence, node, revision, ifRevision, registration, ifNode, dueAt, entries, fields = {} } = request;
+  const values: string[] = [];
+  const deleted = entries?.deleted.map(fieldOfId) ?? [];
+  for (const [field, value] of Object.entries(fields)) {
+    if (value === null) deleted.push(field);
+    else if (value !== undefined) values.push(field, String(value));
+  }
+  const changes = [
+    entries && (entries.replacesAll ? 'all' : 'some'),
+    deleted.join('\n'),
+    entries && entryLinesOf(entries.written),
+  ];
+  const known = [
+    fence,
+    node,
+    revision,
+    ifRevision,
+    registration,
+    ifNode,
+    dueAt?.getTime(),
+    ...changes,
+    values.length,
+  ];
+  return [...known.map((value) => String(value ?? '')), ...values];
+}
+
+function resultOf([isDone, ...values]: readonly unknown[], name: string): RowResult {
+  const fields = Object.fromEntries(RETURNED_FIELDS.map((field, index) => [field, values[index] ?? null]));
+  return {
+    isDone: Number(isDone) === 1,
+    // If the format field is missing, the row doesn't exist.
+    row:
+      typeof fields.format === 'string'
+        ? withNumbers(withProperties(fields, { name }) as unknown as StoreRow)
+        : undefined,
+    state: nullableColumn(values[RETURNED_FIELDS.length]),
+    reminders: nullableColumn(values[RETURNED_FIELDS.length + 1]),
+    answers: nullableColumn(values[RETURNED_FIELDS.length + 2]),
+  };
+}
+
+/**
+ * Returns a field's text, or `null` if an operator cleared the field. Hashes can't store null, so both a
+ * missing field and the text `null` count as cleared.
+ */
+function nullableColumn(value: unknown): string | null {
+  return typeof value === 'string' && value !== 'null' ? value : null;
+}
