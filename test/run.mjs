@@ -13,9 +13,9 @@ const SLOW = [
   'test/network/',
   'test/history/history.spec.ts',
   'test/fuzz/',
-  'test/behavior/quorum-cluster.spec.ts',
-  'test/behavior/stored-entries.spec.ts',
-  'test/behavior/standby.spec.ts',
+  'test/behavior/elixir/quorum-cluster.spec.ts',
+  'test/behavior/stores/entries.spec.ts',
+  'test/behavior/partitions/standby.spec.ts',
   'test/unit/transport/outgoing-queue.spec.ts',
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
@@ -23,8 +23,8 @@ const SLOW = [
   'test/released/tasks.spec.ts',
 ];
 const QUICK = [
-  'test/e2e/boot.spec.ts',
-  'test/e2e/state.spec.ts',
+  'test/e2e/deployment/boot.spec.ts',
+  'test/e2e/state/replicas.spec.ts',
   'test/e2e/stores/memory.spec.ts',
   'test/e2e/stores/postgres.spec.ts',
   'test/package/docs.spec.ts',

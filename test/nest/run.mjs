@@ -28,7 +28,7 @@ const NEST_FACING = [
   'test/unit/nest/jobs/job-explorer.spec.ts',
   'test/unit/testing/override-provider.spec.ts',
   'test/unit/testing/test-worker.spec.ts',
-  'test/behavior/integration.spec.ts',
+  'test/behavior/elixir/integration.spec.ts',
 ];
 
 const missing = NEST_FACING.filter((path) => !existsSync(join(ROOT, path)));

@@ -1,4 +1,4 @@
-// The long version of `test/e2e/collections.spec.ts`: crashes and deploys lose, double, and reorder no entry.
+// The long version of `test/e2e/state/collections.spec.ts`: crashes and deploys lose, double, and reorder no entry.
 import { describe, it } from 'vitest';
 import type { Outcome } from '../e2e/apps/state/serve-tallies.js';
 import { killAndDeploy, upgradeAndRollBack } from '../e2e/support/itemized-tallies.js';

@@ -1,4 +1,4 @@
-// The long version of `test/e2e/retries.spec.ts`: with `retryCalls`, crashes and deploys fail no call and double none.
+// The long version of `test/e2e/delivery/retries.spec.ts`: with `retryCalls`, crashes and deploys fail no call and double none.
 import { describe, it } from 'vitest';
 import type { Outcome } from '../e2e/apps/state/serve-tallies.js';
 import { deployAndRollBack, killHosts, SETUPS } from '../e2e/support/retried-calls.js';

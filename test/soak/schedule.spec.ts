@@ -1,4 +1,4 @@
-// The long version of `test/e2e/schedule.spec.ts`: runs cron jobs for ten minutes while processes are being
+// The long version of `test/e2e/schedule/schedule.spec.ts`: runs cron jobs for ten minutes while processes are being
 // killed.
 import { setTimeout as passed } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';

@@ -1,4 +1,4 @@
-// The long version of `test/e2e/sleep.spec.ts`. It also measures the memory and latency of sleeping workers.
+// The long version of `test/e2e/sleep/sleep.spec.ts`. It also measures the memory and latency of sleeping workers.
 import { Pool } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { databaseKinds, startDatabase, startServer } from '../e2e/support/databases.js';

@@ -1,4 +1,4 @@
-// The long version of `test/e2e/state.spec.ts`: replicated state survives crashes and deploys.
+// The long version of `test/e2e/state/replicas.spec.ts`: replicated state survives crashes and deploys.
 import { afterEach, beforeEach, it } from 'vitest';
 import { Tallies, type Version } from '../e2e/support/tallies.js';
 

@@ -1,4 +1,4 @@
-// The long version of `test/e2e/stored.spec.ts`: persisted state survives node crashes and database outages.
+// The long version of `test/e2e/stores/restarts.spec.ts`: persisted state survives node crashes and database outages.
 import { setTimeout as passed } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { databaseKinds, startDatabase, startServer } from '../e2e/support/databases.js';

@@ -1,4 +1,4 @@
-// The long version of `test/e2e/upgrade.spec.ts`. `UPGRADE_ROUNDS=10` sets the number of upgrades and rollbacks.
+// The long version of `test/e2e/deployment/upgrade.spec.ts`. `UPGRADE_ROUNDS=10` sets the number of upgrades and rollbacks.
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { databaseKinds, startDatabase } from '../e2e/support/databases.js';

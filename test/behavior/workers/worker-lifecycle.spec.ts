@@ -1,0 +1,160 @@
+import { type CanActivate, type Type, UseGuards } from '@nestjs/common';
+import { Ctx, MessagePattern } from '@nestjs/microservices';
+import { firstValueFrom, lastValueFrom, Subject } from 'rxjs';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import {
+  type DieReason,
+  OnHandoff,
+  ReadOnly,
+  SwarmContext,
+  SwarmFeed,
+  SwarmGroups,
+  SwarmModule,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+} from '../../../lib/index.js';
+import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
+import { eventually } from '../../support/eventually.js';
+
+async function start(worker: Type<object>, store = memoryStore()) {
+  const cluster = await SwarmTestCluster.create({
+    nodes: 1,
+    module: (options) => ({
+      module: class AppModule {},
+      imports: [SwarmModule.forRoot({ ...options, cluster: 'shop', store })],
+      providers: [worker],
+    }),
+  });
+  onTestFinished(() => cluster.close());
+  return { cluster, registry: cluster.app(0).get(SwarmRegistry) };
+}
+
+it('tells a guard how each message was sent', async () => {
+  const kinds: string[] = [];
+  const guard: CanActivate = {
+    canActivate: (host) => kinds.push(host.switchToRpc().getContext<SwarmContext>().kind) > 0,
+  };
+  @SwarmWorker()
+  class Room {
+    @SwarmState() private lines = 0;
+    @SwarmFeed() readonly posts = new Subject<string>();
+
+    @MessagePattern('post')
+    async post(@Ctx() ctx: SwarmContext) {
+      await ctx.worker.join('rooms');
+      ctx.worker.remind('read', { inMs: 60_000 });
+      this.lines++;
+    }
+
+    @UseGuards(guard)
+    @ReadOnly()
+    @MessagePattern('read')
+    read() {
+      return this.lines;
+    }
+  }
+  const { cluster, registry } = await start(Room);
+  const room = registry.ref('room', Room);
+  const kindsOf = async (send: () => unknown) => {
+    await send();
+    await eventually(() => expect(kinds).not.toEqual([]));
+    return [...new Set(kinds.splice(0))];
+  };
+  expect(await kindsOf(() => room.call('read'))).toEqual(['call']);
+  expect(await kindsOf(() => room.cast('read'))).toEqual(['cast']);
+  expect(await kindsOf(() => lastValueFrom(room.stream('read')))).toEqual(['stream']);
+  expect(await kindsOf(() => firstValueFrom(room.feed('posts', { snapshot: 'read' })))).toEqual([
+    'subscription',
+  ]);
+  const results: number[] = [];
+  const live = room.live('read').subscribe((lines) => results.push(lines));
+  await eventually(() => expect(results).toEqual([0]));
+  await room.call('post');
+  expect(await kindsOf(() => eventually(() => expect(results).toEqual([0, 1])))).toEqual(['subscription']);
+  live.unsubscribe();
+  expect(await kindsOf(() => cluster.app(0).get(SwarmGroups).publish('rooms', 'read'))).toEqual(['cast']);
+  expect(await kindsOf(() => cluster.advance(60_000))).toEqual(['reminder']);
+});
+
+it('tells the die hook whether the worker went to sleep', async () => {
+  const deaths: unknown[] = [];
+  @SwarmWorker({ idleMs: 60_000 })
+  class Cart {
+    @MessagePattern('touch')
+    touch() {}
+
+    @MessagePattern('quit')
+    quit(@Ctx() ctx: SwarmContext) {
+      ctx.worker.stop();
+    }
+
+    @OnHandoff('die')
+    die(reason: DieReason, { sleeping }: { sleeping: boolean }) {
+      deaths.push([reason, sleeping]);
+    }
+  }
+  const { cluster, registry } = await start(Cart);
+  const cart = registry.ref('cart', Cart);
+  await cart.call('touch');
+  await cluster.advance(120_000);
+  await cart.call('quit');
+  await cart.call('touch');
+  await cluster.close();
+  expect(deaths).toEqual([
+    ['stopped', true],
+    ['stopped', false],
+    ['stopped', false],
+  ]);
+});
+
+describe('a schema change', () => {
+  @SwarmWorker({ type: 'Profile' })
+  class First {
+    @SwarmState() private coupon = '';
+    @SwarmState() private nickname = '';
+    @SwarmState() private settings = {};
+
+    @MessagePattern('fill')
+    fill() {
+      Object.assign(this, { coupon: 'FREE', nickname: 'ada', settings: { size: 2 } });
+    }
+
+    @MessagePattern('read')
+    read() {
+      return [this.coupon, this.nickname, this.settings];
+    }
+  }
+
+  @SwarmWorker({ type: 'Profile', removedFields: ['coupon'] })
+  class Second {
+    @SwarmState({ unpack: (saved: object) => ({ theme: 'light', ...saved }) }) private settings = {};
+
+    @MessagePattern('read')
+    read() {
+      return this.settings;
+    }
+  }
+
+  it('deletes removed fields, preserves unknown ones, and applies unpack without pack', async () => {
+    const store = memoryStore();
+    const call = async (version: Type<object>, pattern: string) => {
+      const { cluster, registry } = await start(version, store);
+      const reply = await registry.ref('profile', 'Profile').call(pattern);
+      await cluster.close();
+      return reply;
+    };
+    await call(First, 'fill');
+    expect(await call(Second, 'read')).toEqual({ theme: 'light', size: 2 });
+    expect(await call(First, 'read')).toEqual(['', 'ada', { theme: 'light', size: 2 }]);
+  });
+
+  it.each([
+    [['coupon'], 'Invalid.coupon is saved as "coupon", which is listed in removedFields'],
+    ['coupon' as never, 'removedFields must be an array'],
+  ])('fails the boot with removedFields %j', async (removedFields, problem) => {
+    @SwarmWorker({ removedFields })
+    class Invalid extends First {}
+    await expect(createTestWorker(Invalid)).rejects.toThrow(problem);
+  });
+});

@@ -1,0 +1,11 @@
+// `npm run test:retries` runs longer versions of these tests, with every database, and deploys under a quorum.
+import { it } from 'vitest';
+import { deployAndRollBack, killHosts, SETUPS } from '../support/retried-calls.js';
+
+it.each(SETUPS.filter((setup) => !['redis', 'sqlite', 'mongodb'].includes(setup)))(
+  'applies every call exactly once through two kills, with %s',
+  async (setup) => void (await killHosts(setup, 2)),
+);
+
+it('applies every call exactly once in a rolling deploy from 0.2.0 and back', () =>
+  deployAndRollBack('0.2.0', 'ring()', 'current', 1));

@@ -1,0 +1,75 @@
+import { afterEach, expect, it } from 'vitest';
+import type { AppError, AppProcess } from '../support/app-process.js';
+import { AppSwarm } from '../support/app-swarm.js';
+
+const NODES = 4;
+/** Worker names, each combining a kind of uncaught error with when it's triggered. */
+const BAD = ['timer-start', 'rejection-handler', 'socket-start', 'socket-handler', 'emitter-start'];
+/** The delay before a crashed process is replaced. */
+const AGAIN_MS = 1_000;
+
+let swarm: AppSwarm;
+let isOver = false;
+
+afterEach(async () => {
+  isOver = true;
+  await swarm.end();
+});
+
+/** Replaces each process that crashes, and records the time in `ends`. */
+function superviseAll(ends: number[]): void {
+  const supervise = (app: AppProcess): void => {
+    void app.exited.then(async () => {
+      if (isOver) return;
+      ends.push(performance.now());
+      swarm.forget(app);
+      await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+      if (!isOver) supervise(await swarm.add());
+    });
+  };
+  swarm.apps.forEach(supervise);
+}
+
+/**
+ * Sends a command to any running process. Returns its result or error, or `undefined` if the process exits.
+ */
+async function ask<T>(op: string, ...args: unknown[]): Promise<T | AppError | undefined> {
+  try {
+    return await swarm.apps.at(-1)?.ask<T>(op, ...args);
+  } catch (error) {
+    return (error as AppError).failure ? (error as AppError) : undefined;
+  }
+}
+
+async function until(holds: () => Promise<boolean> | boolean): Promise<void> {
+  while (!(await holds())) await new Promise((resolve) => setTimeout(resolve, 50));
+}
+
+it('blocks a worker after its uncaught errors crash two processes', async () => {
+  swarm = await AppSwarm.boot(NODES, { app: 'poison.app' });
+  const ends: number[] = [];
+  superviseAll(ends);
+  const isWhole = (): boolean => swarm.apps.length === NODES;
+  const isBlocked = async (name: string): Promise<boolean> => {
+    const answer = await ask('poison', name);
+    return (answer as AppError | undefined)?.code === 'ERR_SWARM_NO_NODE_AVAILABLE';
+  };
+  // The request can be lost if another of these workers crashes the process.
+  const isRegistered = async (name: string): Promise<boolean> =>
+    (await ask('register', name, name.split('-')[1])) !== undefined;
+  for (const [index, name] of BAD.entries()) {
+    await until(() => isRegistered(name));
+    if (name.endsWith('handler')) await ask('poison', name);
+    await until(() => ends.length > index && isWhole());
+  }
+  for (const name of BAD) await until(() => isBlocked(name));
+  await until(isWhole);
+  expect(ends).toHaveLength(2 * BAD.length);
+
+  const [one] = swarm.apps;
+  for (const name of BAD) {
+    const { reason } = await one!.ask<{ reason: string }>('explain', name);
+    expect(reason).toMatch(name.startsWith('socket') ? /ECONNREFUSED/ : `${name} crashes its process`);
+  }
+  expect(await one!.ask('unregister', BAD[0])).toBe(true);
+});

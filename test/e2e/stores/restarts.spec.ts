@@ -1,0 +1,16 @@
+// `npm run test:state` runs a longer version of this test.
+import { expect, it, onTestFinished } from 'vitest';
+import { databaseKinds, startDatabase } from '../support/databases.js';
+import { Tallies } from '../support/tallies.js';
+
+it.each(databaseKinds)(
+  'loses no acknowledged change on %s when one process and then all processes are killed',
+  async (kind) => {
+    const tallies = new Tallies({ DATABASE: await startDatabase(kind) });
+    onTestFinished(() => tallies.end());
+    await tallies.begin(3, 'stores');
+    await tallies.kill('stores');
+    const outcomes = await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE');
+    expect(await tallies.restartCluster('stores')).toEqual(outcomes.map(({ found }) => found));
+  },
+);
