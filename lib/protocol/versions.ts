@@ -4,7 +4,7 @@ import type { Hello } from './node-info.js';
  * The protocol versions that this build speaks. A released version is frozen, because a node closes the link when it receives a
  * frame, field, or value that it doesn't know.
  */
-export const PROTOCOL = { min: 4, max: 7 } as const;
+export const PROTOCOL = { min: 4, max: 8 } as const;
 
 /**
  * The protocol version that introduced each frame, and each field or value that was added later. This is the
@@ -89,7 +89,7 @@ export const SINCE = {
   'NodeInfo.retryable': 6,
   'FoundStates.doubts': 6,
 
-  // Unreleased: every new frame, field, and value belongs here.
+  // Release 0.4.0
   /** A stored worker's revision that its source couldn't save. */
   'MovedState.unsaved': 7,
   ReplicaOffer: 7,
@@ -105,6 +105,8 @@ export const SINCE = {
   Roster: 7,
   /** Full states and deltas in place of state bytes, and `StatesSaved.mismatched`. See `sent-state.ts`. */
   'State.entries': 7,
+
+  // Unreleased: every new frame, field, and value belongs here, with version 8.
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -29,6 +29,7 @@ const LIBRARIES = {
   '0.1.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-released/dist/', import.meta.url)),
   '0.2.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.2/dist/', import.meta.url)),
   '0.3.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.3/dist/', import.meta.url)),
+  '0.4.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.4/dist/', import.meta.url)),
 };
 
 /** Maps each store subpath that a build exports to its file. */

@@ -18,6 +18,7 @@ const RESOLUTIONS = {
   '0.1.0': 'swarm-options.resolution',
   '0.2.0': 'options/resolve-options',
   '0.3.0': 'nest/options/resolve-options',
+  '0.4.0': 'nest/options/resolve-options',
 };
 
 const require = createRequire(import.meta.url);

@@ -7,6 +7,7 @@ export const RELEASES = {
   '0.1.0': { package: 'nestjs-swarm-released', protocol: 4 },
   '0.2.0': { package: 'nestjs-swarm-0.2', protocol: 5 },
   '0.3.0': { package: 'nestjs-swarm-0.3', protocol: 6 },
+  '0.4.0': { package: 'nestjs-swarm-0.4', protocol: 7 },
 } as const;
 
 export type Release = keyof typeof RELEASES;

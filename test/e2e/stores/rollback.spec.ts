@@ -25,6 +25,7 @@ const BUILDS = {
   current: { library, stores },
   '0.2.0': await releasedBuild('0.2.0'),
   '0.3.0': await releasedBuild('0.3.0'),
+  '0.4.0': await releasedBuild('0.4.0'),
 };
 type Build = keyof typeof BUILDS;
 
