@@ -102,6 +102,7 @@ class Surface {
       const [declaration] = member.declarations ?? [];
       // Symbol-keyed members exist only for the compiler.
       if (member.name.startsWith('__@') || member.name === 'prototype') continue;
+      if (member.name.startsWith('#')) continue;
       if (declaration && ts.getCombinedModifierFlags(declaration) & HIDDEN) continue;
       const memberPath = `${path}.${member.name}`;
       this.lines.add(memberPath);
