@@ -73,6 +73,17 @@ describe('the folders of lib', () => {
   });
 });
 
+it('declares no optional member in the interfaces that connect layers', () => {
+  const wiring =
+    /^(?:export )?interface (?!TestParts)(\w+(?:Parts|Layer|Components)|(?:Kernel|Membership)Options|MembershipListener|MonitoredNode|WorkerServices|Environment|Basics|Assembly)\b.*?^}/gms;
+  const interfaces = sources
+    .filter(({ layer }) => /^(kernel|nest)\//.test(layer))
+    .flatMap(({ text }) => [...text.matchAll(wiring)]);
+  const optional = interfaces.filter(([body]) => /^ {2}(readonly )?\w+\?[:(]/m.test(body));
+  expect(interfaces.map(([, name]) => name)).toContain('RegistrationParts');
+  expect(optional.map(([, name]) => name)).toEqual([]);
+});
+
 it('the library can be compiled to CommonJS, as Jest of a Nest 11 application does', () => {
   // A default import needs `esModuleInterop`, which older ones lack.
   const foreign = /\bimport\.meta\b|^(await|for await)\b|^import \w+(,| from)/m;

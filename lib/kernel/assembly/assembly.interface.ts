@@ -144,12 +144,12 @@ export interface ReplicaLayer extends RegistryLayer, DurabilityPolicy {
 
 /** The components that exist only on a node with a store. */
 export interface StoreComponents {
-  readonly storeConnection?: StoreConnection;
-  readonly roster?: Roster;
-  readonly claimChecks?: ClaimChecks;
-  readonly storedNames?: StoredNames;
-  readonly storeSaver?: StoreSaver;
-  readonly storedWorkers?: StoredWorkers;
+  readonly storeConnection: StoreConnection | undefined;
+  readonly roster: Roster | undefined;
+  readonly claimChecks: ClaimChecks | undefined;
+  readonly storedNames: StoredNames | undefined;
+  readonly storeSaver: StoreSaver | undefined;
+  readonly storedWorkers: StoredWorkers | undefined;
 }
 
 export interface DurabilityLayer extends ReplicaLayer, StoreComponents {

@@ -28,6 +28,15 @@ import type {
 import { storeStatusChanged } from './reactions.js';
 import { WorkerList } from './worker-list.js';
 
+const NO_STORE: StoreComponents = {
+  storeConnection: undefined,
+  roster: undefined,
+  claimChecks: undefined,
+  storedNames: undefined,
+  storeSaver: undefined,
+  storedWorkers: undefined,
+};
+
 export function buildDurability(below: RegistryLayer, node: FinishedNode): DurabilityLayer {
   const parts = { ...buildReplicas(below, node), ...buildStore(below, node) };
   return { ...parts, durability: new DurabilityRouter(parts), workerList: new WorkerList(parts) };
@@ -73,7 +82,7 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
 
 function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
   const { store, workerStore, lostNodes, members } = below;
-  if (!store || !workerStore) return {};
+  if (!store || !workerStore) return NO_STORE;
   const storeConnection = new StoreConnection(
     { ...below, statusChanged: () => storeStatusChanged(node()) },
     workerStore,

@@ -6,16 +6,16 @@ import type { EntryFile } from '../../protocol/node-info.js';
 export interface KernelOptions {
   readonly cluster: string;
   /** True if `cluster` wasn't set and defaults to the application's package name. */
-  readonly isClusterUnnamed?: boolean;
+  readonly isClusterUnnamed: boolean | undefined;
   /** The entry file of this process. */
-  readonly entry?: EntryFile | undefined;
+  readonly entry: EntryFile | undefined;
   readonly node: {
     readonly name: string;
     /** The hostname or IP address that peers connect to. */
     readonly host: string;
     readonly weight: number;
     readonly labels: Readonly<Record<string, string>>;
-    readonly zone?: string | undefined;
+    readonly zone: string | undefined;
     readonly hosting: boolean;
   };
   readonly strategy: DistributionStrategy;
@@ -27,11 +27,11 @@ export interface KernelOptions {
   readonly coalesceMs: number;
   readonly aloneAfterMs: number;
   /** See `JoinBarrierParts.isDiscoveryExact`. */
-  readonly isDiscoveryExact?: boolean;
+  readonly isDiscoveryExact: boolean | undefined;
   /** See `JoinBarrierParts.minNodes`. */
-  readonly minNodes?: number;
+  readonly minNodes: number | undefined;
   /** The default of `WorkerDefinition.isLinearizable`. */
-  readonly linearizable?: boolean;
+  readonly linearizable: boolean | undefined;
   readonly joinTimeoutMs: number;
   readonly acks: number;
   readonly callTimeoutMs: number;

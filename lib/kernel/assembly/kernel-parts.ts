@@ -15,17 +15,17 @@ export interface KernelParts {
   readonly host: WorkerHost;
   readonly discovery: readonly DiscoveryProvider[];
   /** Cluster secrets, for discovery providers that announce the node over the network. Empty by default. */
-  readonly secrets?: readonly string[];
+  readonly secrets: readonly string[] | undefined;
   /**
    * The supported protocol versions. Defaults to those of this build; tests override it to imitate other
    * builds.
    */
-  readonly protocol?: { readonly min: number; readonly max: number };
+  readonly protocol: { readonly min: number; readonly max: number } | undefined;
   /** Persists workers whose durability is `'store'`. */
-  readonly store?: StateStore | undefined;
-  readonly wrapStatement?: StatementWrapper | undefined;
+  readonly store: StateStore | undefined;
+  readonly wrapStatement: StatementWrapper | undefined;
   readonly codec: PayloadCodec;
   readonly refs: RefFactory;
   readonly logger: KernelLogger;
-  readonly observer?: (CallObserver & StoreObserver) | undefined;
+  readonly observer: (CallObserver & StoreObserver) | undefined;
 }

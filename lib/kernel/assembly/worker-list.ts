@@ -50,7 +50,7 @@ export interface WorkerListParts {
   readonly index: Pick<RegistryIndex, 'get'>;
   readonly nameSearch: NameSearch;
   readonly host: Pick<WorkerHost, 'definition'>;
-  readonly storedWorkers?: StoredWorkers;
+  readonly storedWorkers: StoredWorkers | undefined;
 }
 
 export class WorkerList {

@@ -22,7 +22,7 @@ export interface JoinBarrierParts {
    */
   readonly isDiscoveryExact: boolean;
   /** Returns true while discovery knows that it has yet to find out whether other nodes are running. */
-  isSearching?(): boolean;
+  readonly isSearching: (() => boolean) | undefined;
   /** Monotonic time when this node started listening. */
   readonly listeningSince: number;
   /** Members that peers have reported and that haven't linked or exited. */

@@ -17,8 +17,8 @@ export interface MembershipOptions {
   readonly suspectAfterMs: number;
   readonly pollMs: number;
   readonly aloneAfterMs: number;
-  readonly isDiscoveryExact?: boolean;
-  readonly minNodes?: number;
+  readonly isDiscoveryExact: boolean | undefined;
+  readonly minNodes: number | undefined;
   readonly leaseMs: number;
   readonly ignoreList: IgnoreList;
 }
@@ -46,7 +46,7 @@ export interface MembershipListener {
   /** Called when this node rejoins under a new incarnation. */
   reincarnated(incarnation: number): void;
   /** Called before this node takes a new incarnation, while its leases still name their voters. */
-  incarnationEnding?(): void;
+  readonly incarnationEnding: (() => void) | undefined;
   /**
    * Called when peers have fenced this node. The listener must stop all workers that run under a lease, and
    * then call `done`.
@@ -81,7 +81,7 @@ export interface MembershipListener {
    */
   stallEnded(hasWitness: boolean): void;
   /** See `JoinBarrierParts.isSearching`. */
-  isSearching?(): boolean;
+  readonly isSearching: (() => boolean) | undefined;
   /** Returns true if the survivors agree on the rows of all dead nodes. */
   areOrphansSettled(): boolean;
   /**

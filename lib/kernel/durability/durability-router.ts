@@ -30,8 +30,8 @@ export interface DurabilityRouterParts {
   readonly hostedReplicas: Pick<HostedReplicas, 'retain'>;
   readonly recovery: ReplicaRecovery;
   readonly quorumReplicas: Pick<QuorumReplicas, 'countFor' | 'maySend'>;
-  readonly storeSaver?: StoreSaver;
-  readonly storeConnection?: StoreConnection;
+  readonly storeSaver: StoreSaver | undefined;
+  readonly storeConnection: StoreConnection | undefined;
   readonly typeLogger: LoggerPerType;
   /** True if this type's state is persisted to the store. */
   isStored(type: string): boolean;

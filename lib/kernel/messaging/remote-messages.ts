@@ -31,7 +31,7 @@ export interface RemoteMessagesParts {
   /** Returns the size of the largest payload that a node accepts. */
   maxPayloadBytesFor(node: NodeId): number;
   /** Called when `forwardedCalls` drops to zero. */
-  forwardedCallsSettled?(): void;
+  readonly forwardedCallsSettled: (() => void) | undefined;
 }
 
 export class RemoteMessages implements MessageKeeper {

@@ -85,12 +85,12 @@ export interface RouterParts extends RemoteMessagesParts {
   isReachable(row: Row): boolean;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** True if the application has a store, so a worker without a row may be asleep. */
-  readonly hasStore?: boolean;
+  readonly hasStore: boolean | undefined;
   /**
    * Returns the node that coordinates a name, if that node is a peer and has a store. The coordinator can
    * find the worker and wake it.
    */
-  coordinatorWithStore?(name: string): NodeId | undefined;
+  readonly coordinatorWithStore: ((name: string) => NodeId | undefined) | undefined;
   /**
    * Resolves once this node has a row for the name. If the worker is asleep, wakes it. If the name isn't
    * registered, starts the worker described by `missing`, or rejects with `WorkerNotFoundError` if `missing`
@@ -98,36 +98,36 @@ export interface RouterParts extends RemoteMessagesParts {
    */
   awaitRow(name: string, timeoutMs: number, missing?: NewWorker): Promise<void>;
   /** True if a worker that is moving to this node is ready and waiting for the move to commit. */
-  isPrepared?(name: string): boolean;
+  readonly isPrepared: ((name: string) => boolean) | undefined;
   /**
    * True if a local worker is stopping and another registration is waiting for its name. Messages then go to
    * the new registration's worker.
    */
-  hasSuccessor?(row: Row): boolean;
+  readonly hasSuccessor: ((row: Row) => boolean) | undefined;
   /** True if some node can currently host the worker, so messages can wait for it to start. */
   isPlaceable(row: Row): boolean;
   /**
    * Resolves to the reason why a registered worker isn't running, or `undefined` if no node reports one in
    * time. Never rejects.
    */
-  reasonNotRunning?(name: string, timeoutMs: number): Promise<string | undefined>;
+  readonly reasonNotRunning: ((name: string, timeoutMs: number) => Promise<string | undefined>) | undefined;
   /** Returns the database's error if a local worker is waiting for a store that is failing. */
-  storeFailureOf?(name: string): string | undefined;
+  readonly storeFailureOf: ((name: string) => string | undefined) | undefined;
   /**
    * True while this node's workers are finishing their messages before shutdown. During that time, they
    * accept new calls only from other workers.
    */
-  isFinishing?(): boolean;
+  readonly isFinishing: (() => boolean) | undefined;
   /** The handlers that nodes have declared safe to retry. */
   /** Implemented by `CalledOrphans`. */
-  readonly calledOrphans?: { messageWaits(row: Row): void };
+  readonly calledOrphans: { messageWaits(row: Row): void } | undefined;
   readonly retryable: RetryableHandlers;
   /** See `CallAttempt.process`. */
   readonly process: number;
   /** Called when a cast or publish is dropped. */
   dropped(name: string, pattern: string, reason: string): void;
   warn(line: string): void;
-  readonly observer?: CallObserver | undefined;
+  readonly observer: CallObserver | undefined;
 }
 
 /** Optional hints for routing a message. */

@@ -36,8 +36,8 @@ export interface MonitoredNode
   readonly nameSearch: NameSearch;
   readonly replicaSaver: ReplicaSaver;
   readonly recovery: ReplicaRecovery;
-  readonly storeConnection?: StoreConnection | undefined;
-  readonly storedWorkers?: StoredWorkers | undefined;
+  readonly storeConnection: StoreConnection | undefined;
+  readonly storedWorkers: StoredWorkers | undefined;
   readonly starts: WorkerStarts;
   readonly supervisor: Supervisor;
   readonly quorumSupervisor: QuorumSupervisor;

@@ -35,7 +35,7 @@ export interface PendingRemindersParts {
   readonly host: WorkerHost;
   /** Returns true if the type's state is persisted to a store. */
   readonly isStored: (type: string) => boolean;
-  readonly storedWorkers?: Pick<StoredWorkers, 'due' | 'records'> | undefined;
+  readonly storedWorkers: Pick<StoredWorkers, 'due' | 'records'> | undefined;
 }
 
 export class PendingReminders {

@@ -38,7 +38,7 @@ export interface DueRemindersParts {
   readonly members: Members;
   readonly index: RegistryIndex;
   readonly storeConnection: Pick<StoreConnection, 'due'>;
-  readonly roster?: Pick<Roster, 'isActive'> | undefined;
+  readonly roster: Pick<Roster, 'isActive'> | undefined;
   readonly logger: KernelLogger;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** Wakes a sleeping worker. Rejects if it fails to start. */

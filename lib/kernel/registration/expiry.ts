@@ -39,7 +39,7 @@ export interface ExpiryParts {
   readonly host: Pick<WorkerHost, 'types' | 'definition'>;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   readonly storedWorkers: Pick<StoredWorkers, 'scan' | 'records' | 'mark' | 'removeUnchanged'>;
-  readonly roster?: Pick<Roster, 'isActive'> | undefined;
+  readonly roster: Pick<Roster, 'isActive'> | undefined;
   readonly logger: KernelLogger;
   /** Called after an expired worker's row has been deleted. */
   expired(worker: WorkerRecord): void;

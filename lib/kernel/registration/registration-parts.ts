@@ -46,9 +46,9 @@ export interface RegistrationParts {
   /** Saves the state of local workers to replicas or the store. */
   readonly durability: DurabilityRouter;
   /** The persisted registrations, or `undefined` without a store. */
-  readonly storedNames?: StoredNames | undefined;
+  readonly storedNames: StoredNames | undefined;
   /** Decides whether this node stands by, or `undefined` without a store. */
-  readonly roster?: Pick<Roster, 'standby' | 'standsByFor' | 'isActive'> | undefined;
+  readonly roster: Pick<Roster, 'standby' | 'standsByFor' | 'isActive'> | undefined;
   /** The state replicas stored on this node. */
   readonly hostedReplicas: HostedReplicas;
   /** Registration requests awaiting a reply from another node. */

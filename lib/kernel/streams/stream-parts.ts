@@ -19,7 +19,7 @@ export interface StreamParts {
   readonly runtime: Runtime;
   readonly codec: PayloadCodec;
   readonly refs: RefFactory;
-  readonly observer?: CallObserver | undefined;
+  readonly observer: CallObserver | undefined;
   readonly callTimeoutMs: number;
   readonly maxPayloadBytes: number;
   maxPayloadBytesFor(node: NodeId): number;

@@ -34,7 +34,7 @@ export interface OrphanParts {
    */
   isNewerRegistration(orphan: Row, holder: Row): boolean;
   /** Called if the survivors agree on a dead node's rows before all of them have been marked as orphans. */
-  orphansKnown?(): void;
+  readonly orphansKnown: (() => void) | undefined;
   /** Called when the survivors agree on a dead node's rows, or after `pollMs`. */
   orphansSettled(): void;
   /** Logs a decision at debug level. */

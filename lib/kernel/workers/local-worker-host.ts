@@ -55,22 +55,22 @@ const SAVE_TIMEOUT_MS = 5_000;
 export interface LocalWorkerHostParts {
   readonly definitions: ReadonlyMap<string, WorkerDefinition>;
   /** This node's labels. The node hosts a type only if it has all of that type's labels. */
-  readonly nodeLabels?: Readonly<Record<string, string>>;
+  readonly nodeLabels: Readonly<Record<string, string>> | undefined;
   readonly runtime: Runtime;
   readonly codec: PayloadCodec;
   /** Maximum number of queued messages per worker, unless its class sets its own limit. */
   readonly mailboxLimit: number;
   readonly maxPayloadBytes: number;
   /** How long a worker keeps handling messages while a save is unconfirmed. Default: 5,000. */
-  readonly saveTimeoutMs?: number;
+  readonly saveTimeoutMs: number | undefined;
   /** True to send stack traces to callers along with handler errors. */
   readonly debug: boolean;
   /** True to warn about state fields that share an object, which slows down saves. Default: `debug`. */
-  readonly checksState?: boolean;
+  readonly checksState: boolean | undefined;
   readonly logger: KernelLogger;
-  readonly observer?: DispatchObserver;
-  readonly wrapper?: HandlerWrapper | undefined;
-  readonly onError?: ErrorListener | undefined;
+  readonly observer: DispatchObserver | undefined;
+  readonly wrapper: HandlerWrapper | undefined;
+  readonly onError: ErrorListener | undefined;
 }
 
 export class LocalWorkerHost implements WorkerHost {

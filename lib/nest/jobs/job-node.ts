@@ -31,7 +31,7 @@ export interface Tenure {
 export interface JobNodeParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
-  readonly onError?: ErrorListener | undefined;
+  readonly onError: ErrorListener | undefined;
   /** The module's `handoff.timeoutMs`, which limits how long a move waits for a job's method. */
   readonly handoffMs: number;
 }

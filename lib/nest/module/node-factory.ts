@@ -23,7 +23,7 @@ export function createNode(
   logger: KernelLogger,
   parts: TestParts & { readonly runtime: Runtime },
   observer: DispatchObserver & KernelParts['observer'],
-  { wrapper, onError, wrapStatement }: NodeHooks = {},
+  { wrapper, onError, wrapStatement }: NodeHooks,
 ): Kernel {
   const { kernel: kernelOptions, discovery, listen, port, listenPort, tls, mailboxLimit } = options;
   const secrets = acceptedSecrets(options.secrets);
@@ -53,12 +53,13 @@ export function createNode(
     onError,
   });
   const { store } = options;
-  const kernelParts = {
+  const kernelParts: KernelParts = {
     runtime,
     transport,
     host: workers,
     discovery,
     secrets,
+    protocol: undefined,
     store,
     wrapStatement,
     codec,

@@ -23,9 +23,9 @@ export interface NodeMonitorParts {
   /** The application's version. */
   readonly version: string | undefined;
   /** The worker classes that this node provides. Default: none. */
-  readonly definitions?: ReadonlyMap<string, WorkerDefinition> | undefined;
+  readonly definitions: ReadonlyMap<string, WorkerDefinition> | undefined;
   /** Returns the jobs that are enabled on this node. Default: none. */
-  readonly jobs?: (() => readonly JobLoad[]) | undefined;
+  readonly jobs: (() => readonly JobLoad[]) | undefined;
 }
 
 export class NodeMonitor {

@@ -27,6 +27,7 @@ import { SimulatedDatabase } from './simulated-database.js';
 import { StateHistories } from './state-histories.js';
 import { StateLosses } from './state-losses.js';
 import { SuspendableRuntime } from './suspendable-runtime.js';
+import { UNSET_HOST_PARTS, UNSET_KERNEL_OPTIONS, UNSET_KERNEL_PARTS } from '../../support/unset-parts.js';
 
 /** Many runs use the same node IDs, so each ring is computed only once. */
 const STRATEGY = remembered(ring());
@@ -191,6 +192,7 @@ export class SimulatedSwarm {
     const refs: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
     const codec = build.createPayloadCodec({ refs });
     const host = new build.LocalWorkerHost({
+      ...UNSET_HOST_PARTS,
       definitions: this.definitionsOf({
         build,
         key,
@@ -225,6 +227,7 @@ export class SimulatedSwarm {
     };
     const kernel = new build.KernelNode(
       {
+        ...UNSET_KERNEL_OPTIONS,
         cluster: 'simulation',
         node: { name: `n${port}`, host: HOST, weight, labels, zone, hosting },
         strategy: STRATEGY,
@@ -250,6 +253,7 @@ export class SimulatedSwarm {
         ...this.options.kernel,
       },
       {
+        ...UNSET_KERNEL_PARTS,
         ...{ runtime, transport, host, discovery: [discovery], codec, refs, logger },
         protocol: this.options.protocolOf?.(index),
         ...(this.options.hasDatabase && {

@@ -54,7 +54,7 @@ export interface StoreObserver {
 }
 
 export interface StoreConnectionParts {
-  readonly observer?: StoreObserver | undefined;
+  readonly observer: StoreObserver | undefined;
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
   emit(event: SwarmEventContent): void;

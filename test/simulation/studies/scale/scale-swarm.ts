@@ -16,6 +16,7 @@ import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker
 import { MeteredTransport } from './metered.transport.js';
 import { OutOfBudgetError, type TimeBudget } from './time-budget.js';
 import { TrafficMeter } from './traffic.meter.js';
+import { UNSET_HOST_PARTS, UNSET_KERNEL_OPTIONS, UNSET_KERNEL_PARTS } from '../../../support/unset-parts.js';
 
 const HOST = '10.0.0.1';
 /** All ports have five digits, so that all addresses have the same length. */
@@ -114,6 +115,7 @@ export class ScaleSwarm {
     const refs: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
     const codec = createPayloadCodec({ refs });
     const host = new LocalWorkerHost({
+      ...UNSET_HOST_PARTS,
       ...{ definitions: DEFINITIONS, runtime, codec, logger: SILENT, debug: false },
       ...{ mailboxLimit: 10_000, maxPayloadBytes: 1 << 20 },
     });
@@ -122,8 +124,9 @@ export class ScaleSwarm {
     const transport = new MeteredTransport(this.network.transport(address, runtime), this.meter);
     const kernel = new KernelNode(
       {
+        ...UNSET_KERNEL_OPTIONS,
         cluster: 'scale',
-        node: { name: 'node', host: HOST, weight: 1, labels: {}, hosting: true },
+        node: { name: 'node', host: HOST, weight: 1, labels: {}, zone: undefined, hosting: true },
         strategy: this.strategy,
         ignoreList: new IgnoreList(),
         // The module's defaults.
@@ -137,7 +140,16 @@ export class ScaleSwarm {
         ...{ callTimeoutMs: 600_000, registerTimeoutMs: 600_000 },
         ...{ readyTimeoutMs: 600_000, settledTimeoutMs: 600_000 },
       },
-      { runtime, transport, host, discovery: [discovery], codec, refs, logger: SILENT },
+      {
+        ...UNSET_KERNEL_PARTS,
+        runtime,
+        transport,
+        host,
+        discovery: [discovery],
+        codec,
+        refs,
+        logger: SILENT,
+      },
     );
     const node: ScaleNode = {
       key: `${HOST}:${address.port}`,

@@ -68,6 +68,7 @@ describe('a node without peers', () => {
     outcomes.set('h:1', REFUSED);
     const barrier = new JoinBarrier({
       ...{ dialer, isDiscoveryExact, minNodes: 1, aloneAfterMs: 1_000, listeningSince: scheduler.now },
+      isSearching: undefined,
       members: { peerCount: 0, pendingAcceptances: 0 } as Members,
       expected: { isAnyAwaited: false, awaited: () => [].values() },
       unlinkable: { isAny: false, ids: () => [] },

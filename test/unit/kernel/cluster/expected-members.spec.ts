@@ -43,6 +43,7 @@ function scene() {
     relays: { relay: () => undefined, viaOf: () => undefined },
     quorums: new Map(),
     options: {
+      ...{ isDiscoveryExact: undefined, minNodes: undefined },
       ...{ cluster: 'test', protocol: { min: 1, max: 1 }, ignoreList: new IgnoreList() },
       ...{ heartbeatMs: 1_000, suspectAfterMs: 3_000, pollMs: POLL_MS, aloneAfterMs: 1_000, leaseMs: 3_000 },
     },

@@ -201,7 +201,9 @@ describe('an idle worker whose node crashes', () => {
       },
     });
     await join({
-      kernel: { node: { name: 'heavy', host: '10.0.0.1', weight: 100, labels: {}, hosting: true } },
+      kernel: {
+        node: { name: 'heavy', host: '10.0.0.1', weight: 100, labels: {}, zone: undefined, hosting: true },
+      },
     });
     await swarm.until(() => hasStayed);
     expect(await totalAfterCrash(swarm)).toBe(7);

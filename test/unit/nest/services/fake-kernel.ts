@@ -73,7 +73,13 @@ export function servicesOver(rows: RegistryRow[], more: object = {}) {
   return {
     ...services,
     start: (runtime = new ManualRuntime()) => {
-      const monitor = new NodeMonitor({ runtime, logger: new QuietLogger(), version: '1.2.3' });
+      const monitor = new NodeMonitor({
+        runtime,
+        logger: new QuietLogger(),
+        version: '1.2.3',
+        definitions: undefined,
+        jobs: undefined,
+      });
       holder.setKernel(kernel as unknown as Kernel, () => ({ type: 'Local' }) as never, monitor);
       holder.nodeStarted(runtime);
       return services;

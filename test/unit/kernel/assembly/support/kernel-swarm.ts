@@ -17,6 +17,11 @@ import type { StateStore } from '../../../../../lib/stores/index.js';
 import { LocalWorkerHost } from '../../../../../lib/kernel/workers/local-worker-host.js';
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { QuietLogger } from '../../../../support/quiet.logger.js';
+import {
+  UNSET_HOST_PARTS,
+  UNSET_KERNEL_OPTIONS,
+  UNSET_KERNEL_PARTS,
+} from '../../../../support/unset-parts.js';
 
 const HOST = '10.0.0.1';
 
@@ -81,6 +86,7 @@ export class KernelSwarm {
     const codec = createPayloadCodec({ refs });
     const definitions = new Map(types.map((definition) => [definition.type, definition]));
     const host = new LocalWorkerHost({
+      ...UNSET_HOST_PARTS,
       ...{ definitions, runtime, codec, logger },
       ...{ mailboxLimit: 100, maxPayloadBytes: 1 << 20, debug: false },
     });
@@ -88,8 +94,9 @@ export class KernelSwarm {
     const transport = this.network.transport({ host: HOST, port }, runtime);
     const kernel = new KernelNode(
       {
+        ...UNSET_KERNEL_OPTIONS,
         cluster: 'test',
-        node: { name: `n${port}`, host: HOST, weight: 1, labels: {}, hosting },
+        node: { name: `n${port}`, host: HOST, weight: 1, labels: {}, zone: undefined, hosting },
         strategy: ring(),
         heartbeatMs: 1_000,
         suspectAfterMs: 3_000,
@@ -113,9 +120,10 @@ export class KernelSwarm {
         ...options.kernel,
       },
       {
+        ...UNSET_KERNEL_PARTS,
         transport,
         discovery: options.discovery ?? [this.everyone],
-        ...(options.protocol && { protocol: options.protocol }),
+        protocol: options.protocol,
         ...{ runtime, host, codec, refs, logger, store: options.store },
       },
     );

@@ -113,6 +113,7 @@ export class TrackerNode {
       isReleased: (row) => this.peerRows.isReleased(row),
       isNewerRegistration: () => false,
       isMember: (node, of) => this.members.get(node) === of,
+      orphansKnown: undefined,
       orphansSettled: () => this.settled++,
     });
   }

@@ -64,8 +64,15 @@ describe('the dispatch channel', () => {
       transport,
       createKernel: (_: unknown, given: KernelParts) => ((host = given.host), {} as Kernel),
     };
-    const { meters } = new NodeMonitor({ runtime, logger, version: undefined });
-    createNode(resolved!, new Map([['Device', definition]]), refs, logger, parts, meters);
+    const { meters } = new NodeMonitor({
+      runtime,
+      logger,
+      version: undefined,
+      definitions: undefined,
+      jobs: undefined,
+    });
+    const hooks = { wrapper: undefined, onError: undefined, wrapStatement: undefined };
+    createNode(resolved!, new Map([['Device', definition]]), refs, logger, parts, meters, hooks);
     host?.attach({
       callTimeoutMs: 5_000,
       openChannel: () => expect.unreachable('no test streams'),

@@ -7,6 +7,7 @@ import type {
 } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { gate, type Gate, hostOf } from '../support/host.js';
 import { messageOf, type MessageFields } from '../support/message.js';
+import { UNSET_HOST_PARTS } from '../../../../support/unset-parts.js';
 
 const LEASE_MS = 3_000;
 
@@ -194,7 +195,7 @@ describe('a lease', () => {
     };
     const limits = { mailboxLimit: 1, maxPayloadBytes: 1, debug: false };
     const definitions = new Map([['Device', definition]]);
-    const host = new LocalWorkerHost({ definitions, runtime, codec, logger, ...limits });
+    const host = new LocalWorkerHost({ ...UNSET_HOST_PARTS, definitions, runtime, codec, logger, ...limits });
     host.allowMessagesUntil('Device', -Infinity, true);
     host.attach({
       callTimeoutMs: 5_000,

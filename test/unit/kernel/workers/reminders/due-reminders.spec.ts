@@ -14,6 +14,7 @@ async function linesFor(errorOf: (index: number) => Error): Promise<string[]> {
   const logger = new QuietLogger();
   const names = Array.from({ length: 200 }, (_, index) => `${index}`);
   new DueReminders({
+    roster: undefined,
     runtime: new VirtualRuntime(scheduler),
     members: { isReporter: true } as DueRemindersParts['members'],
     index: { get: () => undefined } as unknown as DueRemindersParts['index'],
@@ -44,6 +45,7 @@ async function pollerBesideTasks() {
   const awake = new Set(due);
   const seen = { pages: 0, woken: [] as string[] };
   new DueReminders({
+    roster: undefined,
     runtime: new VirtualRuntime(scheduler),
     members: { isReporter: true } as DueRemindersParts['members'],
     index: { get: (name: string) => awake.has(name) } as unknown as DueRemindersParts['index'],

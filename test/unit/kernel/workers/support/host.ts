@@ -13,6 +13,7 @@ import type { ActivationSpec } from '../../../../../lib/kernel/workers/worker-ho
 import type { WorkerServices } from '../../../../../lib/kernel/workers/handlers/worker-services.interface.js';
 import { messageOf, type MessageFields } from './message.js';
 import { QuietLogger } from '../../../../support/quiet.logger.js';
+import { UNSET_HOST_PARTS } from '../../../../support/unset-parts.js';
 
 /** A message's outcome: an error, a value, or neither while it's pending. */
 export interface Outcome {
@@ -61,6 +62,7 @@ export function hostOf(
     ...more,
   };
   const host = new LocalWorkerHost({
+    ...UNSET_HOST_PARTS,
     definitions: new Map([['Device', definition]]),
     runtime,
     codec,
