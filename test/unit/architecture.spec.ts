@@ -78,7 +78,7 @@ it('declares no optional member in the interfaces that connect layers', () => {
     /^(?:export )?interface (?!TestParts)(\w+(?:Parts|Layer|Components)|(?:Kernel|Membership)Options|MembershipListener|MonitoredNode|WorkerServices|Environment|Basics|Assembly)\b.*?^}/gms;
   const interfaces = sources
     .filter(({ layer }) => /^(kernel|nest)\//.test(layer))
-    .flatMap(({ text }) => [...text.matchAll(wiring)]);
+    .flatMap(({ text }) => Array.from(text.matchAll(wiring)));
   const optional = interfaces.filter(([body]) => /^ {2}(readonly )?\w+\?[:(]/m.test(body));
   expect(interfaces.map(([, name]) => name)).toContain('RegistrationParts');
   expect(optional.map(([, name]) => name)).toEqual([]);
