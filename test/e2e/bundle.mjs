@@ -45,17 +45,18 @@ function storePaths(dist) {
 
 /** Bundles the given applications with one version of the library. */
 async function bundle(apps, library, target) {
+  const stores = storePaths(LIBRARIES[library]);
   const bundled = await rolldown({
     input: Object.fromEntries(apps.map((file) => [file.replace(/\.js$/, ''), join(folder, file)])),
     platform: 'node',
     // Applications never load a store that their release lacks. 0.1.0 has none.
     external: [
       ...(library === '0.1.0' ? [/support\/store\.js$/] : []),
-      ...(library === 'current' ? [] : [/^nestjs-swarm\/(mysql|mongodb)$/]),
+      ...STORES.map((store) => `nestjs-swarm/${store}`).filter((subpath) => !(subpath in stores)),
     ],
     resolve: {
       alias: {
-        ...storePaths(LIBRARIES[library]),
+        ...stores,
         'nestjs-swarm/opentelemetry': join(LIBRARIES[library], 'opentelemetry/index.js'),
         'nestjs-swarm': join(LIBRARIES[library], 'index.js'),
       },
@@ -83,7 +84,7 @@ for (const library of Object.keys(LIBRARIES))
   await bundle(
     ['current', '0.1.0'].includes(library)
       ? UPGRADED
-      : [...UPGRADED, STORED, ...(library === '0.3.0' ? [HISTORY] : [])],
+      : [...UPGRADED, STORED, ...(library === '0.4.0' ? [HISTORY] : [])],
     library,
     join(folder, library),
   );

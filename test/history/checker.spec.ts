@@ -84,12 +84,6 @@ describe('a guarantee', () => {
     expect(allowing(history)).toEqual(['durable', 'losses are reported']);
   });
 
-  it('allows a stale read on a host that runs an older release', () => {
-    const stale = read([2, 3], []);
-    const older = { ...stale, reply: { ...stale.reply!, isFromOlderHost: true } };
-    expect(allowing(historyOf([write([0, 1], [1]), older], [1]))).toEqual(GUARANTEES);
-  });
-
   it('allows a reported loss only if it promises no more than reports', () => {
     expect(allowing(historyOf(lost, [], [{ name: 'list', at: 6 }]))).toEqual(['losses are reported']);
   });

@@ -14,6 +14,11 @@ export type Release = keyof typeof RELEASES;
 
 export const ALL_RELEASES = Object.keys(RELEASES) as Release[];
 
+/** True if `release` is older than `other`. `undefined` stands for the current code, which is newer than all. */
+export function predates(release: Release | undefined, other: Release): boolean {
+  return release !== undefined && ALL_RELEASES.indexOf(release) < ALL_RELEASES.indexOf(other);
+}
+
 /** Returns the folder in which a release is installed. */
 export function releasedFolder(release: Release): string {
   return dirname(createRequire(import.meta.url).resolve(`${RELEASES[release].package}/package.json`));

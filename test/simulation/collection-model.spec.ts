@@ -19,8 +19,10 @@ const SETUPS: Record<string, [Partial<SimulationOptions>, Partial<WorkerDefiniti
   'a store': [{ hasDatabase: true }],
   "durability: 'moves'": [{}, { isReplicated: false }],
   'replicas and 0.2.0': [{ isReleased, release: '0.2.0' }],
-  'replicas and 0.3.0': [{ isReleased }],
-  'a quorum and 0.3.0': [{ isReleased }, quorum],
+  'replicas and 0.3.0': [{ isReleased, release: '0.3.0' }],
+  'a quorum and 0.3.0': [{ isReleased, release: '0.3.0' }, quorum],
+  'replicas and the latest release': [{ isReleased }],
+  'a store and the latest release': [{ isReleased, hasDatabase: true }],
 };
 
 const runs = Object.keys(SETUPS).flatMap((name) =>

@@ -1,7 +1,7 @@
 // The long version of `test/e2e/deployment/upgrade.spec.ts`. `UPGRADE_ROUNDS=10` sets the number of upgrades and rollbacks.
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { databaseKinds, startDatabase } from '../e2e/support/databases.js';
+import { databaseKinds, databaseKindsOf, startDatabase } from '../e2e/support/databases.js';
 import { Tallies } from '../e2e/support/tallies.js';
 import { type Order, Upgrade, type UpgradeOptions } from '../e2e/support/upgrade.js';
 import { ALL_RELEASES } from '../released/released-build.js';
@@ -95,15 +95,18 @@ describe.each(STORING_RELEASES)('with state fields on %s', (release) => {
     await finish(upgrade);
   });
 
-  it.each(databaseKinds)('keeps acknowledged changes in %s through deploys and crashes', async (kind) => {
-    const tallies = new Tallies({ DATABASE: await startDatabase(kind) });
-    onTestFinished(() => tallies.end());
-    await tallies.begin(3, `stores on ${release}`);
-    await tallies.kill('stores');
-    await tallies.deploy('stores');
-    await tallies.kill(`stores on ${release}`);
-    await tallies.deploy(`stores on ${release}`);
-    const totals = (await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE')).map(({ found }) => found);
-    expect(await tallies.restartCluster('stores')).toEqual(totals);
-  });
+  it.each(databaseKindsOf(release))(
+    'keeps acknowledged changes in %s through deploys and crashes',
+    async (kind) => {
+      const tallies = new Tallies({ DATABASE: await startDatabase(kind) });
+      onTestFinished(() => tallies.end());
+      await tallies.begin(3, `stores on ${release}`);
+      await tallies.kill('stores');
+      await tallies.deploy('stores');
+      await tallies.kill(`stores on ${release}`);
+      await tallies.deploy(`stores on ${release}`);
+      const totals = (await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE')).map(({ found }) => found);
+      expect(await tallies.restartCluster('stores')).toEqual(totals);
+    },
+  );
 });

@@ -71,7 +71,7 @@ function updateKey({ map }: Room, key: Key): void {
 }
 
 function changeAt({ list }: Room, kind: Change[0], index: number, item: Item): void {
-  if (list instanceof SwarmList) {
+  if (!Array.isArray(list)) {
     if (kind === 'setAt') list.set(index, item);
     else if (kind === 'updateAt') list.update(index, touch);
     else list.removeAt(index);
@@ -84,7 +84,7 @@ function changeAt({ list }: Room, kind: Change[0], index: number, item: Item): v
 function clear({ map, list }: Room, number: number): void {
   if (number % 10 === 1) map.clear();
   if (number % 10 !== 2) return;
-  if (list instanceof SwarmList) list.clear();
+  if (!Array.isArray(list)) list.clear();
   else list.length = 0;
 }
 

@@ -5,11 +5,11 @@ import { setTimeout as passed } from 'node:timers/promises';
 import { ConsoleLogger, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import * as library from 'nestjs-swarm';
 import {
   type DiscoveryProvider,
   ReadOnly,
   SwarmCluster,
+  SwarmList,
   SwarmModule,
   type SwarmNode,
   SwarmRegistry,
@@ -35,11 +35,7 @@ export interface NodeStatus {
 }
 
 const workerOptions = JSON.parse(process.env['WORKER'] ?? '{}') as SwarmWorkerOptions;
-const host = process.env['IS_OLDER'] === 'true' ? { isFromOlderHost: true } : {};
-/** `SwarmList` is looked up by name, because older releases lack it. */
-const Items = (
-  process.env['HAS_COLLECTIONS'] === 'true' ? Reflect.get(library, 'SwarmList') : Array
-) as ArrayConstructor;
+const Items = (process.env['HAS_COLLECTIONS'] === 'true' ? SwarmList : Array) as ArrayConstructor;
 
 @SwarmWorker(workerOptions)
 class List {
@@ -62,13 +58,13 @@ class List {
   @ReadOnly()
   @MessagePattern('read')
   read(): Version {
-    return { ...this.version, ...host };
+    return this.version;
   }
 
   /** An ordinary handler that happens to change nothing, such as a rejected withdrawal. */
   @MessagePattern('peek')
   peek(): Version {
-    return { ...this.version, ...host };
+    return this.version;
   }
 
   @MessagePattern('dump')

@@ -32,11 +32,14 @@ it('upgrades two 0.2.0 nodes on a store and rolls them back without a failed cal
   await tallies.finish();
 });
 
-it('upgrades two 0.3.0 nodes through crashes and rolls them back without a failed call or a lost change', async () => {
-  const tallies = new Tallies();
-  onTestFinished(() => tallies.end());
-  await tallies.begin(2, 'keeps and retries on 0.3.0');
-  for (let kill = 0; kill < 2; kill++) await tallies.kill('keeps and retries');
-  await tallies.deploy('keeps and retries on 0.3.0');
-  await tallies.finish();
-});
+it.each(['0.3.0', '0.4.0'] as const)(
+  'upgrades two %s nodes through crashes and rolls them back without a failed call or a lost change',
+  async (release) => {
+    const tallies = new Tallies();
+    onTestFinished(() => tallies.end());
+    await tallies.begin(2, `keeps and retries on ${release}`);
+    for (let kill = 0; kill < 2; kill++) await tallies.kill('keeps and retries');
+    await tallies.deploy(`keeps and retries on ${release}`);
+    await tallies.finish();
+  },
+);

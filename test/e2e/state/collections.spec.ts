@@ -1,11 +1,14 @@
 // `npm run test:collections` runs longer versions of these tests, with a quorum and every database.
 import { it } from 'vitest';
-import { killAndDeploy, upgradeAndRollBack } from '../support/itemized-tallies.js';
+import { killAndDeploy, UPGRADED_RELEASES, upgradeAndRollBack } from '../support/itemized-tallies.js';
 
 it('keeps every entry through a kill and a rolling deploy, with replicas', async () => {
   await killAndDeploy('ring()', 1);
 });
 
-it('keeps every entry in a rolling deploy from 0.3.0 and back, with a store', async () => {
-  await upgradeAndRollBack('sqlite', 0);
-});
+it.each(UPGRADED_RELEASES)(
+  'keeps every entry in a rolling deploy from %s and back, with a store',
+  async (release) => {
+    await upgradeAndRollBack(release, 'sqlite', 0);
+  },
+);

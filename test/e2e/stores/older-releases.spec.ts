@@ -5,7 +5,7 @@ import { MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as current from '../../../lib/index.js';
 import { releasedModule } from '../../released/released-build.js';
-import { releasedStores, STORING_RELEASES, type StoringRelease } from '../../released/support/stores.js';
+import { releasedStores } from '../../released/support/stores.js';
 import * as stores from '../../support/all-stores.js';
 import { freePort } from '../../support/free-port.js';
 import { databaseKinds, type DatabaseKind } from '../support/databases.js';
@@ -14,10 +14,11 @@ import { nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { entriesOf } from './support/entry-contract.js';
 import { openDatabase } from './support/open-database.js';
 
+const PLAIN_RELEASES = ['0.2.0', '0.3.0'] as const;
 const NAMES = Array.from({ length: 6 }, (_, at) => `room-${at}`);
 
 /** `plain` is this build with a `Map` and an array in place of the collections. */
-type Build = StoringRelease | 'collections' | 'plain';
+type Build = (typeof PLAIN_RELEASES)[number] | 'collections' | 'plain';
 
 async function newCluster(kind: DatabaseKind) {
   const { openStore } = await openDatabase(kind);
@@ -90,7 +91,7 @@ async function newCluster(kind: DatabaseKind) {
 }
 
 describe.each(databaseKinds)('%s', (kind) => {
-  it.each(STORING_RELEASES)(
+  it.each(PLAIN_RELEASES)(
     'keeps every entry through a rolling upgrade from %s and a rolling rollback',
     async (release) => {
       const { boot, rows, expectFormat } = await newCluster(kind);
@@ -118,7 +119,7 @@ describe.each(databaseKinds)('%s', (kind) => {
     },
   );
 
-  it.each(STORING_RELEASES)(
+  it.each(PLAIN_RELEASES)(
     "doesn't let %s touch a sleeping worker's entries, until it has been converted",
     async (release) => {
       const { boot, rows, expectFormat } = await newCluster(kind);

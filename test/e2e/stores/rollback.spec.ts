@@ -6,7 +6,7 @@ import { MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as library from '../../../lib/index.js';
 import * as stores from '../../support/all-stores.js';
-import { databaseKinds } from '../support/databases.js';
+import { databaseKindsOf } from '../support/databases.js';
 import { releasedModule } from '../../released/released-build.js';
 import { releasedStores, STORING_RELEASES, type StoringRelease } from '../../released/support/stores.js';
 import { TIMEOUT_MS } from './support/contract.js';
@@ -104,10 +104,10 @@ function mockWallClock(): () => void {
   return () => (aheadMs += 2 * HOUR_MS);
 }
 
-describe.each(databaseKinds)('%s', (kind) => {
-  it.each(STORING_RELEASES)(
-    'keeps state, groups, and reminders through an upgrade from %s and a rollback',
-    async (release) => {
+describe.each(STORING_RELEASES)('%s', (release) => {
+  it.each(databaseKindsOf(release))(
+    'keeps state, groups, and reminders through an upgrade and a rollback, in %s',
+    async (kind) => {
       const { openStore } = await openDatabase(kind);
       const passReminders = mockWallClock();
 

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { predates, type Release } from '../../released/released-build.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import { ReplicaSet } from '../stores/support/replica-set.js';
 
@@ -19,6 +20,11 @@ export const currentDatabaseKinds: readonly DatabaseKind[] = [
   ...databaseKinds,
   ...(['mariadb', 'mongodb'] as const).filter((kind) => whyNoServer(kind) === undefined),
 ];
+
+/** Returns the available databases for which a release since 0.2.0 has a store. */
+export function databaseKindsOf(release: Release): readonly DatabaseKind[] {
+  return predates(release, '0.4.0') ? databaseKinds : currentDatabaseKinds;
+}
 
 /** Starts a database server that stops when the test finishes. */
 export async function startServer(

@@ -3,13 +3,18 @@
 import { onTestFinished } from 'vitest';
 import type { StoringRelease } from '../../released/support/stores.js';
 import type { Outcome } from '../apps/state/serve-tallies.js';
-import { currentDatabaseKinds, startDatabase } from './databases.js';
+import { currentDatabaseKinds, databaseKindsOf, startDatabase } from './databases.js';
 import { Tallies, type Version } from './tallies.js';
 import type { AppEnvironment } from './app-swarm.js';
 
 /** Where the workers save their state: in replicas under either strategy, or in a database. */
 export const SETUPS = ['ring()', 'a quorum', ...currentDatabaseKinds] as const;
 export type Setup = (typeof SETUPS)[number];
+
+/** True if a release can run a setup. */
+export function supports(release: StoringRelease, setup: Setup): boolean {
+  return setup === 'ring()' || setup === 'a quorum' || databaseKindsOf(release).includes(setup);
+}
 
 /** Kills three hosts in turn, each time after the replicas are restored. */
 export async function killHosts(setup: Setup, kills: number): Promise<readonly Outcome[]> {

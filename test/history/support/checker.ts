@@ -25,7 +25,7 @@ export interface Anomaly {
 /**
  * What a configuration promises.
  *
- * - `linearizable`: no anomalies, except for stale reads on a host that runs an older release.
+ * - `linearizable`: no anomalies.
  * - `durable`: reads may be stale, but nothing is lost.
  * - `losses are reported`: reads may be stale, and a change may be lost if `state-lost` is emitted for its worker.
  */
@@ -46,8 +46,7 @@ export function violationsOf(history: History, guarantee: Guarantee): Anomaly[] 
     (kind === 'lost-write' || kind === 'lost-read') &&
     history.losses.some((loss) => loss.name === name && loss.at > call!.start);
   return anomaliesOf(history).filter((anomaly) => {
-    if (anomaly.kind === 'stale-read')
-      return guarantee === 'linearizable' && !anomaly.call?.reply?.isFromOlderHost;
+    if (anomaly.kind === 'stale-read') return guarantee === 'linearizable';
     return guarantee !== 'losses are reported' || !isReported(anomaly);
   });
 }

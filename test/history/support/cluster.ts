@@ -22,7 +22,7 @@ export interface ClusterOptions {
   readonly store?: 'postgres' | 'redis' | 'mysql' | 'mariadb' | 'mongodb';
   /** True if each worker's list is a `SwarmList`. */
   readonly hasCollections?: boolean;
-  /** True if every other process runs 0.3.0. */
+  /** True if every other process runs 0.4.0. */
   readonly hasOlderNodes?: boolean;
   readonly worker: SwarmWorkerOptions;
   /** Module options that can be serialized as JSON. */
@@ -111,14 +111,13 @@ export class Cluster {
     const isOlder = options.hasOlderNodes === true && this.loaded++ % 2 === 1;
     const env = {
       CLUSTER: 'history',
-      IS_OLDER: String(isOlder),
-      WORKER: JSON.stringify({ ...options.worker, ...(isOlder && { linearizable: undefined }) }),
+      WORKER: JSON.stringify(options.worker),
       OPTIONS: JSON.stringify(options.module ?? {}),
       QUORUM: String(options.quorum ?? ''),
       DATABASE: this.databaseAddress,
       HAS_COLLECTIONS: String(options.hasCollections === true),
     };
-    const program = isOlder ? '0.3.0/history.app' : 'history.app';
+    const program = isOlder ? '0.4.0/history.app' : 'history.app';
     const app = await AppProcess.start(program, env, [], network.launcher(machine));
     const node = new ClusterNode(app, machine, { host: network.address(machine), port });
     this.processes.push(node);

@@ -99,7 +99,7 @@ export const CONFIGURATIONS = {
     guarantee,
     faults: MONGO_FAULTS,
   },
-  'linearizable, beside 0.3.0': {
+  'linearizable, beside 0.4.0': {
     worker: linearizable,
     store: 'postgres',
     hasOlderNodes: true,

@@ -17,7 +17,7 @@ export interface Call extends Request {
   readonly node: string;
   readonly start: number;
   readonly end: number;
-  readonly reply?: Version & { readonly isFromOlderHost?: boolean };
+  readonly reply?: Version;
   /** The error's code, or `exited` if the node's process exited first. */
   readonly error?: string;
 }

@@ -20,7 +20,10 @@ import { assertMayAct, scopeStorage } from '../../../lib/kernel/workers/handlers
 import { readDecision, type HandoffDecision } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import { releasedModule, RELEASES } from '../../released/released-build.js';
+import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
+import { SwarmList } from '../../../lib/kernel/workers/collections/swarm-list.js';
+import { SwarmMap } from '../../../lib/kernel/workers/collections/swarm-map.js';
+import { predates, releasedModule, RELEASES } from '../../released/released-build.js';
 import type { OutgoingCast } from '../../../lib/kernel/messaging/outgoing-call.js';
 
 /** Where each release that can be simulated keeps its modules, below `dist`. */
@@ -49,13 +52,32 @@ const MODULES = {
     wireErrors: 'kernel/messaging/wire-error',
     stores: 'stores/store-backend',
   },
+  '0.4.0': {
+    node: 'kernel/assembly/kernel-node',
+    host: 'kernel/workers/local-worker-host',
+    ignoreList: 'kernel/cluster/ignore-list',
+    payloads: 'common/payload/payload-codec',
+    scope: 'kernel/workers/handlers/call-scope',
+    codec: 'protocol/codec/frame-codec',
+    decisions: 'kernel/workers/api/handoff-decision',
+    errors: 'common/errors/index',
+    wireErrors: 'kernel/messaging/wire-error',
+    stores: 'stores/store-backend',
+  },
 } as const;
 
 export type SimulatedRelease = keyof typeof MODULES;
 
-export const LATEST_RELEASE: SimulatedRelease = '0.3.0';
+export const LATEST_RELEASE: SimulatedRelease = '0.4.0';
 
 export const SIMULATED_RELEASES = Object.keys(MODULES) as SimulatedRelease[];
+
+/** The classes of a worker's collections and tasks. A kernel recognizes only those of its own build. */
+export interface FieldClasses {
+  readonly SwarmList: typeof SwarmList;
+  readonly SwarmMap: typeof SwarmMap;
+  readonly DurableTask: typeof DurableTask;
+}
 
 /** The parts of a library build that a simulated node needs. */
 export interface SimulatedBuild {
@@ -68,6 +90,8 @@ export interface SimulatedBuild {
   readonly assertMayAct: typeof assertMayAct;
   readonly scopeStorage: typeof scopeStorage;
   readonly SwarmError: typeof SwarmError;
+  /** `undefined` before 0.4.0. */
+  readonly fieldClasses: FieldClasses | undefined;
   /** Connects a node of this build to the simulated network. */
   transport(network: Transport): Transport;
   /** Adapts a simulated database client to this build. */
@@ -82,6 +106,7 @@ export const CURRENT: SimulatedBuild = {
   release: undefined,
   SwarmError,
   ...{ KernelNode, LocalWorkerHost, IgnoreList, createPayloadCodec, assertMayAct, scopeStorage },
+  fieldClasses: { SwarmList, SwarmMap, DurableTask },
   transport: (network) => network,
   store: (client) => client,
   definition: (definition) => definition,
@@ -93,8 +118,17 @@ type Decisions = typeof import('../../../lib/kernel/workers/api/handoff-decision
 
 const REFS: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
 
+/** Imports the classes from their own modules, because the release's index would load Nest. */
+async function releasedFieldClasses(release: SimulatedRelease): Promise<FieldClasses> {
+  const modules = ['collections/swarm-list', 'collections/swarm-map', 'api/durable-task'].map((path) =>
+    releasedModule<object>(release, `kernel/workers/${path}`),
+  );
+  return Object.assign({}, ...(await Promise.all(modules))) as FieldClasses;
+}
+
 async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild> {
   const paths = MODULES[release];
+  const isBefore040 = predates(release, '0.4.0');
   const [node, host, ignoreList, payloads, scope, codec, decisions, errors, wireErrors, stores] =
     await Promise.all([
       releasedModule<Pick<SimulatedBuild, 'KernelNode'>>(release, paths.node),
@@ -136,12 +170,13 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     createPayloadCodec: payloads.createPayloadCodec,
     scopeStorage: scope.scopeStorage,
     SwarmError: errors.SwarmError,
+    fieldClasses: isBefore040 ? undefined : await releasedFieldClasses(release),
     transport: (network) => new ReleasedTransport(network, codec, RELEASES[release].protocol),
     // The release accepts only instances of its own class.
     store: (client) => new Proxy(client, { getPrototypeOf: () => stores.StoreBackend.prototype }),
     definition: ({ begin, ...definition }) => ({
       ...definition,
-      // The name of `isReplicated` in the releases.
+      // The name of `isReplicated` before 0.4.0.
       ...{ isBackedUp: definition.isReplicated },
       ...(begin && { begin: async (instance: object) => releasedDecision(await begin(instance)) }),
     }),
@@ -149,9 +184,9 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     kernel: (kernel) =>
       new Proxy(kernel, {
         get(target, key, proxy) {
-          // The releases have the monitor's methods on the kernel itself.
-          if (key === 'monitor') return proxy as unknown;
-          if (key === 'cast')
+          // Before 0.4.0, the monitor's methods are on the kernel itself, and `cast` takes separate arguments.
+          if (isBefore040 && key === 'monitor') return proxy as unknown;
+          if (isBefore040 && key === 'cast')
             return (name: string, { pattern, data }: OutgoingCast) =>
               translating(() => Reflect.apply(target.cast, target, [name, pattern, data]));
           const value: unknown = translating(() => Reflect.get(target, key, target));
@@ -165,6 +200,7 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
 export const RELEASED: Readonly<Record<SimulatedRelease, SimulatedBuild>> = {
   '0.2.0': await releasedBuild('0.2.0'),
   '0.3.0': await releasedBuild('0.3.0'),
+  '0.4.0': await releasedBuild('0.4.0'),
 };
 
 /**

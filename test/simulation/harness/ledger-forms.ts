@@ -1,6 +1,6 @@
 // The two ways in which a simulated ledger keeps its entries: in a plain array, or in collections.
-import { SwarmList } from '../../../lib/kernel/workers/collections/swarm-list.js';
-import { SwarmMap } from '../../../lib/kernel/workers/collections/swarm-map.js';
+import type { SwarmList } from '../../../lib/kernel/workers/collections/swarm-list.js';
+import type { SwarmMap } from '../../../lib/kernel/workers/collections/swarm-map.js';
 import type { SimulatedBuild } from './builds.js';
 
 export interface Ledger {
@@ -59,8 +59,8 @@ function add(ledger: CollectionLedger, entry: number): number {
   const update = (tally: Tally): void => void Object.assign(tally, { entry, updates: tally.updates + 1 });
   if (!tallies.has(key)) tallies.set(key, { entry, updates: 0, padding: PADDING });
   else if (entry % 3 === 0) tallies.delete(key);
-  else if (tallies instanceof SwarmMap) tallies.update(key, update);
-  else update(tallies.get(key)!);
+  else if (tallies instanceof Map) update(tallies.get(key)!);
+  else tallies.update(key, update);
   // A handler can run between `corrupt` and its rollback, and must not repair the state.
   if (typeof ledger.count === 'number') ledger.count++;
   return entries.push(entry);
@@ -78,11 +78,12 @@ function summary({ recent, tallies, count }: CollectionLedger): string {
 
 export const COLLECTION_LEDGER: LedgerForm<CollectionLedger> = {
   fields: Object.keys(plainFields()),
-  // Older releases declare the same fields as arrays and a `Map`.
-  create: ({ release }) =>
-    release
-      ? plainFields()
-      : { entries: new SwarmList(), recent: new SwarmList(), tallies: new SwarmMap(), count: 0 },
+  create({ fieldClasses }) {
+    // A release without collections declares the same fields as arrays and a `Map`.
+    if (!fieldClasses) return plainFields();
+    const { SwarmList, SwarmMap } = fieldClasses;
+    return { entries: new SwarmList(), recent: new SwarmList(), tallies: new SwarmMap(), count: 0 };
+  },
   add,
   corrupt(ledger) {
     const [oldest] = ledger.tallies.keys();

@@ -32,7 +32,7 @@ export class ListCalls {
 
   constructor(
     private readonly swarm: SimulatedSwarm,
-    /** True if any host may reply with stale state. Hosts on an older release always may. */
+    /** True if any host may reply with stale state. Hosts on a release before 0.4.0 always may. */
     private readonly mayReadStale = false,
     private readonly retriesCalls = false,
   ) {}
@@ -70,7 +70,7 @@ export class ListCalls {
       const refusal = pattern === 'refuse' ? /\{"life".*\}/.exec((error as Error).message) : null;
       const reply = refusal ? (JSON.parse(refusal[0]) as ListReply) : undefined;
       // Without `linearizable`, a caller gets a handler's error even if the save fails, so it proves nothing.
-      if (!reply || this.mayReadStale || reply.isFromRelease) {
+      if (!reply || this.mayReadStale || reply.isUnchecked) {
         call.error = error instanceof SwarmError ? error.code : String(error);
         return error as Error;
       }
@@ -147,12 +147,12 @@ export class ListCalls {
    * release, it can forget which of a caller's calls have settled.
    */
   private mayRunLate({ item, reply }: ListCall): boolean {
-    const hasRelease = this.swarm.nodes.some(({ build }) => build.release !== undefined);
-    return hasRelease && this.retriesCalls && reply?.items.filter((one) => one === item).length === 1;
+    const mayForget = this.swarm.nodes.some(({ build }) => build.release === '0.3.0');
+    return mayForget && this.retriesCalls && reply?.items.filter((one) => one === item).length === 1;
   }
 
   private mustBeCurrent({ pattern, reply }: ListCall): boolean {
-    return pattern.toLowerCase().endsWith('append') || !(this.mayReadStale || reply!.isFromRelease);
+    return pattern.toLowerCase().endsWith('append') || !(this.mayReadStale || reply!.isUnchecked);
   }
 }
 

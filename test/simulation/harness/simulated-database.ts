@@ -58,8 +58,8 @@ export class SimulatedDatabase {
   }
 
   /** Returns a database client for one node. */
-  clientFor(key: string, runtime: VirtualRuntime, isOlderRelease: boolean): StoreBackend {
-    return new SimulatedClient(this, key, runtime, isOlderRelease);
+  clientFor(key: string, runtime: VirtualRuntime, knowsEntries: boolean): StoreBackend {
+    return new SimulatedClient(this, key, runtime, knowsEntries);
   }
 
   /** Runs a statement. It takes effect even if the node crashes in the meantime. */
@@ -167,7 +167,7 @@ class SimulatedClient extends StoreBackend {
     private readonly server: SimulatedDatabase,
     private readonly key: string,
     private readonly runtime: VirtualRuntime,
-    private readonly isOlderRelease: boolean,
+    private readonly knowsEntries: boolean,
   ) {
     super();
   }
@@ -210,13 +210,13 @@ class SimulatedClient extends StoreBackend {
     return this.change(cluster, requests, (rows, allowed) => rows.mark(cluster, allowed));
   }
 
-  /** Runs a statement that changes rows. Those of an older release skip any row that has collections. */
+  /** Runs a statement that changes rows. Those of a release before 0.4.0 skip any row that has collections. */
   private change<R extends { readonly name: string }>(
     cluster: string,
     requests: readonly R[],
     statement: (rows: Rows, allowed: readonly R[]) => Promise<RowResult[]>,
   ): Promise<RowResult[]> {
-    if (!this.isOlderRelease) return this.run((rows) => statement(rows, requests));
+    if (this.knowsEntries) return this.run((rows) => statement(rows, requests));
     return this.run(async (rows) => {
       const found = await rows.find(
         cluster,

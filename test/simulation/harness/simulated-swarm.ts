@@ -17,6 +17,7 @@ import type { Hello, Address } from '../../../lib/protocol/node-info.js';
 import type { RefFactory } from '../../../lib/common/payload/payload.interface.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { QuietLogger } from '../../support/quiet.logger.js';
+import { predates } from '../../released/released-build.js';
 import { CURRENT, LATEST_RELEASE, RELEASED, type SimulatedBuild, type SimulatedRelease } from './builds.js';
 import { FenceLog } from './fence-log.js';
 import { Firewall } from './firewall.js';
@@ -257,7 +258,7 @@ export class SimulatedSwarm {
         ...{ runtime, transport, host, discovery: [discovery], codec, refs, logger },
         protocol: this.options.protocolOf?.(index),
         ...(this.options.hasDatabase && {
-          store: build.store(this.database.clientFor(key, runtime, build.release !== undefined)),
+          store: build.store(this.database.clientFor(key, runtime, !predates(build.release, '0.4.0'))),
         }),
       },
     );

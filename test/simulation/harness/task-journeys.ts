@@ -1,7 +1,7 @@
 // Workers with tasks, and the oracles for the four parts of guarantee P14. A _journey_ is one task, which combines the
 // documented uses: it streams into the state from a step, waits for a notification, and calls another worker with its
 // steps' keys. Every handler and update appends a line to the worker's log.
-import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
+import type { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import type { StepContext, TaskContext } from '../../../lib/kernel/workers/api/task-context.interface.js';
 import type {
   HandlerEntry,
@@ -55,7 +55,9 @@ export class TaskJourneys {
       ...options,
     };
     const create = (): Traveler => {
-      const journey = new DurableTask<number, string>((task, id) => this.travel(app, traveler, task, id));
+      const journey = new app.build.fieldClasses!.DurableTask<number, string>((task, id) =>
+        this.travel(app, traveler, task, id),
+      );
       const traveler: Traveler = { log: [], journey };
       return traveler;
     };

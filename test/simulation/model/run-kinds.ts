@@ -98,7 +98,7 @@ const RETRIES = [
   unplanned('retries, upgrading', (seed) =>
     retriedCalls(seed, {
       // Release 0.2.0 keeps no call records, so retries must avoid it.
-      release: seed % 13 < 5 ? '0.2.0' : LATEST_RELEASE,
+      release: seed % 13 < 5 ? '0.2.0' : seed % 13 < 7 ? '0.3.0' : LATEST_RELEASE,
       hasStore: seed % 8 < 4,
       hasQuorum: seed % 11 < 3,
     }),
@@ -142,7 +142,7 @@ const linearizable = unplanned('linearizable', (seed) => linearizableCalls(seed)
 
 const LINEARIZABLE = [
   ...times(3, linearizable),
-  unplanned('linearizable, upgrading', (seed) => linearizableCalls(seed, { hasOlderNodes: true })),
+  unplanned('linearizable, upgrading', (seed) => linearizableCalls(seed, { release: LATEST_RELEASE })),
   unplanned('linearizable, option off', (seed) => linearizableCalls(seed, { isLinearizable: false })),
 ];
 
@@ -159,7 +159,8 @@ const COLLECTIONS = [
   unplanned('collections, upgrading', (seed) =>
     retriedCalls(seed, {
       hasCollections,
-      release: LATEST_RELEASE,
+      // Release 0.3.0 has no collections, so it gets their plain form.
+      release: seed % 13 < 5 ? '0.3.0' : LATEST_RELEASE,
       hasStore: seed % 8 < 4,
       hasQuorum: seed % 11 < 3,
     }),

@@ -1,6 +1,7 @@
 // Every node reads and writes stored lists, which sleep, expire, and set reminders, while anything fails, often two
-// things at once. With `linearizable`, no reply is stale unless its host runs an older release (guarantee P13). With or
+// things at once. With `linearizable`, no reply is stale unless its host predates 0.4.0 (guarantee P13). With or
 // without the option, no acknowledged change is lost or doubled (P10 and P12), and every worker recovers.
+import type { SimulatedRelease } from '../harness/builds.js';
 import { type Fault, FAULTS, Faults, type Repair } from '../harness/faults.js';
 import { COLLECTION_LEDGER } from '../harness/ledger-forms.js';
 import { ListCalls, type ListPattern } from '../harness/list-calls.js';
@@ -25,8 +26,8 @@ const RECOVERED_WITHIN_MS = 15_000;
 export interface LinearizableSetup {
   /** Defaults to true. */
   readonly isLinearizable?: boolean;
-  /** True if every other node runs the latest release. */
-  readonly hasOlderNodes?: boolean;
+  /** The release that every other node runs. By default, all run the current build. */
+  readonly release?: SimulatedRelease;
   /** True to keep the lists in `SwarmList` and `SwarmMap` fields. */
   readonly hasCollections?: boolean;
   readonly faults?: readonly Fault[];
@@ -38,19 +39,15 @@ export interface LinearizableOutcome extends Outcome {
 
 export async function linearizableCalls(
   seed: number,
-  {
-    isLinearizable = true,
-    hasOlderNodes = false,
-    hasCollections = false,
-    faults = FAULTS,
-  }: LinearizableSetup = {},
+  { isLinearizable = true, release, hasCollections = false, faults = FAULTS }: LinearizableSetup = {},
 ): Promise<LinearizableOutcome> {
   const retryCalls = seed % 3 > 0;
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
     canSuspend: true,
-    isReleased: (index) => hasOlderNodes && (index + seed) % 2 === 0,
+    release,
+    isReleased: (index) => release !== undefined && (index + seed) % 2 === 0,
     definitions: (app) =>
       storedLists(app, {
         isLinearizable,

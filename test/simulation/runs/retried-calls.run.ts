@@ -1,6 +1,7 @@
 // Every node calls workers whose calls are retried, while nodes crash, move their workers, and are partitioned
 // (guarantee P12). Each disruption starts during a burst of calls, so that it interrupts some at every stage.
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { predates } from '../../released/released-build.js';
 import type { SimulatedRelease } from '../harness/builds.js';
 import { COLLECTION_LEDGER } from '../harness/ledger-forms.js';
 import { advanceUntil, haveRecovered } from '../harness/recovery.js';
@@ -86,7 +87,7 @@ export function retriedCalls(
     NAMES,
     hasCollections ? COLLECTION_LEDGER : undefined,
   );
-  const needsUpgrade = Boolean(hasCollections && release && options.idleMs);
+  const needsUpgrade = Boolean(hasCollections && predates(release, '0.4.0') && options.idleMs);
   const run: RetriedCalls = new RetriedCalls(swarm, ledgers, setup, failures, needsUpgrade);
   return outcomeOf(swarm, run);
 }
@@ -199,7 +200,7 @@ class RetriedCalls {
 
   async pause(): Promise<void> {
     const node = this.anyOf(this.swarm.alive);
-    if (node.hosting && this.setup.release) this.mayRunTwice();
+    if (node.hosting && predates(this.setup.release, '0.4.0')) this.mayRunTwice();
     this.swarm.pause(node);
     await this.outage();
     this.swarm.resume(node);
@@ -261,12 +262,13 @@ class RetriedCalls {
   }
 
   /**
-   * Without a quorum or a store, a worker that runs on both sides of a partition keeps only one side's changes. An
-   * earlier release doesn't report that.
+   * Without a quorum or a store, a worker that runs on both sides of a partition keeps only one side's changes. A
+   * release before 0.4.0 doesn't report that.
    */
   private mayRunTwice(): void {
     const { hasQuorum, hasStore, release } = this.setup;
-    if (!hasQuorum && !hasStore) this.swarm.losses.tolerate(release ? 'silentLosses' : 'reportedLosses');
+    if (!hasQuorum && !hasStore)
+      this.swarm.losses.tolerate(predates(release, '0.4.0') ? 'silentLosses' : 'reportedLosses');
   }
 
   private async isolate({ key }: SimulatedNode): Promise<void> {

@@ -23,6 +23,8 @@ type Disruption = 'join' | 'drain' | 'crash' | 'pause' | 'partition' | 'crashAll
 interface Setup {
   readonly options: Partial<WorkerDefinition>;
   readonly disruptions: readonly Disruption[];
+  /** True if every other node runs the latest release. */
+  readonly isUpgrading?: boolean;
 }
 
 /** Keeps the lines of both states. A line is the same in both if both activations have applied its update. */
@@ -46,6 +48,16 @@ const SETUPS = {
     options: { isStored: true, idleMs: 500 },
     disruptions: ['drain', 'crash', 'pause', 'crashAll', 'loseDatabase'],
   },
+  'replicas and the latest release': {
+    options: { isReplicated: true },
+    disruptions: ['join', 'drain', 'crash'],
+    isUpgrading: true,
+  },
+  'a store and the latest release': {
+    options: { isStored: true, idleMs: 500 },
+    disruptions: ['drain', 'crash', 'crashAll'],
+    isUpgrading: true,
+  },
 } as const satisfies Record<string, Setup>;
 
 export type TaskSetup = keyof typeof SETUPS;
@@ -57,11 +69,13 @@ export async function tasks(
   setup: TaskSetup,
   disruptions: readonly Disruption[] = SETUPS[setup].disruptions,
 ): Promise<Outcome & Pick<TaskJourneys, 'repeats'>> {
+  const { options, isUpgrading = false }: Setup = SETUPS[setup];
   const journeys: TaskJourneys = new TaskJourneys(() => swarm, setup === 'a conflict hook');
   const swarm = new SimulatedSwarm({
     seed,
-    hasDatabase: setup === 'a store',
-    definitions: (app) => journeys.definitions(app, SETUPS[setup].options),
+    hasDatabase: options.isStored === true,
+    isReleased: (index) => isUpgrading && (index + seed) % 2 === 0,
+    definitions: (app) => journeys.definitions(app, options),
   });
   const outcome = await outcomeOf(swarm, new TaskHistory(swarm, journeys, disruptions));
   return { ...outcome, repeats: journeys.repeats };

@@ -73,7 +73,14 @@ describe('a stored worker whose begin hook changes its state', () => {
     await advanceUntil(swarm, 'the target has saved the change', () => savedTotal() === 2);
   });
 
-  it.each(SIMULATED_RELEASES)('waits for the store before it moves to %s', async (release) => {
+  it('moves with the change to the latest release if the store refuses connections', async () => {
+    const { swarm, source, savedTotal } = await twoNodes({ isReleased: (index) => index === 1 });
+    swarm.database.unreachable.add(source.key);
+    expect(await swarm.settle(swarm.stop(source))).toMatchObject({ moved: 1, left: [] });
+    await advanceUntil(swarm, 'the target has saved the change', () => savedTotal() === 2);
+  });
+
+  it.each(['0.2.0', '0.3.0'] as const)('waits for the store before it moves to %s', async (release) => {
     const { swarm, source } = await twoNodes({ release, isReleased: (index) => index === 1 });
     swarm.database.unreachable.add(source.key);
     const stopped = swarm.stop(source);

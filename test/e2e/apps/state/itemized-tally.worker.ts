@@ -6,7 +6,7 @@ import * as library from 'nestjs-swarm';
 import { SwarmWorker } from 'nestjs-swarm';
 import { Tally } from './tally.worker.js';
 
-/** Older releases run the same class with a `Map` and an array. */
+/** Releases before 0.4.0 run the same class with a `Map` and an array. */
 const { SwarmState = () => () => undefined, SwarmMap, SwarmList }: Partial<typeof library> = library;
 
 const ACCOUNTS = 7;

@@ -5,8 +5,6 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { onTestFinished } from 'vitest';
-import { mongoStore } from '../../../../lib/stores/mongodb/mongodb-store.js';
-import { mysqlStore } from '../../../../lib/stores/mysql/mysql-store.js';
 import type * as stores from '../../../support/all-stores.js';
 import { type DatabaseKind, startDatabase, startServer } from '../../support/databases.js';
 import { newClient } from './mongo-clients.js';
@@ -59,7 +57,7 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
     const client = newClient(await startDatabase(kind));
     onTestFinished(() => client.close());
     return {
-      openStore: () => mongoStore(client.db()),
+      openStore: ({ mongoStore }) => mongoStore(client.db()),
       seed: (count) =>
         client
           .db()
@@ -80,7 +78,7 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
     const pool = newPool(urlOf({ host, port }));
     onTestFinished(() => pool.end());
     return {
-      openStore: () => mysqlStore(pool),
+      openStore: ({ mysqlStore }) => mysqlStore(pool),
       seed: (count) =>
         pool.query(`insert into swarm_workers (${COLUMNS}, saved_at)
           select 'shop', concat('cart-', seq), 'Cart', '[]', '{"total":1}', 1, 1, 'gone', concat('r-', seq), 1, now()

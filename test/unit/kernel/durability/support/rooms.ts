@@ -11,7 +11,6 @@ import {
   type Change,
   contentsOf,
   newPlainRoom,
-  newRoom,
   type Room,
   ROOM_FIELDS,
 } from '../../../../support/collection-changes.js';
@@ -19,7 +18,7 @@ import { workerType } from '../../assembly/support/kernel-swarm.js';
 
 export const ROOM = 'lobby';
 
-/** Nodes of an older release get the same class with a `Map` and an array. */
+/** Nodes of a release without collections get the same class with a `Map` and an array. */
 export async function startRoom(
   nodes: number,
   options: Partial<SimulationOptions> = {},
@@ -28,9 +27,13 @@ export async function startRoom(
   const swarm = new SimulatedSwarm({
     seed: 1,
     definitions: ({ build }) => {
+      const { fieldClasses } = build;
       const definition = workerType('Room', {
         fields: ROOM_FIELDS,
-        create: build.release ? newPlainRoom : newRoom,
+        create: (): Room =>
+          fieldClasses
+            ? { map: new fieldClasses.SwarmMap(), list: new fieldClasses.SwarmList(), changes: 0 }
+            : newPlainRoom(),
         isReplicated: !options.hasDatabase,
         isStored: options.hasDatabase === true,
         handler: (pattern) => ({

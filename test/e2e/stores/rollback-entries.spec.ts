@@ -1,0 +1,108 @@
+// Passes a row with collections, incremental keys, and waiting tasks between 0.4.0 and this build on each database,
+// with a full cluster restart in between.
+import { Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { MessagePattern, Payload } from '@nestjs/microservices';
+import { expect, it, onTestFinished } from 'vitest';
+import * as library from '../../../lib/index.js';
+import { releasedModule } from '../../released/released-build.js';
+import { releasedStores } from '../../released/support/stores.js';
+import * as stores from '../../support/all-stores.js';
+import { databaseKindsOf } from '../support/databases.js';
+import { nodeStore, TIMEOUT_MS } from './support/contract.js';
+import { openDatabase, type OpenStore } from './support/open-database.js';
+
+const RELEASE = '0.4.0';
+const NAME = 'account';
+const HOUR_MS = 3_600_000;
+
+const CURRENT = { library, stores };
+const RELEASED = {
+  library: await releasedModule<typeof library>(RELEASE, 'index'),
+  stores: await releasedStores(RELEASE),
+};
+
+/** @param charged receives an order's item each time that its step runs */
+async function startApplication(build: typeof CURRENT, openStore: OpenStore, charged: string[]) {
+  const { DurableTask, SwarmList, SwarmMap, SwarmModule, SwarmRegistry, SwarmState, SwarmTask, SwarmWorker } =
+    build.library;
+
+  @SwarmWorker({ type: 'Account', idempotency: { incremental: true } })
+  class Account {
+    @SwarmState() private readonly orders = new SwarmList<string>();
+    @SwarmState() private readonly statuses = new SwarmMap<string, unknown>();
+
+    @SwarmTask() private readonly shipping = new DurableTask<string, string>(async (task, item) => {
+      const chargedAt = await task.step('charge', () => new Date(charged.push(item)));
+      await task.update('charged', () => void this.statuses.set(item, 'charged'));
+      const carrier = await task.wait('pickup', { timeoutMs: HOUR_MS });
+      await task.update('shipped', () => void this.statuses.set(item, { chargedAt, carrier }));
+    });
+
+    @MessagePattern('order')
+    order(@Payload() item: string): number {
+      this.shipping.start(item, { key: item });
+      return this.orders.push(item);
+    }
+
+    @MessagePattern('pickUp')
+    pickUp(@Payload() item: string): boolean {
+      return this.shipping.notify('pickup', 'post', { key: item });
+    }
+
+    @MessagePattern('show')
+    show(): unknown {
+      return { orders: [...this.orders], statuses: Object.fromEntries(this.statuses) };
+    }
+  }
+
+  const options = { cluster: 'shop', discovery: [], store: openStore(build.stores) };
+
+  @Module({ imports: [SwarmModule.forRoot(options)], providers: [Account] })
+  class AppModule {}
+
+  const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
+  onTestFinished(() => app.close());
+  const account = app.get(SwarmRegistry).ref(NAME, 'Account');
+  return {
+    close: () => app.close(),
+    order: (item: string) => account.call('order', item, { idempotencyKey: item }),
+    pickUp: (item: string) => account.call('pickUp', item),
+    expectStatuses: (statuses: Record<string, unknown>) =>
+      expect
+        .poll(() => account.call('show'), { timeout: TIMEOUT_MS })
+        .toEqual({ orders: Object.keys(statuses), statuses }),
+  };
+}
+
+it.each(databaseKindsOf(RELEASE))(
+  `keeps entries, keys, and tasks through an upgrade from ${RELEASE} and a rollback, in %s`,
+  async (kind) => {
+    const { openStore } = await openDatabase(kind);
+    const rows = nodeStore(openStore(stores));
+    const charged: string[] = [];
+    const shipped: Record<string, unknown> = {};
+    const turns = [
+      [RELEASED, 'tea'],
+      [CURRENT, 'milk'],
+      [RELEASED, 'rice'],
+      [CURRENT, 'beans'],
+    ] as const;
+
+    // Each build finishes the task that the other one has left waiting, and leaves one of its own.
+    for (const [index, [build, item]] of turns.entries()) {
+      const app = await startApplication(build, openStore, charged);
+      const waiting = turns[index - 1]?.[1];
+      if (waiting) {
+        expect(await app.order(waiting), 'the saved reply').toBe(index);
+        expect(await app.pickUp(waiting)).toBe(true);
+        shipped[waiting] = { chargedAt: new Date(index), carrier: 'post' };
+      }
+      expect(await app.order(item)).toBe(index + 1);
+      await app.expectStatuses({ ...shipped, [item]: 'charged' });
+      await app.close();
+      expect(await rows.find([NAME], TIMEOUT_MS)).toMatchObject([{ format: 2 }]);
+    }
+    expect(charged).toEqual(turns.map(([, item]) => item));
+  },
+);
