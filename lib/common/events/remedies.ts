@@ -47,7 +47,7 @@ export const REMEDIES: Readonly<Record<SwarmEvent['type'], string>> = {
   'store-unavailable': 'Check the `reason` field, the database, and its connection settings',
   'store-recovered': '',
   'message-dropped':
-    'Check the `reason` field. Common causes are an unregistered name, no available node, a full mailbox, and an overloaded link',
+    'Check the `reason` field. Common causes are an unregistered name, no available node, a full mailbox, an overloaded link, and a sender that stopped before its state was saved',
 };
 
 export const EVENT_TYPES = Object.keys(REMEDIES) as ReadonlyArray<SwarmEvent['type']>;

@@ -94,7 +94,9 @@ export class GroupFanOut {
     const { codec, index } = this.parts;
     const body = codec.encode(data, this.dataRules);
     let addressed: number | undefined;
-    sendWhenSaved(() => (addressed = this.publishNow(group, { envelope, pattern, body }, refusal)));
+    sendWhenSaved((whyUnsaved) => {
+      addressed = this.publishNow(group, { envelope, pattern, body }, refusal ?? whyUnsaved);
+    });
     return addressed ?? [...index.membersOf(group)].length;
   }
 

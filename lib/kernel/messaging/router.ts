@@ -283,10 +283,11 @@ export class Router {
       : { bytes: codec.encode(data, this.dataRules, true) };
     if (refusal !== undefined) return dropped(name, pattern, refusal);
     const replyTo = starter ? this.revivingCaller(this.castSender, starter) : this.castSender;
-    return sendWhenSaved(() => {
+    return sendWhenSaved((whyUnsaved) => {
+      if (whyUnsaved !== undefined) return dropped(name, pattern, whyUnsaved);
       const message = this.castOf({ name, pattern, body, envelope, from: self }, 0, replyTo);
-      if (requiredTypeOf(starter)) this.routeOwn(message, this.parts.runtime.now(), index.get(name), starter);
-      else this.route(message);
+      if (!requiredTypeOf(starter)) return this.route(message);
+      return this.routeOwn(message, this.parts.runtime.now(), index.get(name), starter);
     });
   }
 

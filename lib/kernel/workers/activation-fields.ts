@@ -45,6 +45,8 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   records: CallRecords | undefined;
   /** Set if the class has task fields. */
   readonly tasks: Tasks | undefined;
+  /** The revision that `pack` last returned. */
+  packedRevision: number | undefined;
   /** True until the store has told whether it has records that the move didn't bring. */
   private awaitsRecords = false;
   /** The worker's reminders. Created when the first reminder is set. */
@@ -95,6 +97,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   get collections(): WorkerCollections | undefined {
     return this.serializer.collections;
+  }
+
+  get name(): string {
+    return this.owner.name;
   }
 
   get runsHandler(): boolean {
@@ -201,6 +207,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     const extraTimeMs = collections?.extraTimeMs ?? 0;
     if (!durable) return { fields: bytesOf(this.encodePlainForm()), revision: 0, extraTimeMs };
     if (!this.isMidHandler) durable.capture();
+    this.packedRevision = durable.revision;
     const bytes = durable.replicaBytes(isAcknowledgedOnly, receiver);
     const stateBytes = durable.fields.length + (collections?.committedBytes ?? 0);
     return {

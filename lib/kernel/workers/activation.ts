@@ -31,6 +31,7 @@ import type { DurableState } from './state/durable-state.js';
 import type { ActivationSpec } from './worker-host.interface.js';
 import { loadCollections, type LoadedState } from './load-collections.js';
 import { withProperties } from '../../common/collections/with-properties.js';
+import type { SendCast } from './state/held-cast.js';
 
 const NO_CALLERS: readonly string[] = [];
 
@@ -216,10 +217,10 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.readers?.wake();
   }
 
-  sendWhenSaved(send: () => void): void {
+  sendWhenSaved(send: SendCast): void {
     const { durable } = this;
-    if (durable && !this.isEnded) durable.sendWhenSaved(this.fields?.checkpoint?.revocable(send) ?? send);
-    else if (!durable?.isRejected) send();
+    if (durable) durable.sendWhenSaved(this.fields?.checkpoint?.revocable(send) ?? send);
+    else send();
   }
 
   expired(message: Message): void {
@@ -291,7 +292,9 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.sleep?.stop();
     if (this.durable) {
       this.hosted.parts.services.stateEnded(this.name, endsRegistration);
-      this.durable.close(this.isLastActivation);
+      // The store can still refuse a state that has moved unsaved.
+      const isTakenOver = (reason === 'moved' || reason === 'drained') && !this.hosted.isStored;
+      this.durable.close(this.isLastActivation, isTakenOver ? this.fields?.packedRevision : undefined);
     }
     // Abort in the node's async context, because the signal's listeners are worker code.
     if (this.workerContext)

@@ -1,3 +1,4 @@
+import { castMutations } from './cast.mutations.js';
 import { collectionMutations } from './collection.mutations.js';
 import { handlerMutations } from './handler.mutations.js';
 import { handoffMutations } from './handoff.mutations.js';
@@ -25,6 +26,7 @@ export const mutations: readonly Mutation[] = [
   ...quorumMutations,
   ...poisonMutations,
   ...stateMutations,
+  ...castMutations,
   ...rivalMutations,
   ...quorumStateMutations,
   ...handlerMutations,

@@ -22,6 +22,7 @@ async function startCounter({ isLinearizable = true, isLinked = false } = {}) {
   /** The counts that have left the worker on the first node, other than in replies and snapshots. */
   const sent: unknown[] = [];
   const ends: unknown[] = [];
+  const dropReasons: string[] = [];
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed: 1,
     hasDatabase: true,
@@ -31,6 +32,8 @@ async function startCounter({ isLinearizable = true, isLinked = false } = {}) {
       const handlers: Record<string, (counter: Counter, context: MessageContext) => unknown> = {
         add: (counter) => ++counter.count,
         read: ({ count }) => count,
+        'fail later': (_, { worker }) =>
+          void runtime.after(SLOW_MS, () => worker.fail(new Error('it broke'))),
         'stop later': (_, { worker }) => void runtime.after(SLOW_MS, () => worker.stop()),
         cast,
         'read-only cast': cast,
@@ -74,6 +77,7 @@ async function startCounter({ isLinearizable = true, isLinked = false } = {}) {
   await swarm.settle(first.kernel.register(SINK, 'Sink', undefined, {}));
   await swarm.settle(first.kernel.register(NAME, 'Counter', undefined, {}));
   expect(await swarm.settle(call(first, 'add'))).toBe(1);
+  first.kernel.onEvent((event) => event.type === 'message-dropped' && dropReasons.push(event.reason));
   const snapshots: unknown[] = [];
   for (const feed of ['counts', undefined]) {
     const next = (item: unknown): boolean => {
@@ -96,7 +100,7 @@ async function startCounter({ isLinearizable = true, isLinked = false } = {}) {
     return void first.kernel.stream(NAME, request(output), observer);
   };
   const takeClaim = async (): Promise<void> => expect(await swarm.settle(call(other, 'add'))).toBe(2);
-  return { swarm, first, other, sent, snapshots, ends, call, produce, takeClaim };
+  return { swarm, first, other, sent, snapshots, ends, dropReasons, call, produce, takeClaim };
 }
 
 it.each(OUTPUTS)('sends a %s only once its claim check has succeeded', async (output) => {
@@ -110,7 +114,25 @@ it.each(OUTPUTS)('sends a %s only once its claim check has succeeded', async (ou
   expect(sent).toEqual([1]);
 });
 
+it('drops a cast whose worker fails during its claim check', async () => {
+  const { swarm, first, sent, dropReasons, produce } = await startCounter();
+  swarm.database.stall(first.key);
+  produce('cast');
+  produce('fail later');
+  await swarm.advance(2 * SLOW_MS);
+  expect(sent).toEqual([]);
+  expect(dropReasons).toEqual([expect.stringContaining("wasn't confirmed as saved")]);
+});
+
 describe('a replaced activation', () => {
+  it.each(['cast', 'read-only cast', 'cast after a change'])('reports its %s as dropped', async (output) => {
+    const { swarm, dropReasons, produce, takeClaim } = await startCounter();
+    await takeClaim();
+    produce(output);
+    await swarm.advance(SETTLED_MS);
+    expect(dropReasons).toEqual([expect.stringContaining('replaced by another activation')]);
+  });
+
   it.each([...OUTPUTS, 'cast after a change'])('sends no %s', async (output) => {
     const { swarm, sent, produce, takeClaim } = await startCounter();
     await takeClaim();

@@ -112,7 +112,8 @@ export abstract class WorkerContext<W = unknown> {
    * The worker stops handling messages, and `@OnHandoff('die')` is called with `'failed'`. The class's
    * `restart` option decides what happens next. By default, the worker restarts with backoff while its
    * messages wait. Its `@SwarmState()` fields are restored from the last save, which excludes the running
-   * handler's changes. All other state is lost.
+   * handler's changes. All other state is lost. Casts and publishes that are waiting for a save, including the
+   * running handler's, are dropped.
    *
    * In some cases, the failure doesn't take effect immediately:
    *

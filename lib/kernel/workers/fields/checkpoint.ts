@@ -10,6 +10,7 @@ import type { FieldSerializer, Snapshot } from './field-serializer.js';
 import type { StateField } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { ChangeSet } from '../collections/change-set.js';
+import type { SendCast } from '../state/held-cast.js';
 
 /** The state that a `Checkpoint` rolls back. Implemented by `ActivationFields`. */
 export interface RevertibleState {
@@ -44,8 +45,8 @@ export class Checkpoint {
   }
 
   /** Returns a function that sends a cast or publish, unless the handler has sent it and is then rolled back. */
-  revocable(send: () => void): () => void {
-    return this.isInHandler ? () => (this.isRolledBack ? undefined : send()) : send;
+  revocable(send: SendCast): SendCast {
+    return this.isInHandler ? (refusal) => (this.isRolledBack ? undefined : send(refusal)) : send;
   }
 
   /** Calls `reject` if a rollback may have undone the changes of a waiting `save()`. */

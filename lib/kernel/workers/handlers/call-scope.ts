@@ -3,6 +3,7 @@ import { messageOf } from '../../../common/errors/thrown.js';
 import type { Effect } from '../leases/stale-activation.js';
 import type { WorkerContext } from '../api/worker-context.js';
 import type { HandlerStream } from '../mailbox/handler-stream.interface.js';
+import type { SendCast } from '../state/held-cast.js';
 
 /**
  * Maximum length of the call chain sent with a call. We can't tell whether a caller awaits its reply, so
@@ -22,7 +23,7 @@ export interface ActingWorker {
   /** @throws NodeUnavailableError if the activation is stale (see `whyStale`) */
   assertMayAct(effect: Effect, isDying: boolean): void;
   /** Calls `send` once the worker's state is saved, so that a cast or publish can't expose unsaved state. */
-  sendWhenSaved(send: () => void): void;
+  sendWhenSaved(send: SendCast): void;
 }
 
 /**
@@ -68,7 +69,7 @@ export class CallScope {
     this.actor.assertMayAct(effect, this.isDying);
   }
 
-  sendWhenSaved(send: () => void): void {
+  sendWhenSaved(send: SendCast): void {
     this.actor.sendWhenSaved(send);
   }
 }
@@ -90,7 +91,7 @@ export function assertMayAct(effect: Effect): void {
 }
 
 /** Calls `send` once the current worker's state is saved, or immediately outside of workers. */
-export function sendWhenSaved(send: () => void): void {
+export function sendWhenSaved(send: SendCast): void {
   const scope = scopeStorage.getStore();
   if (scope) scope.sendWhenSaved(send);
   else send();

@@ -11,6 +11,7 @@ import type { WorkerContext } from '../api/worker-context.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { SendCast } from '../state/held-cast.js';
 
 /** What all readers of one activation share. */
 export interface ReadParts {
@@ -64,12 +65,11 @@ export class ReadOnlyRun implements ActingWorker {
   }
 
   /** A cast doesn't wait for the handler that this run overlaps, which could take much longer. */
-  sendWhenSaved(send: () => void): void {
+  sendWhenSaved(send: SendCast): void {
     const { owner } = this.parts;
     const { durable } = owner;
-    if (!this.scope.isRunning || !durable || owner.isEnded) return owner.sendWhenSaved(send);
-    const unlessRejected = (): void => (durable.isRejected ? undefined : send());
-    return durable.afterFinishedHandlers({ send: unlessRejected, fail: unlessRejected });
+    if (this.scope.isRunning && durable) durable.sendWhenSaved(send, true);
+    else owner.sendWhenSaved(send);
   }
 
   /**

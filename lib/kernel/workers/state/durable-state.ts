@@ -8,12 +8,15 @@
 //      a claim check, which proves that no other activation has changed the state (guarantee P13).
 //   3. It is sent, in the order in which it was staged.
 //
+// If the activation stops first, a reply fails, and a cast or publish is dropped.
+//
 // With `concurrency: 1`, only an explicit `save()` captures while a handler is running, so that a crash can't
 // preserve half of its changes.
 //
 // This class does no I/O. ReplicaSaver (replicas) or StoreSaver (a store) does the saving and reports back
 // through `markSaved()`.
 import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
+import { HeldCast, type SendCast } from './held-cast.js';
 import type { OwnLineage } from './lineage.js';
 import { withLineage } from './record-format.js';
 import { deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
@@ -33,6 +36,7 @@ export interface RevisionRecords {
 
 /** What `DurableState` needs from its activation. Implemented by `ActivationFields`. */
 export interface DurableStateOwner {
+  readonly name: string;
   /**
    * True while a message handler, or a `conflict` or `stay` hook, is running. The state is serialized when
    * that method finishes, so its changes need no separate save.
@@ -187,6 +191,8 @@ export class DurableState implements SavedStateSource {
   private checks: 'idle' | 'running' | 'closed' = 'idle';
   /** What waits for the running handler's changes. The next capture stages it. */
   private afterHandler: Outgoing[] | undefined;
+  /** Set once the activation has stopped. Returns true if its fields hold no change that it had yet to save. */
+  private mayCastAfterClose: (() => boolean) | undefined;
 
   /**
    * @param isSaved false if the state came from an earlier activation and must be saved again under this
@@ -359,6 +365,7 @@ export class DurableState implements SavedStateSource {
       if (isNew) this.addRevision(isChange && !isStart);
     } catch (error) {
       this.owner.restoreFields(bytesOf(this.fields));
+      for (const message of this.staged) if (message instanceof HeldCast) message.revoke();
       const replies = this.staged.filter((message) => message.rolledBack);
       for (const reply of replies) reply.rolledBack?.(error, replies.length);
       throw error;
@@ -459,16 +466,19 @@ export class DurableState implements SavedStateSource {
   }
 
   /**
-   * Sends a cast or publish once the state behind it is saved, or when the activation stops. While a handler
-   * is running, the message is always staged, because a state change can only be detected by serializing the
-   * state.
+   * Sends a cast or publish once the state behind it is saved. While a handler is running, the message is always
+   * staged, because a state change can only be detected by serializing the state.
+   *
+   * @param isRead true if it comes from a read-only handler. See `afterFinishedHandlers`.
    */
-  sendWhenSaved(send: () => void): void {
-    const unlessRejected = (): void => (this.isRejected ? undefined : send());
-    const outgoing = { send: unlessRejected, fail: unlessRejected };
-    if (this.owner.runsHandler || (this.isCapturePending && !this.owner.isMidHandler))
-      this.staged.push(outgoing);
-    else this.sendOrEnqueue([outgoing], true);
+  sendWhenSaved(send: SendCast, isRead = false): void {
+    const { owner } = this;
+    const cast = new HeldCast(send, this, owner.name);
+    if (this.mayCastAfterClose) return this.mayCastAfterClose() ? cast.send() : cast.fail();
+    if (isRead) return this.afterFinishedHandlers(cast);
+    if (owner.runsHandler || (this.isCapturePending && !owner.isMidHandler))
+      return void this.staged.push(cast);
+    return this.sendOrEnqueue([cast], true);
   }
 
   /**
@@ -476,23 +486,30 @@ export class DurableState implements SavedStateSource {
    *
    * @param isFinal true if no other activation can contradict the unsaved state, which makes the queued
    * messages safe to send. Otherwise, each message's `fail` is called.
+   * @param movedRevision the revision that a move's target has taken over. It survives like a saved one, because
+   * this node retains a replica.
    */
-  close(isFinal: boolean): void {
+  close(isFinal: boolean, movedRevision = -1): void {
+    const { owner, revision } = this;
+    const isInterrupted = owner.runsHandler;
+    const survives = this.isSaved || (revision === movedRevision && !this.isCapturePending);
+    // An interrupted handler may make its change after the cast that announces it.
+    this.mayCastAfterClose = () =>
+      isFinal || (survives && !owner.runsHandler && (!isInterrupted || this.isUnchanged()));
     for (const waiting of this.afterHandler?.splice(0) ?? []) waiting.fail();
     this.checks = 'closed';
     const { outbox } = this;
-    // A handler was interrupted, so the changes of the handlers before it were never captured.
-    if (this.isCapturePending) outbox.push({ revision: this.revision, messages: this.staged.splice(0) });
+    // These depend on changes that were never captured.
+    outbox.push({ revision: Infinity, messages: this.staged.splice(0) });
     this.isCapturePending = false;
     this.outbox = [];
     this.outboxMessageCount = 0;
-    this.savedRevision = this.revision;
-    for (const { messages } of outbox)
-      for (const message of messages) {
-        if (isFinal) message.send();
+    this.savedRevision = revision;
+    for (const batch of outbox)
+      for (const message of batch.messages) {
+        if (isFinal || (message instanceof HeldCast && batch.revision <= movedRevision)) message.send();
         else message.fail();
       }
-    this.flushStaged(false);
   }
 
   private addRevision(isChange = false): void {

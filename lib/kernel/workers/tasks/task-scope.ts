@@ -5,6 +5,7 @@ import { placeOf } from '../api/worker-definition.interface.js';
 import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { Effect } from '../leases/stale-activation.js';
+import type { SendCast } from '../state/held-cast.js';
 
 /** Stands in for the activation in the scopes of a task's code. Such a scope is only running during an update. */
 export class TaskActor implements ActingWorker {
@@ -32,7 +33,7 @@ export class TaskActor implements ActingWorker {
     this.owner.assertMayAct(effect, isDying);
   }
 
-  sendWhenSaved(send: () => void): void {
+  sendWhenSaved(send: SendCast): void {
     this.owner.sendWhenSaved(send);
   }
 

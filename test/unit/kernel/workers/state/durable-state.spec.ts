@@ -9,6 +9,7 @@ function stateOf({ revision = 0, isSaved = true } = {}) {
   /** Tasks scheduled for the end of the tick. */
   const tickTasks: Array<() => void> = [];
   const owner = {
+    name: 'lamp',
     value: 1,
     time: 0,
     runsHandler: false,
@@ -27,7 +28,7 @@ function stateOf({ revision = 0, isSaved = true } = {}) {
   /** Simulates a handler that casts, sets the value, and replies. */
   const handle = (value: number): void => {
     owner.runsHandler = true;
-    state.sendWhenSaved(() => story.push(`cast ${value}`));
+    state.sendWhenSaved((refusal) => story.push(`${refusal ? 'no cast' : 'cast'} ${value}`));
     owner.value = value;
     state.capture();
     owner.runsHandler = false;
@@ -168,9 +169,9 @@ describe('DurableState', () => {
   });
 
   it.each([
-    [false, ['cast 2', 'no answer 2']],
+    [false, ['no cast 2', 'no answer 2']],
     [true, ['cast 2', 'answer 2']],
-  ])('sends unsaved replies on close only if the registration ends (%s)', (ends, left) => {
+  ])('sends unsaved replies and casts on close only if the registration ends (%s)', (ends, left) => {
     const { state, story, handle } = stateOf();
     handle(2);
     story.length = 0;

@@ -35,6 +35,7 @@ export async function durableAccount(
   const failures: Array<{ pattern: string; attempt: number; reason: string }> = [];
   const taskFailures: Array<Parameters<WorkerServices['taskFailed']>[0]> = [];
   const casts: unknown[] = [];
+  const droppedCasts: unknown[] = [];
   let saved: { fields: Uint8Array; revision: number } | undefined;
   let context: WorkerContext;
   const save = (name: string, state: SavedStateSource): void => {
@@ -60,7 +61,7 @@ export async function durableAccount(
     parts,
     {
       isDurable: () => true,
-      isStored: () => true,
+      isStored: () => more.isStored ?? true,
       stateChanged: save,
       reminderFailed: ({ pattern, attempt, reason }) => void failures.push({ pattern, attempt, reason }),
       taskFailed: (failure) => void taskFailures.push(failure),
@@ -78,11 +79,12 @@ export async function durableAccount(
     failures,
     taskFailures,
     casts,
+    droppedCasts,
     restart,
     advance: (ms: number) => made.scheduler.advance(ms),
     wait: (ms: number) => new Promise<void>((resolve) => void made.runtime.after(ms, resolve)),
     /** Stands in for `cast()` in a handler. */
-    cast: (data: unknown) => sendWhenSaved(() => casts.push(data)),
+    cast: (data: unknown) => sendWhenSaved((refusal) => (refusal ? droppedCasts : casts).push(data)),
     context: () => context,
     revisions: () => revisions.map(decode),
     revisionBytes: () => revisions.reduce((sum, { length }) => sum + length, 0),
