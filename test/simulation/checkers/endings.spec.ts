@@ -60,6 +60,7 @@ describe.each([false, true])('the check of endings (stale reads: %s)', (allowsSt
     ["a key's repeat that returns the first reply", [write(a(1)), write(a(1, 2)), write(a(1))]],
     ['two losses that need the endings in the other order', [slow(unregister()), write(a(1)), unregister(), write(b(2)), final()]],
     ['a reminder that ended its worker', [write(a(1), 'stopLater'), write(a(1, 2)), final()]],
+    ['a reminder that a failed call has set', [write(a(1)), failed('stopLater', 2), final()]],
     ['a finished task', [write(a(1), 'startTask'), write(a(1, 2)), final(a(1, 2, -1))]],
     ['a task that ended with its worker', [write(a(1), 'startTask'), unregister(), final()]],
   ])('accepts %s', (_title, steps) => {

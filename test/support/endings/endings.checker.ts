@@ -213,9 +213,10 @@ class NameHistory {
 
   /** Returns the endings that may have ended any one incarnation, in the order of `latestEffect`. */
   private anonymousEndings(): ListOperation[] {
-    const known = new Set(this.incarnations.flatMap((incarnation) => this.stopsOf(incarnation)));
+    const known = new Set(this.incarnations.flatMap(({ writes }) => writes));
+    // A `stopLater` that failed can have ended its worker before any reply showed its item.
     return this.operations
-      .filter((one) => isEnding(one) && !known.has(one))
+      .filter((one) => (isEnding(one) || one.kind === 'stopLater') && !known.has(one))
       .filter((one) => !(one.kind === 'stop' && one.reply !== undefined && this.isCurrent(one)))
       .sort((a, b) => latestEffect(a) - latestEffect(b) || 0);
   }
