@@ -239,10 +239,11 @@ class EndingRun {
       if (!this.hasStore) await this.restored(() => swarm.awake);
     };
     await restored();
-    for (const node of this.hasStore && swarm.random() < 0.5 ? others : [caller]) {
-      swarm.crash(node);
-      await swarm.settle(swarm.boot(this.anyOf([Number(node.key.split(':')[1]), undefined])).started);
-    }
+    // With a store, the ending must also survive the loss of every node that has heard of it.
+    const restarted = this.hasStore && swarm.random() < 0.7 ? others : [caller];
+    for (const node of restarted) swarm.crash(node);
+    const ports = restarted.map(({ key }) => this.anyOf([Number(key.split(':')[1]), undefined]));
+    await swarm.settle(Promise.all(ports.map((port) => swarm.boot(port).started)));
     await restored();
     await swarm.advance(this.anyOf(FAULT_MS) * swarm.random());
     resume();
