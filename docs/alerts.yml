@@ -65,6 +65,18 @@ groups:
         annotations:
           summary: The state of {{ $value }} workers has too few replicas or can't be saved
 
+      - alert: SwarmStateLost
+        expr: sum by (job) (increase(nestjs_swarm_state_losses_total{certainty="certain"}[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Workers have lost acknowledged changes
+
+      - alert: SwarmStateMayBeLost
+        expr: sum by (job) (increase(nestjs_swarm_state_losses_total{certainty="possible"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Workers may have lost state in a partition, or because several nodes crashed
+
       - alert: SwarmWorkerStuck
         expr: nestjs_swarm_mailbox_age_seconds > 3 # below callTimeoutMs, because a call that times out leaves the mailbox
         for: 2m

@@ -226,9 +226,12 @@ const RULES: { readonly [T in SwarmEventContent['type']]: EventRules<EventOf<T>>
   },
   'state-lost': {
     kind: 'worker',
-    subject: ({ workerType }) => workerType,
-    level: 'note',
-    text: (happening) => [workersOf(happening), ' may have lost state'],
+    subject: ({ workerType, certain }) => `${workerType} ${certain ? 'certain' : 'possible'}`,
+    level: ({ certain }) => (certain ? 'act' : 'note'),
+    text: (happening) => [
+      workersOf(happening),
+      happening.event.certain ? ' lost acknowledged changes' : ' may have lost state',
+    ],
   },
   'worker-stopped': {
     kind: 'worker',

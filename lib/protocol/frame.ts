@@ -647,12 +647,13 @@ export interface MoveDecisionRequestFrame {
 
 /**
  * Sends the states of workers that lost a conflict to the node that hosts the winners. A worker without state
- * sends empty bytes. The receiver replies with `StateOfferResult`.
+ * sends empty bytes. `delivered` is the revision of a change by the loser whose reply has reached its caller. The
+ * receiver replies with `StateOfferResult`.
  */
 export interface StateOfferFrame {
   readonly kind: typeof FrameKind.StateOffer;
   readonly offers: ReadonlyArray<
-    readonly [name: string, winnerFence: number, loserFence: number, state: Uint8Array]
+    readonly [name: string, winnerFence: number, loserFence: number, state: Uint8Array, delivered: number]
   >;
 }
 /**

@@ -107,6 +107,7 @@ export const SINCE = {
   'State.entries': 7,
 
   // Unreleased: every new frame, field, and value belongs here, with version 8.
+  'StateOffer.delivered': 8,
 } as const;
 
 /** A frame, field, or value of the protocol. */

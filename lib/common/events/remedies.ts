@@ -35,7 +35,8 @@ export const REMEDIES: Readonly<Record<SwarmEvent['type'], string>> = {
     "Fix the worker's `@OnHandoff` hook, `onWorkerStart`, or `@SwarmState` field, or a service they depend on",
   'worker-failed': 'Fix the cause given in the `reason` field, such as an unavailable database',
   'worker-blocked': 'Fix the uncaught error, and then `unregister` the name',
-  'state-lost': "If you can't afford to lose state, use a store, or increase `acks` (under a quorum, `size`)",
+  'state-lost':
+    "If the loss is certain (`certain`), restore the changes from your own records. Otherwise, check the worker's state if several nodes crashed, both sides of a partition had traffic, or its row was deleted. To prevent losses, use a store, or increase `acks` (under a quorum, `size`)",
   'worker-stopped': '',
   'conflict-resolved':
     'If the cause was a network partition, fix the network. If the cause was a paused or blocked process, increase `suspectAfterMs`',

@@ -181,6 +181,11 @@ export type SwarmEventContent =
       readonly type: 'state-lost';
       readonly name: string;
       readonly workerType: string;
+      /**
+       * True if an acknowledged change is known to be lost. False if the node only can't rule that out. The events
+       * of nodes before 0.5.0 don't have this field.
+       */
+      readonly certain?: boolean;
     }
   | {
       /** There are too few nodes for the quorum of the listed types, so their workers are stopped. */

@@ -359,7 +359,7 @@ function versions({ reports, feed, picture }: FindingsSource): Finding[] {
       text: [
         lost === 0
           ? 'No worker has lost its state so far.'
-          : `${counted(lost, 'worker')} lost state in the last 10 minutes.`,
+          : `${counted(lost, 'worker')} may have lost state in the last 10 minutes.`,
       ],
       remedy: ['Nothing.'],
     },
@@ -367,15 +367,26 @@ function versions({ reports, feed, picture }: FindingsSource): Finding[] {
 }
 
 function lostStates({ feed, picture }: FindingsSource): Finding[] {
-  const counts = new Map<string, number>();
-  for (const { event, count } of feed.since('state-lost', picture.now - RECENT_MS))
+  const [certain, possible] = [new Map<string, number>(), new Map<string, number>()];
+  for (const { event, count } of feed.since('state-lost', picture.now - RECENT_MS)) {
+    const counts = event.certain ? certain : possible;
     counts.set(event.workerType, (counts.get(event.workerType) ?? 0) + count);
-  return Array.from(counts, ([type, count]) => ({
-    level: 'note',
-    title: `${counted(count, `${type} worker`)} may have lost state`,
-    text: [
-      'Either too many nodes failed at once to leave a replica that is known to be current, or both sides of a network partition changed the state.',
-    ],
-    remedy: [...remedyFor(REMEDIES['state-lost']), '.'],
-  }));
+  }
+  const remedy = [...remedyFor(REMEDIES['state-lost']), '.'];
+  return [
+    ...Array.from(certain, ([type, count]): Finding => ({
+      level: 'act',
+      title: `${counted(count, `${type} worker`)} lost acknowledged changes`,
+      text: ["Both sides of a network partition changed the state, and only one side's changes survived."],
+      remedy,
+    })),
+    ...Array.from(possible, ([type, count]): Finding => ({
+      level: 'note',
+      title: `${counted(count, `${type} worker`)} may have lost state`,
+      text: [
+        "No node could rule out a loss. That's common during a network partition, and harmless if only one side changed the state. After several nodes crashed at once, the loss is likely.",
+      ],
+      remedy,
+    })),
+  ];
 }

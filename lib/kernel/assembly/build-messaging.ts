@@ -59,7 +59,7 @@ export function workerServices(node: Assembly): WorkerServices {
     reminderFailed: (failure) => node.emit({ type: 'reminder-failed', ...failure }),
     taskFailed: (failure) => node.emit({ type: 'task-failed', ...failure }),
     isContested: (name) => node.conflicts.rivals.isContested(name),
-    isReachable: (id) => id === self || members.get(id)?.linked === true,
+    linkedSince: (id) => members.linkedSince(id),
     hasOlderHosts: () =>
       [...members.peers()].some(
         (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Records.hashedKeys'),

@@ -44,6 +44,13 @@ export class Members {
     return id === this.self.info.id ? this.self : this.peersById.get(id);
   }
 
+  /** Returns when a node's current link opened, or `undefined` if it has none. This node is always linked. */
+  linkedSince(id: NodeId): number | undefined {
+    const member = this.get(id);
+    if (member === this.self) return 0;
+    return member?.linked ? member.linkedAt : undefined;
+  }
+
   /** Returns the largest payload that the member accepts, or `Infinity` if the ID is unknown. */
   maxPayloadBytesOf(id: NodeId): number {
     return this.get(id)?.info.maxPayloadBytes ?? Infinity;
@@ -245,6 +252,7 @@ export function newMember(info: NodeInfo, status: Member['status'], now: number)
     takesWorkers: true,
     awaitsStore: false,
     linked: false,
+    linkedAt: now,
     protocol: PROTOCOL.min,
     lastHeardAt: now,
     lastFrameAt: now,

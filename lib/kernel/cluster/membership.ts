@@ -414,7 +414,7 @@ export class Membership {
     if (member) {
       member.linked = true;
       member.suspected = false;
-      member.lastHeardAt = member.lastFrameAt = runtime.now();
+      member.linkedAt = member.lastHeardAt = member.lastFrameAt = runtime.now();
       this.members.setAccepted(member, false);
       this.applyStatus(member, hello.status, hello.awaitsStore);
     } else {

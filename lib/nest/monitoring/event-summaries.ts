@@ -79,6 +79,7 @@ interface Subject {
   readonly job?: string;
   readonly reason?: string;
   readonly sleeping?: true;
+  readonly certain?: boolean;
 }
 
 /** True if both events can be merged into one entry. This is a hot path. */
@@ -90,6 +91,7 @@ function isAlike(one: Subject, other: Subject): boolean {
     one.to === other.to &&
     one.pattern === other.pattern &&
     one.job === other.job &&
+    one.certain === other.certain &&
     // The reasons of other events are free text, which would keep a burst from being merged.
     (one.type !== 'worker-stopped' || (one.reason === other.reason && one.sleeping === other.sleeping))
   );

@@ -6,7 +6,7 @@ import type { SwarmEvent } from '../../common/events/index.js';
  */
 const MAX_PATTERNS = 1_000;
 
-/** Counts the failures of jobs, reminders, and tasks since the node started. */
+/** Counts the failures of jobs, reminders, and tasks, and the losses of state, since the node started. */
 export class FailureCounts {
   /** By job name. */
   readonly failedRuns = new Map<string, number>();
@@ -16,11 +16,13 @@ export class FailureCounts {
   readonly failedReminders = new Map<string, number>();
   /** By the name of the task's field. */
   readonly failedTasks = new Map<string, number>();
+  readonly stateLosses = { certain: 0, possible: 0 };
 
   add(event: SwarmEvent): void {
     const { failedRuns, missedRuns, failedReminders } = this;
     if (event.type === 'run-failed') increment(failedRuns, event.job);
     else if (event.type === 'run-missed') increment(missedRuns, event.job);
+    else if (event.type === 'state-lost') this.stateLosses[event.certain ? 'certain' : 'possible']++;
     else if (event.type === 'task-failed') increment(this.failedTasks, event.task);
     else if (
       event.type === 'reminder-failed' &&

@@ -214,6 +214,14 @@ export const METRICS: readonly Metric[] = [
     values: ({ vitals }) => EVENT_TYPES.map((type) => [vitals.counters[type] ?? 0, type]),
   },
   {
+    name: 'nestjs_swarm_state_losses_total',
+    type: 'counter',
+    labels: ['certainty'],
+    help: 'Losses of state that this node has reported, by whether they are certain or only possible',
+    values: ({ failures }) =>
+      Object.entries(failures.stateLosses).map(([certainty, count]) => [count, certainty]),
+  },
+  {
     name: 'nestjs_swarm_job_failures_total',
     type: 'counter',
     // Prometheus reserves the label `job` for the scrape target.

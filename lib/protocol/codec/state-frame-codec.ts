@@ -21,8 +21,16 @@ import { row } from './row-codec.js';
 
 /** Pairs of a row and its state's length plus 1. Zero means that the worker has no state. */
 const movedWorkers = list(tuple<[RowContent, number]>(row, uint));
-/** Tuples of worker name, winner's fencing token, loser's fencing token, and state length. */
-const offers = list(tuple<[string, number, number, number]>(text, uint, uint, uint));
+/** Tuples of worker name, winner's fencing token, loser's fencing token, state length, and delivered revision. */
+const offers = list(
+  tuple<[string, number, number, number, number]>(
+    text,
+    uint,
+    uint,
+    uint,
+    versioned('StateOffer.delivered', uint, 0),
+  ),
+);
 const failedNodes = versioned('FoundStates.failedNodes', list(tuple<FailedNode>(text, uint)), []);
 
 /**
@@ -62,7 +70,13 @@ export function readPrepareMove(reader: FrameReader): PrepareMoveFrame {
 export function writeStateOffer(out: FrameWriter, frame: StateOfferFrame): Uint8Array | undefined {
   offers.write(
     out,
-    frame.offers.map(([name, winner, loser, state]) => [name, winner, loser, state.length]),
+    frame.offers.map(([name, winner, loser, state, delivered]) => [
+      name,
+      winner,
+      loser,
+      state.length,
+      delivered,
+    ]),
   );
   return writeStates(
     out,
@@ -75,11 +89,12 @@ export function readStateOffer(reader: FrameReader): StateOfferFrame {
   const announced = offers.read(reader, 'offers');
   return {
     kind: FrameKind.StateOffer,
-    offers: announced.map(([name, winner, loser, length]) => [
+    offers: announced.map(([name, winner, loser, length, delivered]) => [
       name,
       winner,
       loser,
       reader.view(length, 'offers.state'),
+      delivered,
     ]),
   };
 }

@@ -132,8 +132,8 @@ describe("replicating a peer's log", () => {
     expect([...node.kernel.rows({})]).toHaveLength(1);
     expect(await call(swarm, node, 'lamp', 'add', 1)).toBe(4);
     const state = codec.encode(10, PEER_STATE);
-    peer.send({ kind: FrameKind.StateOffer, offers: [['lamp', fence, fence + 1, state]] });
-    peer.send({ kind: FrameKind.StateOffer, offers: [['lamp', fence, fence + 1, state]] });
+    peer.send({ kind: FrameKind.StateOffer, offers: [['lamp', fence, fence + 1, state, 0]] });
+    peer.send({ kind: FrameKind.StateOffer, offers: [['lamp', fence, fence + 1, state, 0]] });
     const answers = () => peer.of(FrameKind.StateOfferResult).flatMap(({ results }) => results);
     await until(swarm, 'both offers are answered', () => answers().length === 2);
     expect(answers()).toEqual([

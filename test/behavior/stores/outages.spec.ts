@@ -254,8 +254,8 @@ describe("a running worker's missing row", () => {
       code: 'ERR_SWARM_NODE_UNAVAILABLE',
     });
     expect(deployment.table.has('name-0')).toBe(false);
-    expect(deployment.emitted('state-lost')).toMatchObject([{ name: 'name-0' }]);
-    expect(deployment.logged(/ERROR The state of Tally "name-0" is lost/)).toHaveLength(1);
+    expect(deployment.emitted('state-lost')).toMatchObject([{ name: 'name-0', certain: false }]);
+    expect(deployment.logged(/WARN Tally "name-0" may have lost state/)).toHaveLength(1);
   });
 
   it('is written again only after a briefly unreachable node has replied', async () => {
@@ -277,7 +277,7 @@ describe("a running worker's missing row", () => {
     deployment.table.delete('name-0');
     deployment.swarm.crash(deployment.hostOf('name-0'));
     await deployment.swarm.advance(5_000);
-    expect(deployment.emitted('state-lost')).toMatchObject([{ name: 'name-0' }]);
+    expect(deployment.emitted('state-lost')).toMatchObject([{ name: 'name-0', certain: false }]);
   });
 });
 

@@ -152,6 +152,7 @@ export class RetriedLedgers {
         `${what} was acknowledged at position ${told}, but ${actual}`,
       );
     }
+    this.swarm.losses.checked(name);
     if (this.hidesFailures) this.checkOrder(name, entries);
   }
 

@@ -277,8 +277,8 @@ export class SimulatedSwarm {
     this.nodes.push(node);
     kernel.onEvent((event) => {
       if (event.type !== 'state-lost') return;
-      this.log(`state-lost on ${key}: "${event.name}"`);
-      this.losses.reported(event.name, key);
+      this.log(`state-lost on ${key}: "${event.name}"${event.certain ? ', certain' : ''}`);
+      this.losses.reported(event.name, key, event.certain === true);
     });
     this.log(`boot ${key}${build.release ? `, release ${build.release}` : ''}`);
     return { node, started: node.kernel.start() };

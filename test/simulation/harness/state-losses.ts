@@ -1,5 +1,6 @@
 // The oracle for lost state (guarantees P9 and P10). It goes by name, so that an empty second registration can't hide
 // a loss: an acknowledged change may be missing only if `state-lost` was emitted, and a scenario must allow either.
+// An event may call the loss certain only if a change that a caller was told of is missing in the end.
 
 /**
  * What a scenario's failures may cause, from the least to the most:
@@ -17,6 +18,10 @@ export class StateLosses {
   tolerance: Tolerance = 'nothing';
   /** The time of each name's last `state-lost` event. */
   private readonly reportedAt = new Map<string, number>();
+  /** The names with a certain `state-lost` event, and the nodes that emitted it. */
+  private readonly certain = new Map<string, string>();
+  /** The names that lack an acknowledged change. */
+  private readonly incomplete = new Set<string>();
   /** The names with an acknowledged change. */
   readonly changed = new Set<string>();
 
@@ -28,7 +33,8 @@ export class StateLosses {
   }
 
   /** Records a `state-lost` event. */
-  reported(name: string, node: string): void {
+  reported(name: string, node: string, isCertain: boolean): void {
+    if (isCertain) this.certain.set(name, node);
     this.reportedAt.set(name, this.now());
     // If a host crashes during a worker's first save, no node can tell that the save was never acknowledged.
     if (this.tolerance === 'nothing' && this.changed.has(name))
@@ -41,9 +47,17 @@ export class StateLosses {
    * @param calledAt when the change was requested. An earlier event can't be about it.
    */
   missing(name: string, calledAt: number, what: string): void {
+    this.incomplete.add(name);
     const isReported = (this.reportedAt.get(name) ?? -Infinity) >= calledAt;
     if (this.tolerance === 'silentLosses' || (this.tolerance === 'reportedLosses' && isReported)) return;
     this.violate(isReported ? what : `${what}, and no state-lost event said so`);
+  }
+
+  /** Call this once every missing change of a worker has been recorded. */
+  checked(name: string): void {
+    const node = this.certain.get(name);
+    if (node !== undefined && !this.incomplete.has(name))
+      this.violate(`${node} reported a certain loss for "${name}", which has every acknowledged change`);
   }
 
   private violate(what: string): void {

@@ -11,6 +11,7 @@ import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.
 import { Rivals } from '../../../lib/kernel/handoff/conflicts/rivals.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import { EndedMessage } from '../../../lib/kernel/workers/fields/ended-message.js';
 import { OwnLineage } from '../../../lib/kernel/workers/state/lineage.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
@@ -19,6 +20,7 @@ import { rivals, type RivalSchedule } from '../runs/rival-activations.run.js';
 const SILENT_LOSS = /^P9: .* no state-lost event said so/;
 const LOSS = /^P9: .* was acknowledged at/;
 const FALSE_ALARM = /^P9: .* without a cause/;
+const FALSE_CERTAINTY = /^P9: .* reported a certain loss/;
 
 function under(schedule: RivalSchedule, hasHook = false): SimulatedHistory {
   return {
@@ -28,6 +30,35 @@ function under(schedule: RivalSchedule, hasHook = false): SimulatedHistory {
 }
 
 export const rivalMutations: readonly Mutation[] = [
+  {
+    name: 'calls the loss of any saved change certain',
+    promise: FALSE_CERTAINTY,
+    history: under('writesBesideReminder'),
+    withinSeeds: 20,
+    plant: () =>
+      replaceMethod<OwnLineage, [], number>(
+        OwnLineage,
+        OwnLineage.prototype.deliveredRevision as () => number,
+        (lineage) => lineage['lastSavedChange'],
+      ),
+  },
+  {
+    name: "calls the loss of a retried call's change certain",
+    promise: FALSE_CERTAINTY,
+    history: under('bothSidesWrite'),
+    withinSeeds: 100,
+    plant: () =>
+      replaceMethod<EndedMessage, [OwnLineage], void>(
+        EndedMessage,
+        EndedMessage.prototype['confirm'],
+        (ended, confirm, lineage) => {
+          confirm(lineage);
+          const { from } = ended['message'];
+          const link = ended['owner'].hosted.parts.services.linkedSince(from);
+          if (link !== undefined) lineage.replySent(ended['revision'], from, link);
+        },
+      ),
+  },
   {
     name: 'counts a read as a change',
     promise: FALSE_ALARM,
@@ -141,7 +172,7 @@ export const rivalMutations: readonly Mutation[] = [
     promise: SILENT_LOSS,
     history: under('bothSidesWrite'),
     withinSeeds: 100,
-    plant: () => replaceMethod(RivalStates, RivalStates.prototype['reportLoss'], () => undefined),
+    plant: () => replaceMethod(RivalStates, RivalStates.prototype['reportDivergence'], () => undefined),
   },
   {
     name: 'drops the keys of a state that its hook has merged',

@@ -122,6 +122,16 @@ it('sorts findings by severity', () => {
   ]);
 });
 
+it('calls for action only if a loss of state is certain', () => {
+  const loss = { type: 'state-lost', name: 'n', workerType: 'Lamp' } as const;
+  // The last event is from a node that doesn't send the field.
+  const feed = feedOf([5, { ...loss, certain: false }], [5, { ...loss, certain: true }], [5, loss]);
+  expect(found({ feed }).map(({ level, title }) => [level, title])).toEqual([
+    ['act', '1 Lamp worker lost acknowledged changes'],
+    ['note', '2 Lamp workers may have lost state'],
+  ]);
+});
+
 it('suggests a network partition only if the nodes stopped responding together', () => {
   const missing = ['x', 'y'].map((name) => ({
     node: idOf(name),

@@ -14,6 +14,8 @@ type Node = Readonly<Record<string, string>>;
 
 const SEEN = 'nodes{status="up"}';
 const AGE = 'mailbox_age_seconds{type="Cart"}';
+const CERTAIN = 'state_losses_total{certainty="certain"}';
+const POSSIBLE = 'state_losses_total{certainty="possible"}';
 const healthy: Node = { up: '1x10', [SEEN]: '2x10', [AGE]: '0x10' };
 const alone: Node = { ...healthy, [SEEN]: '1x10' };
 const gone: Node = { up: '1x3 stale', [SEEN]: '2x3 stale' };
@@ -54,6 +56,8 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
       ['SwarmWorkersWait'],
     ],
     ['unsaved state', withProblem({ unsaved_states: '1x10' }), ['SwarmStateUnsaved']],
+    ['a certain loss', withProblem({ [CERTAIN]: '0 0 1x8', [POSSIBLE]: '0x10' }), ['SwarmStateLost']],
+    ['possible losses', withProblem({ [CERTAIN]: '0x10', [POSSIBLE]: '0 0 65x8' }), ['SwarmStateMayBeLost']],
     [
       'an evicted key',
       withProblem({ 'idempotency_evictions_total{type="Cart",kind="key"}': '0 0 1x8' }),

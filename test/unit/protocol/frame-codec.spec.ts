@@ -109,7 +109,7 @@ describe('frame codec', () => {
         [arriving, null],
       ],
     };
-    const offer: StateOfferFrame = { kind: FrameKind.StateOffer, offers: [['n', 1, 2, large]] };
+    const offer: StateOfferFrame = { kind: FrameKind.StateOffer, offers: [['n', 1, 2, large, 3]] };
     for (const frame of [prepare, offer]) {
       const { head, tail } = new FrameEncoder().encode(frame);
       expect(tail).toBe(large);
@@ -136,7 +136,7 @@ describe('frame codec', () => {
     const state = new Uint8Array(maxPayloadBytes);
     const largest: Frame[] = [
       { kind: FrameKind.PrepareMove, timeoutMs: 5, workers: [[arriving, state]] },
-      { kind: FrameKind.StateOffer, offers: [['n', 1, 2, state]] },
+      { kind: FrameKind.StateOffer, offers: [['n', 1, 2, state, 3]] },
     ];
     for (const frame of largest) {
       const { head, tail } = new FrameEncoder().encode(frame);
@@ -246,8 +246,8 @@ describe('frame codec', () => {
     ['MovePrepared.results', FrameKind.MovePrepared, [1, 1, 110, 1, 3, 0]],
     ['MoveDecision.decisions', FrameKind.MoveDecision, [1, 1, 110, 1, 2, 0]],
     ['StateOfferResult.results', FrameKind.StateOfferResult, [1, 1, 110, 1, 2]],
-    ['StateOffer.offers.state', FrameKind.StateOffer, [1, 1, 110, 1, 2, 5, 0]],
-    ['StateOffer.end', FrameKind.StateOffer, [1, 1, 110, 1, 2, 1, 0, 0]],
+    ['StateOffer.offers.state', FrameKind.StateOffer, [1, 1, 110, 1, 2, 5, 0, 0]],
+    ['StateOffer.end', FrameKind.StateOffer, [1, 1, 110, 1, 2, 1, 0, 0, 0]],
     ['Leave.end', FrameKind.Leave, [0]],
   ])('names the malformed field %s in the error', (what, kind, bytes) => {
     let thrown: unknown;

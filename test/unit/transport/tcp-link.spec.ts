@@ -221,7 +221,7 @@ describe('TCP link', () => {
     const [a, b] = await pair();
     a.send(b, prepare('first', Buffer.alloc(3 * MiB)));
     a.send(b, prepare('second', Buffer.alloc(1)));
-    a.send(b, { kind: FrameKind.StateOffer, offers: [['third', 1, 2, Buffer.alloc(100_000)]] });
+    a.send(b, { kind: FrameKind.StateOffer, offers: [['third', 1, 2, Buffer.alloc(100_000), 0]] });
     a.send(b, batch(4, 2 * MiB));
     a.send(b, { kind: FrameKind.MoveDecision, decisions: [['fifth', 1, 1, []]] });
     a.send(b, { kind: FrameKind.Leave });

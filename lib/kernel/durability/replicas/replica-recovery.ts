@@ -6,7 +6,6 @@
 import type { Member } from '../../cluster/member.js';
 import type { Members } from '../../cluster/members.js';
 import { WorkerStartError } from '../../../common/errors/index.js';
-import type { SwarmEventContent } from '../../../common/events/index.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
 import {
   type FindStatesFrame,
@@ -34,6 +33,7 @@ import type { PayloadCodec } from '../../../common/payload/payload.interface.js'
 import type { Stall } from '../../cluster/stall.js';
 import { type FoundReplica, FoundReplicas, type PreviousRow } from './found-replicas.js';
 import type { RecentFailures } from './recent-failures.js';
+import { reportPossibleLoss, type StateLossParts } from '../../workers/state/state-loss.js';
 
 /** A search for one registration's state. */
 interface Search {
@@ -44,7 +44,7 @@ interface Search {
   readonly callers: Array<(found: FoundReplicas) => void>;
 }
 
-export interface ReplicaRecoveryParts {
+export interface ReplicaRecoveryParts extends StateLossParts {
   readonly runtime: Runtime;
   readonly clock: HybridLogicalClock;
   readonly transport: Transport;
@@ -63,7 +63,6 @@ export interface ReplicaRecoveryParts {
   readonly recentFailures: Pick<RecentFailures, 'list'>;
   /** Returns the hosts of quorum types that went silent and may still return. */
   silentNodes(): readonly NodeId[];
-  emit(event: SwarmEventContent): void;
 }
 
 export class ReplicaRecovery {
@@ -178,9 +177,10 @@ export class ReplicaRecovery {
     spec: ActivationSpec,
     isLost: boolean,
   ): Promise<void> {
-    const { host, emit, clock } = this.parts;
+    const { host, clock } = this.parts;
     if (newest) clock.observe(newest.fence);
-    if (isLost) emit({ type: 'state-lost', name: spec.name, workerType: spec.type });
+    if (isLost)
+      reportPossibleLoss(this.parts, spec, "it restarted without a replica that's known to be current");
     await host.start(
       replica ? withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }) : spec,
     );

@@ -4,7 +4,6 @@
 import { WorkerStartError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { withoutStack } from '../../../common/errors/without-stack.js';
-import type { SwarmEventContent } from '../../../common/events/index.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import type { HybridLogicalClock } from '../../../common/runtime/hybrid-logical-clock.js';
 import { isSameList } from '../../../common/collections/same-list.js';
@@ -29,6 +28,7 @@ import type { PreviousRow } from '../replicas/found-replicas.js';
 import type { RegistryIndex } from '../../tracker/registry-index.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { Roster } from './roster.js';
+import { reportPossibleLoss, type StateLossParts } from '../../workers/state/state-loss.js';
 
 /** Other nodes recognize this text, so it must not change. */
 const NAME_TAKEN = 'the store has a different registration with the same name';
@@ -101,7 +101,7 @@ export class EndedAsleepError extends WorkerStartError {
   }
 }
 
-export interface StoreSaverParts extends RowWriterParts {
+export interface StoreSaverParts extends RowWriterParts, StateLossParts {
   readonly self: NodeId;
   readonly clock: HybridLogicalClock;
   readonly rows: OwnRows;
@@ -110,7 +110,6 @@ export interface StoreSaverParts extends RowWriterParts {
   readonly claimChecks: Pick<ClaimChecks, 'find' | 'isLinearizable'>;
   readonly tombstones: Tombstones;
   readonly host: WorkerHost;
-  emit(event: SwarmEventContent): void;
   /**
    * Called when another activation has claimed the name. The worker stops on this node and may restart later.
    */
@@ -494,9 +493,8 @@ export class StoreSaver {
     return registrationGone(row);
   }
 
-  private stateLost({ name, type }: Row, why: string): void {
-    this.parts.logger.error(`The state of ${type} "${name}" is lost: ${why}`);
-    this.parts.emit({ type: 'state-lost', name, workerType: type });
+  private stateLost(row: Row, why: string): void {
+    reportPossibleLoss(this.parts, row, why);
   }
 
   private isCurrent(stored: StoredState, state: SavedStateSource): boolean {

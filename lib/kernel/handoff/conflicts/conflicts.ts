@@ -27,6 +27,7 @@ import { RivalStates } from './rival-states.js';
 import { Rivals } from './rivals.js';
 import { toPlainForm } from '../../../common/entries/index.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
+import { reportPossibleLoss } from '../../workers/state/state-loss.js';
 
 /** The delay before a rejected offer is retried, with ±50% jitter. */
 const RETRY_MS = 50;
@@ -319,15 +320,14 @@ export class Conflicts {
    * merged nor compared them.
    */
   private discardState(row: Row, winner: Row, wasOffered: boolean): void {
-    const { host, durability, membership, emit } = this.parts;
-    const { name, type } = row;
+    const { host, durability, membership } = this.parts;
     if (!row.isRunning || !durability.mayDiverge(row)) return;
-    const state = host.stateOf(name);
+    const state = host.stateOf(row.name);
     const isDiscarded = durability.pausesSaving(row);
     if (isDiscarded && !state?.isSaved) state?.reject();
     const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
     if (state?.lineage?.saved.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
-      emit({ type: 'state-lost', name, workerType: type });
+      reportPossibleLoss(this.parts, row, "it lost a conflict, and the winner couldn't compare its state");
   }
 
   /**
@@ -410,7 +410,8 @@ export class Conflicts {
       };
       const timeout = runtime.after(2 * handoff.timeoutMs, () => answer(false));
       this.offers.set(name, { to: winner.node, loserFence: fence, answer });
-      this.offerBatches.add(winner.node, [name, winner.fence, fence, state]);
+      const delivered = this.parts.host.stateOf(name)?.lineage?.deliveredRevision(membership.members) ?? 0;
+      this.offerBatches.add(winner.node, [name, winner.fence, fence, state, delivered]);
     });
     if (taken) return true;
     if (this.winnerOver(row)) await jitteredDelay(this.parts, RETRY_MS);
@@ -430,14 +431,15 @@ export class Conflicts {
   }
 
   /** Resolves to true if the local winner stays, and the loser can stop. */
-  private async consider(from: NodeId, [name, winnerFence, loserFence, bytes]: Offer): Promise<boolean> {
+  private async consider(from: NodeId, offer: Offer): Promise<boolean> {
+    const [name, winnerFence, loserFence, bytes, delivered] = offer;
     const { rows, peerRows, durability, membership } = this.parts;
     const row = rows.get(name);
     if (row?.fence !== winnerFence || !row.occupiesName || this.winnerOver(row)) return false;
     if (this.moves.has(name) || this.yielding.has(name) || (bytes.length > 0 && !row.isRunning)) return false;
     const state = bytes.length > 0 ? splitState(bytes) : undefined;
     const rival = peerRows.tableOf(from)?.get(name);
-    const loser = { registration: rival?.registration ?? row.registration, fence: loserFence };
+    const loser = { registration: rival?.registration ?? row.registration, fence: loserFence, delivered };
     if (!durability.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
     // A stalled node may not know all of its rivals yet.
     if (!row.isRunning || rival?.fence !== loserFence || membership.stall.isStalled) return false;

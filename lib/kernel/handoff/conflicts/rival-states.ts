@@ -11,14 +11,20 @@ import { bytesOf } from '../../../common/payload/state-bytes.js';
 import type { MovedState } from '../../../protocol/moved-state.js';
 import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
 import type { Row } from '../../tracker/row.js';
-import { type Lineage, readLineage } from '../../workers/state/lineage.js';
+import { lacksChange, type Lineage, readLineage, type Verdict } from '../../workers/state/lineage.js';
 import { lineageTextOf } from '../../workers/state/record-format.js';
 import { WorkerBusyError } from '../../workers/worker-busy.error.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
+import { reportCertainLoss, reportPossibleLoss } from '../../workers/state/state-loss.js';
+
+const REPLICAS_GONE = 'another activation is gone, and so are the replicas that are known to be current';
 
 /** The activation that a state comes from. */
-type Source = Pick<Row, 'registration' | 'fence'>;
+interface Source extends Pick<Row, 'registration' | 'fence'> {
+  /** See `OwnLineage.deliveredRevision`. Only a live activation can tell. */
+  readonly delivered?: number;
+}
 
 type RivalStatesParts = Pick<
   HandoffParts,
@@ -30,7 +36,9 @@ type RivalStatesParts = Pick<
   | 'durability'
   | 'recovery'
   | 'stops'
+  | 'membership'
   | 'logger'
+  | 'typeLogger'
   | 'history'
   | 'emit'
   | 'rowSettled'
@@ -55,7 +63,7 @@ export class RivalStates {
     const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
     const { keeps, isLoss } = own.compare(lineage);
     if (this.hasHook(row, offer)) return this.merge(row, offer, loser, lineage);
-    if (isLoss) this.reportLoss(row);
+    if (isLoss) this.reportDivergence(row, lineage, keeps, loser.delivered);
     if (keeps === 'own') return !isLoss || this.merge(row, offer, loser, lineage);
     this.stepDown(row);
     return false;
@@ -76,7 +84,8 @@ export class RivalStates {
         const wasReplaced = registration === row.registration && !rival.orphaned;
         return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
       };
-      if (rivals.some((rival) => rival.registration === registration && isLost(rival))) this.reportLoss(row);
+      if (rivals.some((rival) => rival.registration === registration && isLost(rival)))
+        reportPossibleLoss(this.parts, row, REPLICAS_GONE);
       for (const replica of found.replicas)
         if (!(await this.takeReplica(row, replica, registration))) return false;
     }
@@ -94,7 +103,7 @@ export class RivalStates {
     const lineage = this.lineageOf(row, state.fields, revision, { registration, fence });
     const { keeps, isLoss } = own.compare(lineage);
     if (isLoss && this.hasHook(row, state)) return this.merge(row, state, { registration, fence }, lineage);
-    if (isLoss) this.reportLoss(row);
+    if (isLoss) this.reportDivergence(row, lineage, keeps);
     if (keeps === 'own') {
       if (fence > row.fence) this.renewFence(row.name);
       return !isLoss || this.merge(row, state, { registration, fence }, lineage);
@@ -112,7 +121,8 @@ export class RivalStates {
   async reportIfLost(orphan: Row): Promise<void> {
     const { recovery, tombstones } = this.parts;
     const found = await recovery.find(orphan.name, orphan.registration);
-    if (!tombstones.has(orphan.registration) && found.mayLackChangesOf(orphan)) this.reportLoss(orphan);
+    if (!tombstones.has(orphan.registration) && found.mayLackChangesOf(orphan))
+      reportPossibleLoss(this.parts, orphan, REPLICAS_GONE);
   }
 
   private stays(row: Row): boolean {
@@ -137,8 +147,21 @@ export class RivalStates {
     return readLineage(lineageTextOf(this.parts.codec, fields), revision, createdAt);
   }
 
-  private reportLoss({ name, type }: Row): void {
-    this.parts.emit({ type: 'state-lost', name, workerType: type });
+  /**
+   * Reports that only one of two changed states survives. A lineage also lists changes that no caller was told of,
+   * so the loss is certain only if the survivor lacks a change whose reply was delivered.
+   *
+   * @param delivered the other activation's delivered revision
+   */
+  private reportDivergence(row: Row, other: Lineage, keeps: Verdict['keeps'], delivered = 0): void {
+    const { host, membership } = this.parts;
+    const own = host.stateOf(row.name)!.lineage!;
+    const [survivor, change] =
+      keeps === 'own'
+        ? [own.current, { ...other.entries.at(-1)!, revision: delivered }]
+        : [other, own.changeIn(own.deliveredRevision(membership.members))];
+    if (change.revision > 0 && lacksChange(survivor, change)) reportCertainLoss(this.parts, row);
+    else reportPossibleLoss(this.parts, row, 'two activations changed it, and only one state survived');
   }
 
   private stepDown(row: Row): void {
@@ -161,7 +184,7 @@ export class RivalStates {
       // The worker never received the state, because it was busy or has stopped.
       if (error instanceof WorkerBusyError || rows.get(name)?.fence !== row.fence) return false;
       logger.error(`${type} "${name}" threw in @OnHandoff('conflict'): ${messageOf(error)}`);
-      if (lineage) this.reportLoss(row);
+      if (lineage) reportPossibleLoss(this.parts, row, "its conflict hook didn't finish merging");
     }
     // The merged state must supersede the other's replicas. An offer can arrive before its row, so the clock may
     // not have seen that token yet.

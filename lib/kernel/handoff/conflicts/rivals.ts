@@ -8,6 +8,7 @@ import type { Row } from '../../tracker/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
 import type { RivalStates } from './rival-states.js';
+import { reportPossibleLoss, type StateLossParts } from '../../workers/state/state-loss.js';
 
 /** How long to wait before comparing replicas again, if the worker was busy. */
 const RETRY_MS = 50;
@@ -21,8 +22,9 @@ interface Contest {
 
 type RivalsParts = Pick<
   HandoffParts,
-  'runtime' | 'membership' | 'index' | 'rows' | 'tombstones' | 'host' | 'durability' | 'emit'
->;
+  'runtime' | 'membership' | 'index' | 'rows' | 'tombstones' | 'host' | 'durability'
+> &
+  StateLossParts;
 
 export class Rivals {
   private readonly contests = new Map<string, Contest>();
@@ -80,13 +82,13 @@ export class Rivals {
    * acknowledged changes that no row tells of.
    */
   reportUnwitnessed(): void {
-    const { runtime, rows, emit } = this.parts;
+    const { runtime, rows } = this.parts;
     runSliced(runtime, [...rows.values()], (row) => {
-      const { name, type, registration } = row;
+      const { name, registration } = row;
       if (this.guardedRow(name) !== row) return;
       const rivals = [...(this.noteRivals(name)?.uncompared.values() ?? [])];
       if (!rivals.some((rival) => rival.registration === registration))
-        emit({ type: 'state-lost', name, workerType: type });
+        reportPossibleLoss(this.parts, row, 'its node was paused, and none of its former peers is left');
     });
   }
 

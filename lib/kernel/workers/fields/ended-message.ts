@@ -10,6 +10,8 @@ import type { OwningActivation } from '../handlers/owning-activation.interface.j
 export class EndedMessage implements Outgoing {
   /** Set if the message may have changed a replicated state. */
   private changed: OwnLineage | undefined;
+  /** The revision with that change. */
+  private revision = 0;
 
   constructor(
     private readonly owner: OwningActivation,
@@ -18,14 +20,27 @@ export class EndedMessage implements Outgoing {
     private answer: Body | undefined,
   ) {}
 
-  followsChange(lineage: OwnLineage): void {
+  followsChange(lineage: OwnLineage, revision: number): void {
     this.changed = lineage;
+    this.revision = revision;
   }
 
   send(): void {
     const { changed, message, owner } = this;
-    if (changed && owner.hosted.parts.services.isReachable(message.from)) changed.changeConfirmed();
+    if (changed) this.confirm(changed);
     if (message.kind === 'call') owner.reply(message, this.error, this.answer);
+  }
+
+  private confirm(lineage: OwnLineage): void {
+    const { kind, from, deadline, attempt } = this.message;
+    const { services, runtime } = this.owner.hosted.parts;
+    const link = services.linkedSince(from);
+    if (link === undefined) return;
+    lineage.changeConfirmed();
+    // If a call may be a repeat, another activation may have made the same change, which then isn't lost with this one.
+    const isFirst = attempt?.registration === undefined && attempt?.key === undefined;
+    if (kind === 'call' && isFirst && !this.error && runtime.now() < deadline)
+      lineage.replySent(this.revision, from, link);
   }
 
   fail(): void {

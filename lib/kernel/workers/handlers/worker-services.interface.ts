@@ -31,8 +31,8 @@ export interface WorkerServices {
   isStored(type: string): boolean;
   /** True if a worker must not handle messages until `WorkerHost.wake`, because its name has another activation. */
   isContested(name: string): boolean;
-  /** True if a node is this one, or has a link to it. */
-  isReachable(node: string): boolean;
+  /** See `Members.linkedSince`. */
+  linkedSince(node: string): number | undefined;
   /** True if a worker could move to a node that only knows the saved keys and fingerprints of release 0.3. */
   hasOlderHosts(): boolean;
   /** Starts saving the latest revision of a worker's state, with `ReplicaSaver` or `StoreSaver`. */

@@ -81,7 +81,7 @@ export interface Outgoing {
    */
   rolledBack?(error: unknown, batchSize: number): void;
   /** Called before `send` if a replicated state changed in the capture that staged this message. */
-  followsChange?(lineage: OwnLineage): void;
+  followsChange?(lineage: OwnLineage, revision: number): void;
 }
 
 /** The node that a state is sent to. */
@@ -361,7 +361,8 @@ export class DurableState implements SavedStateSource {
         this.bytes = records ? records.addTo(fields) : fields;
       }
       records?.captured();
-      if (isChange && lineage) for (const message of this.staged) message.followsChange?.(lineage);
+      if (isChange && lineage)
+        for (const message of this.staged) message.followsChange?.(lineage, revision + 1);
       if (isNew) this.addRevision(isChange && !isStart);
     } catch (error) {
       this.owner.restoreFields(bytesOf(this.fields));

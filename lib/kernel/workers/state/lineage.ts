@@ -71,6 +71,12 @@ function includes({ entries }: Lineage, other: Lineage): boolean {
   return !last || entries.some((one) => one.activation === last.activation && one.revision >= last.revision);
 }
 
+/** True if a lineage lacks a change for certain. A full one may have dropped its entry. */
+export function lacksChange({ entries }: Lineage, { activation, revision }: Change): boolean {
+  const entry = entries.find((one) => one.activation === activation);
+  return entry ? entry.revision < revision : entries.length < MAX_ENTRIES;
+}
+
 /** True if a lineage includes a change that belongs to another lineage's past. */
 export function includesChange({ entries }: Lineage, change: Change, source: Lineage): boolean {
   const revisionOf = ({ activation }: Change): number =>
@@ -98,6 +104,8 @@ export class OwnLineage {
   private lastChange = 0;
   private lastSavedChange = 0;
   private lastConfirmedChange = 0;
+  /** The last reply that acknowledged a change. See `replySent`. */
+  private lastReply: { revision: number; to: NodeId; link: number } | undefined;
   /** Maps each unsaved revision that changed nothing to the last change before it. */
   private unchanged: Map<number, number> | undefined;
   /** The saved form up to `lastChange`. It's cached, because every replica needs it. */
@@ -143,6 +151,20 @@ export class OwnLineage {
   /** Called when the author of a change learns that it's saved, from a reply or from `save()`. */
   changeConfirmed(): void {
     this.lastConfirmedChange = this.lastSavedChange;
+  }
+
+  /** @param link when the link to the caller's node opened */
+  replySent(revision: number, to: NodeId, link: number): void {
+    this.lastReply = { revision, to, link };
+  }
+
+  /**
+   * Returns the revision of a change whose reply has reached its caller, or 0 if none is known. If the link has broken
+   * since, the reply may have been lost, and the call retried on another activation.
+   */
+  deliveredRevision(links: { linkedSince(node: NodeId): number | undefined }): number {
+    const { lastReply } = this;
+    return lastReply && links.linkedSince(lastReply.to) === lastReply.link ? lastReply.revision : 0;
   }
 
   /**

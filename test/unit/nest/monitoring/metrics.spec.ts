@@ -47,6 +47,7 @@ describe('SwarmCluster.metrics()', () => {
       nestjs_swarm_up: 1,
       'nestjs_swarm_nodes{status="up"}': 2,
       'nestjs_swarm_events_total{event="node-down"}': 0,
+      'nestjs_swarm_state_losses_total{certainty="certain"}': 0,
       'nestjs_swarm_workers{type="RestartWorker",status="running"}': 0,
     });
     expect(

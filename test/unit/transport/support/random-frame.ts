@@ -237,7 +237,10 @@ export function frames(random: Random): Frame[] {
     },
     {
       kind: FrameKind.StateOffer,
-      offers: random.list(4, () => [random.name(), whole(), whole(), state() ?? random.bytes(0)] as const),
+      offers: random.list(
+        4,
+        () => [random.name(), whole(), whole(), state() ?? random.bytes(0), whole()] as const,
+      ),
     },
     {
       kind: FrameKind.StateOfferResult,

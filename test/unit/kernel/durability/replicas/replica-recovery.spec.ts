@@ -23,6 +23,7 @@ function recoveryWith(peer: Member) {
     rows: { get: () => SPEC },
     host: { start: started },
     sender: { send: () => undefined },
+    typeLogger: { warn: () => undefined },
     emit: (event: unknown) => events.push(event),
   } as unknown as ReplicaRecoveryParts;
   const recovery = new ReplicaRecovery(parts, { find: () => undefined } as unknown as HostedReplicas);
@@ -47,5 +48,5 @@ it("stops waiting for a replica from a node whose protocol version doesn't suppo
   recovery.nodeLinked(member(4, true));
   await start;
   expect(started).toHaveBeenCalledOnce();
-  expect(events).toEqual([{ type: 'state-lost', name: 'lamp', workerType: 'Lamp' }]);
+  expect(events).toEqual([{ type: 'state-lost', name: 'lamp', workerType: 'Lamp', certain: false }]);
 });

@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { compareLineages, OwnLineage, readLineage } from '../../../../../lib/kernel/workers/state/lineage.js';
+import {
+  compareLineages,
+  lacksChange,
+  OwnLineage,
+  readLineage,
+} from '../../../../../lib/kernel/workers/state/lineage.js';
 
 /** Returns an activation that has saved changes in these revisions. */
 function activation(fence: number, from: OwnLineage | undefined, changes: number[], node = 'a'): OwnLineage {
@@ -11,6 +16,25 @@ function activation(fence: number, from: OwnLineage | undefined, changes: number
   }
   return lineage;
 }
+
+describe('proof of a loss', () => {
+  it("counts a reply as delivered only while its caller's link lasts", () => {
+    const lineage = activation(10, undefined, [1, 2]);
+    lineage.replySent(1, 'b', 500);
+    const deliveredWith = (link: number | undefined) =>
+      lineage.deliveredRevision({ linkedSince: () => link });
+    expect([500, undefined, 900].map(deliveredWith)).toEqual([1, 0, 0]);
+  });
+
+  it("doesn't conclude that a full lineage lacks a change", () => {
+    const first = activation(10, undefined, [1]);
+    let last = first;
+    for (let revision = 2; revision < 10; revision++) last = activation(10 * revision, last, [revision]);
+    expect(lacksChange(last.current, first.changeIn(1))).toBe(false);
+    expect(lacksChange(activation(20, first, [2]).current, first.changeIn(1))).toBe(false);
+    expect(lacksChange(activation(20, first, [2]).current, first.changeIn(2))).toBe(true);
+  });
+});
 
 describe('comparing lineages', () => {
   const first = activation(10, undefined, [1, 2]);

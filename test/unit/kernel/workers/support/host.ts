@@ -90,7 +90,7 @@ export function hostOf(
     workerIdle: () => undefined,
     isDurable: () => false,
     hasOlderHosts: () => false,
-    isReachable: () => true,
+    linkedSince: () => 0,
     isStored: () => false,
     isContested: () => false,
     stateChanged: () => undefined,
