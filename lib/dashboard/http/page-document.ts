@@ -11,7 +11,7 @@ export const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"
 export function pageDocument(url: string): string {
   const [path = ''] = url.split('?');
   const last = path.slice(path.lastIndexOf('/') + 1);
-  const base = escaped(last === '' ? '../' : `./${last}/`);
+  const base = escaped(last === '' ? './' : `./${last}/`);
   return `<!doctype html>
 <html lang="en">
 <head>
