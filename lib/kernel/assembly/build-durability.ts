@@ -58,8 +58,7 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
   const replicaSaver = new ReplicaSaver(
     {
       ...{ ...below, quorumReplicas, acks, logger: below.limitedLogger, sender: below.replicaSender },
-      mustWait: (name, type) =>
-        stall.isStalled || (node().conflicts.rivals.isContested(name) && !host.definition(type)?.conflict),
+      mustWait: (name) => stall.isStalled || node().conflicts.holdsSaves(name),
     },
     new ReplicaNodeChoice(members, placements, runtime, Math.max(acks, 1), quorumReplicas, () =>
       node().replicaSaver.membersChanged(),

@@ -7,6 +7,7 @@ import { protocolHas } from '../../protocol/versions.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
+import { mergesEveryConflict } from '../workers/api/worker-definition.interface.js';
 import type { SavedStateSource } from '../workers/state/durable-state.js';
 import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interface.js';
 import type { QuorumReplicas } from './replicas/quorum-replicas.js';
@@ -104,11 +105,11 @@ export class DurabilityRouter {
   }
 
   /**
-   * Returns true if a local worker saves nothing during a conflict. Without a hook, only one state survives, and an
-   * unacknowledged change can be dropped safely.
+   * Returns true if a local worker saves nothing until its state has been compared with its rival's. If that state
+   * is outdated, its unacknowledged changes can then be dropped safely.
    */
   pausesSaving(row: Row): boolean {
-    return this.mayDiverge(row) && !this.parts.host.definition(row.type)?.conflict;
+    return this.mayDiverge(row) && !mergesEveryConflict(this.parts.host.definition(row.type));
   }
 
   /** See `ReplicaSaver.resume`. */

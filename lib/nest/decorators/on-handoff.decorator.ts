@@ -32,6 +32,7 @@ interface HandoffMethod {
  * - `'conflict'` runs between two messages on the winning (older) activation, after a pause or a partition let a
  *   worker run on two nodes. It receives the state from the loser's `begin` hook, or the loser's state fields
  *   if the class has no such hook. Merge that state into your own. The loser stops regardless of the outcome.
+ *   With replicated state fields and no `begin` hook, it runs only if both activations have changed the state.
  * - `'sleep'` runs when a worker with `idleMs` is about to sleep, before its final save and `die('stopped')`.
  *   No handler is running, and new messages are queued. State changes and reminders made here are saved.
  * - `'die'` runs when the activation stops, after the current handler returns. It receives the reason, and

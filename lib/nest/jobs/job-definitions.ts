@@ -58,6 +58,8 @@ export function cronDefinition(
     create: () => new CronWorker(job, node, waker),
     start: (worker, context) => (worker as CronWorker).start(context),
     conflict: (worker, other) => (worker as CronWorker).merge(other as CronWorker),
+    // Replacing the activation would abort a run in progress.
+    alwaysMerges: true,
     handler: (pattern) => handlers.get(pattern),
   };
 }

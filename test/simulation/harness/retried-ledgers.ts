@@ -37,7 +37,7 @@ export interface Change {
 export class RetriedLedgers {
   /** True while every read must include the changes that were acknowledged before it was sent. */
   hasFreshReads = false;
-  /** False if a `conflict` hook merges ledgers, which moves their entries. */
+  /** False once a `conflict` hook has merged ledgers, which moves their entries. */
   keepsPositions = true;
   /** True while the disruptions are of the kind that retries must hide from callers. */
   hidesFailures = false;

@@ -40,11 +40,7 @@ export class TaskJourneys {
   private readonly steps = new Map<string, StepHistory>();
   private attempts = 0;
 
-  /** @param mergesStates true if a `conflict` hook keeps a paused activation's last, unsaved changes */
-  constructor(
-    private readonly swarm: () => SimulatedSwarm,
-    private readonly mergesStates: boolean,
-  ) {}
+  constructor(private readonly swarm: () => SimulatedSwarm) {}
 
   /** Returns a node's worker types, with `options` added to each. */
   definitions(app: SimulatedApp, options: Partial<WorkerDefinition>): Map<string, WorkerDefinition> {
@@ -92,14 +88,11 @@ export class TaskJourneys {
     const story = `task ${id} has the lines ${lines.join(', ')}`;
     if (new Set(lines).size < lines.length) this.violate(3, `an update was applied twice: ${story}`);
     if (new Set(payments).size < payments.length) this.violate(2, `task ${id} has paid twice`);
-    // A merged `cancel` or `notify` may come too late for the activation that has run in the meantime.
     if (lines.includes('cancel')) {
-      if (lines.at(-1) !== 'cancel' && !this.mergesStates)
-        this.violate(4, `a canceled task changed the state: ${story}`);
+      if (lines.at(-1) !== 'cancel') this.violate(4, `a canceled task changed the state: ${story}`);
       return;
     }
-    const isNotified = lines.includes('notify') && !(this.mergesStates && lines.includes('expired'));
-    const last = isNotified ? 'approved' : 'expired';
+    const last = lines.includes('notify') ? 'approved' : 'expired';
     if (!lines.includes(last)) this.violate(1, `a task didn't end as "${last}": ${story}`);
     else if (!lines.includes('open')) this.violate(3, `an update was lost: ${story}`);
     else if (payments.length < 2) this.violate(2, `task ${id} has finished without paying`);

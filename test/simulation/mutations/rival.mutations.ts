@@ -11,10 +11,11 @@ import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.
 import { Rivals } from '../../../lib/kernel/handoff/conflicts/rivals.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import * as definitions from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { EndedMessage } from '../../../lib/kernel/workers/fields/ended-message.js';
 import { OwnLineage } from '../../../lib/kernel/workers/state/lineage.js';
 import type { SimulatedHistory } from './histories.js';
-import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+import { replaceFunction, replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 import { rivals, type RivalSchedule } from '../runs/rival-activations.run.js';
 
 const SILENT_LOSS = /^P9: .* no state-lost event said so/;
@@ -177,9 +178,16 @@ export const rivalMutations: readonly Mutation[] = [
   {
     name: 'drops the keys of a state that its hook has merged',
     promise: /^P12: .* applied twice/,
-    history: under('pause', true),
+    history: under('bothSidesWrite', true),
     withinSeeds: 100,
     plant: () => replaceMethod(ActivationFields, ActivationFields.prototype['mergeRecords'], () => undefined),
+  },
+  {
+    name: 'merges an outdated state',
+    promise: /^P12: .* hadn't diverged/,
+    history: under('pause', true),
+    withinSeeds: 100,
+    plant: () => replaceFunction(definitions, definitions.mergesEveryConflict, () => true),
   },
   {
     name: "supersedes a crashed rival's replicas without comparing them",

@@ -13,8 +13,8 @@ const crashes: SimulatedHistory = {
   run: (seed) => tasks(seed, 'replicas', ['crash']),
 };
 const pauses: SimulatedHistory = {
-  name: 'tasks, a conflict hook, and pauses',
-  run: (seed) => tasks(seed, 'a conflict hook'),
+  name: 'tasks, begin and conflict hooks, and pauses',
+  run: (seed) => tasks(seed, 'begin and conflict hooks'),
 };
 
 /** Makes each activation lose the last entry of a journal if it's of this kind. */

@@ -47,9 +47,10 @@ export const RIVAL_SCHEDULES = [
 export type RivalSchedule = (typeof RIVAL_SCHEDULES)[number];
 
 /** Returns a `conflict` hook that keeps the entries of both ledgers. */
-function merging(form: LedgerForm): Partial<WorkerDefinition> {
+function merging(form: LedgerForm, merges: () => void): Partial<WorkerDefinition> {
   return {
     conflict(ledger, other) {
+      merges();
       const own = new Set((ledger as Ledger).entries);
       for (const entry of (other as Ledger).entries)
         if (!own.has(entry)) form.add(ledger as Ledger, entry as number);
@@ -74,7 +75,7 @@ export function rivals(
       ledgers.definitions(
         { runtime, ...app },
         {
-          ...(hasHook && merging(form)),
+          ...(hasHook && merging(form, () => run.hookRuns())),
           ...(hasQuorum && { strategy: staticQuorumRing({ size: 2 }) }),
           start(_, worker) {
             if (schedule === 'writesBesideReminder') worker.remind('peek', { everyMs: 400 });
@@ -86,8 +87,7 @@ export function rivals(
       ),
   });
   const ledgers: RetriedLedgers = new RetriedLedgers(swarm, NAMES, form);
-  ledgers.keepsPositions = !hasHook;
-  const run: Rivals = new Rivals(swarm, ledgers, schedule, hasQuorum);
+  const run: Rivals = new Rivals(swarm, ledgers, schedule, hasQuorum, hasHook);
   return outcomeOf(swarm, run);
 }
 
@@ -106,10 +106,19 @@ class Rivals {
     private readonly ledgers: RetriedLedgers,
     private readonly schedule: RivalSchedule,
     private readonly hasQuorum: boolean,
+    private readonly hasHook: boolean,
   ) {}
 
   get violations(): readonly string[] {
     return [...this.found, ...this.ledgers.violations];
+  }
+
+  /** Records that a `conflict` hook merges two ledgers. Only failures that can cause `state-lost` may lead to that. */
+  hookRuns(): void {
+    const { swarm } = this;
+    this.ledgers.keepsPositions = false;
+    if (swarm.losses.tolerance === 'nothing')
+      this.found.push(`P12: at ${swarm.now.toFixed(0)} a hook merged two states that hadn't diverged`);
   }
 
   async run(): Promise<void> {
@@ -296,7 +305,7 @@ class Rivals {
 
   async bothSidesWrite(): Promise<void> {
     await this.form(2 + Math.floor(3 * this.swarm.random()));
-    this.swarm.losses.tolerate(this.ledgers.keepsPositions ? 'reportedLosses' : 'alarms');
+    this.swarm.losses.tolerate(this.hasHook ? 'alarms' : 'reportedLosses');
     this.partition();
     await this.heal();
   }

@@ -1,6 +1,7 @@
 // Callers start, notify, and cancel tasks in bursts, and each burst is hit by a disruption (guarantee P14).
 import { SwarmError } from '../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { isUp, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 import { BANK, TaskJourneys, WAIT_MS } from '../harness/task-journeys.js';
@@ -25,7 +26,11 @@ interface Setup {
   readonly disruptions: readonly Disruption[];
   /** True if every other node runs the latest release. */
   readonly isUpgrading?: boolean;
+  /** The messages that follow a task's start, each with the share of the tasks that get it. */
+  readonly followUps?: Readonly<Record<string, number>>;
 }
+
+const FOLLOW_UPS = { notify: 0.6, cancel: 0.25, break: 0.1 };
 
 /** Keeps the lines of both states. A line is the same in both if both activations have applied its update. */
 function mergeLogs(instance: object, other: unknown): void {
@@ -39,6 +44,17 @@ const SETUPS = {
   'a conflict hook': {
     options: { isReplicated: true, conflict: mergeLogs },
     disruptions: ['pause', 'pause'],
+  },
+  // This hook also gets outdated states, whose unsaved `notify` or `cancel` would come too late.
+  'begin and conflict hooks': {
+    options: {
+      isReplicated: true,
+      begin: (instance) => resume({ log: (instance as { log: string[] }).log }),
+      end: () => undefined,
+      conflict: mergeLogs,
+    },
+    disruptions: ['pause', 'pause'],
+    followUps: { break: 0.1 },
   },
   'a quorum': {
     options: { isReplicated: true, strategy: quorum },
@@ -69,15 +85,15 @@ export async function tasks(
   setup: TaskSetup,
   disruptions: readonly Disruption[] = SETUPS[setup].disruptions,
 ): Promise<Outcome & Pick<TaskJourneys, 'repeats'>> {
-  const { options, isUpgrading = false }: Setup = SETUPS[setup];
-  const journeys: TaskJourneys = new TaskJourneys(() => swarm, setup === 'a conflict hook');
+  const { options, isUpgrading = false, followUps = FOLLOW_UPS }: Setup = SETUPS[setup];
+  const journeys: TaskJourneys = new TaskJourneys(() => swarm);
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: options.isStored === true,
     isReleased: (index) => isUpgrading && (index + seed) % 2 === 0,
     definitions: (app) => journeys.definitions(app, options),
   });
-  const outcome = await outcomeOf(swarm, new TaskHistory(swarm, journeys, disruptions));
+  const outcome = await outcomeOf(swarm, new TaskHistory(swarm, journeys, disruptions, followUps));
   return { ...outcome, repeats: journeys.repeats };
 }
 
@@ -88,6 +104,7 @@ class TaskHistory {
     private readonly swarm: SimulatedSwarm,
     private readonly journeys: TaskJourneys,
     private readonly disruptions: readonly Disruption[],
+    private readonly followUps: Readonly<Record<string, number>>,
   ) {}
 
   get violations(): string[] {
@@ -180,7 +197,7 @@ class TaskHistory {
         );
       });
     send('start', startAt);
-    for (const [pattern, share] of Object.entries({ notify: 0.6, cancel: 0.25, break: 0.1 }))
+    for (const [pattern, share] of Object.entries(this.followUps))
       if (swarm.random() < share) send(pattern, startAt + 1.5 * WAIT_MS * swarm.random());
   }
 

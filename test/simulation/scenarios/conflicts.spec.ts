@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import { FrameKind } from '../../../lib/protocol/frame.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
@@ -105,10 +106,15 @@ describe.each([
 
 it('passes only the state fields to a conflict hook, and shows only them', async () => {
   const offered: unknown[] = [];
-  const { host, other, call, whilePaused } = await twoNodes({
+  const { swarm, host, other, call } = await twoNodes({
     conflict: (_, state) => void offered.push(state),
   });
-  await whilePaused(() => call(other, 'add', 100, 'payment'));
+  swarm.network.cut(host.key, other.key);
+  await swarm.advance(FAILOVER_MS);
+  await call(host, 'add', 10);
+  await call(other, 'add', 100, 'payment');
+  swarm.network.heal();
+  await swarm.advance(2 * FAILOVER_MS);
   expect(offered).toEqual([{ total: 101 }]);
   expect(JSON.stringify(host.kernel.monitor.workerState(NAME))).toMatch(/^(?!.*@swarm).*total/);
 });
@@ -233,6 +239,9 @@ describe('reminders of a class with a conflict hook', () => {
     let finish!: () => void;
     const gate = new Promise<void>((resolve) => (finish = resolve));
     const { swarm, host } = await twoNodes({
+      // With `begin`, the paused activation stays, so its handler's changes are merged.
+      begin: (counter) => resume({ ...counter }),
+      end: () => undefined,
       ...KEEPS_MAXIMUM,
       handler: (pattern) => ({
         accepts: 'message',

@@ -108,7 +108,7 @@ export interface ReplicaSaverParts {
   readonly acks: number;
   readonly quorumReplicas: QuorumReplicas;
   /** Returns true if a worker must neither replicate nor acknowledge, because it may have been replaced. */
-  mustWait(name: string, type: string): boolean;
+  mustWait(name: string): boolean;
 }
 
 export class ReplicaSaver {
@@ -224,8 +224,7 @@ export class ReplicaSaver {
   }
 
   private isHeld(backup: Backup): boolean {
-    if (backup.inSync || !backup.state.lineage || !this.parts.mustWait(backup.name, backup.type))
-      return false;
+    if (backup.inSync || !backup.state.lineage || !this.parts.mustWait(backup.name)) return false;
     this.held.add(backup);
     return true;
   }

@@ -82,7 +82,12 @@ export class Conflicts {
     private readonly moves: OutgoingMoves,
   ) {
     const { runtime, sender, stateSender } = parts;
-    this.rivalStates = new RivalStates(parts, moves, (name) => this.renewFenceLater(name));
+    this.rivalStates = new RivalStates(parts, moves, {
+      check: (name) => this.check(name),
+      renewFence: (name) => this.renewFenceLater(name),
+      isYielding: (name) => this.yielding.has(name),
+      isContested: (name) => this.rivals.isContested(name),
+    });
     this.rivals = new Rivals(parts, moves, this.rivalStates, (name) => this.check(name));
     this.offerBatches = new FrameBatches(
       runtime,
@@ -131,6 +136,13 @@ export class Conflicts {
 
   isContested(name: string): boolean {
     return this.contested.has(name);
+  }
+
+  /** Returns true if a conflict keeps a local worker from replicating and acknowledging its changes. */
+  holdsSaves(name: string): boolean {
+    if (!this.rivals.isContested(name) || this.rivalStates.isMerging(name)) return false;
+    const row = this.parts.rows.get(name);
+    return row !== undefined && this.parts.durability.pausesSaving(row);
   }
 
   /** Fails the pending offers to a node, because their replies can't arrive. */
@@ -186,9 +198,12 @@ export class Conflicts {
       // messages. So give the worker a new token.
       const canRenew = own === before && own.status === RowStatus.running && !this.moves.has(name);
       if (own.isSuspended && this.parts.isStored(own.type)) this.parts.supervisor.cancelBackoff(own);
-      rowSettled(canRenew ? this.renewFence(own) : own);
+      const settled = canRenew ? this.renewFence(own) : own;
+      void this.rivalStates.restartIfOvertaken(settled);
+      rowSettled(settled);
     }
-    const current = own;
+    // A state must not be offered while it's half merged.
+    const current = this.rivalStates.isMerging(name) ? undefined : own;
     if (current && rivals.some((row) => this.isSyncedRival(row) && winsConflict(row, current)))
       this.yieldLater(current);
   }
@@ -323,10 +338,10 @@ export class Conflicts {
     const { host, durability, membership } = this.parts;
     if (!row.isRunning || !durability.mayDiverge(row)) return;
     const state = host.stateOf(row.name);
-    const isDiscarded = durability.pausesSaving(row);
-    if (isDiscarded && !state?.isSaved) state?.reject();
+    if (durability.pausesSaving(row) && !state?.isSaved) state?.reject();
     const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
-    if (state?.lineage?.saved.entries.length && (!wasOffered || (isDiscarded && !isCompared)))
+    const isConsidered = wasOffered && (isCompared || host.definition(row.type)?.conflict !== undefined);
+    if (state?.lineage?.saved.entries.length && !isConsidered)
       reportPossibleLoss(this.parts, row, "it lost a conflict, and the winner couldn't compare its state");
   }
 

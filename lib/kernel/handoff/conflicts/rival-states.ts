@@ -1,9 +1,10 @@
 // Decides what a local worker does with the state of another activation of its name (guarantees P3 and P10):
 //
-// - If the class has a `conflict` hook, the hook merges the two.
-// - Otherwise, their lineages decide. If the other state survives, the local worker steps down: it stops, and its
+// - Their lineages decide which state survives. If it's the other, the local worker steps down: it stops, and its
 //   row is parked. A running rival then wins the conflict in every release. If there is none, the worker restarts
 //   from the other state.
+// - If that would lose a change, and the class has a `conflict` hook, the hook merges the two instead. Merging an
+//   outdated state would bring back what the other has deleted, and double the changes that both have made.
 //
 // Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
 import { messageOf } from '../../../common/errors/thrown.js';
@@ -11,6 +12,7 @@ import { bytesOf } from '../../../common/payload/state-bytes.js';
 import type { MovedState } from '../../../protocol/moved-state.js';
 import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
 import type { Row } from '../../tracker/row.js';
+import type { SavedStateSource } from '../../workers/state/durable-state.js';
 import { lacksChange, type Lineage, readLineage, type Verdict } from '../../workers/state/lineage.js';
 import { lineageTextOf } from '../../workers/state/record-format.js';
 import { WorkerBusyError } from '../../workers/worker-busy.error.js';
@@ -45,12 +47,28 @@ type RivalStatesParts = Pick<
   | 'handoff'
 >;
 
+/** What `RivalStates` needs from `Conflicts`. */
+interface Contests {
+  /** Schedules a check of the name's conflict. */
+  check(name: string): void;
+  /** Gives a local worker a token that supersedes the replicas of the states it has taken. */
+  renewFence(name: string): void;
+  /** True while a local worker is offering its own state. */
+  isYielding(name: string): boolean;
+  /** See `Rivals.isContested`. */
+  isContested(name: string): boolean;
+}
+
 export class RivalStates {
-  /** @param renewFence gives a local worker a token that supersedes the replicas of the states it has taken */
+  /** The number of states that each local worker's `conflict` hook is merging, or waiting to merge. */
+  private readonly merges = new Map<string, number>();
+  /** The states of the workers that have won a conflict without their `conflict` hook. */
+  private readonly overtaken = new WeakSet<SavedStateSource>();
+
   constructor(
     private readonly parts: RivalStatesParts,
     private readonly moves: Pick<OutgoingMoves, 'has'>,
-    private readonly renewFence: (name: string) => void,
+    private readonly contests: Contests,
   ) {}
 
   /**
@@ -58,11 +76,16 @@ export class RivalStates {
    * local worker was busy or has stepped down.
    */
   async takeOffer(row: Row, offer: MovedState, loser: Source): Promise<boolean> {
-    const own = this.parts.host.stateOf(row.name)?.lineage;
-    if (!own || !offer.fields) return this.merge(row, offer, loser);
+    const { host, durability } = this.parts;
+    const own = host.stateOf(row.name);
+    if (!own?.lineage || !offer.fields) return this.merge(row, offer, loser);
     const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
-    const { keeps, isLoss } = own.compare(lineage);
-    if (this.hasHook(row, offer)) return this.merge(row, offer, loser, lineage);
+    const { keeps, isLoss } = own.lineage.compare(lineage);
+    if (this.hasHook(row, offer)) {
+      if (isLoss || offer.state || !durability.pausesSaving(row))
+        return this.merge(row, offer, loser, lineage);
+      this.overtaken.add(own);
+    }
     if (isLoss) this.reportDivergence(row, lineage, keeps, loser.delivered);
     if (keeps === 'own') return !isLoss || this.merge(row, offer, loser, lineage);
     this.stepDown(row);
@@ -105,7 +128,7 @@ export class RivalStates {
     if (isLoss && this.hasHook(row, state)) return this.merge(row, state, { registration, fence }, lineage);
     if (isLoss) this.reportDivergence(row, lineage, keeps);
     if (keeps === 'own') {
-      if (fence > row.fence) this.renewFence(row.name);
+      if (fence > row.fence) this.contests.renewFence(row.name);
       return !isLoss || this.merge(row, state, { registration, fence }, lineage);
     }
     this.stepDown(row);
@@ -123,6 +146,25 @@ export class RivalStates {
     const found = await recovery.find(orphan.name, orphan.registration);
     if (!tombstones.has(orphan.registration) && found.mayLackChangesOf(orphan))
       reportPossibleLoss(this.parts, orphan, REPLICAS_GONE);
+  }
+
+  isMerging(name: string): boolean {
+    return this.merges.has(name);
+  }
+
+  /**
+   * Called when a conflict has ended. Restarts a winner whose `conflict` hook had nothing to merge. Its rival may
+   * have written to an external database, and the hook would have reloaded that data, as `onWorkerStart` does.
+   */
+  async restartIfOvertaken(row: Row): Promise<void> {
+    const { host, handoff, rowSettled } = this.parts;
+    const state = host.stateOf(row.name);
+    if (!state || !this.overtaken.has(state) || !this.stays(row)) return;
+    // Let the worker save its changes under its new token, and send the replies that have been waiting.
+    await host.pause(row.name, handoff.timeoutMs);
+    if (!this.stays(row) || this.contests.isContested(row.name)) return;
+    this.stepDown(row, 'restarted after a conflict');
+    rowSettled(row);
   }
 
   private stays(row: Row): boolean {
@@ -164,18 +206,36 @@ export class RivalStates {
     else reportPossibleLoss(this.parts, row, 'two activations changed it, and only one state survived');
   }
 
-  private stepDown(row: Row): void {
+  private stepDown(row: Row, note = "stepped down in favor of another activation's state"): void {
     const { host, stops, history } = this.parts;
     host.stateOf(row.name)?.reject();
     stops.stepDown(row);
-    history.note(row.name, "stepped down in favor of another activation's state");
+    history.note(row.name, note);
   }
 
   /**
    * Passes a state to the `conflict` hook, if there is one, and takes over its reminders. Resolves to true once the
    * other activation can stop.
    */
-  private async merge(row: Row, state: MovedState, { fence }: Source, lineage?: Lineage): Promise<boolean> {
+  private async merge(row: Row, state: MovedState, source: Source, lineage?: Lineage): Promise<boolean> {
+    const { name } = row;
+    const { merges, contests } = this;
+    if (!this.hasHook(row, state) || !this.parts.durability.pausesSaving(row))
+      return this.absorb(row, state, source, lineage);
+    if (contests.isYielding(name)) return false;
+    // The worker's changes now survive in any case, and the hook has to wait until they're saved.
+    merges.set(name, (merges.get(name) ?? 0) + 1);
+    this.parts.durability.resumeSaving(name);
+    try {
+      return await this.absorb(row, state, source, lineage);
+    } finally {
+      if (merges.get(name) === 1) merges.delete(name);
+      else merges.set(name, merges.get(name)! - 1);
+      contests.check(name);
+    }
+  }
+
+  private async absorb(row: Row, state: MovedState, { fence }: Source, lineage?: Lineage): Promise<boolean> {
     const { rows, host, durability, clock, handoff, logger } = this.parts;
     const { name, type } = row;
     try {
@@ -189,10 +249,10 @@ export class RivalStates {
     // The merged state must supersede the other's replicas. An offer can arrive before its row, so the clock may
     // not have seen that token yet.
     clock.observe(fence);
-    // A worker that doesn't save during a conflict has merged no fields, and saves its reminders afterward.
-    if (!durability.pausesSaving(row))
+    // A worker that isn't saving has merged no fields, and saves its reminders after the conflict.
+    if (this.isMerging(name) || !durability.pausesSaving(row))
       await new Promise<void>((saved) => durability.outrankOthers(row, saved, clock.next()));
-    if (host.stateOf(name)) this.renewFence(name);
+    if (host.stateOf(name)) this.contests.renewFence(name);
     return true;
   }
 }

@@ -50,6 +50,15 @@ export function alwaysHasState(
 }
 
 /**
+ * True if the `conflict` hook runs even if one replicated state includes the other. Lineages say nothing about what a
+ * worker keeps outside of state fields, such as the result of its `begin` hook.
+ */
+export function mergesEveryConflict(definition: WorkerDefinition | undefined): boolean {
+  if (!definition?.conflict) return false;
+  return definition.begin !== undefined || !definition.fields?.length || definition.alwaysMerges === true;
+}
+
+/**
  * A message handler with its guards, pipes, interceptors, filters, and parameters. Compiled once per class
  * and method.
  */
@@ -197,6 +206,8 @@ export interface WorkerDefinition {
   stay?(instance: object, state: unknown): unknown;
   /** Calls the `@OnHandoff('conflict')` hook with the state of the activation that lost the conflict. */
   conflict?(instance: object, state: unknown): unknown;
+  /** True if the older activation must outlast every conflict, and `conflict` can merge unacknowledged changes. */
+  readonly alwaysMerges?: boolean;
   /** Calls the `@OnHandoff('sleep')` hook before an idle worker's final save. */
   sleep?(instance: object): unknown;
   /** Calls the `@OnHandoff('die')` hook when the activation stops. */

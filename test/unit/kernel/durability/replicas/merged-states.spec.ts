@@ -9,8 +9,8 @@ import { KernelSwarm, workerType } from '../../assembly/support/kernel-swarm.js'
 const REMIND_IN_MS = 20_000;
 
 /**
- * Partitions the last node, sets a reminder on its losing activation, and heals the partition. Resolves once
- * `conflict` has started.
+ * Partitions the last node, changes the winning activation, sets a reminder on the losing one, and heals the
+ * partition. Resolves once `conflict` has started.
  */
 async function merging(size: number, conflict: (swarm: KernelSwarm) => unknown) {
   const swarm = new KernelSwarm();
@@ -21,8 +21,10 @@ async function merging(size: number, conflict: (swarm: KernelSwarm) => unknown) 
     fields: [{ key: 'total', name: 'total' }],
     handler: (pattern) => ({
       accepts: 'message',
-      invoke: (_, __, { worker }: SwarmContext) =>
-        pattern === 'remind' ? worker.remind('ring', { inMs: REMIND_IN_MS }) : reminded(),
+      invoke(device, total, { worker }: SwarmContext) {
+        if (pattern === 'set') return void Object.assign(device, { total });
+        return pattern === 'remind' ? worker.remind('ring', { inMs: REMIND_IN_MS }) : reminded();
+      },
     }),
     conflict(worker) {
       hasBegun = true;
@@ -40,6 +42,7 @@ async function merging(size: number, conflict: (swarm: KernelSwarm) => unknown) 
   await swarm.settle(
     loser.kernel.call(name, { pattern: 'remind', data: 0, timeoutMs: undefined, chain: [] }),
   );
+  await swarm.settle(winner.kernel.call(name, { pattern: 'set', data: 1, timeoutMs: undefined, chain: [] }));
   swarm.network.heal();
   await swarm.until(() => hasBegun);
   return { swarm, winner, loser, reminded };

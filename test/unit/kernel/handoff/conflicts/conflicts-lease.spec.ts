@@ -37,7 +37,7 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
       },
     },
     tombstones: { has: () => false },
-    host: { resume: ignore },
+    host: { resume: ignore, stateOf: ignore },
     rowSettled: ignore,
     durability: states,
   };

@@ -34,6 +34,7 @@ describe('a worker that lost a conflict', () => {
           },
           packState: async () => ({ kind: 'restart' }),
           packFields: nothing,
+          stateOf: nothing,
           resume: (name: string) => resumed.push(name),
         },
         durability: { mayDiverge: () => false, pausesSaving: () => false },

@@ -1,0 +1,226 @@
+// When a `conflict` hook runs, and what a worker gets instead if there is nothing to merge (guarantees P12 and P14).
+import { describe, expect, it } from 'vitest';
+import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
+import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+const [NAME] = namesWhere(1, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7001) as [
+  string,
+];
+const FAILOVER_MS = 5_000;
+
+interface Ledger {
+  /** The state field. Each change gets an ID of its own, so that the hook can't hide a repeat. */
+  entries: Map<number, string>;
+  /** What the worker knows of the external database. */
+  cached: string;
+  readonly booking: DurableTask<string>;
+}
+
+interface Setup {
+  readonly worker?: Partial<WorkerDefinition>;
+  /** The index of the node that runs release 0.4.0. */
+  readonly released?: number;
+  /** True to leave the ledger without a saved state. */
+  readonly isUnused?: boolean;
+}
+
+/** Starts a ledger with the entry "first" on the first of three nodes. The second has its replica. */
+async function threeNodes({ worker, released, isUnused }: Setup = {}) {
+  const world = { database: 'old', merges: 0, lastId: 0, pausesAt: '', gate: Promise.resolve() };
+  const add = (ledger: Ledger, entry: string): void => {
+    ledger.entries.set(++world.lastId, entry);
+    if (entry !== world.pausesAt) return;
+    world.pausesAt = '';
+    swarm.pause(host);
+  };
+  const create = (): Ledger => {
+    const booking = new DurableTask<string>((task, entry) => task.update('book', () => add(ledger, entry)));
+    const ledger: Ledger = { entries: new Map(), cached: world.database, booking };
+    return ledger;
+  };
+  const type = workerType('Ledger', {
+    create,
+    isReplicated: true,
+    fields: [{ key: 'entries', name: 'entries' }],
+    ...(released === undefined && { tasks: [{ key: 'booking', name: 'booking' }] }),
+    async conflict(instance, other) {
+      const ledger = instance as Ledger;
+      world.merges++;
+      await world.gate;
+      for (const [id, entry] of (other as Ledger).entries) ledger.entries.set(id, entry);
+      ledger.cached = world.database;
+    },
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke(instance, data, context) {
+        const [ledger, entry] = [instance as Ledger, data as string];
+        if (pattern === 'add') add(ledger, entry);
+        if (pattern === 'remind') context.worker.remind('add', { inMs: 200 }, entry);
+        if (pattern === 'book') ledger.booking.start(entry);
+        if (pattern === 'clear') ledger.entries.clear();
+        if (pattern === 'write') ledger.cached = world.database = entry;
+        return pattern === 'cached' ? ledger.cached : [...ledger.entries.values()].toSorted();
+      },
+    }),
+    ...worker,
+  });
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    definitions: () => new Map([['Ledger', type]]),
+    isReleased: (index) => index === released,
+    release: '0.4.0',
+  });
+  await swarm.form(3);
+  const [host, successor, third] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+  const send = ({ kernel }: SimulatedNode, pattern: string, data?: string, idempotencyKey?: string) =>
+    kernel.call(NAME, {
+      ...{ pattern, data, timeoutMs: 30_000, chain: [] },
+      ...(idempotencyKey && { idempotencyKey }),
+    });
+  const call = (...args: Parameters<typeof send>) => swarm.settle(send(...args));
+  await swarm.settle(host.kernel.register(NAME, 'Ledger', undefined, {}));
+  if (!isUnused) await call(host, 'add', 'first');
+  /** Runs `work` while the host is cut off, and the successor has taken over. */
+  const whileSplit = async (failure: 'pause' | 'partition', work: () => Promise<unknown>): Promise<void> => {
+    if (failure === 'pause') swarm.pause(host);
+    else for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await swarm.advance(FAILOVER_MS);
+    await work();
+    if (failure === 'pause') swarm.resume(host);
+    else swarm.network.heal();
+    await swarm.advance(2 * FAILOVER_MS);
+  };
+  const alarms = () => swarm.story.filter((line) => line.includes('state-lost'));
+  return { swarm, world, host, successor, third, send, call, whileSplit, alarms };
+}
+
+/** Pauses the host in the middle of a change, and returns the entries once it has resumed. */
+async function entriesAfterPauseIn(pattern: string, setup?: Setup): Promise<unknown> {
+  const { swarm, world, host, third, send, call, alarms } = await threeNodes(setup);
+  world.pausesAt = 'once';
+  const reply = send(third, pattern, 'once', 'key');
+  await swarm.advance(2 * FAILOVER_MS);
+  await reply;
+  expect(host.pausedAt).toBeDefined();
+  swarm.resume(host);
+  await swarm.advance(FAILOVER_MS);
+  expect(alarms()).toEqual([]);
+  return call(third, 'read');
+}
+
+it.each([
+  ['a call with a key', 'add'],
+  ['a reminder', 'remind'],
+  ["a task's update", 'book'],
+])('applies %s once if its node is paused before the change is saved', async (_, pattern) => {
+  expect(await entriesAfterPauseIn(pattern)).toEqual(['first', 'once']);
+});
+
+describe.each([
+  ['pause', 'successor'],
+  ['partition', 'successor'],
+  ['partition', 'host'],
+] as const)('after a %s in which only the %s changes the state', (failure, side) => {
+  it("doesn't bring back what it has deleted", async () => {
+    const nodes = await threeNodes();
+    await nodes.whileSplit(failure, () => nodes.call(nodes[side], 'clear'));
+    expect(await nodes.call(nodes.third, 'read')).toEqual([]);
+    expect(nodes.world.merges).toBe(0);
+  });
+
+  it("has the successor's writes to an external database", async () => {
+    const nodes = await threeNodes();
+    await nodes.whileSplit(failure, async () => {
+      await nodes.call(nodes[side], 'add', 'second');
+      await nodes.call(nodes.successor, 'write', 'new');
+    });
+    expect(await nodes.call(nodes.third, 'cached')).toBe('new');
+    expect(await nodes.call(nodes.third, 'read')).toEqual(['first', 'second']);
+    expect(nodes.alarms()).toEqual([]);
+  });
+});
+
+it.each([false, true])(
+  "has the successor's writes to an external database if neither side changes the state (unused: %s)",
+  async (isUnused) => {
+    const { successor, third, call, whileSplit, alarms } = await threeNodes({ isUnused });
+    await whileSplit('pause', () => call(successor, 'write', 'new'));
+    expect(await call(third, 'cached')).toBe('new');
+    expect(alarms()).toEqual([]);
+  },
+);
+
+it.each([
+  [
+    'a begin hook',
+    { begin: (ledger: object) => resume({ entries: (ledger as Ledger).entries }), end: () => undefined },
+  ],
+  ["state fields that aren't replicated", { isReplicated: false }],
+  ['no state fields', { fields: [] }],
+])('runs the hook of a class with %s after a pause', async (_, options) => {
+  let merges = 0;
+  const { successor, call, whileSplit } = await threeNodes({
+    worker: { ...options, conflict: () => void merges++ },
+  });
+  await whileSplit('pause', () => call(successor, 'add', 'second'));
+  expect(merges).toBe(1);
+});
+
+it("doesn't offer a state to a third activation while its hook is merging", async () => {
+  const { swarm, world, host, successor, third, call, alarms } = await threeNodes();
+  const split = (): void => [successor, third].forEach(({ key }) => swarm.network.cut(host.key, key));
+  split();
+  await swarm.advance(FAILOVER_MS);
+  await call(successor, 'add', 'second');
+  swarm.network.cut(successor.key, third.key);
+  await swarm.advance(FAILOVER_MS);
+  await call(host, 'add', 'from host');
+  await call(successor, 'add', 'from successor');
+  await call(third, 'add', 'from third');
+  let finish!: () => void;
+  world.gate = new Promise((resolve) => (finish = resolve));
+  swarm.network.heal();
+  split();
+  expect(await swarm.scheduler.runUntil(() => world.merges > 0, 2 * FAILOVER_MS)).toBe(true);
+  world.gate = Promise.resolve();
+  swarm.network.heal();
+  const hasMet = (): boolean => successor.kernel.nodes().length === 3;
+  expect(await swarm.scheduler.runUntil(hasMet, 2 * FAILOVER_MS)).toBe(true);
+  await swarm.advance(200);
+  finish();
+  await swarm.advance(FAILOVER_MS);
+  expect(await call(third, 'read')).toEqual(['first', 'from host', 'from successor', 'from third', 'second']);
+  expect(alarms()).toEqual([]);
+});
+
+describe('beside release 0.4.0', () => {
+  it('applies a change once if the successor runs that release', async () => {
+    expect(await entriesAfterPauseIn('add', { released: 1 })).toEqual(['first', 'once']);
+  });
+
+  describe.each([
+    ['winner', 0],
+    ['loser', 1],
+  ])("if it runs the conflict's %s", (_, released) => {
+    it("keeps the successor's changes and keys after a pause", async () => {
+      const { successor, third, call, whileSplit, alarms } = await threeNodes({ released });
+      await whileSplit('pause', () => call(successor, 'add', 'second', 'key'));
+      await call(third, 'add', 'second', 'key');
+      expect(await call(third, 'read')).toEqual(['first', 'second']);
+      expect(alarms()).toEqual([]);
+    });
+
+    it("merges both sides' changes after a partition", async () => {
+      const { host, successor, third, call, whileSplit, alarms } = await threeNodes({ released });
+      await whileSplit('partition', async () => {
+        await call(host, 'add', 'here');
+        await call(successor, 'add', 'there');
+      });
+      expect(await call(third, 'read')).toEqual(['first', 'here', 'there']);
+      expect(alarms()).toEqual([]);
+    });
+  });
+});
