@@ -1,11 +1,5 @@
 import { isMainThread } from 'node:worker_threads';
-import {
-  Inject,
-  Injectable,
-  Logger,
-  type OnApplicationBootstrap,
-  type OnModuleDestroy,
-} from '@nestjs/common';
+import { Inject, Injectable, Logger, type OnModuleDestroy } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { KernelHolder } from '../services/kernel-holder.js';
 import { testPartsOf } from './test-parts.js';
@@ -23,7 +17,7 @@ const MAX_HTTP_START_MS = 30_000;
  * look like a crash.
  */
 @Injectable()
-export class SigtermCheck implements OnApplicationBootstrap, OnModuleDestroy {
+export class SigtermCheck implements OnModuleDestroy {
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -33,7 +27,8 @@ export class SigtermCheck implements OnApplicationBootstrap, OnModuleDestroy {
     private readonly lifecycle: SwarmNodeLifecycle,
   ) {}
 
-  onApplicationBootstrap(): void {
+  /** Call this once the node has started. If it fails to, Nest runs no hook that could cancel the check. */
+  start(): void {
     // Tests close their applications explicitly. Worker threads don't receive signals, but the main thread
     // may forward them.
     const isTest = process.env['NODE_ENV'] === 'test' || testPartsOf(this.options).transport !== undefined;

@@ -38,6 +38,7 @@ export class SwarmCoreModule extends ConfigurableModuleClass implements OnModule
   constructor(
     private readonly modules: ModulesContainer,
     private readonly lifecycle: SwarmNodeLifecycle,
+    private readonly sigtermCheck: SigtermCheck,
   ) {
     super();
     startFirst(modules, SwarmCoreModule);
@@ -56,5 +57,6 @@ export class SwarmCoreModule extends ConfigurableModuleClass implements OnModule
 
   async onApplicationBootstrap(): Promise<void> {
     await this.lifecycle.start();
+    this.sigtermCheck.start();
   }
 }

@@ -1,7 +1,10 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import process from 'node:process';
 import { Logger } from '@nestjs/common';
-import type { HttpAdapterHost } from '@nestjs/core';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { type HttpAdapterHost, NestFactory } from '@nestjs/core';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { SwarmConfigurationError, SwarmModule } from '../../../../lib/index.js';
 import type { KernelHolder } from '../../../../lib/nest/services/kernel-holder.js';
 import type { SwarmNodeLifecycle } from '../../../../lib/nest/module/node-lifecycle.js';
 import { TEST_PARTS } from '../../../../lib/nest/module/test-parts.js';
@@ -26,7 +29,7 @@ afterEach(() => {
   for (const listener of others) process.on('SIGTERM', listener as NodeJS.SignalsListener);
 });
 
-/** Returns a `SigtermCheck` whose bootstrap hook has run. */
+/** Returns a `SigtermCheck` that has started. */
 function started({ http = {}, node = self, options = {}, hasJobs = false } = {}): SigtermCheck {
   const holder = { kernelIfBuilt: () => ({ self: node }) } as unknown as KernelHolder;
   const check = new SigtermCheck(
@@ -37,7 +40,7 @@ function started({ http = {}, node = self, options = {}, hasJobs = false } = {})
       hasJobs,
     } as SwarmNodeLifecycle,
   );
-  check.onApplicationBootstrap();
+  check.start();
   return check;
 }
 
@@ -45,6 +48,18 @@ it('warns about a missing SIGTERM listener on a node that only has jobs', () => 
   started({ node: { ...self, types: [] }, hasJobs: true });
   vi.advanceTimersByTime(60_000);
   expect(warn.mock.calls).toEqual([[expect.stringContaining('interrupt its jobs; call')]]);
+});
+
+it('leaves no timer behind if the node fails to start', async () => {
+  const taken = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void taken.close());
+  await once(taken, 'listening');
+  const node = { host: '127.0.0.1', port: (taken.address() as AddressInfo).port };
+  const module = SwarmModule.forRoot({ cluster: 'failed-boot', node, discovery: [] });
+  const boot = NestFactory.createApplicationContext(module, { logger: false, abortOnError: false });
+  await expect(boot).rejects.toThrow(SwarmConfigurationError);
+  await expect(boot).rejects.toThrow(String(node.port));
+  expect(vi.getTimerCount()).toBe(0);
 });
 
 describe('a node with workers', () => {
