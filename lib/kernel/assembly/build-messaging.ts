@@ -1,4 +1,5 @@
 // Builds the top layer, which carries messages to workers, and the services that workers get from their node.
+import { incarnationKey, type NodeInfo } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
 import { GroupFanOut } from '../messaging/group-fan-out.js';
 import { Router, type RouterParts } from '../messaging/router.js';
@@ -44,8 +45,15 @@ export function buildMessaging(below: HandoffLayer, handleQuery: QueryHandler): 
 
 export function workerServices(node: Assembly): WorkerServices {
   const { self, options, members, membership, durability, groupChanges, supervisor, stops } = node;
+  const processOf = ({ id, firstIncarnation }: NodeInfo): string => incarnationKey(id, firstIncarnation);
+  const process = processOf(node.info);
   return {
     node: self,
+    process,
+    isAlive: (other) => {
+      const member = members.get(other.slice(0, other.lastIndexOf(' ')));
+      return other === process || (member?.linked === true && processOf(member.info) === other);
+    },
     leaseMs: options.leaseMs,
     callTimeoutMs: options.callTimeoutMs,
     isDurable: node.isDurable,

@@ -448,6 +448,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
    * worker stops. Otherwise, the next activation would retry the reminder without any backoff.
    */
   fail(error: Error, failWorker: () => void): void {
+    this.tasks?.workerFails();
     const attempt = ReminderAttempt.current(this.owner);
     if (!attempt || !this.durable) return failWorker();
     attempt.fail(error);

@@ -40,10 +40,13 @@ export interface SavedReminder {
   readonly occurrence?: Date;
   /** The number of consecutive attempts interrupted by a crash. */
   readonly crashes?: number;
+  /** The processes of the latest crashes. Older releases don't set it. */
+  readonly crashedIn?: readonly string[];
   /**
-   * True while an attempt is in progress that might crash the process. It's saved before the attempt starts.
+   * Names the process while an attempt is in progress that might crash it. It's saved before the attempt starts.
+   * Older releases save `true`.
    */
-  readonly isRunning?: true;
+  readonly isRunning?: string | true;
 }
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -121,6 +121,8 @@ export interface HostedType {
   readonly isDurable: boolean;
   /** True if the state is persisted to a store. */
   readonly isStored: boolean;
+  /** The IDs of the tasks that have called `fail()`, until their workers restart. */
+  failedTasks?: Map<string, true>;
   /**
    * True once a worker of this type has had a serialization error. From then on, the state is serialized
    * after every handler, so that only the offending message fails.

@@ -9,6 +9,10 @@ type TaskFailure = Omit<Extract<SwarmEventContent, { readonly type: 'task-failed
 /** The services that a node provides to its workers. */
 export interface WorkerServices {
   readonly node: string;
+  /** Identifies this process. A restarted node may have the same ID. */
+  readonly process: string;
+  /** True if a process is this one, or has a link to it. */
+  isAlive(process: string): boolean;
   /** How long a lease lasts, measured from the ping that renews it. */
   readonly leaseMs: number;
   /** Pings all peers immediately, because their acknowledgments extend this node's leases. */

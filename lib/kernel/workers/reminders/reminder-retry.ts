@@ -1,10 +1,10 @@
 // Decides when to retry a reminder whose handler threw or was interrupted by a crash.
 //
-// A process that crashes can't count the attempt, so the attempt is recorded beforehand: the reminder is
-// saved with `isRunning`, and the next activation that finds this marker counts a crash. Saving the marker
-// costs an extra write, so only reminders that may already have caused a crash get one.
+// A crash is counted by the `isRunning` marker that it leaves (crash-count.ts). Saving the marker costs an extra
+// write, so only reminders that may already have caused a crash get one.
 import { backoffMs } from '../../../common/runtime/backoff.js';
 import type { SavedReminder } from '../../../stores/index.js';
+import type { CrashCount } from './crash-count.js';
 
 /** Backoff after the first failure. It doubles with each additional failure. */
 const RETRY_MS = 1_000;
@@ -48,27 +48,31 @@ export function isQuarantined({ crashes = 0 }: SavedReminder): boolean {
 
 /** Returns the reminder rescheduled with backoff after its handler threw. */
 export function afterFailure(reminder: SavedReminder, now: number): SavedReminder {
-  const { crashes: _, ...rest } = reminder;
+  const { crashes: _, crashedIn: __, ...rest } = reminder;
   const attempts = attemptsOf(reminder);
   return postponed({ ...rest, failures: attempts + 1 }, now + failureBackoffMs(attempts));
 }
 
 /**
- * Returns the reminder rescheduled after a crash. A crash is detected by a leftover `isRunning` marker.
+ * Returns the reminder rescheduled after a crash.
  *
  * @param random a number from 0 to 1, used for jitter
  */
-export function afterCrash(reminder: SavedReminder, now: number, random: number): SavedReminder {
-  const crashed = { ...withoutMarker(reminder), crashes: (reminder.crashes ?? 0) + 1 };
-  return postponed(crashed, now + crashBackoffMs(crashed.crashes, random));
+export function afterCrash(
+  reminder: SavedReminder,
+  count: CrashCount,
+  now: number,
+  random: number,
+): SavedReminder {
+  return postponed({ ...withoutMarker(reminder), ...count }, now + crashBackoffMs(count.crashes, random));
 }
 
 /**
  * Returns a copy of the reminder with the `isRunning` marker. A reminder's first attempt has no marker, so
  * when a reminder is first marked, it's assumed to have crashed once already.
  */
-export function withMarker(reminder: SavedReminder): SavedReminder {
-  return { ...reminder, crashes: reminder.crashes ?? 1, isRunning: true };
+export function withMarker(reminder: SavedReminder, process: string): SavedReminder {
+  return { ...reminder, crashes: reminder.crashes ?? 1, isRunning: process };
 }
 
 export function withoutMarker(reminder: SavedReminder): SavedReminder {

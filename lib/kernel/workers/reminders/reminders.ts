@@ -13,6 +13,7 @@ import { truncate } from '../../../common/errors/truncate.js';
 import type { Clock, Timer } from '../../../common/runtime/runtime.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message } from '../mailbox/message.js';
+import { countCrashes } from './crash-count.js';
 import {
   afterCrash,
   afterFailure,
@@ -77,7 +78,9 @@ export class Reminders {
   /** The reminders in the form in which they're saved, including `isRunning` markers. */
   get kept(): readonly SavedReminder[] {
     return this.all.map((one) =>
-      this.taken.get(one) ? withMarker(one) : (this.tasks?.savedForm(one) ?? one),
+      this.taken.get(one)
+        ? withMarker(one, this.owner.hosted.parts.services.process)
+        : (this.tasks?.savedForm(one) ?? one),
     );
   }
 
@@ -150,7 +153,7 @@ export class Reminders {
     return this.byId.delete(id);
   }
 
-  /** Takes over an earlier activation's reminders, and counts a crash for each one that was running. */
+  /** Takes over an earlier activation's reminders, and counts a crash for each one whose process is gone. */
   adopt(saved: readonly SavedReminder[]): void {
     const now = this.clock.wallClock();
     for (const found of saved) {
@@ -158,11 +161,12 @@ export class Reminders {
         this.put(this.tasks.adopt(found));
         continue;
       }
-      const { isRunning } = found;
-      const reminder = isRunning ? afterCrash(found, now, this.owner.hosted.parts.runtime.random()) : found;
+      const { runtime, services } = this.owner.hosted.parts;
+      const count = countCrashes(found, found.isRunning, services);
+      const reminder = count ? afterCrash(found, count, now, runtime.random()) : withoutMarker(found);
       if (reminder.due.getTime() <= now) (this.overdueAtStart ??= new WeakSet()).add(reminder);
       this.put(reminder);
-      if (isRunning && isQuarantined(reminder)) {
+      if (count && isQuarantined(reminder)) {
         const reason = quarantineReason(reminder.crashes);
         const { name, hosted } = this.owner;
         hosted.parts.logger.error(`the reminder "${reminder.pattern}" of "${name}" failed: ${reason}`);

@@ -2,12 +2,15 @@
 // like one. Everything is in its `data`, because older releases rewrite the other properties.
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
+import { type CrashCount, type Marker, MAX_CRASHED } from '../reminders/crash-count.js';
 import { crashBackoffMs, failureBackoffMs } from '../reminders/reminder-retry.js';
 import type { Change } from '../state/lineage.js';
 
 export const MAX_TASKS = 1_000;
 export const MAX_OPERATIONS = 1_000;
 const MAX_TASK_BYTES = 256 * 1024;
+
+export const NO_CRASHES: Partial<TaskData> = { crashes: 0, crashedIn: [] };
 
 /** Identifies an operation in a journal. A sleep's name is empty. */
 export interface Operation {
@@ -39,10 +42,15 @@ export interface TaskData {
   readonly attempts: number;
   /** The operation that those failures belong to, if any. */
   readonly failed?: string;
-  /** The number of crashes since the last finished operation. */
+  /** The number of crashes since the last finished operation, graceful move, or run that has lasted a while. */
   readonly crashes: number;
+  /**
+   * The processes that have crashed since the last finished operation. They catch a task that takes a while to
+   * crash each process, and has its `crashes` reset in between. Older releases don't set it.
+   */
+  readonly crashedIn?: readonly string[];
   /** Saved before a run starts, so that the next activation can count a crash. */
-  readonly isRunning: boolean;
+  readonly isRunning: Marker | false;
 }
 
 /** A task's `due` time is when its next run starts, so it's in the past while the task is running. */
@@ -68,7 +76,14 @@ export function newTask(
   start: Pick<TaskData, 'id' | 'origin' | 'input'>,
   now: number,
 ): SavedTask {
-  const progress = { steps: [], inbox: [], waiting: null, attempts: 0, crashes: 0, isRunning: false };
+  const progress = {
+    steps: [],
+    inbox: [],
+    waiting: null,
+    attempts: 0,
+    crashes: 0,
+    isRunning: false as const,
+  };
   return { pattern, key, due: new Date(now), data: { version: 1, ...start, ...progress }, failures: 0 };
 }
 
@@ -80,7 +95,7 @@ export function changed(task: SavedTask, changes: Partial<TaskData>, dueAt?: num
 }
 
 export function withEntry(task: SavedTask, entry: JournalEntry): SavedTask {
-  return changed(task, { steps: [...task.data.steps, entry], waiting: null, attempts: 0, crashes: 0 });
+  return changed(task, { steps: [...task.data.steps, entry], waiting: null, attempts: 0, ...NO_CRASHES });
 }
 
 /** Records the result of a wait or sleep. Returns `undefined` if it has none yet. */
@@ -101,24 +116,25 @@ export function attemptOf({ data }: SavedTask, operation = ''): number {
 
 export function afterFailure(task: SavedTask, operation: string | undefined, now: number): SavedTask {
   const attempts = attemptOf(task, operation);
-  const changes = { attempts, failed: operation ?? '', crashes: 0, isRunning: false };
+  const changes = { attempts, failed: operation ?? '', ...NO_CRASHES, isRunning: false as const };
   return changed(task, changes, now + failureBackoffMs(attempts - 1));
 }
 
 /** @param random a number from 0 to 1, used for jitter */
-export function afterCrash(task: SavedTask, now: number, random: number): SavedTask {
-  const crashes = task.data.crashes + 1;
+export function afterCrash(task: SavedTask, count: CrashCount, now: number, random: number): SavedTask {
+  const { crashedIn } = count;
+  const crashes = crashedIn.length < MAX_CRASHED ? count.crashes : Math.max(count.crashes, MAX_CRASHED);
   return changed(
     task,
-    { crashes, isRunning: false },
+    { crashes, crashedIn, isRunning: false },
     crashes > 1 ? now + crashBackoffMs(crashes, random) : now,
   );
 }
 
-/** Removes a task's `isRunning` marker. Returns any other reminder as it is. */
+/** Records that a task's run has ended gracefully. Returns any other reminder as it is. */
 export function withoutMarker(reminder: SavedReminder): SavedReminder {
   return isSavedTask(reminder) && reminder.data.isRunning
-    ? changed(reminder, { isRunning: false })
+    ? changed(reminder, { crashes: 0, isRunning: false })
     : reminder;
 }
 

@@ -1,4 +1,4 @@
-import type { Operation } from './saved-task.js';
+import type { Operation, TaskData } from './saved-task.js';
 
 /** Why a run has failed. */
 export interface RunFailure {
@@ -16,6 +16,8 @@ export type TaskRequest =
   | { readonly kind: 'update'; readonly name: string; readonly change: () => unknown }
   | { readonly kind: 'wait'; readonly operation: Operation; readonly ms: number }
   | ({ readonly kind: 'failure' } & RunFailure)
+  /** Forgets crashes, because the run has lasted without one. */
+  | { readonly kind: 'lasted'; readonly forgets: Partial<TaskData> }
   /** Deletes the task. */
   | { readonly kind: 'finish' }
   /** Implements `withState`. It's dropped once `signal` is aborted. */

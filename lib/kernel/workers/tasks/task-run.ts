@@ -3,7 +3,7 @@
 import { describeValue } from '../../../common/errors/describe-value.js';
 import { StepFailedError } from '../../../common/errors/index.js';
 import { stackOf } from '../../../common/errors/thrown.js';
-import { MAX_TIMER_MS } from '../../../common/runtime/runtime.interface.js';
+import { MAX_TIMER_MS, type Timer } from '../../../common/runtime/runtime.interface.js';
 import { assertOptions } from '../api/assert-options.js';
 import { assertName } from '../api/name-rules.js';
 import type { StepContext, StepOptions, TaskContext } from '../api/task-context.interface.js';
@@ -15,6 +15,7 @@ import {
   type JournalEntry,
   MAX_OPERATIONS,
   nameOf,
+  NO_CRASHES,
   type Operation,
   type SavedTask,
 } from './saved-task.js';
@@ -24,6 +25,10 @@ import type { RunFailure, TaskRequest } from './task-request.js';
 import { TaskActor } from './task-scope.js';
 
 const STEP_TIMEOUT_MS = 10 * 60_000;
+/** How long a run must last for its task's crashes to no longer count as consecutive. */
+const RECOVERED_AFTER_MS = 30_000;
+/** How long a run must last for its task's crashes to be forgotten entirely. */
+const FORGIVEN_AFTER_MS = 60 * 60_000;
 
 export class TaskRun {
   readonly actor: TaskActor;
@@ -40,6 +45,8 @@ export class TaskRun {
   private recorded: (() => void) | undefined;
   /** The errors that the journal has thrown into the task. */
   private readonly thrown = new Set<unknown>();
+  /** Set if the task had crashes when the run started. */
+  private crashTimers: readonly Timer[] | undefined;
 
   /** @param task the task with the journal that this run has been told of */
   constructor(
@@ -67,7 +74,12 @@ export class TaskRun {
       wait: (name, options) => this.perform({ kind: 'wait', name }, () => this.wait(options?.timeoutMs)),
       sleep: (ms) => this.perform({ kind: 'sleep', name: '' }, () => this.wait(ms)),
     };
-    const { codec } = this.owner.hosted.parts;
+    const { codec, runtime } = this.owner.hosted.parts;
+    if (this.task.data.crashes > 0 || this.task.data.crashedIn?.length)
+      this.crashTimers = [
+        runtime.after(RECOVERED_AFTER_MS, () => this.request({ kind: 'lasted', forgets: { crashes: 0 } })),
+        runtime.after(FORGIVEN_AFTER_MS, () => this.request({ kind: 'lasted', forgets: NO_CRASHES })),
+      ];
     this.actor.runOutside(() => {
       void Promise.resolve()
         .then(() => (this.isEnded ? undefined : run(context, copyOf(codec, this.task.data.input))))
@@ -87,6 +99,7 @@ export class TaskRun {
   end(): void {
     if (this.isEnded) return;
     this.isEnded = true;
+    for (const timer of this.crashTimers ?? []) timer.cancel();
     this.attempt?.abort();
   }
 

@@ -17,6 +17,7 @@ import {
   checked,
   copyOf,
   type JournalEntry,
+  NO_CRASHES,
   type SavedTask,
   withEntry,
 } from './saved-task.js';
@@ -56,6 +57,7 @@ export class TaskTurn implements Outgoing {
     const task = this.runs.taskOf(run);
     if (task && request.kind === 'failure') return this.recordFailure(run, task, request);
     if (run.isEnded) return undefined;
+    if (task && request.kind === 'lasted') return this.save(run, changed(task, request.forgets));
     // After a rollback, the saved journal can be behind the run.
     if (task?.data.steps.length !== run.task.data.steps.length) return this.endRun(run);
     try {
@@ -69,7 +71,7 @@ export class TaskTurn implements Outgoing {
   /** Returns a due task in the form in which it can run, or `undefined` if it isn't due. */
   takeIfDue(task: SavedTask): SavedTask | undefined {
     if (task.due.getTime() > this.now) return undefined;
-    return changed(afterWait(task, Infinity)!, { isRunning: true });
+    return changed(afterWait(task, Infinity)!, { isRunning: this.owner.hosted.parts.services.process });
   }
 
   /** Saves a task, and calls `next` once that's done, unless the run has ended by then. */
@@ -133,7 +135,7 @@ export class TaskTurn implements Outgoing {
         this.runs.remove(run);
         return this.save(
           run,
-          changed(task, { waiting, attempts: 0, crashes: 0, isRunning: false }, waiting.until),
+          changed(task, { waiting, attempts: 0, ...NO_CRASHES, isRunning: false }, waiting.until),
         );
       }
       default:

@@ -1,9 +1,11 @@
 // One worker's tasks. The saved tasks, which are reminders, are the truth, and the runs follow them: whenever a task
 // changes or is due, a placeholder in the mailbox gets a `TaskTurn`. Runs don't occupy the mailbox, so nothing waits for
 // them, not even a move.
+import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { SavedReminder } from '../../../stores/index.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { Message } from '../mailbox/message.js';
+import { countCrashes } from '../reminders/crash-count.js';
 import { MAX_CRASHES, quarantineReason } from '../reminders/reminder-retry.js';
 import type { TaskListener } from '../reminders/task-listener.interface.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
@@ -19,6 +21,8 @@ import { mergedTasks } from './task-merge.js';
 
 /** Maximum time during which a turn applies requests, so that it doesn't delay messages. */
 const MAX_TURN_MS = 5;
+/** The maximum size of `HostedType.failedTasks`. */
+const MAX_FAILED_TASKS = 10_000;
 
 export class Tasks implements TaskListener, TurnRuns {
   /** The message that holds the next turn's place in the mailbox. Set only while it's queued or running. */
@@ -60,10 +64,13 @@ export class Tasks implements TaskListener, TurnRuns {
   }
 
   adopt(found: SavedTask): SavedTask {
-    if (!found.data.isRunning || this.isMove) return changed(found, { isRunning: false });
+    const { id, isRunning } = found.data;
+    if (isRunning && this.isMove) return changed(found, { crashes: 0, isRunning: false });
     const { name, hosted } = this.owner;
     const { runtime, logger, services } = hosted.parts;
-    const task = afterCrash(found, Math.floor(runtime.calendar.wallClock()), runtime.random());
+    const count = countCrashes(found.data, hosted.failedTasks?.delete(id) || isRunning, services);
+    if (!count) return changed(found, { isRunning: false });
+    const task = afterCrash(found, count, Math.floor(runtime.calendar.wallClock()), runtime.random());
     const { attempts, crashes } = task.data;
     if (crashes >= MAX_CRASHES) {
       const reason = quarantineReason(crashes);
@@ -144,6 +151,18 @@ export class Tasks implements TaskListener, TurnRuns {
     const own = { tasks: state.reminders.all.filter(isSavedTask), lineage: state.durable!.lineage!.current };
     const now = Math.floor(this.owner.hosted.parts.runtime.calendar.wallClock());
     return mergedTasks(own, { tasks: reminders.filter(isSavedTask), lineage }, mergesFields, now);
+  }
+
+  /**
+   * Called when the worker fails. If one of its tasks has called `fail()`, that counts as a crash of the task, which
+   * would otherwise use up the worker's restarts.
+   */
+  workerFails(): void {
+    const { owner } = this;
+    const actor = TaskActor.current(owner);
+    for (const [id, run] of this.runs)
+      if (run.actor === actor)
+        keepLatest((owner.hosted.failedTasks ??= new Map()), id, true, MAX_FAILED_TASKS);
   }
 
   /** Ends all runs. The next turn starts new ones from the saved tasks. */

@@ -89,6 +89,8 @@ describe('the dispatch channel', () => {
       isDurable: () => false,
       hasOlderHosts: () => false,
       linkedSince: () => 0,
+      process: 'here@h:1 1',
+      isAlive: () => false,
       isStored: () => false,
       isContested: () => false,
       stateChanged: () => undefined,

@@ -213,6 +213,8 @@ describe('a lease', () => {
       isDurable: () => false,
       hasOlderHosts: () => false,
       linkedSince: () => 0,
+      process: 'here@h:1 1',
+      isAlive: () => false,
       isStored: () => false,
       isContested: () => false,
       stateChanged: () => undefined,

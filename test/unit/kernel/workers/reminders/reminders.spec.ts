@@ -273,7 +273,7 @@ describe('a reminder that crashes its process', () => {
     await worker.advance(100);
     await worker.restart();
     await worker.advance(1);
-    expect(worker.revisions().at(-1)!['@reminders']).toMatchObject([{ isRunning: true }]);
+    expect(worker.revisions().at(-1)!['@reminders']).toMatchObject([{ isRunning: 'here@h:1 1' }]);
     await Promise.all([worker.host.pause('lamp', 1_000), worker.advance(10)]);
     expect(worker.saved()['@reminders']![0]).not.toHaveProperty('crashes');
     worker.host.resume('lamp');

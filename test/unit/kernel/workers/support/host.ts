@@ -91,6 +91,8 @@ export function hostOf(
     isDurable: () => false,
     hasOlderHosts: () => false,
     linkedSince: () => 0,
+    process: 'here@h:1 1',
+    isAlive: () => false,
     isStored: () => false,
     isContested: () => false,
     stateChanged: () => undefined,

@@ -81,13 +81,6 @@ describe('crashes', () => {
     }
     expect(worker.tasks()).toMatchObject([{ status: 'sleeping', attempts: 0 }]);
   });
-
-  it('counts fail() as a crash', async () => {
-    const worker = await clerkWith((task) => task.step('fail', () => task.worker.fail(new Error('broken'))));
-    await worker.begin();
-    await worker.restart();
-    expect(worker.tasks()).toMatchObject([{ attempts: 1 }]);
-  });
 });
 
 describe('moves and shutdowns', () => {
