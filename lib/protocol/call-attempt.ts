@@ -13,7 +13,12 @@ export interface CallAttempt {
   readonly isReadOnly: boolean;
   /** The call's idempotency key. */
   readonly key: string | undefined;
-  /** Set in a retry: the only registration that may receive it. */
+  /** True if an earlier attempt may have been handled. */
+  readonly isRetry: boolean;
+  /**
+   * The only registration that may handle the attempt, because no other would know about the call's other attempts.
+   * Below protocol 8, only a retry has it.
+   */
   readonly registration: string | undefined;
 }
 

@@ -49,6 +49,7 @@ export type Frame =
   | RelayControlFrame
   | QuorumViewFrame
   | TombstoneQueryFrame
+  | EndRegistrationFrame
   | MemberListFrame
   | MarkerFrame
   | SaveStatesFrame
@@ -113,6 +114,7 @@ export const FrameKind = {
   StreamItems: 48,
   StreamCredit: 49,
   ReplicaOffer: 50,
+  EndRegistration: 51,
 } as const;
 
 /**
@@ -461,13 +463,25 @@ export interface TombstoneQueryFrame extends RequestFields {
   readonly kind: typeof FrameKind.TombstoneQuery;
   readonly registration: string;
 }
+/**
+ * Asks a peer to record that the registration of the sender's worker has ended. The outcome is `elsewhere` if the
+ * receiver knows a newer activation or an earlier ending, and `ok` otherwise.
+ */
+export interface EndRegistrationFrame extends RequestFields {
+  readonly kind: typeof FrameKind.EndRegistration;
+  readonly registration: string;
+  /** The fencing token of the sender's activation. */
+  readonly fence: number;
+  /** True if the worker stopped itself. */
+  readonly hasStopped: boolean;
+}
 /** Asks a worker's host to add the worker to a group or remove it from one. */
 export interface ChangeGroupFrame extends RequestFields {
   readonly kind: typeof FrameKind.ChangeGroup;
   readonly group: string;
   readonly joins: boolean;
 }
-/** The reply to `Register`, `Claim`, `Unregister`, `Locate`, `TombstoneQuery`, or `ChangeGroup`. */
+/** The reply to `Register`, `Claim`, `Unregister`, `Locate`, `TombstoneQuery`, `EndRegistration`, or `ChangeGroup`. */
 export interface RegistrationResponseFrame {
   readonly kind: typeof FrameKind.RegistrationResponse;
   /** The request ID. */

@@ -72,7 +72,12 @@ export interface NodeInfo extends Address {
   /** True if the node has a state store, and can therefore find sleeping workers. */
   readonly hasStore?: boolean;
   /** The node's database, such as `PostgreSQL`, and the worker types that use it. */
-  readonly store?: { readonly database: string; readonly types: readonly string[] };
+  readonly store?: {
+    readonly database: string;
+    readonly types: readonly string[];
+    /** Those of the types whose workers have no row until they set a reminder. Not sent before 0.5.0. */
+    readonly fieldless?: readonly string[];
+  };
   /** The handlers whose calls may be retried, for each worker type that has any. */
   readonly retryable?: Readonly<Record<string, RetryablePatterns>>;
   /** The script that the process was started with. Absent if there is none, as in a REPL. */

@@ -108,6 +108,8 @@ export const SINCE = {
 
   // Unreleased: every new frame, field, and value belongs here, with version 8.
   'StateOffer.delivered': 8,
+  'Call.attempt.isRetry': 8,
+  EndRegistration: 8,
 } as const;
 
 /** A frame, field, or value of the protocol. */

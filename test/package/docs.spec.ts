@@ -109,7 +109,9 @@ it('lists every source folder in docs/architecture.md', () => {
       .map(({ name }) => `${path}${name}/`)
       .flatMap((folder) => {
         if (['common/', 'kernel/', 'nest/'].includes(folder)) return foldersIn(folder);
-        return folder === 'kernel/workers/' ? [folder].concat(foldersIn(folder)) : folder;
+        return ['kernel/workers/', 'kernel/durability/'].includes(folder)
+          ? [folder].concat(foldersIn(folder))
+          : folder;
       });
   const told = tableRows('docs/architecture.md', 'folder').map(([name]) => name);
   expect(told.sort()).toEqual(foldersIn('').sort());

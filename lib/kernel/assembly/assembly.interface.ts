@@ -22,6 +22,8 @@ import type { ReplicaRecovery } from '../durability/replicas/replica-recovery.js
 import type { ReplicaSaver } from '../durability/replicas/replica-saver.js';
 import type { ClaimChecks } from '../durability/store/claim-checks.js';
 import type { Roster } from '../durability/store/roster.js';
+import type { ClaimAudit } from '../durability/store/claim-audit.js';
+import type { MissingRows } from '../durability/store/missing-rows.js';
 import type { StoreConnection } from '../durability/store/store-connection.js';
 import type { StoreSaver } from '../durability/store/store-saver.js';
 import type { StoredNames } from '../durability/store/stored-names.js';
@@ -41,6 +43,7 @@ import type { LostNodes } from '../monitoring/lost-nodes.js';
 import type { Queries } from '../monitoring/queries.js';
 import type { CalledOrphans } from '../registration/called-orphans.js';
 import type { DueReminders } from '../registration/due-reminders.js';
+import type { EndingWitness } from '../registration/ending-witness.js';
 import type { Expiry } from '../registration/expiry.js';
 import type { Failover } from '../registration/failover.js';
 import type { GroupChanges } from '../registration/group-changes.js';
@@ -146,6 +149,8 @@ export interface ReplicaLayer extends RegistryLayer, DurabilityPolicy {
 export interface StoreComponents {
   readonly storeConnection: StoreConnection | undefined;
   readonly roster: Roster | undefined;
+  readonly claimAudit: ClaimAudit | undefined;
+  readonly missingRows: MissingRows | undefined;
   readonly claimChecks: ClaimChecks | undefined;
   readonly storedNames: StoredNames | undefined;
   readonly storeSaver: StoreSaver | undefined;
@@ -162,6 +167,7 @@ export interface RegistrationLayer extends DurabilityLayer {
   readonly coordinator: NameCoordinator;
   readonly rowAcks: RowAcks;
   readonly starts: WorkerStarts;
+  readonly endingWitness: EndingWitness;
   readonly stops: WorkerStops;
   readonly crashes: ProcessCrashes;
   readonly repeatedDeaths: RepeatedNodeDeaths;

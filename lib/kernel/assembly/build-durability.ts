@@ -1,7 +1,10 @@
 // Builds the layer that saves and recovers state, with replicas or a store.
 import { protocolHas } from '../../protocol/versions.js';
-import { type StateStore, WorkerStore } from '../../stores/index.js';
+import { WorkerStore } from '../../stores/index.js';
 import { ClaimChecks } from '../durability/store/claim-checks.js';
+import { ClaimAudit } from '../durability/store/claim-audit.js';
+import { DeletionMarks } from '../durability/store/deletion-marks.js';
+import { MissingRows } from '../durability/store/missing-rows.js';
 import { durabilityPolicy } from '../durability/durability-policy.js';
 import { DurabilityRouter } from '../durability/durability-router.js';
 import { HostedReplicas } from '../durability/replicas/hosted-replicas.js';
@@ -31,7 +34,9 @@ import { WorkerList } from './worker-list.js';
 const NO_STORE: StoreComponents = {
   storeConnection: undefined,
   roster: undefined,
+  claimAudit: undefined,
   claimChecks: undefined,
+  missingRows: undefined,
   storedNames: undefined,
   storeSaver: undefined,
   storedWorkers: undefined,
@@ -80,49 +85,68 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
 }
 
 function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
-  const { store, workerStore, lostNodes, members } = below;
+  const { store, workerStore, lostNodes, members, options, runtime, wrapStatement } = below;
   if (!store || !workerStore) return NO_STORE;
   const storeConnection = new StoreConnection(
     { ...below, statusChanged: () => storeStatusChanged(node()) },
     workerStore,
   );
-  const roster = buildRoster(below, store, storeConnection, node);
-  const claimChecks = new ClaimChecks({ ...below, roster, storeConnection });
-  const parts = { ...below, roster, claimChecks, logger: below.limitedLogger };
+  const rosterStore = new WorkerStore(store, ROSTER_CLUSTER_PREFIX + options.cluster, runtime, wrapStatement);
+  const roster = buildRoster(below, rosterStore, storeConnection, node);
+  const claimAudit: ClaimAudit = new ClaimAudit({
+    ...{ ...below, roster },
+    claimedNames: () => storeSaver.claimedNames(),
+    verifyClaim: (name) => storeSaver.verifyClaim(name),
+  });
+  const claimChecks = new ClaimChecks({ ...below, roster, claimAudit, storeConnection });
+  const deletionMarks = new DeletionMarks({ ...below, storeConnection }, rosterStore);
+  const parts = { ...below, roster, claimChecks, deletionMarks, logger: below.limitedLogger };
+  const missingRows = new MissingRows({
+    ...parts,
+    isAnyNodeSilent: () => lostNodes.isAnySilent,
+    hasEnded: (row) => node().tombstoneQuery.hasEnded(row),
+  });
   const storedNames = new StoredNames(parts, storeConnection);
   const storeSaver = new StoreSaver(
     {
-      ...parts,
+      ...{ ...parts, missingRows },
       claimLost: (row) => node().supervisor.claimLost(row),
       stateRejected: ({ name, fence }, error) => node().supervisor.requestFailure(name, fence, error),
-      registrationGone: (row) => node().stops.registrationGone(row),
+      registrationGone: (row, isNameTaken) => node().stops.registrationGone(row, isNameTaken),
       hasOlderHosts: () =>
         [...members.peers()].some(
           (peer) => peer.info.hosting && !protocolHas(peer.protocol, 'Store.entries'),
         ),
-      isAnyNodeSilent: () => lostNodes.isAnySilent,
-      hasEnded: (row) => node().tombstoneQuery.hasEnded(row),
     },
     storeConnection,
     storedNames,
   );
   const storedWorkers = new StoredWorkers({ ...parts, connection: storeConnection, store: workerStore });
-  return { storeConnection, roster, claimChecks, storedNames, storeSaver, storedWorkers };
+  return {
+    storeConnection,
+    roster,
+    claimAudit,
+    claimChecks,
+    missingRows,
+    storedNames,
+    storeSaver,
+    storedWorkers,
+  };
 }
 
 function buildRoster(
   below: RegistryLayer,
-  store: StateStore,
+  rosterStore: WorkerStore,
   storeConnection: StoreConnection,
   node: FinishedNode,
 ): Roster {
-  const { options, runtime, host, quorums, codec, self, wrapStatement } = below;
-  const rosterStore = new WorkerStore(store, ROSTER_CLUSTER_PREFIX + options.cluster, runtime, wrapStatement);
+  const { host, quorums, codec, self } = below;
   return new Roster(
     {
       ...{ ...below, storeConnection, isDiscovery: below.hasStorePeers },
       isContestable: (type) =>
         node().isStored(type) && alwaysHasState(host.definition(type) ?? {}) && !quorums.has(type),
+      doubted: () => node().claimAudit?.doubted(),
       standbyChanged: () => node().rebalancer.scan(),
     },
     new RosterRow(rosterStore, codec, self),

@@ -11,6 +11,7 @@ import { ReplicaOffers } from '../handoff/conflicts/replica-offers.js';
 import { PendingRequests } from '../messaging/pending-requests.js';
 import { CalledOrphans } from '../registration/called-orphans.js';
 import { DueReminders } from '../registration/due-reminders.js';
+import { EndingWitness } from '../registration/ending-witness.js';
 import { Expiry } from '../registration/expiry.js';
 import { Failover } from '../registration/failover.js';
 import { GroupChanges } from '../registration/group-changes.js';
@@ -39,13 +40,17 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
   const starts = new WorkerStarts(parts, coordinator, rowAcks, (row, error) =>
     node().supervisor.startFailed(row, error),
   );
-  const stops = new WorkerStops(parts, (row) => node().expiry?.fellAsleep(row));
+  const endingWitness = new EndingWitness(parts, (...ending) => stops.witnessed(...ending));
+  const stops: WorkerStops = new WorkerStops(parts, endingWitness, rowAcks, (row) =>
+    node().expiry?.fellAsleep(row),
+  );
   const tombstoneQuery = new TombstoneQuery(parts, stops);
   const registrar = new Registrar(parts, starts, stops, rowAcks, tombstoneQuery);
   const failover = new Failover(parts, starts, tombstoneQuery);
   return {
     ...below,
     ...{ failover, pendingRequests, coordinator, rowAcks, starts, stops, tombstoneQuery, registrar },
+    endingWitness,
     crashes: new ProcessCrashes(parts),
     repeatedDeaths: new RepeatedNodeDeaths({ runtime, logger, isReporter: () => members.isReporter }),
     supervisor: new Supervisor(parts, starts, stops),

@@ -54,6 +54,8 @@ export function dispatch(to: Assembly, from: NodeId, frame: Frame): void {
       return to.registrar.onLocate(from, frame);
     case FrameKind.TombstoneQuery:
       return to.tombstoneQuery.onTombstoneQuery(from, frame);
+    case FrameKind.EndRegistration:
+      return to.endingWitness.onEndRegistration(from, frame);
     case FrameKind.ChangeGroup:
       return to.groupChanges.onChangeGroup(from, frame);
     case FrameKind.RegistrationResponse:

@@ -188,7 +188,18 @@ export class KernelNode implements Kernel {
   }
 
   unregister(name: string, registration?: string): Promise<boolean> {
-    return this.interruptible(({ registrar }) => registrar.unregister(name, registration));
+    const scope = scopeStorage.getStore();
+    return this.interruptible(async ({ registrar, rows, supervisor }) => {
+      const row = scope?.isRunning && scope.worker === name ? rows.get(name) : undefined;
+      const isOwn =
+        row &&
+        row.fence === scope?.actor.context?.fence &&
+        (registration ?? row.registration) === row.registration;
+      if (!isOwn) return registrar.unregister(name, registration);
+      // The ending waits for the calling method, so that method can't wait for the ending.
+      supervisor.requestStop(name, row.fence, 'unregistered');
+      return true;
+    });
   }
 
   hasStopped(name: string, registration: string): Promise<boolean> {

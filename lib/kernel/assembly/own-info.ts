@@ -4,6 +4,7 @@ import { patternHashes } from '../handoff/class-identity.js';
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
 import { nodeIdOf, type Address, type NodeInfo } from '../../protocol/node-info.js';
+import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 import type { KernelOptions } from './kernel-options.js';
 
@@ -36,6 +37,12 @@ function ownRetryable(host: WorkerHost): Pick<NodeInfo, 'retryable'> {
     return readOnly.length + recorded.length > 0 ? [[type, { readOnly, recorded }] as const] : [];
   });
   return types.length > 0 ? { retryable: Object.fromEntries(types) } : {};
+}
+
+function ownStore(host: WorkerHost, database: string): NonNullable<NodeInfo['store']> {
+  const types = host.types.filter((type) => host.definition(type)?.isStored);
+  const fieldless = types.filter((type) => !alwaysHasState(host.definition(type) ?? {}));
+  return { database, types, ...(fieldless.length > 0 && { fieldless }) };
 }
 
 /**
@@ -73,10 +80,7 @@ export function ownInfo(
     quorums: Object.fromEntries(quorums),
     ...ownPatterns(host),
     ...ownRetryable(host),
-    ...(database !== undefined && {
-      hasStore: true,
-      store: { database, types: host.types.filter((type) => host.definition(type)?.isStored) },
-    }),
+    ...(database !== undefined && { hasStore: true, store: ownStore(host, database) }),
     ...(entry && { entry }),
   };
 }

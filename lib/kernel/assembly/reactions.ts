@@ -10,6 +10,7 @@ export function nodeLinked(node: Assembly, member: Member): void {
   node.awaitingFirstLogRequest.add(id);
   node.lostNodes.nodeLinked(id);
   node.roster?.nodeLinked(member);
+  node.missingRows?.nodeLinked(member.info);
   node.recentFailures.nodeReturned(member.info);
   node.repeatedDeaths.nodeReturned(member.info);
   node.retryable.nodeSeen(member.info);
@@ -123,6 +124,7 @@ export function leasesChanged(node: Assembly, lost: readonly string[], regained:
 
 export function stallEnded(node: Assembly, hasWitness: boolean): void {
   node.roster?.stallEnded();
+  node.claimAudit?.stallEnded();
   if (!hasWitness) node.conflicts.rivals.reportUnwitnessed();
   node.conflicts.nodeSynced();
   node.replicaSaver.resume();

@@ -13,6 +13,8 @@ import type { ActivationSpec, WorkerHost } from '../workers/worker-host.interfac
 import type { QuorumReplicas } from './replicas/quorum-replicas.js';
 import type { ReplicaRecovery } from './replicas/replica-recovery.js';
 import type { ReplicaSaver } from './replicas/replica-saver.js';
+import type { ClaimChecks } from './store/claim-checks.js';
+import type { OwnClaim } from './store/stored-names.js';
 import type { StoreConnection } from './store/store-connection.js';
 import type { StartOrigin, StoreSaver } from './store/store-saver.js';
 import type { FoundReplica } from './replicas/found-replicas.js';
@@ -33,6 +35,7 @@ export interface DurabilityRouterParts {
   readonly quorumReplicas: Pick<QuorumReplicas, 'countFor' | 'maySend'>;
   readonly storeSaver: StoreSaver | undefined;
   readonly storeConnection: StoreConnection | undefined;
+  readonly claimChecks: Pick<ClaimChecks, 'isInDoubt'> | undefined;
   readonly typeLogger: LoggerPerType;
   /** True if this type's state is persisted to the store. */
   isStored(type: string): boolean;
@@ -169,6 +172,17 @@ export class DurabilityRouter {
     return this.parts.storeSaver?.withdraw(row);
   }
 
+  /** See `StoreSaver.claimOf`. */
+  claimOf(name: string): OwnClaim | undefined {
+    return this.parts.storeSaver?.claimOf(name);
+  }
+
+  /** Returns true if a local worker's state is replicated, or would be if it were running. */
+  hasReplicas({ name, type, isPinned }: Row): boolean {
+    const { host, isStored, isReplicated } = this.parts;
+    return !isPinned && !isStored(type) && (isReplicated(type) || host.stateOf(name) !== undefined);
+  }
+
   /** See `StoreSaver.verify`. */
   async verifySaved(name: string): Promise<void> {
     await this.parts.storeSaver?.verify(name);
@@ -187,11 +201,14 @@ export class DurabilityRouter {
 
   /**
    * Called before a worker's state is packed for a move. If the target can't claim a row with entries, this adds a revision, which is
-   * saved in plain form because such a node hosts workers.
+   * saved in plain form because such a node hosts workers. It also adds one while this node is in doubt, because only the source can tell
+   * whether it may have missed an ending.
    */
   prepareMove(name: string, protocol: number): void {
-    const { storeSaver, host } = this.parts;
-    if (!protocolHas(protocol, 'Store.entries') && storeSaver?.hasEntries(name)) host.stateOf(name)?.renew();
+    const { storeSaver, host, claimChecks } = this.parts;
+    if (!storeSaver?.claimOf(name)) return;
+    const needsPlainForm = !protocolHas(protocol, 'Store.entries') && storeSaver.hasEntries(name);
+    if (needsPlainForm || claimChecks?.isInDoubt) host.stateOf(name)?.renew();
   }
 
   /**
@@ -203,7 +220,7 @@ export class DurabilityRouter {
     const { storeSaver, isStored } = this.parts;
     if (!storeSaver || !isStored(type)) return done(true);
     const canBeChecked = (): boolean =>
-      protocolHas(protocol, 'MovedState.unsaved') && storeSaver.hasClaim(name);
+      protocolHas(protocol, 'MovedState.unsaved') && storeSaver.claimOf(name) !== undefined;
     const canBeClaimed = (): boolean =>
       protocolHas(protocol, 'Store.entries') || !storeSaver.hasEntries(name);
     return storeSaver.awaitSave(name, (isSaved) => done((isSaved || canBeChecked()) && canBeClaimed()));
@@ -221,8 +238,10 @@ export class DurabilityRouter {
     // initial one, and would have no replicas until the worker's next message.
     if (hasMoved && state?.revision === 0 && hasQuorumReplicas(row.type)) return state.renew();
     if (!isStored(row.type)) return replicaSaver.workerRuns(row);
-    // Save any groups that `onWorkerStart` joined.
-    if (storeSaver?.lacksGroups(row.name)) state?.renew();
+    // A worker whose class has just started to use the store needs a row, or a restart would take it for unregistered.
+    const lacksRow = hasMoved && storedBy === undefined && state?.revision === 0;
+    // Also save any groups that `onWorkerStart` joined.
+    if (lacksRow || storeSaver?.lacksGroups(row.name)) state?.renew();
     else if (state && !state.isSaved) storeSaver?.stateChanged(row, state, storedBy);
     return undefined;
   }

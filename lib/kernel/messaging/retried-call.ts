@@ -5,8 +5,9 @@
 // attempt that can't be recorded, for example because its worker has moved to an older node, comes back
 // unhandled. The call is then sent again as a plain call, which is never retried.
 import { appendItem, type LinkedItem, LinkedList, removeItem } from '../../common/collections/linked-list.js';
-import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
+import { NodeUnavailableError, type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
+import type { NodeId } from '../../protocol/node-info.js';
 import type { Body, CallSender, CallTarget, Message, ReplyTarget } from '../workers/mailbox/message.js';
 import { NotHandledError, wasNotHandled } from '../workers/api/not-handled.error.js';
 import type { RetryableHandlers, RetryMode } from './retryable-handlers.js';
@@ -104,7 +105,8 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
       oldestPending: this.pending?.first?.sequence ?? 0,
       isReadOnly: mode === 'readOnly',
       key,
-      registration: lostError && row.registration,
+      isRetry: lostError !== undefined,
+      registration: row.registration,
     };
     return true;
   }
@@ -162,4 +164,21 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
     if (this.pending) this.retries.removePending(name, this, this.pending);
     this.pending = undefined;
   }
+}
+
+/**
+ * Returns an error if an attempt was sent to an earlier registration of its worker's name. That registration may have
+ * handled another attempt of the same call, for example while this one was waiting at a paused node.
+ */
+export function otherRegistrationError(
+  self: NodeId,
+  { name, attempt, sender }: Message,
+  row: CallTarget,
+): SwarmError | undefined {
+  if (attempt?.registration === undefined || attempt.registration === row.registration) return undefined;
+  if (attempt.isRetry) return new WorkerNotFoundError(name);
+  // Only the caller's node knows whether there was another attempt.
+  return sender
+    ? undefined
+    : new NotHandledError(self, `"${name}" was registered again before it got the call`);
 }

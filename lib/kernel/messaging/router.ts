@@ -52,7 +52,7 @@ import { LocalMessages } from './local-messages.js';
 import { ParkedMessages } from './parked-messages.js';
 import { RemoteMessages, type RemoteMessagesParts } from './remote-messages.js';
 import { CancelableCalls } from './cancelable-calls.js';
-import { RetriedCall, Retries } from './retried-call.js';
+import { otherRegistrationError, RetriedCall, Retries } from './retried-call.js';
 import type { RetryableHandlers } from './retryable-handlers.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
 import { backoffMs, jitteredDelay } from '../../common/runtime/backoff.js';
@@ -479,9 +479,8 @@ export class Router {
     if (!row && hasAllRows && !this.lookups.has(name)) return this.sendAsleep(message);
     if (row && message.workerType !== undefined && message.workerType !== row.type)
       return message.reply(new WorkerTypeMismatchError(name, message.workerType, row.type));
-    const registration = message.attempt?.registration;
-    if (row && registration !== undefined && registration !== row.registration)
-      return message.reply(new WorkerNotFoundError(name));
+    const refusal = row && otherRegistrationError(self, message, row);
+    if (refusal) return message.reply(refusal);
     if (row?.isBlocked && hasAllRows) return message.reply(blockedError(row));
     if (row?.isSuspended && hasAllRows && !isPlaceable(row)) {
       const why = `No node can host "${name}" right now. Call SwarmCluster.explain() to find out why`;

@@ -26,7 +26,7 @@ import { rowContentOf } from '../../protocol/row-content.js';
 import type { StoredWorker } from '../../stores/index.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
 import type { RowAcks } from './row-acks.js';
-import type { WorkerStops } from './worker-stops.js';
+import type { EndResult, WorkerStops } from './worker-stops.js';
 import {
   alreadyRegistered,
   type Reply,
@@ -283,17 +283,18 @@ export class Registrar {
         return hasEndedIt;
       }
       if (registration !== undefined && row.registration !== registration) return false;
-      if (rows.has(row) && this.canEndHere(row)) return this.endHereAsync(row, deadline);
-      if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
-        this.endOrphan(row);
+      // If the host hasn't ended the registration, its row may have been outdated, so look the name up again.
+      if (rows.has(row) && this.canEndHere(row)) {
+        if (await this.endHereAsync(row, deadline)) return true;
+      } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
+        await this.endOrphan(row, deadline);
         return true;
-      }
-      if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
+      } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
         const request = { kind: FrameKind.Unregister, name, registration: row.registration } as const;
         let isSent = false;
         const reply = await sendRequest(this.parts, row.node, request, deadline, () => (isSent = true));
         if (reply?.outcome === 'ok' && reply.row === null && unanswered) throw unknownEndError(unanswered);
-        if (reply?.outcome === 'ok') return reply.row !== null;
+        if (reply?.outcome === 'ok' && reply.row !== null) return true;
         if (reply?.error) throw fromWireError(reply.error, this.parts.refs);
         if (!reply && isSent) unanswered = row;
         await jitteredDelay(this.parts, RETRY_MS);
@@ -310,6 +311,7 @@ export class Registrar {
    */
   private async endAsleep(name: string, registration: string | undefined): Promise<boolean | 'claimed'> {
     const { storedNames } = this.parts;
+    storedNames?.nameSeen(name);
     const asleep = await storedNames?.find(name);
     if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
       return false;
@@ -625,16 +627,16 @@ export class Registrar {
   }
 
   /** Ends the registration of an orphan that has no eligible host. */
-  private endOrphan(row: Row): void {
+  private async endOrphan(row: Row, deadline: number): Promise<void> {
     this.assertQuorum(row);
     this.assertNoUnreachableHost(row);
-    this.stops.endOrphan(row);
+    await this.withinDeadline(row, deadline, this.stops.endOrphan(row));
   }
 
   private replacementFor(claim: NameClaim, deadline: number): Replacement {
     const rules = {
       canEnd: (row: Row) => this.canEndHere(row),
-      endOrphan: (row: Row) => this.endOrphan(row),
+      endOrphan: (row: Row, until: number) => this.endOrphan(row, until),
     };
     return new Replacement(this.parts, this.starts, this.stops, this.rowAcks, rules, claim, deadline);
   }
@@ -661,22 +663,25 @@ export class Registrar {
       `the node was fenced while unregistering "${row.name}", which may have restarted elsewhere`;
     const quorum = this.parts.placements.quorumOfRow(row);
     const whenAcknowledged = this.watchAcknowledgements(quorum, deadline, requester, fencedReason, failed);
-    const ended = (hasEndedIt: boolean): void => whenAcknowledged(row, () => done(hasEndedIt));
-    const hasEndedIt = this.stops.endRegistration(row, 'unregistered');
-    if (!(hasEndedIt instanceof Promise)) return ended(hasEndedIt);
-    // Enforce the deadline, because the worker's last handler or the store can hang.
-    const timeoutMs = Math.max(0, deadline - this.parts.runtime.now());
-    const timer = this.parts.runtime.after(timeoutMs, () =>
-      failed(
-        new OperationTimeoutError(
-          `unregistering "${row.name}"`,
-          timeoutMs,
-          this.parts.durability.storeFailureOf(row.name),
+    const ended = (result: EndResult): void =>
+      result === 'unknown' ? failed(unknownEndError(row)) : whenAcknowledged(row, () => done(result));
+    const result = this.stops.endRegistration(row, 'unregistered');
+    if (result instanceof Promise) this.withinDeadline(row, deadline, result).then(ended, failed);
+    else ended(result);
+  }
+
+  /** Enforces the deadline of an `unregister`, because the worker's last handler or the store can hang. */
+  private withinDeadline<T>({ name }: Row, deadline: number, ending: Promise<T>): Promise<T> {
+    const { runtime, durability } = this.parts;
+    const timeoutMs = Math.max(0, deadline - runtime.now());
+    return new Promise((resolve, reject) => {
+      const timer = runtime.after(timeoutMs, () =>
+        reject(
+          new OperationTimeoutError(`unregistering "${name}"`, timeoutMs, durability.storeFailureOf(name)),
         ),
-      ),
-    );
-    hasEndedIt.finally(() => timer.cancel()).then(ended, failed);
-    return undefined;
+      );
+      ending.finally(() => timer.cancel()).then(resolve, reject);
+    });
   }
 
   /**
@@ -837,13 +842,13 @@ function tokenOf(node: NodeId, startedAt: number): string {
 }
 
 /**
- * Creates the error for an `unregister` whose reply was lost. The registration has ended, but this request
- * may not have ended it.
+ * Creates the error for an `unregister` whose reply was lost. Another attempt could end the name's next
+ * registration too.
  */
 function unknownEndError({ name, node }: Row): NodeUnavailableError {
   return new NodeUnavailableError(
     node,
-    `"${name}" was unregistered, but the link was lost before the node confirmed whether this request did it`,
+    `"${name}" may have been unregistered by this request, but a link was lost before that was confirmed`,
   );
 }
 

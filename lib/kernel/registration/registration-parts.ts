@@ -1,6 +1,7 @@
 import type { Membership } from '../cluster/membership.js';
 import type { HostedReplicas } from '../durability/replicas/hosted-replicas.js';
 import type { DurabilityRouter } from '../durability/durability-router.js';
+import type { ClaimChecks } from '../durability/store/claim-checks.js';
 import type { StoredNames } from '../durability/store/stored-names.js';
 import type { Placements } from '../distribution/placements.js';
 import type { PendingRequests } from '../messaging/pending-requests.js';
@@ -47,6 +48,7 @@ export interface RegistrationParts {
   readonly durability: DurabilityRouter;
   /** The persisted registrations, or `undefined` without a store. */
   readonly storedNames: StoredNames | undefined;
+  readonly claimChecks: Pick<ClaimChecks, 'isNeeded'> | undefined;
   /** Decides whether this node stands by, or `undefined` without a store. */
   readonly roster: Pick<Roster, 'standby' | 'standsByFor' | 'isActive'> | undefined;
   /** The state replicas stored on this node. */

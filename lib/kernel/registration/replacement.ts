@@ -35,7 +35,7 @@ export interface HolderRules {
    *
    * @throws NoNodeAvailableError if the type is below its quorum
    */
-  endOrphan(row: Row): void;
+  endOrphan(row: Row, deadline: number): Promise<void>;
 }
 
 export type ReplacementParts = RequestParts &
@@ -126,13 +126,13 @@ export class Replacement {
   private async endHolder(holder: Row): Promise<undefined> {
     const { rows, membership } = this.parts;
     if (holder.orphaned) {
-      this.rules.endOrphan(holder);
+      await this.rules.endOrphan(holder, this.deadline);
       this.publishClaim();
       return void (await jitteredDelay(this.parts, RETRY_MS));
     }
     const isOwn = rows.has(holder);
     if (isOwn && this.rules.canEnd(holder)) {
-      const ended = this.stops.endRegistration(holder, 'unregistered', true);
+      const ended = this.stops.endRegistration(holder, 'unregistered', 'replacement');
       if (ended instanceof Promise) await ended;
       this.publishClaim();
       return void (await this.rowAcks.acknowledged(holder, this.deadline));

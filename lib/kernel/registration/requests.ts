@@ -18,6 +18,7 @@ import type { Row } from '../tracker/row.js';
 import {
   FrameKind,
   type ChangeGroupFrame,
+  type EndRegistrationFrame,
   type LocateFrame,
   type TombstoneQueryFrame,
   type RegisterFrame,
@@ -37,7 +38,13 @@ const OVERLOADED = 'ERR_SWARM_LINK_OVERLOADED';
 const MAX_REASON_CHARS = 500;
 
 type RegistrationRequest =
-  RegisterFrame | ClaimFrame | UnregisterFrame | LocateFrame | TombstoneQueryFrame | ChangeGroupFrame;
+  | RegisterFrame
+  | ClaimFrame
+  | UnregisterFrame
+  | LocateFrame
+  | TombstoneQueryFrame
+  | EndRegistrationFrame
+  | ChangeGroupFrame;
 /** A request without the fields that `sendRequest` adds. */
 type ContentOf<Q> = Q extends RegistrationRequest ? Omit<Q, 'id' | 'timeoutMs'> : never;
 

@@ -74,9 +74,9 @@ export class Supervisor {
     this.applyWhenRunning(name, fence, { error });
   }
 
-  /** Handles a `ctx.stop()` call from the activation with this fencing token. */
-  requestStop(name: string, fence: number): void {
-    this.applyWhenRunning(name, fence, 'stop');
+  /** Ends the registration of the activation with this fencing token, at its own request. */
+  requestStop(name: string, fence: number, reason: 'stopped' | 'unregistered' = 'stopped'): void {
+    this.applyWhenRunning(name, fence, reason);
   }
 
   /**
@@ -107,7 +107,7 @@ export class Supervisor {
     // Take the pending request now, so that it doesn't carry over to the next activation.
     const request = rows.takeEndRequest(row);
     if (!rows.can(row, 'suspend')) return;
-    if (request === 'stop') return this.apply(row, request);
+    if (typeof request === 'string') return this.apply(row, request);
     const reason = messageOf(error);
     const why = `"${row.name}" failed: ${reason}`;
     const policy = this.policyOf(row.type);
@@ -124,7 +124,7 @@ export class Supervisor {
     const { rows, typeLogger } = this.parts;
     const request = rows.takeEndRequest(row);
     if (!rows.can(row, 'suspend')) return;
-    if (request === 'stop') return this.apply(row, request);
+    if (typeof request === 'string') return this.apply(row, request);
     if (this.parts.roster?.standsByFor(row.type)) return this.standBy(row);
     const reason = messageOf(error);
     // StoredNameError means that the store has a different registration for the name, which the next message
@@ -191,7 +191,7 @@ export class Supervisor {
   }
 
   private apply(row: Row, request: EndRequest): void {
-    if (request === 'stop') void this.stops.endRegistration(row, 'stopped');
+    if (typeof request === 'string') void this.stops.endRegistration(row, request, 'worker');
     else this.workerFailed(row, request.error);
   }
 

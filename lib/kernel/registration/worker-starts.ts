@@ -8,7 +8,7 @@ import {
   WorkerStartError,
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
-import { EndedAsleepError, type StartOrigin, StoredNameError } from '../durability/store/store-saver.js';
+import { UnregisteredError, type StartOrigin, StoredNameError } from '../durability/store/store-saver.js';
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
@@ -417,7 +417,7 @@ export class WorkerStarts {
     try {
       return await start({ name, type, args, registration, groups, ...kept });
     } catch (error) {
-      if (!(error instanceof EndedAsleepError)) throw error;
+      if (!(error instanceof UnregisteredError)) throw error;
       return start({ ...rowContentOf(row), crashes: undefined, isRestart: false, isAsleep: false });
     }
   }
@@ -445,7 +445,9 @@ export class WorkerStarts {
     const { rows, durability } = this.parts;
     const failure = this.startError(row, error);
     keepLatest(this.failures, row.name, failure.message, MAX_FAILURES);
-    if (!isRestart || error instanceof EndedAsleepError) {
+    // `WorkerStops` is ending the registration, and removes its row.
+    if (error instanceof UnregisteredError && rows.isStopping(row)) return Promise.reject(failure);
+    if (!isRestart || error instanceof UnregisteredError) {
       const withdraw = (): boolean => rows.transition(row, 'withdraw');
       // Don't free the name until it has been removed from the store.
       const removal = isRestart ? undefined : durability.withdraw(row);

@@ -1,13 +1,19 @@
-// Stops local workers permanently (guarantees P3 and P6). This happens when a worker is unregistered, stops
-// itself, fails too often, is tombstoned by another node, or loses a conflict. When a registration ends, the
-// worker stops before its row is removed. Otherwise, another node could start a second activation while the
-// first was still running.
+// Stops local workers permanently (guarantees P3, P6, and P15). This happens when a worker is unregistered, stops
+// itself, fails too often, is tombstoned by another node, or loses a conflict. A registration ends in three steps:
+//
+//   1. The worker stops. Its row stays, or another node could start a second activation in the meantime.
+//   2. The ending is committed where the state is saved: the store deletes the row, or a witness records a tombstone.
+//      Either can refuse if the activation has been replaced.
+//   3. The worker's last messages are sent, its row is removed, and every node records a tombstone.
 import { NodeUnavailableError, type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
 import { alwaysHasState, type DieReason } from '../workers/api/worker-definition.interface.js';
 import type { Message } from '../workers/mailbox/message.js';
+import type { EndingCommit } from '../tracker/ending-commit.interface.js';
+import type { EndingWitness } from './ending-witness.js';
+import type { RowAcks } from './row-acks.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { StoppedWorker } from '../workers/worker-host.interface.js';
@@ -20,7 +26,21 @@ const REPLICATED_WITHIN_MS = 250;
 /** The maximum time that a stopping worker waits for its final state to reach the store. */
 const SAVED_WITHIN_MS = 5_000;
 
-type EndReason = 'unregistered' | 'stopped' | 'failed';
+/** Whether a request has ended a registration. It's `unknown` if the reply to one of its attempts was lost. */
+export type EndResult = boolean | 'unknown';
+
+interface Ending {
+  readonly reason: 'unregistered' | 'stopped' | 'failed' | 'conflict';
+  /**
+   * - `request`: other code has asked for it, or the worker has failed.
+   * - `worker`: the worker has asked for it, so the ending is one of its changes.
+   * - `replacement`: another local registration is taking over the name.
+   * - `elsewhere`: the registration has already ended, and the activation is stale.
+   */
+  readonly cause: 'request' | 'worker' | 'replacement' | 'elsewhere';
+}
+
+const CONFIRMED: EndingCommit = { outcome: 'confirmed', isUncertain: false };
 
 type WorkerStopsParts = Pick<
   RegistrationParts,
@@ -46,83 +66,140 @@ type WorkerStopsParts = Pick<
   | 'trace'
   | 'reroute'
   | 'cancelMove'
+  | 'rowSettled'
+  | 'claimChecks'
+  | 'registerTimeoutMs'
 >;
 
 export class WorkerStops {
+  /** The endings that are waiting for their worker to stop, or for their commit. */
+  private readonly endings = new Map<Row, Promise<EndResult>>();
+
   /** @param fellAsleep called once an idle worker has stopped and its row is removed */
   constructor(
     private readonly parts: WorkerStopsParts,
-    private readonly fellAsleep?: (row: Row) => void,
+    private readonly witness: Pick<EndingWitness, 'commit'>,
+    private readonly rowAcks: Pick<RowAcks, 'whenAcknowledged'>,
+    private readonly fellAsleep: (row: Row) => void,
   ) {}
 
   /**
    * Stops a worker and ends its registration. Returns synchronously if there is nothing to wait for.
    *
-   * @param isReplaced true if another local registration is taking over the name
-   * @returns false if the registration had already ended
+   * @returns false if the registration had already ended, or continues with another activation
    */
-  endRegistration(row: Row, reason: EndReason, isReplaced = false): Promise<boolean> | boolean {
-    const { host, rows, cancelMove } = this.parts;
+  endRegistration(
+    row: Row,
+    reason: Ending['reason'],
+    cause: Ending['cause'] = 'request',
+  ): Promise<EndResult> | EndResult {
+    const { host, rows, cancelMove, durability } = this.parts;
     if (!rows.has(row)) return false;
     cancelMove(row);
-    if (!row.isRunning || !this.leavesStore(row, reason) || !rows.transition(row, 'save'))
-      return this.end(row, reason, isReplaced);
-    if (reason === 'stopped') host.delayLastReplies(row.name);
+    const ending = { reason, cause };
+    if (cause === 'worker') host.prepareEnd(row.name);
+    if (
+      cause === 'elsewhere' ||
+      !row.isRunning ||
+      !this.leavesStore(row, reason) ||
+      !rows.transition(row, 'save')
+    )
+      return this.end(row, ending);
     // Don't wait for a failing save: a full store rejects saves until names are unregistered.
-    if (reason === 'unregistered' && this.parts.durability.storeFailureOf(row.name) !== undefined)
-      return this.end(row, reason, isReplaced);
+    if (cause !== 'worker' && durability.storeFailureOf(row.name) !== undefined) return this.end(row, ending);
+    // A stored worker's running handlers can still call `save()`.
     const isIdle = host.pause(row.name, SAVED_WITHIN_MS);
-    if (!(isIdle instanceof Promise)) return this.end(row, reason, isReplaced);
-    // Wait for the save, because the worker's last replies can't be sent until the state behind them is
-    // persisted.
+    if (!(isIdle instanceof Promise)) return this.end(row, ending);
     return isIdle.then(() => {
       // A conflict may have replaced the row in the meantime to renew its fencing token.
       const current = rows.get(row.name);
-      return current?.registration === row.registration && this.end(current, reason, isReplaced);
+      return current?.registration === row.registration && this.end(current, ending);
     });
   }
 
   /**
-   * Stops a worker whose registration ended elsewhere. Its unsaved changes are lost anyway, so this doesn't
-   * wait for a save.
+   * Stops a worker whose registration ended elsewhere. If the name has another registration by now, the `die` hook
+   * must not delete that worker's external data, so it gets the reason `conflict`.
    */
-  registrationGone(row: Row): void {
-    if (!this.parts.rows.has(row)) return;
-    this.parts.cancelMove(row);
-    void this.end(row, 'unregistered', false);
+  registrationGone(row: Row, isNameTaken = false): void {
+    const hasRival = this.parts.index
+      .rowsOf(row.name)
+      .some(
+        (other) => other.registration !== row.registration && other.occupiesName && other.fence > row.fence,
+      );
+    void this.endRegistration(row, isNameTaken || hasRival ? 'conflict' : 'unregistered', 'elsewhere');
   }
 
-  private end(row: Row, reason: EndReason, isReplaced: boolean): Promise<boolean> | boolean {
-    const { host, rows, reroute, storedNames } = this.parts;
-    if (!rows.transition(row, isReplaced ? 'replace' : 'end')) return false;
-    if (row.status === RowStatus.claiming) return this.untrack(row, reason, isReplaced);
-    const { waiting, completion, sendReplies } = host.stop(row.name, reason, true);
-    if (!this.hasSuccessor(row)) rejectMessages(waiting, () => new WorkerNotFoundError(row.name));
-    else if (waiting.length > 0) reroute(row.name, waiting);
-    const untrack = (): Promise<boolean> | boolean => {
-      const untracked = this.untrack(row, reason, isReplaced);
-      if (sendReplies) this.whenReplicated(() => sendReplies());
-      return untracked;
-    };
-    const remove = (): Promise<boolean> | boolean => {
-      if (!storedNames || row.isPinned || reason === 'failed') return untrack();
+  private end(row: Row, ending: Ending): Promise<EndResult> | EndResult {
+    const { host, rows, reroute, claimChecks } = this.parts;
+    const { reason, cause } = ending;
+    const earlier = this.endings.get(row);
+    if (cause === 'replacement' || !earlier)
+      rows.transition(row, cause === 'replacement' ? 'replace' : 'end');
+    if (earlier) return earlier.then(() => false);
+    if (row.status === RowStatus.claiming) return this.untrack(row, ending);
+    const commit = this.commitOf(row, ending);
+    // `WorkerNotFoundError` would expose an ending that the store can still refuse.
+    if (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)) rows.transition(row, 'delete');
+    const isStale = cause === 'elsewhere' || (reason === 'failed' && this.isInStore(row));
+    const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
+    if (!this.hasSuccessor(row)) rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
+    else if (stopped.waiting.length > 0) reroute(row.name, stopped.waiting);
+    const finish = (): Promise<EndResult> | EndResult => {
+      if (!commit) return this.committed(row, ending, stopped, CONFIRMED);
       rows.transition(row, 'delete');
-      if (!this.isInStore(row)) return storedNames.removeLeftover(row).then(untrack);
-      const removal = storedNames.remove(row, reason === 'stopped');
-      return removal.then((isRemoved) => (isRemoved ? untrack() : this.stopRefused(row, sendReplies)));
+      return commit().then((result) => this.committed(row, ending, stopped, result));
     };
-    return completion ? completion.then(remove) : remove();
+    const result = stopped.completion ? stopped.completion.then(finish) : finish();
+    if (result instanceof Promise) this.endings.set(row, result);
+    return result;
   }
 
-  /** Handles a worker that stopped itself after it had been replaced. Its registration continues with the other activation. */
-  private stopRefused(row: Row, sendReplies: StoppedWorker['sendReplies']): false {
-    const { rows, self } = this.parts;
+  /**
+   * Returns the function that commits an ending, or `undefined` if nothing about the worker is saved. Call it before
+   * the worker stops.
+   */
+  private commitOf(row: Row, { reason, cause }: Ending): (() => Promise<EndingCommit>) | undefined {
+    const { storedNames, durability } = this.parts;
+    if (storedNames && this.leavesStore(row, reason)) {
+      const claim = durability.claimOf(row.name);
+      return () => storedNames.remove(row, claim, cause === 'worker');
+    }
+    const needsWitness = cause !== 'elsewhere' && durability.hasReplicas(row);
+    const mayHaveLeftover = storedNames !== undefined && !row.isPinned && reason !== 'failed';
+    if (!needsWitness && !mayHaveLeftover) return undefined;
+    return async () => {
+      if (mayHaveLeftover) await storedNames.removeLeftover(row);
+      return needsWitness ? this.witness.commit(row, reason === 'stopped') : CONFIRMED;
+    };
+  }
+
+  private committed(row: Row, ending: Ending, stopped: StoppedWorker, commit: EndingCommit): EndResult {
+    const { outcome, isUncertain } = commit;
+    const { self } = this.parts;
+    this.endings.delete(row);
+    const isConfirmed = outcome === 'confirmed';
+    stopped.confirm?.(isConfirmed);
+    if (outcome === 'refused') this.endingRefused(row);
+    else this.untrack(row, ending);
+    const { sendReplies } = stopped;
+    const unknown = (why: string): SwarmError =>
+      new NodeUnavailableError(self, `"${row.name}" ${why}: the message may or may not have been handled`);
+    if (!isConfirmed) sendReplies?.(unknown('may have been replaced by another activation when it stopped'));
+    else if (sendReplies)
+      this.whenReplicated(row, (error) => sendReplies(error && unknown(`stopped, but ${error.message}`)));
+    return isConfirmed || outcome === 'ended' || (isUncertain && 'unknown');
+  }
+
+  /** Handles a stale activation that has stopped. Its registration continues with the other one. */
+  private endingRefused(row: Row): void {
+    const { rows, rowSettled } = this.parts;
     const current = rows.get(row.name);
-    if (current?.registration === row.registration && rows.transition(current, 'withdraw'))
-      this.reportStopped(current, 'conflict');
-    const reason = `"${row.name}" wasn't stopped, because another node has claimed its state: the message may or may not have been handled`;
-    sendReplies?.(new NodeUnavailableError(self, reason));
-    return false;
+    if (current?.registration !== row.registration) return;
+    // Without a store, this may be the registration's last row if the other activation has crashed since.
+    if (!rows.transition(current, this.isInStore(row) ? 'withdraw' : 'refuseEnd')) return;
+    this.reportStopped(current, 'conflict');
+    if (rows.has(current)) rowSettled(current);
   }
 
   /**
@@ -141,7 +218,7 @@ export class WorkerStops {
       const current = rows.get(name);
       if (current?.registration !== row.registration || !rows.transition(current, 'sleep')) return;
       this.reportStopped(current, 'stopped', true);
-      this.fellAsleep?.(current);
+      this.fellAsleep(current);
     };
     if (completion) void completion.then(untrack);
     else untrack();
@@ -169,22 +246,28 @@ export class WorkerStops {
    * Returns true if ending the registration deletes it from the store. A worker that failed too often stays
    * in the store, and the next message restarts it.
    */
-  private leavesStore(row: Row, reason: EndReason): boolean {
+  private leavesStore(row: Row, reason: Ending['reason']): boolean {
     return reason !== 'failed' && this.isInStore(row);
   }
 
-  /** Runs `task` once all peers have acknowledged the log, or after `REPLICATED_WITHIN_MS`. */
-  private whenReplicated(task: () => void): void {
-    const { logPublisher, runtime } = this.parts;
-    const done = (): void => {
-      timer.cancel();
-      task();
+  /**
+   * Calls `done` once all peers have acknowledged the log, or after `REPLICATED_WITHIN_MS`. Like a change, the ending
+   * of a replicated worker also has to reach `acks` peers or its quorum.
+   */
+  private whenReplicated(row: Row, done: (error?: SwarmError) => void): void {
+    const { logPublisher, runtime, durability, registerTimeoutMs } = this.parts;
+    const next = (): void => {
+      if (!durability.hasReplicas(row)) return done();
+      return this.rowAcks.whenAcknowledged(row, runtime.now() + registerTimeoutMs, undefined, done);
     };
     const timer = runtime.after(REPLICATED_WITHIN_MS, () => {
       cancelWait();
-      task();
+      next();
     });
-    const cancelWait = logPublisher.whenAcknowledged(Infinity, undefined, done);
+    const cancelWait = logPublisher.whenAcknowledged(Infinity, undefined, () => {
+      timer.cancel();
+      next();
+    });
   }
 
   /**
@@ -203,22 +286,20 @@ export class WorkerStops {
   }
 
   /** Removes a stopped worker's row, and adds a tombstone unless the registration stays in the store. */
-  private untrack(row: Row, reason: EndReason, isReplaced: boolean): Promise<boolean> | boolean {
-    const { rows, tombstones, orphans } = this.parts;
-    const current = rows.get(row.name);
-    if (current?.registration !== row.registration) return false;
-    // The row was replaced in the meantime and may belong to a new activation, which must be stopped too.
-    if (current !== row) return this.endRegistration(current, reason, isReplaced);
-    const hasStopped = reason === 'stopped';
-    if (reason === 'failed' && this.isInStore(row)) {
-      rows.untrack(row, UntrackReason.withdrawn);
-      this.reportStopped(row, reason);
-      return true;
-    }
-    tombstones.add(row.name, row.registration, hasStopped);
-    orphans.registrationEnded(row.name, row.registration);
-    rows.untrack(row, hasStopped ? UntrackReason.stopped : UntrackReason.ended);
-    this.reportStopped(row, reason);
+  private untrack(ended: Row, { reason }: Ending): true {
+    const { name, registration } = ended;
+    const { rows, tombstones, orphans, host } = this.parts;
+    // The row may have been replaced or given up in the meantime.
+    const row = rows.get(name);
+    const isOwn = row?.registration === registration && !host.has(name);
+    if (reason === 'failed' && this.isInStore(ended)) {
+      if (isOwn) rows.untrack(row, UntrackReason.withdrawn);
+    } else if (isOwn) {
+      tombstones.add(name, registration, reason === 'stopped');
+      orphans.registrationEnded(name, registration);
+      rows.untrack(row, reason === 'stopped' ? UntrackReason.stopped : UntrackReason.ended);
+    } else this.endEverywhere(ended);
+    if (isOwn) this.reportStopped(row, reason);
     return true;
   }
 
@@ -248,6 +329,12 @@ export class WorkerStops {
     for (const [name, registration] of registrations) this.addTombstone(name, registration, areExpired);
   }
 
+  /** Records an ending that this node has accepted as a witness. */
+  witnessed(name: string, registration: string, hasStopped: boolean): void {
+    this.parts.tombstones.add(name, registration, hasStopped);
+    this.addTombstone(name, registration);
+  }
+
   /** Records that a registration has ended, and stops its worker if it's running here. */
   addTombstone(name: string, registration: string, isExpired = false): void {
     if (isExpired) this.parts.tombstones.addExpired(name, registration);
@@ -270,8 +357,8 @@ export class WorkerStops {
   }
 
   /** Ends the registration of an orphan that has no eligible host. */
-  endOrphan(row: Row): void {
-    if (this.isInStore(row)) void this.parts.storedNames?.remove(row);
+  async endOrphan(row: Row): Promise<void> {
+    if (this.isInStore(row)) await this.parts.storedNames?.remove(row);
     this.endEverywhere(row);
   }
 

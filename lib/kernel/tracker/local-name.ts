@@ -17,13 +17,13 @@ export type NamePhase =
   | 'suspended'
   /** The worker is stopping, and its registration stays in the store. */
   | 'fallingAsleep'
-  /** The registration will end once the worker's final state is persisted. */
+  /** The registration will end once the stored worker's running handlers and saves have finished. */
   | 'saving'
   /** The worker is stopping, and its registration will end. */
   | 'ending'
   /** Like `ending`, but another local registration is taking over the name. */
   | 'beingReplaced'
-  /** The worker has stopped, and its registration is being deleted from the store. Messages wait for the name to be free. */
+  /** The worker has stopped, and its ending is being committed. Messages wait for the name to be free. */
   | 'deleting'
   /** The row was removed or replaced. */
   | 'gone';
@@ -66,13 +66,14 @@ export const TRANSITIONS = {
   save: from(['running', 'fallingAsleep', 'saving'], 'saving'),
   end: from(LIVING, 'ending'),
   delete: { ending: 'deleting' },
+  refuseEnd: from(['deleting', 'beingReplaced'], 'suspended'),
   replace: from(LIVING, 'beingReplaced'),
 } as const satisfies Record<string, Transitions>;
 
 export type NameEvent = keyof typeof TRANSITIONS;
 
-/** A worker's call to `ctx.stop()` or `ctx.fail(error)`. */
-export type EndRequest = 'stop' | { readonly error: Error };
+/** A worker's call to `ctx.stop()`, `unregister()` with its own name, or `ctx.fail(error)`. */
+export type EndRequest = 'stopped' | 'unregistered' | { readonly error: Error };
 
 /** Local state about a name that isn't part of its row. To save memory, most names have no such record. */
 export interface LocalName {

@@ -103,6 +103,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     return this.owner.name;
   }
 
+  get isStored(): boolean {
+    return this.owner.hosted.isStored;
+  }
+
   get runsHandler(): boolean {
     return this.owner.runsHandler;
   }
@@ -302,14 +306,15 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     // If the handler outlived its activation, the next activation starts without the handler's changes.
     if (durable && owner.isEnded && !owner.isLastActivation)
       return owner.reply(message, isCall ? unsavedOutcome(owner, message, error) : error, undefined);
-    if (!durable || owner.isEnded) return owner.reply(message, error, answer);
+    if (!durable) return owner.reply(message, error, answer);
     let [outcome, copy] = [error, undefined as Body | undefined];
     try {
       if (isCall) copy = copyOfReply(owner.hosted.parts, answer, message.attempt ? undefined : message.from);
     } catch (failure) {
       outcome = failure as SwarmError;
     }
-    records?.handlerEnded(message, outcome, copy && 'bytes' in copy ? copy.bytes : undefined);
+    if (!owner.isEnded)
+      records?.handlerEnded(message, outcome, copy && 'bytes' in copy ? copy.bytes : undefined);
     message.isJoint = true;
     const ended = new EndedMessage(owner, message, outcome, copy);
     if (isCall) message.delayReason = "the worker handled it, but its state changes haven't been saved yet";

@@ -28,6 +28,7 @@ import { Pause } from './pause.js';
 import { ActivationReaders } from './readers/activation-readers.js';
 import { Sleep } from './sleep.js';
 import type { DurableState } from './state/durable-state.js';
+import type { LastMessages } from './state/last-messages.js';
 import type { ActivationSpec } from './worker-host.interface.js';
 import { loadCollections, type LoadedState } from './load-collections.js';
 import { withProperties } from '../../common/collections/with-properties.js';
@@ -47,6 +48,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
   private phase: ActivationPhase = 'created';
   private midHandler = false;
   private endsRegistration = false;
+  private lastMessages: LastMessages | undefined;
   private workerContext: ActivationContext | undefined;
   private currentPause: Pause | undefined;
   /** Set after a move attempt if the class has a `stay` hook, whose state it holds. */
@@ -94,7 +96,9 @@ export class Activation implements ActivationInternals, MailboxOwner {
   }
 
   get hasDied(): boolean {
-    return this.isEnded && this.instance === undefined;
+    // No other activation can start before the ending is committed.
+    const isEnding = this.lastMessages !== undefined && this.lastMessages.isConfirmed === undefined;
+    return this.isEnded && this.instance === undefined && !isEnding;
   }
 
   get isHandling(): boolean {
@@ -106,7 +110,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
   }
 
   get isLastActivation(): boolean {
-    return this.endsRegistration && !this.hosted.isStored;
+    return this.lastMessages !== undefined;
   }
 
   get isPaused(): boolean {
@@ -155,7 +159,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.sleep?.noteActivity();
     const mailbox = isRead(this, message) ? this.ensureReaders().reads.mailbox : this.mailbox;
     // A retry's first attempt may still hold a place.
-    if (mailbox.push(message, message.attempt?.registration !== undefined)) return undefined;
+    if (mailbox.push(message, message.attempt?.isRetry === true)) return undefined;
     const { mailboxMemory } = this.hosted.parts;
     const full = mailbox.isFull
       ? new MailboxFullError(this.name, this.mailboxLimit)
@@ -269,8 +273,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.keptHooks?.workerStays();
   }
 
-  /** Stops the activation and returns its queued messages. See `WorkerHost.stop` for `endsRegistration`. */
-  end(reason: DieReason, endsRegistration: boolean): Message[] {
+  /** Stops the activation and returns its queued messages. See `WorkerHost.stop` for the parameters. */
+  end(reason: DieReason, endsRegistration: boolean, last?: LastMessages): Message[] {
     const { durable } = this;
     durable?.captureIfDue();
     // No save or claim check can confirm what a replaced activation still has to send.
@@ -278,10 +282,11 @@ export class Activation implements ActivationInternals, MailboxOwner {
       durable?.reject();
     // The worker may have called stop(), but it's stopping for another reason, so release any delayed
     // replies.
-    if (reason !== 'stopped' || !endsRegistration) this.sendLastReplies();
+    if (!endsRegistration) this.sendLastReplies();
     this.transition('end');
     this.endReason = reason;
     this.endsRegistration = endsRegistration;
+    this.lastMessages = last;
     this.keptHooks?.activationEnded();
     this.hosted.gate.removeWaiter(this);
     const closed = this.mailbox.close();
@@ -294,7 +299,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
       this.hosted.parts.services.stateEnded(this.name, endsRegistration);
       // The store can still refuse a state that has moved unsaved.
       const isTakenOver = (reason === 'moved' || reason === 'drained') && !this.hosted.isStored;
-      this.durable.close(this.isLastActivation, isTakenOver ? this.fields?.packedRevision : undefined);
+      this.durable.close(last, isTakenOver ? this.fields?.packedRevision : undefined);
     }
     // Abort in the node's async context, because the signal's listeners are worker code.
     if (this.workerContext)
@@ -303,10 +308,15 @@ export class Activation implements ActivationInternals, MailboxOwner {
     return waiting;
   }
 
-  /** Delays the replies of the remaining handlers until the returned function is called. */
-  delayLastReplies(): (failure?: SwarmError) => void {
+  /** See `WorkerHost.prepareEnd`. */
+  prepareEnd(): void {
     this.delayedLastReplies ??= [];
-    return (failure) => this.sendLastReplies(failure);
+    if (this.hosted.isStored) this.durable?.seal();
+  }
+
+  /** See `StoppedWorker.sendReplies`. */
+  get lastReplies(): ((failure?: SwarmError) => void) | undefined {
+    return this.delayedLastReplies && ((failure) => this.sendLastReplies(failure));
   }
 
   private sendLastReplies(failure?: SwarmError): void {
@@ -354,12 +364,12 @@ export class Activation implements ActivationInternals, MailboxOwner {
     }
   }
 
-  /** The store can still refuse a worker's own `stop()`, so its subscribers wait for that outcome, like its last replies. */
+  /** The ending can still be refused, so the subscribers wait for its commit. */
   private async finishReaders(readers: ActivationReaders): Promise<void> {
     await readers.flush();
-    if (this.hosted.isStored && this.delayedLastReplies)
-      this.delayedLastReplies.push((refusal) => readers.finish(refusal !== undefined));
-    else readers.finish(false);
+    const end = { send: () => readers.finish(false), fail: () => readers.finish(true) };
+    if (this.lastMessages) this.lastMessages.add(end);
+    else end.send();
   }
 
   lateFailure(phase: string, error: unknown): void {
@@ -469,10 +479,13 @@ export class Activation implements ActivationInternals, MailboxOwner {
   }
 
   reply(message: Message, error: SwarmError | undefined, answer: Body | undefined): void {
-    if (this.delayedLastReplies && message.kind === 'call')
-      this.delayedLastReplies.push((failure) =>
-        this.reply(message, failure ?? error, failure ? undefined : answer),
-      );
-    else this.hosted.replies.send(this, message, error, answer);
+    const { hosted, delayedLastReplies } = this;
+    if (!delayedLastReplies || message.kind !== 'call')
+      return hosted.replies.send(this, message, error, answer);
+    // The delay outlasts the `die` hook, which doesn't make the reply stale.
+    return void delayedLastReplies.push((failure) => {
+      const status = { hosted, endReason: this.endReason, hasDied: false };
+      hosted.replies.send(status, message, failure ?? error, failure ? undefined : answer);
+    });
   }
 }

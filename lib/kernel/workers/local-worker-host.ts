@@ -33,6 +33,7 @@ import type { Message } from './mailbox/message.js';
 import type { DieReason, WorkerDefinition } from './api/worker-definition.interface.js';
 import type {
   ActivationSpec,
+  CommitStatus,
   MailboxLength,
   StoppedWorker,
   PackedDecision,
@@ -43,6 +44,7 @@ import type { WorkerServices } from './handlers/worker-services.interface.js';
 import { NotHandledError } from './api/not-handled.error.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import type { MovedState } from '../../protocol/moved-state.js';
+import { LastMessages } from './state/last-messages.js';
 import type { Lineage } from './state/lineage.js';
 import { LargeStarts } from './handlers/large-starts.js';
 import type { CollectionSize } from './collections/worker-collections.js';
@@ -264,26 +266,31 @@ export class LocalWorkerHost implements WorkerHost {
     return this.activationOf(name).hooks.mergeState(state, timeoutMs, lineage);
   }
 
-  stop(name: string, reason: DieReason, endsRegistration = reason === 'unregistered'): StoppedWorker {
+  stop(
+    name: string,
+    reason: DieReason,
+    endsRegistration = reason === 'unregistered',
+    commit: CommitStatus = 'unneeded',
+  ): StoppedWorker {
     this.loading.delete(name);
     const activation = this.activations.get(name);
     if (!activation || activation.isEnded) {
       activation?.markStale(reason);
       return { waiting: [], completion: this.endings.get(name) };
     }
-    const waiting = activation.end(reason, endsRegistration);
-    if (activation.instance) {
-      const sendReplies =
-        reason === 'stopped' && endsRegistration ? activation.delayLastReplies() : undefined;
-      return { waiting, completion: this.close(activation), sendReplies };
-    }
+    const isLast = endsRegistration && commit !== 'stale';
+    const last = isLast ? new LastMessages(commit === 'pending' ? undefined : true) : undefined;
+    const waiting = activation.end(reason, endsRegistration, last);
+    const confirm = last && ((isConfirmed: boolean): void => last.confirm(isConfirmed));
+    if (activation.instance)
+      return { waiting, completion: this.close(activation), confirm, sendReplies: activation.lastReplies };
     // A start in progress fails when its current method returns, and then runs `die`.
     this.forget(activation);
-    return { waiting, completion: undefined };
+    return { waiting, completion: undefined, confirm };
   }
 
-  delayLastReplies(name: string): void {
-    this.activations.get(name)?.delayLastReplies();
+  prepareEnd(name: string): void {
+    this.activations.get(name)?.prepareEnd();
   }
 
   async allStopped(): Promise<void> {

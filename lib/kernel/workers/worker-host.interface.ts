@@ -69,6 +69,15 @@ export interface PackedFields {
 export type PackedDecision =
   { readonly kind: 'resume'; readonly state: Uint8Array } | { readonly kind: 'restart' | 'ignore' };
 
+/**
+ * Decides what happens to a worker's unsent messages when its registration ends:
+ *
+ * - `pending`: they wait for `StoppedWorker.confirm`.
+ * - `unneeded`: they're sent, because the ending needs no commit.
+ * - `stale`: they fail, because the activation's unsaved changes are discarded.
+ */
+export type CommitStatus = 'pending' | 'unneeded' | 'stale';
+
 /** The remaining work for a node after it has stopped a worker. */
 export interface StoppedWorker {
   /**
@@ -80,6 +89,8 @@ export interface StoppedWorker {
    * nothing to wait for.
    */
   readonly completion: Promise<void> | undefined;
+  /** Reports the result of a pending commit, which sends or fails the worker's last messages. */
+  readonly confirm?: ((isConfirmed: boolean) => void) | undefined;
   /**
    * Sends the final replies of a worker that stopped itself. They're delayed until the name is unregistered,
    * because a caller may register the name again as soon as its reply arrives. An error replaces them.
@@ -205,11 +216,12 @@ export interface WorkerHost {
    * @param endsRegistration true if the registration ends too, so that no node restarts the worker. Defaults
    * to true for the reason `unregistered`.
    */
-  stop(name: string, reason: DieReason, endsRegistration?: boolean): StoppedWorker;
+  stop(name: string, reason: DieReason, endsRegistration?: boolean, commit?: CommitStatus): StoppedWorker;
   /**
-   * Starts delaying the replies of a worker that is about to stop itself. See `StoppedWorker.sendReplies`.
+   * Called when a worker has asked to end its registration. Its replies then wait for `StoppedWorker.sendReplies`, and a
+   * stored worker saves nothing more unless it calls `save()`.
    */
-  delayLastReplies(name: string): void;
+  prepareEnd(name: string): void;
   /** Resolves once every stopped worker's last handler and `die` hook have returned or timed out. */
   allStopped(): Promise<void>;
   /**

@@ -119,7 +119,7 @@ export class ContextPropagator implements HandlerWrapper {
         workerType: definition.type,
         pattern: message.pattern,
         node: parts.services.node,
-        isRetry: message.attempt?.registration !== undefined,
+        isRetry: message.attempt?.isRetry === true,
         isDurable: () => activation.durable !== undefined,
         queuedMs: parts.runtime.now() - message.since,
       },

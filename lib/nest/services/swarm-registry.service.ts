@@ -224,6 +224,9 @@ export class SwarmRegistry {
    * since moved or restarted. A newer registration of the same name is left alone, so you can safely clean up
    * a session whose client may have reconnected to another server.
    *
+   * If a worker's running handler or hook passes its own name, this resolves immediately, and the worker ends as after
+   * `worker.stop()`.
+   *
    * In rare cases, a ref isn't tied to a registration and behaves like a name. This happens if it was created
    * on a node that hadn't seen the registration yet, for example from a message sent right after `register`.
    *
@@ -231,8 +234,8 @@ export class SwarmRegistry {
    * @returns true if the name was registered
    * @throws OperationTimeoutError if the timeout expires; the worker may have been unregistered anyway
    * @throws NoNodeAvailableError if there's no quorum
-   * @throws NodeUnavailableError if the registration is gone, but a broken link lost the reply, so it's
-   * unknown whether this call removed it
+   * @throws NodeUnavailableError if a broken link lost a reply, so it's unknown whether this call removed the
+   * registration
    */
   unregister(target: string | WorkerRef | OwnRef): Promise<boolean> {
     return this.holder.run((kernel) => {

@@ -8,17 +8,20 @@ const IS_PRESENT = 1;
 const IS_READ_ONLY = 2;
 const HAS_KEY = 4;
 const HAS_REGISTRATION = 8;
-const ALL_FLAGS = 15;
+/** Set if the attempt has a registration although it isn't a retry. */
+const IS_FIRST = 16;
 
 export function writeAttempt(out: FrameWriter, attempt: CallAttempt | undefined): void {
   if (!protocolHas(out.protocol, 'Call.attempt')) return undefined;
   if (!attempt) return out.u8(0);
-  const { key, registration } = attempt;
+  const { key, isRetry } = attempt;
+  const registration =
+    isRetry || protocolHas(out.protocol, 'Call.attempt.isRetry') ? attempt.registration : undefined;
   out.u8(
     IS_PRESENT |
       (attempt.isReadOnly ? IS_READ_ONLY : 0) |
       (key === undefined ? 0 : HAS_KEY) |
-      (registration === undefined ? 0 : HAS_REGISTRATION),
+      (registration === undefined ? 0 : HAS_REGISTRATION | (isRetry ? 0 : IS_FIRST)),
   );
   out.uint(attempt.process);
   out.uint(attempt.sequence);
@@ -32,12 +35,14 @@ export function writeAttempt(out: FrameWriter, attempt: CallAttempt | undefined)
 export function readAttempt(reader: FrameReader): CallAttempt | undefined {
   const flags = protocolHas(reader.protocol, 'Call.attempt') ? reader.u8('attempt') : 0;
   if (flags === 0) return undefined;
-  if (flags > ALL_FLAGS || !(flags & IS_PRESENT)) reader.fail('attempt', `has invalid flags (${flags})`);
+  const highest = protocolHas(reader.protocol, 'Call.attempt.isRetry') ? IS_FIRST : HAS_REGISTRATION;
+  if (flags >= 2 * highest || !(flags & IS_PRESENT)) reader.fail('attempt', `has invalid flags (${flags})`);
   return {
     process: reader.uint('attempt.process'),
     sequence: reader.uint('attempt.sequence'),
     oldestPending: reader.uint('attempt.oldestPending'),
     isReadOnly: (flags & IS_READ_ONLY) !== 0,
+    isRetry: (flags & (HAS_REGISTRATION | IS_FIRST)) === HAS_REGISTRATION,
     key: flags & HAS_KEY ? reader.string('attempt.key') : undefined,
     registration: flags & HAS_REGISTRATION ? reader.string('attempt.registration') : undefined,
   };

@@ -100,6 +100,14 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
   [FrameKind.Unregister]: { id: uint, timeoutMs: durationMs, name: text, registration: text },
   [FrameKind.Locate]: { id: uint, timeoutMs: durationMs, name: text },
   [FrameKind.TombstoneQuery]: { id: uint, timeoutMs: durationMs, name: text, registration: text },
+  [FrameKind.EndRegistration]: {
+    id: uint,
+    timeoutMs: durationMs,
+    name: text,
+    registration: text,
+    fence: uint,
+    hasStopped: bool,
+  },
   [FrameKind.ChangeGroup]: { id: uint, timeoutMs: durationMs, name: text, group: text, joins: bool },
   [FrameKind.RegistrationResponse]: {
     id: uint,

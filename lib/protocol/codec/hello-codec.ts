@@ -142,7 +142,12 @@ function retryableOf(fields: Fields): NodeInfo['retryable'] {
 }
 
 function storeOf(fields: Fields): NodeInfo['store'] {
-  return { database: fields.text('database'), types: textsOf(fields, 'types') };
+  const fieldless = fields.optional('fieldless', () => textsOf(fields, 'fieldless'));
+  return {
+    database: fields.text('database'),
+    types: textsOf(fields, 'types'),
+    ...(fieldless && { fieldless }),
+  };
 }
 
 function entryOf(fields: Fields): EntryFile {

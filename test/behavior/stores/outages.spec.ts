@@ -1,5 +1,6 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type DistributionStrategy, staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { DeletionMarks } from '../../../lib/kernel/durability/store/deletion-marks.js';
 import type { SwarmEvent } from '../../../lib/common/events/index.js';
 import { healthOf } from '../../../lib/nest/monitoring/health.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
@@ -242,7 +243,7 @@ describe("a running worker's missing row", () => {
   });
 
   it('stays missing if the other side of a partition may have unregistered it', async () => {
-    // With a roster, one side would stand by.
+    // With a roster, one side would stand by, and a deletion mark would tell that nothing is lost.
     const deployment = await Deployment.of(2, undefined, NAMES, true);
     const { swarm } = deployment;
     const host = deployment.hostOf('name-0');
@@ -256,6 +257,35 @@ describe("a running worker's missing row", () => {
     expect(deployment.table.has('name-0')).toBe(false);
     expect(deployment.emitted('state-lost')).toMatchObject([{ name: 'name-0', certain: false }]);
     expect(deployment.logged(/WARN Tally "name-0" may have lost state/)).toHaveLength(1);
+    expect(deployment.logged(/WARN .*continues without deletion marks/)).toHaveLength(1);
+  });
+
+  it('is written again after a pause, if no worker was unregistered meanwhile', async () => {
+    const deployment = await Deployment.of(1);
+    const { swarm, first, table } = deployment;
+    swarm.pause(first);
+    table.clear();
+    await swarm.advance(10_000);
+    swarm.resume(first);
+    await swarm.advance(1_000);
+    expect(table.size).toBe(NAMES.length);
+    expect(deployment.emitted('state-lost')).toEqual([]);
+  });
+
+  it.each([
+    ['stays missing', 'that no node remembers', false],
+    ['is written again', 'that this node has seen', true],
+  ])("%s if its mark's slot has a later ending %s", async (_, __, isSeen) => {
+    const deployment = await Deployment.of(1, undefined, ['name-0', 'name-1']);
+    const { swarm, first, table } = deployment;
+    const { registration } = table.get('name-1') as { registration: string };
+    await swarm.settle(first.kernel.unregister('name-1'));
+    const mark = { registration: isSeen ? registration : 'other', fence: Number.MAX_SAFE_INTEGER };
+    const find = vi.spyOn(DeletionMarks.prototype, 'find').mockResolvedValue(mark);
+    onTestFinished(() => find.mockRestore());
+    table.delete('name-0');
+    await Promise.allSettled([deployment.call('name-0', 'add', 1)]);
+    expect([table.has('name-0'), deployment.emitted('state-lost').length]).toEqual([isSeen, isSeen ? 0 : 1]);
   });
 
   it('is written again only after a briefly unreachable node has replied', async () => {
@@ -278,6 +308,22 @@ describe("a running worker's missing row", () => {
     deployment.swarm.crash(deployment.hostOf('name-0'));
     await deployment.swarm.advance(5_000);
     expect(deployment.emitted('state-lost')).toMatchObject([{ name: 'name-0', certain: false }]);
+    expect(await deployment.swarm.settle(deployment.first.kernel.locate('name-0', {}))).toBeUndefined();
+  });
+
+  it.each<[string, Partial<WorkerDefinition>]>([
+    ['no state fields', { fields: [] }],
+    ['another durability', { isStored: false }],
+  ])("is inserted if its node crashes, and that node's class had %s", async (_, older) => {
+    const deployment = await Deployment.of(1, [tally(older)]);
+    const { swarm, first } = deployment;
+    deployment.types = [tally()];
+    await swarm.settle(swarm.boot().started);
+    await swarm.advance(5_000);
+    swarm.crash(first);
+    await swarm.advance(5_000);
+    expect(deployment.first.kernel.count()).toBe(NAMES.length);
+    expect(deployment.table.size).toBe(NAMES.length);
   });
 });
 

@@ -27,7 +27,7 @@ export class SimulatedDatabase {
   constructor(
     private readonly scheduler: VirtualScheduler,
     private readonly random: () => number,
-    /** True to reject the roster's statements, as a policy on the table might. */
+    /** True to reject the roster and the deletion marks, as a policy on the table might. */
     readonly rejectsRoster = false,
   ) {}
 
@@ -173,7 +173,9 @@ class SimulatedClient extends StoreBackend {
   }
 
   claim(...[cluster, requests]: Parameters<Rows['claim']>): ReturnType<Rows['claim']> {
-    return this.change(cluster, requests, (rows, allowed) => rows.claim(cluster, allowed));
+    return (
+      this.denial(cluster) ?? this.change(cluster, requests, (rows, allowed) => rows.claim(cluster, allowed))
+    );
   }
 
   save(...[cluster, requests]: Parameters<Rows['save']>): ReturnType<Rows['save']> {
@@ -201,9 +203,7 @@ class SimulatedClient extends StoreBackend {
   }
 
   read(...request: Parameters<Rows['read']>): ReturnType<Rows['read']> {
-    if (this.server.rejectsRoster && request[0] !== CLUSTER)
-      return Promise.reject(new Error('permission denied'));
-    return this.run((rows) => rows.read(...request));
+    return this.denial(request[0]) ?? this.run((rows) => rows.read(...request));
   }
 
   mark(...[cluster, requests]: Parameters<Rows['mark']>): ReturnType<Rows['mark']> {
@@ -229,6 +229,12 @@ class SimulatedClient extends StoreBackend {
       );
       return found.map((row, index) => (isSkipped[index] ? { isDone: false, row } : results.shift()!));
     });
+  }
+
+  private denial(cluster: string): Promise<never> | undefined {
+    return this.server.rejectsRoster && cluster !== CLUSTER
+      ? Promise.reject(new Error('permission denied'))
+      : undefined;
   }
 
   private run<T>(statement: (rows: Rows) => Promise<T>): Promise<T> {

@@ -22,6 +22,7 @@ import {
 } from './models.js';
 import { reportIfViolated, type Model, type Outcome } from './promises.js';
 import { RIVAL_SCHEDULES, rivals } from '../runs/rival-activations.run.js';
+import { ENDING_SETUPS, endings } from '../runs/endings.run.js';
 import { linearizableCalls } from '../runs/linearizable-calls.run.js';
 
 export interface RunKind {
@@ -167,8 +168,14 @@ const COLLECTIONS = [
   ),
 ];
 
+const ENDINGS = ENDING_SETUPS.map((setup) => unplanned(`endings, ${setup}`, (seed) => endings(seed, setup)));
+
 /** The kinds that a seed runs as well, by its remainder. A new kind goes here, so that no seed loses its run. */
-const ADDITIONAL: Readonly<Record<number, readonly RunKind[]>> = { 0: LINEARIZABLE, 9: COLLECTIONS };
+const ADDITIONAL: Readonly<Record<number, readonly RunKind[]>> = {
+  0: LINEARIZABLE,
+  5: ENDINGS,
+  9: COLLECTIONS,
+};
 
 export function runKindsOf(seed: number): RunKind[] {
   const kinds = seed % 2 === 0 ? EVEN : ODD;

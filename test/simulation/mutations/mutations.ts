@@ -1,5 +1,6 @@
 import { castMutations } from './cast.mutations.js';
 import { collectionMutations } from './collection.mutations.js';
+import { endingMutations } from './ending.mutations.js';
 import { handlerMutations } from './handler.mutations.js';
 import { handoffMutations } from './handoff.mutations.js';
 import { linearizableMutations } from './linearizable.mutations.js';
@@ -32,6 +33,7 @@ export const mutations: readonly Mutation[] = [
   ...handlerMutations,
   ...storedMutations,
   ...linearizableMutations,
+  ...endingMutations,
   ...subscriptionMutations,
   ...retryMutations,
   ...taskMutations,

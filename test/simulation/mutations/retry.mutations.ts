@@ -5,7 +5,8 @@ import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.
 import { CallRecords } from '../../../lib/kernel/workers/retries/call-records.js';
 import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';
 import { Checkpoint } from '../../../lib/kernel/workers/fields/checkpoint.js';
-import { DurableState, type Outgoing } from '../../../lib/kernel/workers/state/durable-state.js';
+import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
+import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
 import { type KeyRecord, KeyRecords } from '../../../lib/kernel/workers/retries/key-records.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';

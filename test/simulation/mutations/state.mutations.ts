@@ -13,7 +13,8 @@ import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js'
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import { Row } from '../../../lib/kernel/tracker/row.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
-import { DurableState, type Outgoing } from '../../../lib/kernel/workers/state/durable-state.js';
+import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
+import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
 import { LocalWorkerHost } from '../../../lib/kernel/workers/local-worker-host.js';
 import type { ActivationSpec } from '../../../lib/kernel/workers/worker-host.interface.js';
 import {

@@ -1,10 +1,7 @@
 import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
 import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
-import {
-  DurableState,
-  type Outgoing,
-  type SavedStateSource,
-} from '../../../lib/kernel/workers/state/durable-state.js';
+import { DurableState, type SavedStateSource } from '../../../lib/kernel/workers/state/durable-state.js';
+import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
 import type { ActivationSpec } from '../../../lib/kernel/workers/worker-host.interface.js';
 import { WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import { RemainingWorkers } from '../../../lib/kernel/handoff/remaining-workers.js';

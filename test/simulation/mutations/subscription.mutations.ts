@@ -1,7 +1,7 @@
 // Mutations in feeds and live queries (guarantee P11).
 import { ChannelReader } from '../../../lib/kernel/streams/channel-readers.js';
 import { Subscriber } from '../../../lib/kernel/streams/subscriber.js';
-import type { Outgoing } from '../../../lib/kernel/workers/state/durable-state.js';
+import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
 import { LiveTopic } from '../../../lib/kernel/workers/readers/live-topic.js';
 import { Topic } from '../../../lib/kernel/workers/readers/topic.js';
 import type { SimulatedHistory } from './histories.js';

@@ -135,7 +135,7 @@ class EndingRun {
   get violations(): readonly string[] {
     const anomalies = endingAnomaliesOf(this.lists.operations, { allowsStaleReads: this.setup === 'store' });
     return [
-      ...anomalies.map((anomaly) => `P10: ${describeAnomaly(anomaly)}`),
+      ...anomalies.map((anomaly) => `P15: ${describeAnomaly(anomaly)}`),
       ...this.lists.violations,
       ...this.faults.violations,
       ...this.found,
@@ -309,7 +309,7 @@ class EndingRun {
     for (const name of [...this.names, undefined]) {
       const stored = this.stored(name);
       if ([INCARNATION, 'padding'].some((data) => stored.includes(data)))
-        this.found.push(`P10: the database has data of the ended worker "${name}": ${stored.slice(0, 400)}`);
+        this.found.push(`P15: the database has data of the ended worker "${name}": ${stored.slice(0, 400)}`);
     }
   }
 

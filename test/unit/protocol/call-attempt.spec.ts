@@ -10,7 +10,7 @@ import { messageFrames, nodeInfo } from '../transport/support/random-frame.js';
 const CALL = messageFrames(undefined)[0] as CallFrame;
 const FIRST: CallAttempt = {
   ...{ process: 2 ** 52, sequence: 2 ** 40, oldestPending: 0, isReadOnly: false },
-  ...{ key: undefined, registration: undefined },
+  ...{ key: undefined, isRetry: false, registration: undefined },
 };
 const encode = (attempt?: CallAttempt) => Buffer.from(new FrameEncoder().encode({ ...CALL, attempt }).head);
 const decode = (bytes: Buffer) => new FrameDecoder().decode(FrameKind.Call, bytes);
@@ -20,12 +20,23 @@ it.each([
   FIRST,
   { ...FIRST, isReadOnly: true, registration: 'r-1' },
   { ...FIRST, key: 'bestellung-ä' },
-  { ...FIRST, key: 'k', registration: 'r-1' },
+  { ...FIRST, key: 'k', isRetry: true, registration: 'r-1' },
 ])('round-trips the attempt %j', (attempt) => {
   expect(decode(encode(attempt))).toEqual({ ...CALL, attempt });
 });
 
-it.each([2, 16, 255])('rejects an attempt with the flags %i', (flags) => {
+it.each([false, true])(
+  'names a registration in protocol 7 only if the attempt is a retry (%s)',
+  (isRetry) => {
+    const frame = { ...CALL, attempt: { ...FIRST, isRetry, registration: 'r-1' } };
+    const bytes = Buffer.from(new FrameEncoder().encode(frame, undefined, 7).head);
+    expect(new FrameDecoder(7).decode(FrameKind.Call, bytes)).toMatchObject({
+      attempt: { isRetry, registration: isRetry ? 'r-1' : undefined },
+    });
+  },
+);
+
+it.each([2, 16, 33, 255])('rejects an attempt with the flags %i', (flags) => {
   const [plain, bytes] = [encode(), encode(FIRST)];
   bytes[bytes.findIndex((byte, at) => byte !== plain[at])] = flags;
   expect(() => decode(bytes)).toThrow('invalid flags');

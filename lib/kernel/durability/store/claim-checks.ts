@@ -4,6 +4,7 @@ import { withTimeout } from '../../../common/runtime/with-timeout.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { StoredWorker } from '../../../stores/index.js';
 import type { WorkerHost } from '../../workers/worker-host.interface.js';
+import type { ClaimAudit } from './claim-audit.js';
 import type { Roster } from './roster.js';
 import type { StoreConnection } from './store-connection.js';
 
@@ -15,6 +16,7 @@ export interface ClaimChecksParts {
   readonly options: { readonly linearizable?: boolean };
   readonly host: Pick<WorkerHost, 'definition'>;
   readonly roster: Pick<Roster, 'isInDoubt' | 'hearsPeer'>;
+  readonly claimAudit: Pick<ClaimAudit, 'isPending'>;
   readonly storeConnection: Pick<StoreConnection, 'searches' | 'outage' | 'backOff'>;
 }
 
@@ -23,7 +25,12 @@ export class ClaimChecks {
 
   /** Returns true if a stored worker of this type must check its claim before it sends anything. */
   isNeeded(type: string): boolean {
-    return this.isLinearizable(type) || this.parts.roster.isInDoubt;
+    return this.isLinearizable(type) || this.isInDoubt;
+  }
+
+  /** True if another node may have claimed or deleted a local worker's row without this node's knowledge. */
+  get isInDoubt(): boolean {
+    return this.parts.claimAudit.isPending || this.parts.roster.isInDoubt;
   }
 
   /**

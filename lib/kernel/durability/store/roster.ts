@@ -46,6 +46,8 @@ export interface RosterParts {
   isContestable(type: string): boolean;
   /** Called when this node starts or stops standing by. */
   standbyChanged(): void;
+  /** Called whenever this node has a reason to be in doubt. */
+  doubted(): void;
 }
 
 export class Roster {
@@ -165,6 +167,7 @@ export class Roster {
 
   private doubt(): void {
     this.doubtUntil = this.parts.runtime.now() + this.parts.options.suspectAfterMs;
+    this.parts.doubted();
   }
 
   private tick(): void {

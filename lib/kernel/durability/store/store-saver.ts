@@ -10,7 +10,7 @@ import { isSameList } from '../../../common/collections/same-list.js';
 import { withProperties } from '../../../common/collections/with-properties.js';
 import { type ClaimRequest, RowFormat, type StoredWorker, StoreError } from '../../../stores/index.js';
 import type { OwnRows } from '../../tracker/own-rows.js';
-import type { Row } from '../../tracker/row.js';
+import { type Row, RowStatus } from '../../tracker/row.js';
 import type { Tombstones } from '../../tracker/tombstones.js';
 import type { SavedStateSource } from '../../workers/state/durable-state.js';
 import { alwaysHasState } from '../../workers/api/worker-definition.interface.js';
@@ -23,8 +23,8 @@ import {
   type RowWriterParts,
 } from './row-writer.js';
 import type { StoreConnection } from './store-connection.js';
-import type { Claimed, StoredNames } from './stored-names.js';
-import type { PreviousRow } from '../replicas/found-replicas.js';
+import type { Claimed, OwnClaim, StoredNames } from './stored-names.js';
+import type { FormerRow, MissingRows } from './missing-rows.js';
 import type { RegistryIndex } from '../../tracker/registry-index.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { Roster } from './roster.js';
@@ -38,7 +38,7 @@ export interface StartOrigin {
   /** True if the registration existed before this start and already has a row in the registry. */
   readonly isRestart: boolean;
   /** The worker's last row, which says where its replicas should be. */
-  readonly previous?: PreviousRow | undefined;
+  readonly previous?: FormerRow | undefined;
   /**
    * True if the worker is being woken, so its registration should be in the store. A missing registration
    * means that the worker was unregistered.
@@ -65,6 +65,8 @@ interface StoredState {
   claimedRevision: number | undefined;
   /** The node that the worker moved from, which must still have the claim for the worker to continue. */
   source?: NodeId | undefined;
+  /** True if the worker is known to have no row, and not because it was unregistered. */
+  mayInsert?: boolean;
   /** Called when the next attempt to save fails. */
   onFailure?: (() => void) | undefined;
   /** The latest revision in the store. */
@@ -94,8 +96,8 @@ export function isStoredNameFailure(failure: unknown): boolean {
   return failure instanceof StoredNameError || (typeof failure === 'string' && failure.endsWith(NAME_TAKEN));
 }
 
-/** Thrown if a sleeping worker was unregistered before it could be woken. */
-export class EndedAsleepError extends WorkerStartError {
+/** Thrown if a worker was unregistered before it could be woken or restarted. */
+export class UnregisteredError extends WorkerStartError {
   constructor(name: string) {
     super(name, 'it was unregistered');
   }
@@ -107,7 +109,8 @@ export interface StoreSaverParts extends RowWriterParts, StateLossParts {
   readonly rows: OwnRows;
   readonly index: Pick<RegistryIndex, 'rowsOf'>;
   readonly roster: Pick<Roster, 'whenClaimable'>;
-  readonly claimChecks: Pick<ClaimChecks, 'find' | 'isLinearizable'>;
+  readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt'>;
+  readonly missingRows: Pick<MissingRows, 'hadRow' | 'isDeleted' | 'causeOf'>;
   readonly tombstones: Tombstones;
   readonly host: WorkerHost;
   /**
@@ -119,14 +122,12 @@ export interface StoreSaverParts extends RowWriterParts, StateLossParts {
    * state.
    */
   stateRejected(row: Row, error: Error): void;
-  /** Called when the registration is no longer in the store. */
-  registrationGone(row: Row): void;
-  /** True if a node may still be running behind a network partition. */
-  isAnyNodeSilent(): boolean;
   /**
-   * Resolves to true if any member has unregistered the worker, or to `undefined` if it's too early to tell.
+   * Called when the registration is no longer in the store.
+   *
+   * @param isNameTaken true if another registration has its name there
    */
-  hasEnded(row: Row): Promise<boolean | undefined>;
+  registrationGone(row: Row, isNameTaken: boolean): void;
 }
 
 export class StoreSaver {
@@ -148,7 +149,7 @@ export class StoreSaver {
    *
    * @param recover starts a worker that has no stored state, for example because its class didn't use the
    * store before
-   * @throws StoredNameError, EndedAsleepError, StoreError, or any error from `WorkerHost.start`
+   * @throws StoredNameError, UnregisteredError, StoreError, or any error from `WorkerHost.start`
    */
   async start(
     spec: ActivationSpec,
@@ -181,14 +182,16 @@ export class StoreSaver {
       ({ result, claim } = await claimName({ registration: expected }));
     }
     if (!result.isDone && !result.worker) {
-      if (isAsleep) throw new EndedAsleepError(name);
+      if (isAsleep || (await this.endsWithoutRow(row, isRestart, previous)))
+        throw new UnregisteredError(name);
+      spec.assertWanted?.();
       // A worker without state isn't stored until it sets its first reminder.
       if (!alwaysHasState(host.definition(type) ?? {})) return recover(spec);
       const insert = { registration, type, args, groups };
       this.inserted.add(registration);
       ({ result, claim } = await claimName({ registration, insert }));
-      if (isRestart && !previous?.replicaNodes?.length)
-        this.stateLost(row, 'its node is gone, and the store has no row for it');
+      if (isRestart && !previous?.replicaNodes?.length && previous?.status !== RowStatus.starting)
+        this.stateLost(row, "its node is gone, and didn't persist it");
     }
     const found = result.worker;
     // Every wake through `ref()` takes this path.
@@ -217,6 +220,27 @@ export class StoreSaver {
         )
       : recover(spec));
     this.inserted.delete(registration);
+  }
+
+  /**
+   * Ends the registration of a starting worker that has no row, unless it never had one. Otherwise, the worker would
+   * acknowledge changes under a registration that another node has ended.
+   */
+  private async endsWithoutRow(
+    row: Row,
+    isRestart: boolean,
+    previous: FormerRow | undefined,
+  ): Promise<boolean> {
+    const { host, missingRows, claimChecks, registrationGone } = this.parts;
+    // A new registration has a past only if an owner that is now unreachable got the same request.
+    if (!isRestart && !claimChecks.isInDoubt) return false;
+    if (!(await missingRows.isDeleted(row))) {
+      if (!previous || !alwaysHasState(host.definition(row.type) ?? {}) || !missingRows.hadRow(previous))
+        return false;
+      this.stateLost(row, 'its node is gone, and the store has no row for it');
+    }
+    registrationGone(row, false);
+    return true;
   }
 
   /** Called after a claim has waited for the roster. If a partition has healed since, the name may be in use. */
@@ -253,7 +277,7 @@ export class StoreSaver {
         savedGroups: undefined,
         contents: NO_CONTENTS,
       };
-      stored = { name, state, source, isSaving: false, ...status };
+      stored = { name, state, source, mayInsert: source === undefined, isSaving: false, ...status };
       this.states.set(name, stored);
     }
     stored.state = state;
@@ -293,38 +317,54 @@ export class StoreSaver {
   async checkClaim({ name, type }: Row, done: (isHeld: boolean) => void): Promise<void> {
     const stored = this.states.get(name);
     if (stored?.claim === undefined) return done(false);
-    const { claim, savedRevision } = stored;
+    const isHeld = this.claimTest(stored);
     const isWanted = (): boolean => this.states.get(name) === stored;
     const found = await this.parts.claimChecks.find(name, type, () => {
       stored.onFailure?.();
       return isWanted();
     });
     if (!isWanted()) return undefined;
-    if (found === 'skipped') return done(true);
-    return done(found?.fence === claim && found.node === this.parts.self && found.revision >= savedRevision);
+    return done(found === 'skipped' || isHeld(found));
   }
 
-  /** True if the worker's activation has claimed its name, as far as this node knows. */
-  hasClaim(name: string): boolean {
-    return this.states.get(name)?.claim !== undefined;
+  /** Returns the claim of the worker's activation, if it has one as far as this node knows. */
+  claimOf(name: string): OwnClaim | undefined {
+    const stored = this.states.get(name);
+    return stored?.claim === undefined ? undefined : { fence: stored.claim, format: stored.contents.format };
+  }
+
+  claimedNames(): string[] {
+    return [...this.states.keys()];
   }
 
   /**
-   * Saves a worker's state again if its database row is missing or outdated, for example after a backup was
-   * restored. Called before an idle worker sleeps, because no later save would detect the loss.
+   * Saves a worker's state again if its row is missing, outdated, or claimed by another activation. The save then
+   * finds out why.
+   *
+   * @throws StoreError
    */
-  async verify(name: string): Promise<void> {
+  async verifyClaim(name: string): Promise<void> {
     const stored = this.states.get(name);
-    const { host, rows } = this.parts;
+    if (stored?.claim === undefined) return;
+    const isHeld = this.claimTest(stored);
+    const found = await this.storeConnection.searches.add({ name });
+    if (!isHeld(found) && this.states.get(name) === stored) this.parts.host.stateOf(name)?.renew();
+  }
+
+  /** Verifies the claim before an idle worker sleeps, because no later save would detect that a backup was restored. */
+  async verify(name: string): Promise<void> {
     // A worker that has never saved has nothing to lose.
-    if (!stored || stored.savedRevision === 0) return;
-    const { savedRevision } = stored;
-    await this.names.ifAvailable(name, async () => {
-      const found = await this.storeConnection.searches.add({ name });
-      const isIntact =
-        found?.registration === rows.get(name)?.registration && (found?.revision ?? 0) >= savedRevision;
-      if (!isIntact && this.states.get(name) === stored) host.stateOf(name)?.renew();
-    });
+    if (this.states.get(name)?.savedRevision)
+      await this.names.ifAvailable(name, () => this.verifyClaim(name));
+  }
+
+  /** Returns a test for whether a row has the activation's current claim and its last saved revision. */
+  private claimTest({ claim, savedRevision }: StoredState): (row: StoredWorker | undefined) => boolean {
+    return (row) =>
+      row !== undefined &&
+      row.fence === claim &&
+      row.node === this.parts.self &&
+      row.revision >= savedRevision;
   }
 
   /** True if a worker's groups in the store differ from those in the registry. */
@@ -400,8 +440,8 @@ export class StoreSaver {
     if (contents) return undefined;
     const { worker } = result;
     const row = rows.get(name);
+    if (row && worker?.registration !== row.registration) return this.rowMissing(stored, state, row, worker);
     if (!row || (worker && worker.fence >= claim)) return this.refused(stored, worker);
-    if (worker?.registration !== row.registration) return this.rowMissing(stored, state, row, worker);
     // The database crashed before the claim reached its disk, or was restored from a backup. `save` will
     // claim the name again.
     stored.claim = undefined;
@@ -413,30 +453,26 @@ export class StoreSaver {
    * evicted the row. This activation may have the only copy of the state, so it writes the row again, unless
    * that could undo an `unregister`.
    *
-   * @param earlier the row of an earlier registration with the same name, if a backup restored one
+   * @param other the row of another registration with the same name. It stays, unless that registration has ended.
    */
   private async rowMissing(
     stored: StoredState,
     state: SavedStateSource,
     row: Row,
-    earlier: StoredWorker | undefined,
+    other: StoredWorker | undefined,
   ): Promise<void> {
-    const { logger, claimChecks, isAnyNodeSilent, hasEnded } = this.parts;
-    // A silent node may have unregistered the worker, and can't be asked. So may one that was never a member, which
-    // a linearizable worker has to allow for.
-    const isExplained = claimChecks.isLinearizable(row.type) || isAnyNodeSilent() || (await hasEnded(row));
+    const { logger, missingRows } = this.parts;
+    const cause = await missingRows.causeOf(row, stored.claim);
+    const isNameTaken = cause === 'lost' && other !== undefined && !(await missingRows.isDeleted(other));
     if (!this.isCurrent(stored, state)) return undefined;
-    if (isExplained === undefined)
-      throw new Error(
-        `The row of "${row.name}" is missing, and not all nodes have confirmed that they didn't unregister it`,
-      );
-    if (isExplained) return this.refused(stored, earlier);
-    if (earlier) await this.names.discard(earlier);
+    if (cause !== 'lost' || isNameTaken) return this.refused(stored, other, cause === 'deleted');
+    if (other) await this.names.discard(other);
     logger.warn(
       `The row of ${row.type} "${row.name}" was missing from the store, so it's being written again from the worker's memory. ` +
         'Was a backup restored, or a key evicted? To delete a worker, use unregister()',
     );
     stored.claim = undefined;
+    stored.mayInsert = true;
     stored.savedRevision = 0;
     return undefined;
   }
@@ -447,15 +483,21 @@ export class StoreSaver {
     const row = this.parts.rows.get(name);
     if (!row) return this.stateEnded(name);
     const { registration, type, args, groups, fence } = row;
-    // See `rowMissing`.
-    const mustExist =
-      stored.source !== undefined && state.foundRevision > 0 && this.parts.claimChecks.isLinearizable(type);
-    const insert = mustExist ? undefined : { registration, type, args, groups };
+    const insert = stored.mayInsert ? { registration, type, args, groups } : undefined;
     // Never override the claim of a third activation, which may have acknowledged changes. Comparing revisions
     // isn't enough, because it and a stale source both count up from the same one.
     const claim = { name, fence, node: this.parts.self, registration, insert, ifNode: stored.source };
     const result = await this.storeConnection.claims.add(claim);
     if (!this.isCurrent(stored, state)) return undefined;
+    if (!insert && result.worker?.registration !== registration) {
+      if (state.foundRevision > 0 || stored.claimedRevision !== undefined || result.worker)
+        return this.rowMissing(stored, state, row, result.worker);
+      // The worker had nothing to save on its previous node, so it may never have had a row.
+      stored.mayInsert = !(await this.parts.missingRows.isDeleted(row));
+      return stored.mayInsert || !this.isCurrent(stored, state)
+        ? undefined
+        : this.refused(stored, undefined, true);
+    }
     if (!result.isDone || result.worker.revision > (stored.claimedRevision ?? state.foundRevision))
       return this.refused(stored, result.worker);
     stored.claim = fence;
@@ -464,6 +506,7 @@ export class StoreSaver {
     stored.contents = contentsOfClaim(result, isFound);
     stored.claimedRevision ??= result.worker.revision;
     stored.source = undefined;
+    stored.mayInsert = false;
     state.rowClaimed(result.state);
     stored.savedGroups = isSameList(result.worker.groups, groups) ? groups : undefined;
     if (result.worker.revision === state.revision) this.saved(stored, state, state.revision);
@@ -476,7 +519,7 @@ export class StoreSaver {
     state.markSaved(revision);
   }
 
-  private refused({ name, state }: StoredState, worker: StoredWorker | undefined): void {
+  private refused({ name, state }: StoredState, worker: StoredWorker | undefined, isDeleted = false): void {
     const { rows, clock, tombstones, claimLost, registrationGone } = this.parts;
     this.states.delete(name);
     const row = rows.get(name);
@@ -489,8 +532,8 @@ export class StoreSaver {
     const why = worker
       ? NAME_TAKEN
       : 'its row is missing from the store, and an unreachable node may have unregistered it';
-    if (!tombstones.has(row.registration)) this.stateLost(row, why);
-    return registrationGone(row);
+    if (!isDeleted && !tombstones.has(row.registration)) this.stateLost(row, why);
+    return registrationGone(row, worker !== undefined);
   }
 
   private stateLost(row: Row, why: string): void {

@@ -9,9 +9,17 @@ import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
 import { withProperties } from '../../../common/collections/with-properties.js';
 import { withTimeout } from '../../../common/runtime/with-timeout.js';
-import { type ClaimRequest, type ClaimResult, type StoredWorker } from '../../../stores/index.js';
+import {
+  type ClaimRequest,
+  type ClaimResult,
+  type StoredWorker,
+  type WriteResult,
+} from '../../../stores/index.js';
 import type { Row } from '../../tracker/row.js';
 import type { Tombstones } from '../../tracker/tombstones.js';
+import type { EndingCommit } from '../../tracker/ending-commit.interface.js';
+import type { ClaimChecks } from './claim-checks.js';
+import type { DeletionMarks } from './deletion-marks.js';
 import type { StoreConnection } from './store-connection.js';
 
 /** How long to cache that a name isn't in the store, so that unknown names don't overload the database. */
@@ -27,12 +35,19 @@ export interface Claimed {
   readonly claim: number;
 }
 
+/** A local activation's claim on its row. */
+export type OwnClaim = Pick<StoredWorker, 'fence' | 'format'>;
+
+type DeletedRow = Pick<StoredWorker, 'name' | 'registration' | 'fence' | 'node' | 'format'>;
+
 export interface StoredNamesParts {
   readonly self: NodeId;
   readonly runtime: Runtime;
   readonly clock: HybridLogicalClock;
   readonly members: Members;
   readonly tombstones: Tombstones;
+  readonly deletionMarks: Pick<DeletionMarks, 'add'>;
+  readonly claimChecks: Pick<ClaimChecks, 'isNeeded' | 'isInDoubt'>;
   readonly logger: KernelLogger;
 }
 
@@ -61,7 +76,7 @@ export class StoredNames {
     return undefined;
   }
 
-  /** Called when a name is registered on any node. */
+  /** Called when a name may have been registered, so that `find` doesn't rely on an earlier result. */
   nameSeen(name: string): void {
     if (this.unknownNames.size > 0) this.unknownNames.delete(name);
   }
@@ -91,8 +106,8 @@ export class StoredNames {
    *
    * @throws NoNodeAvailableError if the store is unavailable
    */
-  async removeAsleep({ name, fence, node, format }: StoredWorker): Promise<boolean> {
-    return (await this.storeConnection.remove({ name, fence, node, format }).catch(unknownName(name))).isDone;
+  async removeAsleep(worker: StoredWorker): Promise<boolean> {
+    return (await this.delete(worker).catch(unknownName(worker.name))).isDone;
   }
 
   /**
@@ -109,42 +124,55 @@ export class StoredNames {
   }
 
   /**
-   * Removes an ended registration from the store. Retries until the removal succeeds, however long that
-   * takes.
+   * Ends a registration by deleting its row, and never that of another registration. Retries until the store has
+   * replied, however long that takes.
    *
-   * @param needsClaim true if the worker stopped itself. A replaced activation may have decided that from outdated state.
-   * @returns false if the registration stays, because another node has the claim
+   * @param claim the claim of the activation that has stopped, if it had one
+   * @param needsClaim true if the worker ended itself. A replaced activation may have decided that from outdated state.
    */
-  async remove({ name, registration, fence }: Row, needsClaim = false): Promise<boolean> {
-    const { self, members, logger } = this.parts;
+  async remove(row: Row, claim?: OwnClaim, needsClaim = false): Promise<EndingCommit> {
+    const { self, logger, claimChecks } = this.parts;
     const { storeConnection } = this;
-    for (let failures = 0; ; failures++) {
+    const { name, type, registration } = row;
+    // A deletion that is likely to be refused must not leave a mark.
+    const isClaimTrusted = claim !== undefined && !(needsClaim && claimChecks.isInDoubt);
+    let found: DeletedRow | undefined | 'unread' = isClaimTrusted
+      ? { name, registration, node: self, ...claim }
+      : 'unread';
+    let isUncertain = false;
+    for (let failures = 0; ;) {
       try {
-        const found = await storeConnection.searches.add({ name });
-        if (found?.registration !== registration) return true;
-        if (needsClaim && found.node !== self) return false;
-        // A later activation on another node removes the row itself when it learns that the registration has
-        // ended.
-        if (found.fence > fence && found.node !== self && members.get(found.node)) return true;
-        const result = await storeConnection.remove({
-          name,
-          fence: found.fence,
-          node: found.node,
-          format: found.format,
-        });
-        if (result.isDone) return true;
+        if (found === 'unread') found = await storeConnection.searches.add({ name });
+        if (!found)
+          return { outcome: claim && claimChecks.isNeeded(type) ? 'ended' : 'confirmed', isUncertain };
+        if (found.registration !== registration) return { outcome: 'superseded', isUncertain };
+        const isOwn = found.node === self;
+        if (needsClaim && !isOwn) return { outcome: 'refused', isUncertain: false };
+        const result: WriteResult = await this.delete(found);
+        if (result.isDone) return { outcome: isOwn ? 'confirmed' : 'ended', isUncertain };
         // Unless a new claim got in the way, a retry would be rejected too.
-        if (result.worker?.fence !== found.fence) continue;
-        logger.warn(
-          `The store kept the row of "${name}", although its registration has ended. Does a trigger prevent deletes?`,
-        );
-        return true;
+        if (result.worker?.fence === found.fence && result.worker.node === found.node) {
+          logger.warn(
+            `The store kept the row of "${name}", although its registration has ended. Does a trigger prevent deletes?`,
+          );
+          return { outcome: 'confirmed', isUncertain };
+        }
+        found = result.worker;
       } catch (error) {
+        isUncertain ||= found !== 'unread';
+        found = 'unread';
         if (failures === 0 && storeConnection.outage === undefined)
           logger.warn(`${messageOf(error)}. Retrying`);
-        await storeConnection.backOff(failures);
+        await storeConnection.backOff(failures++);
       }
     }
+  }
+
+  /** Deletes a row if it still has the given claim. */
+  private async delete(row: DeletedRow): Promise<WriteResult> {
+    const { name, fence, node, format } = row;
+    await this.parts.deletionMarks.add(row);
+    return this.storeConnection.remove({ name, fence, node, format });
   }
 
   /**

@@ -22,6 +22,7 @@ import {
   type WorkerStore,
 } from '../../../stores/index.js';
 import type { RegistryIndex } from '../../tracker/registry-index.js';
+import type { DeletionMarks } from './deletion-marks.js';
 import type { StoreStatus } from './store-connection.js';
 
 /** How long monitoring waits for one statement. */
@@ -67,6 +68,7 @@ export interface StoredWorkersParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
   readonly index: Pick<RegistryIndex, 'get'>;
+  readonly deletionMarks: Pick<DeletionMarks, 'add'>;
   readonly connection: Pick<StoreStatus, 'outage'>;
   readonly store: Pick<WorkerStore, 'scansInOrder' | 'scan' | 'due' | 'find' | 'read' | 'mark' | 'remove'>;
 }
@@ -172,6 +174,9 @@ export class StoredWorkers {
       format,
     }));
     const extraMs = extraMsFor(requests);
+    await this.run(STATEMENT_TIMEOUT_MS, () =>
+      Promise.all(records.map((one) => this.parts.deletionMarks.add(one))),
+    );
     const outcomes = await this.run(STATEMENT_TIMEOUT_MS + extraMs, (leftMs) =>
       this.parts.store.remove(requests, leftMs - extraMs),
     );

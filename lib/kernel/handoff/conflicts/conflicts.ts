@@ -450,7 +450,8 @@ export class Conflicts {
     const [name, winnerFence, loserFence, bytes, delivered] = offer;
     const { rows, peerRows, durability, membership } = this.parts;
     const row = rows.get(name);
-    if (row?.fence !== winnerFence || !row.occupiesName || this.winnerOver(row)) return false;
+    if (row?.fence !== winnerFence || !row.occupiesName || rows.isStopping(row) || this.winnerOver(row))
+      return false;
     if (this.moves.has(name) || this.yielding.has(name) || (bytes.length > 0 && !row.isRunning)) return false;
     const state = bytes.length > 0 ? splitState(bytes) : undefined;
     const rival = peerRows.tableOf(from)?.get(name);

@@ -1,6 +1,6 @@
 // A message whose handler has finished. Its reply waits until the state it could expose is saved.
 import { NodeUnavailableError, SwarmError, UnserializableError } from '../../../common/errors/index.js';
-import type { Outgoing } from '../state/durable-state.js';
+import type { Outgoing } from '../state/outgoing.interface.js';
 import { handlerFailure } from '../handlers/handler-failure.js';
 import type { OwnLineage } from '../state/lineage.js';
 import type { Body, Message } from '../mailbox/message.js';

@@ -33,10 +33,7 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   /** True from a successful start until the activation stops. */
   readonly hasStarted: boolean;
   readonly isEnded: boolean;
-  /**
-   * True if the activation has stopped, and no other one can contradict its unsaved state. That's never certain with
-   * a store, which another node may have written to.
-   */
+  /** True if the activation has stopped to end its registration, so its unsaved changes need no save. See `LastMessages`. */
   readonly isLastActivation: boolean;
   /** True while the worker is paused for a move. */
   readonly isPaused: boolean;

@@ -106,7 +106,7 @@ export class ActivationReaders implements ReadMailboxParts {
     return waiting;
   }
 
-  /** Sends the last events and results of a registration that is ending. Call it after the last handler has finished. */
+  /** Releases the last events and results of a registration that is ending. Call it after the last handler has finished. */
   async flush(): Promise<void> {
     await this.topics.flush();
     this.topics.close();
@@ -120,12 +120,14 @@ export class ActivationReaders implements ReadMailboxParts {
   finish(isReplaced: boolean): void {
     if (isReplaced) return this.close('interrupted');
     const { name, endReason, hosted } = this.owner;
-    if (endReason !== 'failed') return this.close('completed');
-    this.failure ??= new NodeUnavailableError(
-      hosted.parts.services.node,
-      `"${name}" failed and won't restart`,
+    if (endReason === 'failed')
+      this.failure ??= new NodeUnavailableError(
+        hosted.parts.services.node,
+        `"${name}" failed and won't restart`,
+      );
+    return this.topics.queries.results.whenEmpty(() =>
+      this.close(endReason === 'failed' ? 'failed' : 'completed'),
     );
-    return this.close('failed');
   }
 
   private close(end: StreamEnd): void {

@@ -36,7 +36,7 @@ export class LiveQueries implements LiveTopicOwner {
   private flushed: (() => void) | undefined;
 
   constructor(private readonly parts: ReadParts) {
-    this.results = new ResultBatches(parts, () => this.checkFlushed());
+    this.results = new ResultBatches(parts);
   }
 
   get size(): number {
@@ -123,7 +123,7 @@ export class LiveQueries implements LiveTopicOwner {
     return isUnchanged() ? () => isUndisturbed() && isUnchanged() : undefined;
   }
 
-  /** Sends the last results, after the registration has ended. Never rejects. */
+  /** Evaluates the last results, after the registration has ended. Never rejects. */
   flush(): Promise<void> {
     return new Promise((resolve) => {
       this.flushed = resolve;
@@ -225,8 +225,7 @@ export class LiveQueries implements LiveTopicOwner {
   }
 
   private checkFlushed(): void {
-    if (this.flushed && this.runningEvaluations + this.results.size === 0 && !this.hasWork(this.now()))
-      this.flushed();
+    if (this.flushed && this.runningEvaluations === 0 && !this.hasWork(this.now())) this.flushed();
   }
 
   private now(): number {

@@ -1,6 +1,6 @@
 // Delays read-only replies, stream items, and feed events until they're safe to expose: the changes of all
 // finished handlers are saved (guarantee P9), and under a quorum, the node has a lease (guarantee P2).
-import type { Outgoing } from '../state/durable-state.js';
+import type { Outgoing } from '../state/outgoing.interface.js';
 import { whyStale } from '../leases/stale-activation.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
@@ -13,8 +13,8 @@ export class ReleaseBarrier {
 
   /** Sends once the state is saved and the lease is valid. Fails if the activation stops first. */
   afterSave(outgoing: Outgoing): void {
-    const { durable, isEnded } = this.owner;
-    if (!durable || isEnded) return this.afterLease(outgoing);
+    const { durable, isEnded, isLastActivation } = this.owner;
+    if (!durable || (isEnded && !isLastActivation)) return this.afterLease(outgoing);
     return durable.afterFinishedHandlers({
       send: () => this.afterLease(outgoing),
       fail: () => outgoing.fail(),

@@ -1,20 +1,23 @@
 // Passes the results of an activation's live queries through the `ReleaseBarrier`. Results of the same state wait
 // there together, because each entry in the outbox counts toward the mailbox limit.
 import { runSliced } from '../../../common/runtime/slices.js';
-import type { Outgoing } from '../state/durable-state.js';
+import type { Outgoing } from '../state/outgoing.interface.js';
 import type { ReadParts } from './read-only-run.js';
 
 export class ResultBatches {
   /** The number of batches that haven't been sent or dropped completely. */
-  size = 0;
+  private size = 0;
+  private onEmpty: (() => void) | undefined;
   /** The latest batch, while it's waiting at the barrier. */
   private open: { readonly changes: number; readonly results: Outgoing[] } | undefined;
 
-  /** @param finished called when a batch has been sent or dropped */
-  constructor(
-    private readonly parts: ReadParts,
-    private readonly finished: () => void,
-  ) {}
+  constructor(private readonly parts: ReadParts) {}
+
+  /** Calls `done` once every result has been sent or dropped. */
+  whenEmpty(done: () => void): void {
+    if (this.size === 0) done();
+    else this.onEmpty = done;
+  }
 
   add(result: Outgoing): void {
     const { changes, barrier, owner } = this.parts;
@@ -23,8 +26,7 @@ export class ResultBatches {
     const finish = (outcome: 'send' | 'fail') => (): void => {
       if (this.open === batch) this.open = undefined;
       const done = (): void => {
-        this.size--;
-        this.finished();
+        if (--this.size === 0) this.onEmpty?.();
       };
       runSliced(owner.hosted.parts.runtime, batch.results, (outgoing) => outgoing[outcome](), done);
     };

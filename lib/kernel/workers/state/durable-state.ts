@@ -18,6 +18,8 @@
 import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { HeldCast, type SendCast } from './held-cast.js';
 import type { OwnLineage } from './lineage.js';
+import type { LastMessages } from './last-messages.js';
+import type { Outgoing } from './outgoing.interface.js';
 import { withLineage } from './record-format.js';
 import { deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
 import type { RevisionEntries } from './revision-entries.interface.js';
@@ -37,6 +39,7 @@ export interface RevisionRecords {
 /** What `DurableState` needs from its activation. Implemented by `ActivationFields`. */
 export interface DurableStateOwner {
   readonly name: string;
+  readonly isStored: boolean;
   /**
    * True while a message handler, or a `conflict` or `stay` hook, is running. The state is serialized when
    * that method finishes, so its changes need no separate save.
@@ -66,22 +69,6 @@ export interface DurableStateOwner {
   checkClaim?(done: (isHeld: boolean) => void): void;
   /** Schedules `capture` for the end of the current tick. */
   afterHandlers(capture: () => void): void;
-}
-
-/** A reply, cast, or publish that could expose unsaved state. */
-export interface Outgoing {
-  send(): void;
-  /** Called instead of `send` if the activation stops before the state is saved. */
-  fail(): void;
-  /**
-   * Called before `send` if serialization failed and the state was rolled back.
-   *
-   * @param batchSize the number of handlers whose changes were serialized together. Any of them may have
-   * caused the error.
-   */
-  rolledBack?(error: unknown, batchSize: number): void;
-  /** Called before `send` if a replicated state changed in the capture that staged this message. */
-  followsChange?(lineage: OwnLineage, revision: number): void;
 }
 
 /** The node that a state is sent to. */
@@ -187,6 +174,10 @@ export class DurableState implements SavedStateSource {
   /** True if a handler has finished since the state was last captured (serialized). */
   private isCapturePending = false;
   private isTickEndScheduled = false;
+  /** See `seal`. */
+  private isSealed = false;
+  /** Set once the last activation of the registration has stopped. */
+  private last: LastMessages | undefined;
   /** `closed` once the activation has stopped, when no check can succeed. */
   private checks: 'idle' | 'running' | 'closed' = 'idle';
   /** What waits for the running handler's changes. The next capture stages it. */
@@ -261,7 +252,7 @@ export class DurableState implements SavedStateSource {
   }
 
   get isSaved(): boolean {
-    if (!this.isLatestRevisionSaved || this.isCapturePending) return false;
+    if (!this.isLatestRevisionSaved || (this.isCapturePending && !this.isSealed)) return false;
     return !this.outbox.some(awaitsCheck) || this.outbox.every(isReadBatch);
   }
 
@@ -289,6 +280,7 @@ export class DurableState implements SavedStateSource {
    * @param captureNow skips batching, so that a serialization error fails only this message
    */
   handlerEnded(reply: Outgoing, captureNow: boolean): void {
+    if (this.last) return this.last.add(reply);
     // An interceptor, such as a timeout, has replied in place of a method that is still running.
     if (this.owner.isMidHandler) return this.sendOrEnqueue([reply], true);
     this.staged.push(reply);
@@ -327,7 +319,7 @@ export class DurableState implements SavedStateSource {
    * have changed the state, the capture stays pending until that handler finishes.
    */
   captureIfDue(): void {
-    if (!this.isCapturePending || (this.owner.isMidHandler && !this.isUnchanged())) return;
+    if (!this.isCapturePending || this.isSealed || (this.owner.isMidHandler && !this.isUnchanged())) return;
     try {
       this.capture();
     } catch {
@@ -383,6 +375,14 @@ export class DurableState implements SavedStateSource {
       // The next capture reports the error.
       return false;
     }
+  }
+
+  /**
+   * Stops capturing after handlers, because the worker has asked to end. If a crash came between a last save and the
+   * deletion, the worker would live on, with the call or reminder that ended it marked as done.
+   */
+  seal(): void {
+    this.isSealed = true;
   }
 
   renew(): void {
@@ -448,10 +448,11 @@ export class DurableState implements SavedStateSource {
   }
 
   whenSaved(send: () => void, fail = send): void {
+    const outgoing = { send, fail, isAwaited: true };
     // The running handler may itself be waiting for `send`, for example in `join()`. Waiting for the capture
     // after that handler would deadlock.
-    if (this.isCapturePending && !this.owner.isMidHandler) this.staged.push({ send, fail });
-    else this.sendOrEnqueue([{ send, fail }], false);
+    if (this.isCapturePending && !this.owner.isMidHandler) this.staged.push(outgoing);
+    else this.sendOrEnqueue([outgoing], false);
   }
 
   /**
@@ -459,6 +460,7 @@ export class DurableState implements SavedStateSource {
    * for a running handler, and doesn't serialize the state.
    */
   afterFinishedHandlers(outgoing: Outgoing): void {
+    if (this.last) return this.last.add(outgoing);
     if (this.isCapturePending) return void this.staged.push(outgoing);
     // The next activation might initialize differently, so even the initial state must be saved. See `capture`.
     const isInitial = this.revision === 0;
@@ -475,6 +477,7 @@ export class DurableState implements SavedStateSource {
   sendWhenSaved(send: SendCast, isRead = false): void {
     const { owner } = this;
     const cast = new HeldCast(send, this, owner.name);
+    if (this.last) return this.last.add(cast);
     if (this.mayCastAfterClose) return this.mayCastAfterClose() ? cast.send() : cast.fail();
     if (isRead) return this.afterFinishedHandlers(cast);
     if (owner.runsHandler || (this.isCapturePending && !owner.isMidHandler))
@@ -485,20 +488,19 @@ export class DurableState implements SavedStateSource {
   /**
    * Drains the outbox when the activation stops.
    *
-   * @param isFinal true if no other activation can contradict the unsaved state, which makes the queued
-   * messages safe to send. Otherwise, each message's `fail` is called.
+   * @param last takes over the queued messages if the registration ends too. Otherwise, each one's `fail` is called.
    * @param movedRevision the revision that a move's target has taken over. It survives like a saved one, because
    * this node retains a replica.
    */
-  close(isFinal: boolean, movedRevision = -1): void {
+  close(last: LastMessages | undefined, movedRevision = -1): void {
     const { owner, revision } = this;
     const isInterrupted = owner.runsHandler;
-    const survives = this.isSaved || (revision === movedRevision && !this.isCapturePending);
+    const survives = !this.isCapturePending && (this.isSaved || revision === movedRevision);
     // An interrupted handler may make its change after the cast that announces it.
-    this.mayCastAfterClose = () =>
-      isFinal || (survives && !owner.runsHandler && (!isInterrupted || this.isUnchanged()));
+    this.mayCastAfterClose = () => survives && !owner.runsHandler && (!isInterrupted || this.isUnchanged());
     for (const waiting of this.afterHandler?.splice(0) ?? []) waiting.fail();
     this.checks = 'closed';
+    this.last = last;
     const { outbox } = this;
     // These depend on changes that were never captured.
     outbox.push({ revision: Infinity, messages: this.staged.splice(0) });
@@ -508,7 +510,11 @@ export class DurableState implements SavedStateSource {
     this.savedRevision = revision;
     for (const batch of outbox)
       for (const message of batch.messages) {
-        if (isFinal || (message instanceof HeldCast && batch.revision <= movedRevision)) message.send();
+        if (last && !message.isAwaited) last.add(message);
+        // The commit waits for the worker's code, so that code can't wait for the commit. A store that is failing is
+        // the usual reason why a stored worker is still waiting here.
+        else if (last ? !owner.isStored : message instanceof HeldCast && batch.revision <= movedRevision)
+          message.send();
         else message.fail();
       }
   }

@@ -8,7 +8,7 @@ import { CallScope } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { MAX_REASON_CHARS } from '../reminders/reminder-retry.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
-import type { Outgoing } from '../state/durable-state.js';
+import type { Outgoing } from '../state/outgoing.interface.js';
 import {
   afterFailure,
   afterWait,

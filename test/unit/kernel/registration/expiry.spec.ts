@@ -13,12 +13,13 @@ describe('Expiry', () => {
   let scheduler: VirtualScheduler;
   let backend: StoreBackend;
   let expired: string[];
+  let marked: string[];
   let warnings: string[];
 
   beforeEach(async () => {
     scheduler = new VirtualScheduler(() => 0.5);
     backend = memoryStore() as StoreBackend;
-    [expired, warnings] = [[], []];
+    [expired, marked, warnings] = [[], [], []];
     const insert = { registration: 'r', type: 'Cart', args: null, groups: '[]' };
     await backend.claim('shop', [{ name: 'cart', fence: 1, node: 'b', insert }]);
   });
@@ -34,7 +35,10 @@ describe('Expiry', () => {
       logger: { log: () => undefined, warn: (line: string) => warnings.push(line) },
       expired: ({ name }: { name: string }) => expired.push(name),
     } as unknown as ExpiryParts;
-    const stored = new StoredWorkers({ ...parts, store, connection: { outage: undefined } });
+    const deletionMarks = {
+      add: async ({ registration }: { registration: string }) => void marked.push(registration),
+    };
+    const stored = new StoredWorkers({ ...parts, store, deletionMarks, connection: { outage: undefined } });
     new Expiry({ ...parts, storedWorkers: stored }).start();
     return rows;
   }
@@ -47,7 +51,7 @@ describe('Expiry', () => {
     await pass(EXPIRE_AFTER_MS);
     expect([expired, scan.mock.calls.length]).toEqual([[], 10]);
     await pass(4 * HOUR);
-    expect(expired).toEqual(['cart']);
+    expect([expired, marked]).toEqual([['cart'], ['r']]);
   });
 
   it('spares a worker that runs behind a partition, and counts from its crash', async () => {

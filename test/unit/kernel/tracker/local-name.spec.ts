@@ -120,22 +120,22 @@ describe('the local bookkeeping for a name on this node', () => {
 
   it("keeps a starting worker's first stop or failure request until the request is read", () => {
     const { rows, row } = nameIn('restarting');
-    rows.deferEnd(row, 'stop');
+    rows.deferEnd(row, 'stopped');
     rows.deferEnd(row, { error: new Error('too late') });
     rows.transition(row, 'run');
-    expect([rows.takeEndRequest(row), rows.takeEndRequest(row)]).toEqual(['stop', undefined]);
+    expect([rows.takeEndRequest(row), rows.takeEndRequest(row)]).toEqual(['stopped', undefined]);
   });
 
   it('keeps a pending stop or failure request when the fencing token is renewed', () => {
     const { rows, row } = nameIn('arriving');
-    rows.deferEnd(row, 'stop');
+    rows.deferEnd(row, 'stopped');
     const renewed = rows.replace(row, content(RowStatus.running, 2));
-    expect([rows.takeEndRequest(row), rows.takeEndRequest(renewed)]).toEqual([undefined, 'stop']);
+    expect([rows.takeEndRequest(row), rows.takeEndRequest(renewed)]).toEqual([undefined, 'stopped']);
   });
 
   it('drops a pending stop or failure request when a new activation starts', () => {
     const { rows, row } = nameIn('suspended');
-    rows.deferEnd(row, 'stop');
+    rows.deferEnd(row, 'stopped');
     expect(rows.takeEndRequest(apply(rows, row, 'restart'))).toBeUndefined();
   });
 });

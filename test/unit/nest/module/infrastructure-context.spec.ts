@@ -66,6 +66,7 @@ it('calls the store, strategy, and discovery outside the async context of reques
     const registry = cluster.app(0).get(SwarmRegistry);
     await registry.ref('order', Order).call('pay');
     await registry.unregister('order');
+    await registry.locate('order');
     provider.candidates.mockClear();
     discovery.changed();
     await eventually(() => expect(provider.candidates).toHaveBeenCalled());

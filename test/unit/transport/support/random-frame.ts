@@ -156,6 +156,13 @@ export function frames(random: Random): Frame[] {
     { kind: FrameKind.Unregister, ...request(), registration: random.name() },
     { kind: FrameKind.Locate, ...request() },
     { kind: FrameKind.TombstoneQuery, ...request(), registration: random.name() },
+    {
+      kind: FrameKind.EndRegistration,
+      ...request(),
+      registration: random.name(),
+      fence: whole(),
+      hasStopped: random.bool(),
+    },
     { kind: FrameKind.ChangeGroup, ...request(), group: random.name(), joins: random.bool() },
     {
       kind: FrameKind.RegistrationResponse,

@@ -1,3 +1,4 @@
+import { LastMessages } from '../../../../../lib/kernel/workers/state/last-messages.js';
 import { describe, expect, it } from 'vitest';
 import { UnserializableError } from '../../../../../lib/common/errors/index.js';
 import { toStateBytes } from '../../../../../lib/common/payload/state-bytes.js';
@@ -12,6 +13,7 @@ function stateOf({ revision = 0, isSaved = true } = {}) {
     name: 'lamp',
     value: 1,
     time: 0,
+    isStored: false,
     runsHandler: false,
     isMidHandler: false,
     now: () => owner.time,
@@ -175,7 +177,7 @@ describe('DurableState', () => {
     const { state, story, handle } = stateOf();
     handle(2);
     story.length = 0;
-    state.close(ends);
+    state.close(ends ? new LastMessages(true) : undefined);
     expect(story).toEqual(left);
   });
 });

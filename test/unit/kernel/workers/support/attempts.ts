@@ -28,7 +28,7 @@ export function attempt(
   );
   message.attempt = {
     ...{ process: 1, sequence: 0, oldestPending: 0, isReadOnly: false },
-    ...{ key: undefined, registration: undefined, ...more },
+    ...{ key: undefined, isRetry: more?.registration !== undefined, registration: undefined, ...more },
   };
   account.host.deliver(message);
   return result;

@@ -1,0 +1,84 @@
+// Decides what it means that an existing registration has no row in the store (guarantee P15). Either the worker was
+// unregistered, or the database has lost the row, or there never was one. A row is inserted only in the last two cases.
+// Otherwise, deleted data would return, and the registration's tombstone would later erase acknowledged changes.
+import { keepLatest } from '../../../common/collections/keep-latest.js';
+import type { NodeId, NodeInfo } from '../../../protocol/node-info.js';
+import type { RowContent } from '../../../protocol/row-content.js';
+import { type Row, RowStatus } from '../../tracker/row.js';
+import type { Tombstones } from '../../tracker/tombstones.js';
+import type { ClaimChecks } from './claim-checks.js';
+import type { DeletionMarks } from './deletion-marks.js';
+
+const MAX_PEERS = 1_024;
+
+/** The registry row of a worker's last activation. */
+export type FormerRow = RowContent & { readonly node?: NodeId; readonly orphaned?: boolean };
+
+export interface MissingRowsParts {
+  readonly tombstones: Pick<Tombstones, 'has'>;
+  readonly deletionMarks: Pick<DeletionMarks, 'find'>;
+  readonly claimChecks: Pick<ClaimChecks, 'isLinearizable' | 'isNeeded'>;
+  /** True if a node may still be running behind a network partition. */
+  isAnyNodeSilent(): boolean;
+  /** Resolves to true if any member has unregistered the worker, or to `undefined` if it's too early to tell. */
+  hasEnded(row: Row): Promise<boolean | undefined>;
+}
+
+export class MissingRows {
+  /** How the current and former peers use the store. During a deploy, they can have another version of a class. */
+  private readonly peers = new Map<NodeId, NodeInfo['store']>();
+
+  constructor(private readonly parts: MissingRowsParts) {}
+
+  nodeLinked({ id, store }: NodeInfo): void {
+    keepLatest(this.peers, id, store, MAX_PEERS);
+  }
+
+  /** Returns true if the last activation of a class with stored fields had a row in the store. */
+  hadRow({ node, type, status, orphaned, replicaNodes, lacksReplicas }: FormerRow): boolean {
+    if (status === RowStatus.starting || replicaNodes?.length || lacksReplicas) return false;
+    // A running worker that moves here without a state has none.
+    if (status === RowStatus.running && !orphaned) return false;
+    if (node === undefined || !this.peers.has(node)) return true;
+    const store = this.peers.get(node);
+    return store?.types.includes(type) === true && !store.fieldless?.includes(type);
+  }
+
+  /**
+   * Resolves to true if the registration is known to have ended.
+   *
+   * @throws StoreError
+   */
+  async isDeleted({ registration }: Pick<Row, 'registration'>): Promise<boolean> {
+    const { tombstones, deletionMarks } = this.parts;
+    return (
+      tombstones.has(registration) || (await deletionMarks.find(registration))?.registration === registration
+    );
+  }
+
+  /**
+   * Finds out why a running worker's row has disappeared. Resolves to `unknown` if this node can't rule out an ending.
+   *
+   * @param claim the fencing token of the worker's claim, if it has had one on this node
+   * @throws an error if it's too early to tell
+   */
+  async causeOf(row: Row, claim = Infinity): Promise<'deleted' | 'lost' | 'unknown'> {
+    const { tombstones, deletionMarks, claimChecks, isAnyNodeSilent, hasEnded } = this.parts;
+    const { name, type, registration } = row;
+    const mark = await deletionMarks.find(registration);
+    if (tombstones.has(registration) || mark?.registration === registration) return 'deleted';
+    // A later mark may have overwritten the worker's own, if there were endings that this node didn't see.
+    const mayHideMark =
+      mark !== undefined &&
+      mark.fence > claim &&
+      (claimChecks.isNeeded(type) || !tombstones.has(mark.registration));
+    // Older releases write no marks, so their tombstones count too, and a silent node can't be asked for those.
+    if (mayHideMark || claimChecks.isLinearizable(type) || isAnyNodeSilent()) return 'unknown';
+    const isDeleted = await hasEnded(row);
+    if (isDeleted === undefined)
+      throw new Error(
+        `The row of "${name}" is missing, and not all nodes have confirmed that they didn't unregister it`,
+      );
+    return isDeleted ? 'deleted' : 'lost';
+  }
+}
