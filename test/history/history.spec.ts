@@ -16,6 +16,9 @@ const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Faul
   ['linearizable, Redis', ['partition with resets', 'kill']],
   ['linearizable, MySQL with collections', ['partition', 'database crash']],
   ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
+  ['endings, ring', ['pause', 'kill']],
+  ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
+  ['endings, linearizable, Redis', ['pause', 'kill']],
   ['ring, late discovery', ['late discovery']],
   ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
 ];

@@ -15,9 +15,10 @@ import {
   SwarmRegistry,
   SwarmState,
   SwarmWorker,
-  type SwarmWorkerOptions,
 } from 'nestjs-swarm';
+import { EndingList, SleepyEndingList } from './history/ending-list.js';
 import { EMPTY, type Version, withItem } from './history/version.js';
+import { workerOptions } from './history/worker-options.js';
 import { counterStore } from './network/counter-store.js';
 import { serve } from './support/operations.js';
 import { swarmOptions } from './support/swarm-options.js';
@@ -34,7 +35,7 @@ export interface NodeStatus {
   readonly isWhole: boolean;
 }
 
-const workerOptions = JSON.parse(process.env['WORKER'] ?? '{}') as SwarmWorkerOptions;
+const hasEndings = process.env['HAS_ENDINGS'] === 'true';
 const Items = (process.env['HAS_COLLECTIONS'] === 'true' ? SwarmList : Array) as ArrayConstructor;
 
 @SwarmWorker(workerOptions)
@@ -77,6 +78,11 @@ class List {
 @SwarmWorker({ ...workerOptions, ...(counterStore && { idleMs: 120 }) })
 class SleepyList extends List {}
 
+function typeOf(name: string): string {
+  const [awake, sleepy] = name.includes('ending-') ? [EndingList, SleepyEndingList] : [List, SleepyList];
+  return (name.startsWith('sleepy-') ? sleepy : awake).name;
+}
+
 /** The addresses that the test has published, like the records of a DNS name. */
 let peers: readonly Address[] = [];
 const discovery: DiscoveryProvider = { name: 'test', candidates: () => Promise.resolve(peers) };
@@ -101,7 +107,7 @@ async function start(address: Address): Promise<void> {
   const node = { name: 'node', ...address };
   @Module({
     imports: [SwarmModule.forRoot({ ...swarmOptions(), node, discovery: [discovery], store: counterStore })],
-    providers: [List, SleepyList],
+    providers: [List, SleepyList, ...(hasEndings ? [EndingList, SleepyEndingList] : [])],
   })
   class AppModule {}
 
@@ -134,9 +140,8 @@ serve(
     status,
     discover: (addresses: Address[]) => void (peers = addresses),
     call: (name: string, pattern: string, item: number | null, key: string | null) =>
-      registry
-        .ref(name, (name.startsWith('sleepy-') ? SleepyList : List).name)
-        .call(pattern, item, { idempotencyKey: key ?? undefined }),
+      registry.ref(name, typeOf(name)).call(pattern, item, { idempotencyKey: key ?? undefined }),
+    unregister: (name: string) => registry.unregister(name),
     settled: (timeoutMs: number) => cluster.settled({ timeoutMs }),
     losses: () => losses,
   },

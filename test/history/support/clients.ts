@@ -1,7 +1,6 @@
 // The clients of a history test. They send calls through every node that is ready, and record each one.
 import { setTimeout as passed } from 'node:timers/promises';
 import type { Version } from '../../e2e/apps/history/version.js';
-import { AppError } from '../../e2e/support/app-process.js';
 import { now, PATIENCE_MS } from '../../network/support/network-swarm.js';
 import { waitUntil } from '../../support/wait-until.js';
 import type { Choices } from './choices.js';
@@ -31,8 +30,6 @@ const MAX_KEY_ATTEMPTS = 6;
 export class Clients {
   /** The calls that have ended. */
   readonly calls: Call[] = [];
-  /** Failures that aren't a `SwarmError`, and aren't explained by a fault. */
-  readonly surprises: string[] = [];
   /** True while the background load doesn't write. */
   private holdsWrites = false;
   private readonly names = new Set(NAMES);
@@ -134,21 +131,8 @@ export class Clients {
   private async send(node: ClusterNode, request: Request): Promise<Call> {
     const { name, pattern, item, key } = request;
     this.names.add(name);
-    node.pendingCalls++;
-    const start = now();
-    const outcome = await node.app.ask<Version>('call', name, pattern, item, key).then(
-      (reply) => ({ reply }),
-      (error: Error) => ({ error: this.codeOf(error, node) }),
-    );
-    node.pendingCalls--;
-    const call = { ...request, node: node.label, start, end: now(), ...outcome };
+    const call = { ...request, ...(await node.request<Version>('call', name, pattern, item, key)) };
     this.calls.push(call);
     return call;
-  }
-
-  private codeOf(error: Error, node: ClusterNode): string {
-    const code = error instanceof AppError ? error.code : node.isEnded ? 'exited' : undefined;
-    if (code === undefined) this.surprises.push(`${node.label}: ${String(error).slice(0, 500)}`);
-    return code ?? error.name;
   }
 }

@@ -4,11 +4,11 @@ import type { SwarmModuleOptions, SwarmWorkerOptions } from '../../../lib/index.
 import type { Address, NodeStatus } from '../../e2e/apps/history.app.js';
 import { DatabaseServer } from '../../e2e/stores/support/database-server.js';
 import { ReplicaSet } from '../../e2e/stores/support/replica-set.js';
-import { AppProcess } from '../../e2e/support/app-process.js';
+import { AppError, AppProcess } from '../../e2e/support/app-process.js';
 import { Laboratory } from '../../network/support/laboratory.js';
-import { PATIENCE_MS } from '../../network/support/network-swarm.js';
+import { now, PATIENCE_MS } from '../../network/support/network-swarm.js';
 import { waitUntil } from '../../support/wait-until.js';
-import type { Loss } from './history.js';
+import type { Call, Loss } from './history.js';
 
 const FIRST_PORT = 7000;
 const ELECTION_TIMEOUT_MS = 5_000;
@@ -22,6 +22,8 @@ export interface ClusterOptions {
   readonly store?: 'postgres' | 'redis' | 'mysql' | 'mariadb' | 'mongodb';
   /** True if each worker's list is a `SwarmList`. */
   readonly hasCollections?: boolean;
+  /** True if clients also end and recreate workers, and start tasks. */
+  readonly hasEndings?: boolean;
   /** True if every other process runs 0.4.0. */
   readonly hasOlderNodes?: boolean;
   readonly worker: SwarmWorkerOptions;
@@ -41,6 +43,8 @@ export class ClusterNode {
   isEnded = false;
   /** The number of calls that this node's clients are waiting for. */
   pendingCalls = 0;
+  /** The failures of those calls that aren't a `SwarmError`, and aren't explained by a fault. */
+  readonly surprises: string[] = [];
 
   /** @param machine the node's index in the network */
   constructor(
@@ -55,6 +59,27 @@ export class ClusterNode {
 
   status(): Promise<NodeStatus> {
     return this.app.ask('status');
+  }
+
+  /** Runs a client's command, and returns its times and its outcome. */
+  async request<T>(
+    command: string,
+    ...args: unknown[]
+  ): Promise<Pick<Call, 'node' | 'start' | 'end' | 'error'> & { readonly reply?: T }> {
+    this.pendingCalls++;
+    const start = now();
+    const outcome = await this.app.ask<T>(command, ...args).then(
+      (reply) => ({ reply }),
+      (error: Error) => ({ error: this.codeOf(error) }),
+    );
+    this.pendingCalls--;
+    return { node: this.label, start, end: now(), ...outcome };
+  }
+
+  private codeOf(error: Error): string {
+    const code = error instanceof AppError ? error.code : this.isEnded ? 'exited' : undefined;
+    if (code === undefined) this.surprises.push(`${this.label}: ${String(error).slice(0, 500)}`);
+    return code ?? error.name;
   }
 }
 
@@ -90,6 +115,11 @@ export class Cluster {
     return Array.from({ length: (this.options.nodes ?? 3) + 1 }, (_, machine) => machine);
   }
 
+  /** The surprises of every process. */
+  get surprises(): string[] {
+    return this.processes.flatMap(({ surprises }) => surprises);
+  }
+
   /** Starts the database and the nodes. */
   async boot(): Promise<void> {
     await this.startDatabase();
@@ -115,6 +145,7 @@ export class Cluster {
       OPTIONS: JSON.stringify(options.module ?? {}),
       QUORUM: String(options.quorum ?? ''),
       DATABASE: this.databaseAddress,
+      HAS_ENDINGS: String(options.hasEndings === true),
       HAS_COLLECTIONS: String(options.hasCollections === true),
     };
     const program = isOlder ? '0.4.0/history.app' : 'history.app';

@@ -47,6 +47,7 @@ const MONGO_FAULTS: readonly Fault[] = [...ALL_FAULTS, 'election', 'partition wi
 const worker = { retryCalls: true };
 const linearizable = { ...worker, linearizable: true };
 const guarantee = 'linearizable';
+const hasEndings = true;
 
 function times(count: number, ...faults: readonly Fault[]): Fault[] {
   return Array.from({ length: count }, () => faults).flat();
@@ -103,6 +104,26 @@ export const CONFIGURATIONS = {
     worker: linearizable,
     store: 'postgres',
     hasOlderNodes: true,
+    guarantee,
+    faults: ALL_FAULTS,
+  },
+  'endings, ring': {
+    worker,
+    hasEndings,
+    guarantee,
+    faults: times(3, 'kill', 'kill', 'short pause', ...PAUSES),
+  },
+  'endings, linearizable, PostgreSQL': {
+    worker: linearizable,
+    store: 'postgres',
+    hasEndings,
+    guarantee,
+    faults: ALL_FAULTS,
+  },
+  'endings, linearizable, Redis': {
+    worker: linearizable,
+    store: 'redis',
+    hasEndings,
     guarantee,
     faults: ALL_FAULTS,
   },

@@ -5,10 +5,12 @@ import type { ReplicaSet } from '../../e2e/stores/support/replica-set.js';
 import type { Choices } from './choices.js';
 import type { Clients } from './clients.js';
 import type { Cluster, ClusterNode } from './cluster.js';
+import type { EndingClients } from './ending-clients.js';
 
 export interface Stage {
   readonly cluster: Cluster;
   readonly clients: Clients;
+  readonly endings: EndingClients | undefined;
   readonly choices: Choices;
 }
 
@@ -23,6 +25,7 @@ export const FAULTS = {
     const { cluster, choices } = stage;
     const victims = minority(stage);
     const successors = await successorsOf(stage, victims);
+    await stage.endings?.burst(victims);
     await Promise.all(victims.map((node) => cluster.kill(node)));
     await lasts(choices.anyOf([0, 0, 100, 500, 2_000]));
     await Promise.all(successors.map((node) => cluster.start(node)));
@@ -287,6 +290,7 @@ async function pause(
   during: (victims: readonly ClusterNode[]) => Promise<void>,
 ): Promise<void> {
   const victims = minority(stage);
+  await stage.endings?.burst(victims);
   for (const { app } of victims) app.signal('SIGSTOP');
   await during(victims);
   for (const { app } of victims) app.signal('SIGCONT');
@@ -326,9 +330,10 @@ async function partitionReaders(
 
 /** Waits until the other nodes have taken over the victims' workers, and each worker has acknowledged a write. */
 async function failover(
-  { cluster, clients, choices }: Stage,
+  { cluster, clients, endings, choices }: Stage,
   victims: readonly ClusterNode[],
 ): Promise<void> {
+  await endings?.burst(victims);
   await cluster.untilDown(victims);
   await clients.reachAll(
     'append',
