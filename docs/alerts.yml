@@ -34,6 +34,13 @@ groups:
         annotations:
           summary: A node can't use its store
 
+      - alert: SwarmNodeUnfit
+        expr: nestjs_swarm_unfit == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has stepped aside because of its {{ $labels.fault }}'
+
       - alert: SwarmCallsFailing
         expr: |
           sum by (job, type) (rate(nestjs_swarm_call_failures_total[5m]))

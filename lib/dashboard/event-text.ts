@@ -308,6 +308,18 @@ const RULES: { readonly [T in SwarmEventContent['type']]: EventRules<EventOf<T>>
     level: 'note',
     text: () => ['The store has recovered'],
   },
+  'node-unfit': {
+    kind: 'node',
+    subject: ({ fault }) => fault,
+    level: 'note',
+    text: ({ event }) => [`A node stepped aside: ${event.reason}`],
+  },
+  'node-fit': {
+    kind: 'node',
+    subject: ({ fault }) => fault,
+    level: 'note',
+    text: ({ event }) => [`A node's ${event.fault} has recovered, and it hosts workers again`],
+  },
   'message-dropped': {
     kind: 'message',
     subject: ({ pattern }) => pattern,

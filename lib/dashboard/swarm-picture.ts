@@ -109,6 +109,11 @@ export class SwarmPicture {
     return `${type.hosts} of ${type.quorum} required nodes reachable`;
   }
 
+  /** Returns why a member is unfit, if it is. This node's own status is newer than its report. */
+  unfitnessOf(node: string, report: NodeReport | undefined): SwarmVitals['unfit'] {
+    return node === this.vitals.self.id ? this.vitals.unfit : report?.unfit;
+  }
+
   /** True if the node is unreachable and may still be running workers of the type. */
   isUnreachable(node: string, type: string): boolean {
     return this.unreachable.get(node)?.includes(type) === true;
@@ -161,6 +166,8 @@ export class SwarmPicture {
     if (status === 'joining') return 'Joining';
     if (status === 'leaving') return 'Leaving';
     if (canBeAsked && this.whySilent(id) !== undefined) return 'Not responding';
+    const unfit = this.unfitnessOf(id, report);
+    if (unfit) return `Unfit: ${unfit.faults.join(', ')}`;
     const lost = this.lostLeases(id) ?? [];
     if (lost.length > 0) return `No lease for ${lost.join(', ')}`;
     const delay = report?.loopDelayMs ?? 0;

@@ -1,6 +1,6 @@
 // Defines every frame that nodes exchange, grouped by purpose. Each docstring says who sends the frame, when,
 // and what the response is.
-import type { AnnouncedStatus, Hello, NodeId, NodeInfo, Refusal } from './node-info.js';
+import type { AnnouncedStatus, Hello, NodeFault, NodeId, NodeInfo, Refusal } from './node-info.js';
 import type { StateBytes } from '../common/payload/state-bytes.js';
 import type { Envelope } from './envelope.js';
 import type { RowContent } from './row-content.js';
@@ -165,7 +165,11 @@ export interface PingFrame {
    * The sender's recent event loop delay. The receiver waits this much longer before suspecting the sender.
    */
   readonly eventLoopDelayMs: number;
+  /** `null` before protocol 8. */
+  readonly clock: ClockReading | null;
 }
+/** A node's wall clock, and how long it has been running. */
+export type ClockReading = [wallClock: number, uptimeMs: number];
 /** The reply to a `Ping`. It can also renew the pinging node's leases. */
 export interface PongFrame {
   readonly kind: typeof FrameKind.Pong;
@@ -199,8 +203,9 @@ export interface StatusChangeFrame {
   readonly status: AnnouncedStatus | 'left';
   /** A digest of the sender's member list. See `MemberListFrame`. */
   readonly memberDigest: number;
-  /** True until the sender's store has responded for the first time. */
+  /** True if the sender has any fault. Nodes that don't know `faults` then place no stored workers on it. */
   readonly awaitsStore: boolean;
+  readonly faults: readonly NodeFault[];
 }
 /**
  * Tells a joining node that the sender has added it to the hash ring. The joining node is up once it has this

@@ -100,6 +100,16 @@ export interface MemberAddress extends Address {
  */
 export type AnnouncedStatus = 'joining' | 'starting' | 'up' | 'leaving';
 
+export const NODE_FAULTS = ['store', 'clock'] as const;
+
+/**
+ * What makes a node unfit to host workers.
+ *
+ * - `store`: it can't use its store although a peer can, or hasn't reached its store yet.
+ * - `clock`: its wall clock disagrees with the other nodes.
+ */
+export type NodeFault = (typeof NODE_FAULTS)[number];
+
 /**
  * The first handshake message from each side of a link. It's sent as JSON, so the field names are part of the
  * wire format.
@@ -109,8 +119,9 @@ export interface Hello {
   readonly protocol: { readonly min: number; readonly max: number };
   readonly node: NodeInfo;
   readonly status: AnnouncedStatus;
-  /** True until the sender's store has responded for the first time. */
+  /** See `StatusChangeFrame.awaitsStore`. */
   readonly awaitsStore?: boolean;
+  readonly faults?: readonly NodeFault[];
   /**
    * A digest of the sender's member list. A peer with a different digest requests the full list, so a node
    * that knows one member discovers all the others.

@@ -110,6 +110,11 @@ export const SINCE = {
   'StateOffer.delivered': 8,
   'Call.attempt.isRetry': 8,
   EndRegistration: 8,
+  'StatusChange.faults': 8,
+  'Hello.faults': 8,
+  'Ping.clock': 8,
+  /** The node runs store requests for a peer. See `peer-stores.ts`. */
+  'Query.store': 8,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -47,6 +47,9 @@ export const REMEDIES: Readonly<Record<SwarmEvent['type'], string>> = {
   'task-failed': 'Fix the error given in the `reason` field, or cancel the task',
   'store-unavailable': 'Check the `reason` field, the database, and its connection settings',
   'store-recovered': '',
+  'node-unfit':
+    "Check the `reason` field, and repair the node's database connection or clock, or replace the node",
+  'node-fit': '',
   'message-dropped':
     'Check the `reason` field. Common causes are an unregistered name, no available node, a full mailbox, an overloaded link, and a sender that stopped before its state was saved',
 };

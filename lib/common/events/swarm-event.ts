@@ -267,6 +267,20 @@ export type SwarmEventContent =
       readonly type: 'store-recovered';
     }
   | {
+      /**
+       * This node has a fault that other nodes don't have, and leaves the affected workers to them. It has lost its
+       * `store`, or its `clock` is off by more than a minute.
+       */
+      readonly type: 'node-unfit';
+      readonly fault: 'store' | 'clock';
+      readonly reason: string;
+    }
+  | {
+      /** The fault of a `node-unfit` event has ended, and this node takes its workers back. */
+      readonly type: 'node-fit';
+      readonly fault: 'store' | 'clock';
+    }
+  | {
       /** A message sent by `cast` or `publish` was lost, for the given reason. */
       readonly type: 'message-dropped';
       readonly name: string;

@@ -24,15 +24,43 @@ export function standby({ picture: { vitals } }: FindingsSource): Finding[] {
   ];
 }
 
-/** Reports the nodes that can't use the store. */
-export function unavailableStore({ picture: { vitals }, reports }: FindingsSource): Finding[] {
+/** Reports each node that has a fault of its own. */
+export function unfitNodes({ picture, reports }: FindingsSource): Finding[] {
+  return picture.vitals.nodes.flatMap(({ id }): Finding[] => {
+    const unfit = picture.unfitnessOf(id, reports.get(id));
+    if (!unfit) return [];
+    const hasWrongClock = unfit.faults.includes('clock');
+    const moved = ` Its ${hasWrongClock ? '' : 'stored '}workers run on other nodes until it has recovered.`;
+    return [
+      {
+        level: 'act',
+        title: hasWrongClock ? "A node's clock is wrong" : "A node can't use the store",
+        text: [
+          node(id),
+          ` is unfit: ${unfit.reason.replace(/[^.!?…]$/, '$&.')}`,
+          ...(unfit.isReplaced ? [moved] : []),
+        ],
+        remedy: [
+          `Check the node's ${hasWrongClock ? 'time synchronization' : 'connection to the database'}, or replace the node.`,
+        ],
+      },
+    ];
+  });
+}
+
+/** Reports the nodes that can't use the store, unless other nodes have taken over for them. */
+export function unavailableStore({ picture, reports }: FindingsSource): Finding[] {
+  const { vitals } = picture;
   const stores = vitals.nodes.flatMap(({ id }) => {
     // This node's own status is newer than its report.
     const own = vitals.store && { reason: vitals.store.outage ?? null, unsaved: vitals.store.unsaved };
     const store = id === vitals.self.id ? own : reports.get(id)?.store;
     return store ? { id, ...store } : [];
   });
-  const affected = stores.filter(({ reason }) => reason !== null);
+  const affected = stores.filter(({ id, reason }) => {
+    const unfit = picture.unfitnessOf(id, reports.get(id));
+    return reason !== null && !(unfit?.isReplaced && unfit.faults.includes('store'));
+  });
   const reason = affected[0]?.reason;
   if (typeof reason !== 'string') return [];
   const unsaved = sumOf(affected.map((store) => store.unsaved));

@@ -2,7 +2,7 @@
 // the remedies from docs/events.md if one applies.
 import { REMEDIES } from '../../common/events/index.js';
 import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
-import { evictedKeys, failingCalls, standby, unavailableStore } from './call-findings.js';
+import { evictedKeys, failingCalls, standby, unavailableStore, unfitNodes } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
 import { listed, node, remedyFor, sentenceOf, withNodes, worker } from '../sentences.js';
 import type { SwarmPicture } from '../swarm-picture.js';
@@ -24,6 +24,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...unreachableNodes(source),
     ...lostLeases(source),
     ...unavailableStore(source),
+    ...unfitNodes(source),
     ...blockedWorkers(source),
     ...failingCalls(source),
     ...evictedKeys(source),

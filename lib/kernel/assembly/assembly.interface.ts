@@ -24,6 +24,7 @@ import type { ClaimChecks } from '../durability/store/claim-checks.js';
 import type { Roster } from '../durability/store/roster.js';
 import type { ClaimAudit } from '../durability/store/claim-audit.js';
 import type { MissingRows } from '../durability/store/missing-rows.js';
+import type { StoreComparison } from '../durability/store/store-comparison.js';
 import type { StoreConnection } from '../durability/store/store-connection.js';
 import type { StoreSaver } from '../durability/store/store-saver.js';
 import type { StoredNames } from '../durability/store/stored-names.js';
@@ -148,6 +149,7 @@ export interface ReplicaLayer extends RegistryLayer, DurabilityPolicy {
 /** The components that exist only on a node with a store. */
 export interface StoreComponents {
   readonly storeConnection: StoreConnection | undefined;
+  readonly storeComparison: StoreComparison | undefined;
   readonly roster: Roster | undefined;
   readonly claimAudit: ClaimAudit | undefined;
   readonly missingRows: MissingRows | undefined;

@@ -34,7 +34,7 @@ export function assemble(
   node.host.attach(workerServices(node));
   node.dueReminders?.start();
   node.expiry?.start();
-  node.membership.setAwaitsStore(node.storeConnection !== undefined);
+  node.membership.fitness.setAwaitsStore(node.storeConnection !== undefined);
   void node.storeConnection?.probe();
   node.roster?.start();
   return node;

@@ -14,8 +14,10 @@ import { RecentFailures } from '../durability/replicas/recent-failures.js';
 import { ReplicaNodeChoice } from '../durability/replicas/replica-node-choice.js';
 import { ReplicaRecovery } from '../durability/replicas/replica-recovery.js';
 import { ReplicaSaver } from '../durability/replicas/replica-saver.js';
+import { PeerStores } from '../durability/store/peer-stores.js';
 import { Roster } from '../durability/store/roster.js';
 import { ROSTER_CLUSTER_PREFIX, RosterRow } from '../durability/store/roster-row.js';
+import { StoreComparison } from '../durability/store/store-comparison.js';
 import { StoreConnection } from '../durability/store/store-connection.js';
 import { StoreSaver } from '../durability/store/store-saver.js';
 import { StoredNames } from '../durability/store/stored-names.js';
@@ -33,6 +35,7 @@ import { WorkerList } from './worker-list.js';
 
 const NO_STORE: StoreComponents = {
   storeConnection: undefined,
+  storeComparison: undefined,
   roster: undefined,
   claimAudit: undefined,
   claimChecks: undefined,
@@ -87,10 +90,13 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
 function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
   const { store, workerStore, lostNodes, members, options, runtime, wrapStatement } = below;
   if (!store || !workerStore) return NO_STORE;
+  const peerStores = new PeerStores({ ...below, ask: (...query) => node().queries.ask(...query) });
   const storeConnection = new StoreConnection(
-    { ...below, statusChanged: () => storeStatusChanged(node()) },
+    { ...below, peerStores, statusChanged: () => storeStatusChanged(node()) },
     workerStore,
   );
+  const { fitness } = below.membership;
+  const storeComparison = new StoreComparison({ ...below, fitness, peerStores, storeConnection });
   const rosterStore = new WorkerStore(store, ROSTER_CLUSTER_PREFIX + options.cluster, runtime, wrapStatement);
   const roster = buildRoster(below, rosterStore, storeConnection, node);
   const claimAudit: ClaimAudit = new ClaimAudit({
@@ -124,6 +130,7 @@ function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
   const storedWorkers = new StoredWorkers({ ...parts, connection: storeConnection, store: workerStore });
   return {
     storeConnection,
+    storeComparison,
     roster,
     claimAudit,
     claimChecks,

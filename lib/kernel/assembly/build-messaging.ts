@@ -1,6 +1,7 @@
 // Builds the top layer, which carries messages to workers, and the services that workers get from their node.
 import { incarnationKey, type NodeInfo } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
+import { type PeerRequest, STORE_TOPIC } from '../durability/store/peer-stores.js';
 import { GroupFanOut } from '../messaging/group-fan-out.js';
 import { Router, type RouterParts } from '../messaging/router.js';
 import { Queries, type QueryHandler } from '../monitoring/queries.js';
@@ -39,8 +40,23 @@ export function buildMessaging(below: HandoffLayer, handleQuery: QueryHandler): 
       rowOf: (name) => index.get(name),
       registrationOf: (name) => rows.get(name)?.registration ?? '',
     }),
-    queries: new Queries(below, handleQuery),
+    queries: new Queries(below, (topic, data) =>
+      topic === STORE_TOPIC ? runForPeer(below, data as PeerRequest) : handleQuery(topic, data),
+    ),
   };
+}
+
+/** Runs a request for a peer that can't use its own store. */
+function runForPeer({ self, storeConnection, storedNames }: HandoffLayer, sent: PeerRequest): unknown {
+  if (!storeConnection || !storedNames) throw new Error(`${self} has no store`);
+  switch (sent.operation) {
+    case 'probe':
+      return storeConnection.probeForPeer();
+    case 'find':
+      return storeConnection.ownSearches.add(sent.request);
+    case 'remove':
+      return storedNames.deleteHere(sent.request);
+  }
 }
 
 export function workerServices(node: Assembly): WorkerServices {

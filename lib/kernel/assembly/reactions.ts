@@ -132,7 +132,8 @@ export function stallEnded(node: Assembly, hasWitness: boolean): void {
 }
 
 export function storeStatusChanged(node: Assembly): void {
-  node.membership.setAwaitsStore(node.storeConnection?.hasReplied === false);
+  node.membership.fitness.setAwaitsStore(node.storeConnection?.hasReplied === false);
+  void node.storeComparison?.storeStatusChanged();
   node.idleWaiters.recheck();
 }
 

@@ -7,7 +7,7 @@
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { RecentMaximum } from '../../common/collections/recent-maximum.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import { FrameKind } from '../../protocol/frame.js';
+import { type ClockReading, FrameKind } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import type { Member } from './member.js';
@@ -41,6 +41,7 @@ export interface FailureDetectorParts {
   /** Returns the registry log's position and digest to include in a ping to the peer. */
   logState(peer: NodeId): { readonly seq: number | null; readonly digest: number };
   stamp(): number;
+  readClock(): ClockReading;
   /** Called on every check while a member has been silent for more than half of `suspectAfterMs`. */
   nodeQuiet(member: Member): void;
   /** Called when a member has been silent for `suspectAfterMs` plus its reported event loop delay. */
@@ -118,7 +119,7 @@ export class FailureDetector {
   }
 
   private send(peer: NodeId, id: number): void {
-    const { transport, stamp, logState, members } = this.parts;
+    const { transport, stamp, readClock, logState, members } = this.parts;
     const { incarnation } = members.self.info;
     const eventLoopDelayMs = Math.round(this.delayMs);
     transport.send(peer, {
@@ -127,6 +128,7 @@ export class FailureDetector {
       stamp: stamp(),
       incarnation,
       eventLoopDelayMs,
+      clock: readClock(),
       ...logState(peer),
     });
   }

@@ -11,7 +11,7 @@
 //
 //   leaving            Hands off its workers while still serving requests.
 //   left               Has announced its shutdown, so it's down without being suspected first.
-import type { NodeInfo } from '../../protocol/node-info.js';
+import type { NodeFault, NodeInfo } from '../../protocol/node-info.js';
 
 /**
  * The status of a node in the cluster.
@@ -35,11 +35,8 @@ export interface Member {
    * bootstrap would lose their state.
    */
   takesWorkers: boolean;
-  /**
-   * True until the node has received the first reply from its store. Until then, stored workers are placed on
-   * other nodes.
-   */
-  awaitsStore: boolean;
+  /** The faults that the node has announced. It's fit if it has none. See `Fitness`. */
+  faults: readonly NodeFault[];
   linked: boolean;
   /** Monotonic time when the node's latest link opened. */
   linkedAt: number;

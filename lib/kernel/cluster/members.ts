@@ -1,8 +1,9 @@
 // Stores the members and the ring. A member enters the ring as soon as it links, before its first frame is
 // read, and stays until it leaves or is declared down (guarantee P1).
 import { keepLatest } from '../../common/collections/keep-latest.js';
-import { addressKey, type NodeId, type NodeInfo } from '../../protocol/node-info.js';
-import { PROTOCOL } from '../../protocol/versions.js';
+import { isSameList } from '../../common/collections/same-list.js';
+import { addressKey, type NodeFault, type NodeId, type NodeInfo } from '../../protocol/node-info.js';
+import { PROTOCOL, protocolHas } from '../../protocol/versions.js';
 import type { Member } from './member.js';
 import { MemberDigest } from './member-digest.js';
 
@@ -122,6 +123,43 @@ export class Members {
     return true;
   }
 
+  /** Returns the peers that are up, host workers, and have no faults. */
+  fitPeers(): Member[] {
+    return [...this.peersById.values()].filter(
+      ({ status, info, faults }) => status === 'up' && info.hosting && faults.length === 0,
+    );
+  }
+
+  get hasFitPeer(): boolean {
+    return this.fitPeers().length > 0;
+  }
+
+  /** True if every peer knows all kinds of faults. */
+  get doAllKnowFaults(): boolean {
+    return [...this.peersById.values()].every(knowsFaults);
+  }
+
+  /**
+   * Returns true if this node has a role that one node plays for the whole cluster. It goes to the oldest fit
+   * candidate, or to the oldest candidate if none is fit. Older releases choose by their own rules, so two nodes
+   * may play a role during an upgrade.
+   *
+   * @param isCandidate returns true if a peer could play the role
+   */
+  hasRole(isCandidate: (info: NodeInfo) => boolean): boolean {
+    const { status, info: own, faults } = this.self;
+    if (status !== 'up') return false;
+    const isFit = faults.length === 0;
+    for (const peer of this.peersById.values()) {
+      const { id, firstIncarnation } = peer.info;
+      if (peer.status !== 'up' || !isCandidate(peer.info)) continue;
+      const isOlder =
+        firstIncarnation === own.firstIncarnation ? id < own.id : firstIncarnation < own.firstIncarnation;
+      if ((peer.faults.length === 0) === isFit ? isOlder && knowsFaults(peer) : !isFit) return false;
+    }
+    return true;
+  }
+
   /** Returns the members that host types with a quorum, possibly including this node. */
   quorumHosts(): Member[] {
     return isQuorumHost(this.self.info) ? [this.self, ...this.quorumPeers] : [...this.quorumPeers];
@@ -209,10 +247,12 @@ export class Members {
     this.invalidateRing();
   }
 
-  setAwaitsStore(member: Member, awaitsStore: boolean): void {
-    if (member.awaitsStore === awaitsStore) return;
-    member.awaitsStore = awaitsStore;
+  /** Returns true if the member's faults have changed. */
+  setFaults(member: Member, faults: readonly NodeFault[]): boolean {
+    if (isSameList(member.faults, faults)) return false;
+    member.faults = faults;
     this.invalidateRing();
+    return true;
   }
 
   /** Invalidates the cached ring and every placement computed from it. */
@@ -240,6 +280,10 @@ export class Members {
   }
 }
 
+function knowsFaults({ protocol }: Member): boolean {
+  return protocolHas(protocol, 'StatusChange.faults');
+}
+
 export function isQuorumHost({ hosting, quorums }: NodeInfo): boolean {
   return hosting && Object.keys(quorums).length > 0;
 }
@@ -250,7 +294,7 @@ export function newMember(info: NodeInfo, status: Member['status'], now: number)
     info,
     status,
     takesWorkers: true,
-    awaitsStore: false,
+    faults: [],
     linked: false,
     linkedAt: now,
     protocol: PROTOCOL.min,

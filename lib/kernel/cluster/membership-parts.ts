@@ -1,5 +1,6 @@
 // The interfaces between `Membership` and the rest of the kernel.
 import type { DiscoveryProvider } from '../../discovery/discovery-provider.interface.js';
+import type { SwarmEventContent } from '../../common/events/index.js';
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import type { Frame } from '../../protocol/frame.js';
@@ -120,4 +121,5 @@ export interface MembershipParts {
   readonly quorums: ReadonlyMap<string, number>;
   readonly options: MembershipOptions;
   readonly listener: MembershipListener;
+  emit(event: SwarmEventContent): void;
 }

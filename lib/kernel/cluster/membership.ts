@@ -7,6 +7,7 @@
 //   linking            dialer.ts, expected-members.ts, member-lists.ts
 //   joining            join-barrier.ts, unlinkable-nodes.ts
 //   failure detection  failure-detector.ts, suspicions.ts, stall.ts
+//   fitness            fitness.ts, clock-comparison.ts
 //   quorums            quorum/index.ts
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
@@ -23,6 +24,7 @@ import {
   type Address,
   type Hello,
   type MemberAddress,
+  type NodeFault,
   type NodeId,
   type NodeInfo,
   type Refusal,
@@ -30,10 +32,12 @@ import {
 } from '../../protocol/node-info.js';
 import type { DialOutcome, LinkCloseReason } from '../../protocol/transport.interface.js';
 import { UnlinkableNodes } from './unlinkable-nodes.js';
+import { CLOCK_TOLERANCE_MS, ClockComparison } from './clock-comparison.js';
 import { Dialer } from './dialer.js';
 import { ExpectedDown, silentFor } from './down-reasons.js';
 import { ExpectedMembers } from './expected-members.js';
 import { FailureDetector } from './failure-detector.js';
+import { Fitness } from './fitness.js';
 import { JoinBarrier } from './join-barrier.js';
 import type { Member } from './member.js';
 import { Members, newMember } from './members.js';
@@ -63,11 +67,6 @@ const RELAY_DELAY_MS = 400;
  */
 const UNREACHABLE_LIMIT = 256;
 
-/**
- * Maximum time by which a peer's timestamp can be ahead of the local wall clock before a warning is logged.
- */
-const CLOCK_TOLERANCE_MS = 60_000;
-
 /** One node's view of the cluster: the members and this node's own status. */
 export class Membership {
   readonly members: Members;
@@ -79,6 +78,8 @@ export class Membership {
   readonly leases: Leases;
   readonly quorumViews: QuorumViews;
   readonly memberLists: MemberLists;
+  readonly fitness: Fitness;
+  private readonly clocks: ClockComparison;
   private readonly dialer: Dialer;
   private readonly expected: ExpectedMembers;
   private readonly unlinkable: UnlinkableNodes;
@@ -217,6 +218,12 @@ export class Membership {
       trustedUntil: listener.trustedUntil,
       stallEnded: listener.stallEnded,
     });
+    this.fitness = new Fitness({ ...parts, members, announce: (faults) => this.setFaults(faults) });
+    this.clocks = new ClockComparison({
+      ...{ runtime, members, fitness: this.fitness, heartbeatMs: options.heartbeatMs },
+      knowsAllMembers: () =>
+        members.self.status !== 'joining' && !this.isSyncing() && !this.isExpectingMembers,
+    });
     this.detector = new FailureDetector({
       runtime,
       transport,
@@ -225,6 +232,7 @@ export class Membership {
       suspectAfterMs: options.suspectAfterMs,
       logState: listener.logState,
       stamp: () => parts.clock.next(),
+      readClock: () => this.clocks.read(),
       nodeQuiet: (member) => this.dialQuiet(member),
       nodeSilent: (member) => this.suspect(member, silentFor(options.suspectAfterMs)),
       leasesDue: () => this.leases.renew(),
@@ -249,6 +257,7 @@ export class Membership {
 
   start(): void {
     this.detector.start();
+    this.clocks.start();
     this.dialer.start();
     this.expected.start();
     this.comeUpIfReady();
@@ -295,12 +304,9 @@ export class Membership {
     if (self.status === 'up') this.broadcastStatus(this.announcedStatus);
   }
 
-  /** Sets whether this node is still waiting for the first reply from its store. */
-  setAwaitsStore(awaitsStore: boolean): void {
+  private setFaults(faults: readonly NodeFault[]): void {
     const { self } = this.members;
-    if (self.awaitsStore === awaitsStore) return;
-    this.members.setAwaitsStore(self, awaitsStore);
-    if (self.status !== 'up') return;
+    if (!this.members.setFaults(self, faults) || self.status !== 'up') return;
     this.broadcastStatus(this.announcedStatus);
     this.membershipChanged();
   }
@@ -319,12 +325,13 @@ export class Membership {
 
   hello(): Hello {
     const { cluster, protocol } = this.parts.options;
+    const { faults } = this.members.self;
     return {
       cluster,
       protocol,
       node: this.members.self.info,
       status: this.announcedStatus,
-      ...(this.members.self.awaitsStore && { awaitsStore: true }),
+      ...(faults.length > 0 && { awaitsStore: true, faults }),
       roll: this.members.digest,
     };
   }
@@ -416,10 +423,10 @@ export class Membership {
       member.suspected = false;
       member.linkedAt = member.lastHeardAt = member.lastFrameAt = runtime.now();
       this.members.setAccepted(member, false);
-      this.applyStatus(member, hello.status, hello.awaitsStore);
+      this.applyStatus(member, hello.status, hello);
     } else {
       member = this.members.add(hello.node, 'joining', runtime.now());
-      this.applyStatus(member, hello.status, hello.awaitsStore);
+      this.applyStatus(member, hello.status, hello);
       if (isBack) member.firstAckAt = before.firstAckAt;
     }
     member.protocol = hello.protocol.max;
@@ -491,16 +498,17 @@ export class Membership {
     if (this.suspicions.isActive && this.parts.relays.viaOf(id) === undefined) this.suspicions.nodeHeard(id);
   }
 
-  onPing(from: NodeId, { id, stamp, eventLoopDelayMs, incarnation }: PingFrame): void {
+  onPing(from: NodeId, { id, stamp, eventLoopDelayMs, incarnation, clock }: PingFrame): void {
     const member = this.members.get(from);
     this.parts.clock.observe(stamp);
-    if (!this.hasWarnedOfClock) this.compareClocks(from, stamp);
+    if (!this.hasWarnedOfClock) this.warnIfAhead(from, stamp);
     if (!member) return;
     if (incarnation !== member.info.incarnation) {
       this.parts.transport.disconnect(from, 'its incarnation changed during the handshake');
       this.linkClosed(from, 'disconnected');
       return;
     }
+    if (clock) this.clocks.record(member, clock);
     member.delayMs = Math.min(eventLoopDelayMs, this.parts.options.suspectAfterMs);
     const isVoter = hasJoined(this.members.self) && this.voterStatus.isVoter;
     if (isVoter) this.fencing.pingAcknowledged(member);
@@ -512,7 +520,7 @@ export class Membership {
    * Warns once if a peer's clock is far ahead. Nodes adopt the highest timestamp they receive, so one wrong
    * clock soon affects them all.
    */
-  private compareClocks(from: NodeId, stamp: number): void {
+  private warnIfAhead(from: NodeId, stamp: number): void {
     const { clock, logger } = this.parts;
     const aheadMs = clock.aheadMs(stamp);
     if (aheadMs <= CLOCK_TOLERANCE_MS) return;
@@ -529,14 +537,15 @@ export class Membership {
       this.detector.pingAcknowledged(member, id);
   }
 
-  onStatus(from: NodeId, { status, memberDigest, awaitsStore }: StatusChangeFrame): void {
+  onStatus(from: NodeId, frame: StatusChangeFrame): void {
+    const { status, memberDigest } = frame;
     const member = this.members.get(from);
     if (!member) return;
     if (status === 'left') {
       this.parts.transport.disconnect(from, ExpectedDown.left);
       return this.declareDown(member, ExpectedDown.left, { kind: 'left' });
     }
-    this.applyStatus(member, status, awaitsStore);
+    this.applyStatus(member, status, frame);
     this.memberLists.digestReceived(from, memberDigest);
     if (member.status === 'up') this.pingForLease(from);
     this.parts.listener.nodeStatusChanged(member);
@@ -575,6 +584,8 @@ export class Membership {
   }
 
   private membershipChanged(): void {
+    this.clocks.compare();
+    this.fitness.membershipChanged();
     this.quorumViews.membershipChanged();
     this.parts.listener.membershipChanged();
   }
@@ -929,8 +940,12 @@ export class Membership {
     return status === 'joining' ? 'joining' : 'leaving';
   }
 
-  private applyStatus(member: Member, announced: AnnouncedStatus, awaitsStore = false): void {
-    this.members.setAwaitsStore(member, awaitsStore);
+  private applyStatus(
+    member: Member,
+    announced: AnnouncedStatus,
+    { awaitsStore, faults = [] }: Pick<Hello, 'awaitsStore' | 'faults'>,
+  ): void {
+    this.members.setFaults(member, awaitsStore && faults.length === 0 ? ['store'] : faults);
     member.takesWorkers = announced !== 'starting';
     this.members.setStatus(member, announced === 'starting' ? 'up' : announced);
   }
@@ -945,13 +960,16 @@ export class Membership {
   }
 
   private statusFrame(status: StatusChangeFrame['status']): StatusChangeFrame {
-    const { digest, self } = this.members;
-    return { kind: FrameKind.StatusChange, status, memberDigest: digest, awaitsStore: self.awaitsStore };
+    const { digest: memberDigest, self } = this.members;
+    const { faults } = self;
+    return { kind: FrameKind.StatusChange, status, memberDigest, awaitsStore: faults.length > 0, faults };
   }
 
   private comeUpIfReady(): void {
     if (this.closing || this.members.self.status !== 'joining') return;
     if (!this.barrier.isOpen()) return this.memberLists.compareNow();
+    // Every member pings this node before it accepts it, so their clocks are known.
+    this.clocks.compare(true);
     this.members.setStatus(this.members.self, 'up');
     this.broadcastStatus(this.announcedStatus);
     for (const id of this.members.linkedIds()) this.pingForLease(id);

@@ -3,7 +3,7 @@
 import type { Members } from '../cluster/members.js';
 import type { Member } from '../cluster/member.js';
 import { assignSeats, type UnreachableNode, type Seats } from '../cluster/quorum/index.js';
-import type { NodeId, NodeInfo } from '../../protocol/node-info.js';
+import type { NodeFault, NodeId, NodeInfo } from '../../protocol/node-info.js';
 import { NodeAsyncContext } from '../../common/runtime/node-async-context.js';
 import { guardedPlacement, quorumSizeOf, type GuardedPlacement } from './guarded-placement.js';
 import { isRing } from './ring-strategy.js';
@@ -25,6 +25,11 @@ export interface HostRefusal {
  */
 export type AwaitedSeat = 'left' | 'unreachable';
 
+const UNFIT: Readonly<Record<NodeFault, string>> = {
+  store: "it can't use its store",
+  clock: 'its clock disagrees with the other nodes',
+};
+
 interface TypePlacement {
   readonly eligible: readonly NodeInfo[];
   /** Members that could host the type but have no quorum seat. */
@@ -33,6 +38,8 @@ interface TypePlacement {
   readonly unreachable: readonly NodeId[];
   /** Members that could host the type but announce a different quorum. */
   readonly mismatched: readonly NodeId[];
+  /** Eligible members that get no names, because they're unfit. */
+  readonly unfit: readonly NodeId[];
   readonly awaited: AwaitedSeat | undefined;
   /**
    * True if too few hosts would remain for a quorum once the leaving nodes are gone. Some leaving nodes then
@@ -143,10 +150,11 @@ export class Placements {
 
   /** Returns every member, sorted by ID, with the reason (if any) why it can't host the type. */
   refusals(type: string): HostRefusal[] {
-    const { surplus, mismatched } = this.placementOf(type);
+    const { surplus, mismatched, unfit } = this.placementOf(type);
     const why = (member: Member): string | undefined => {
       const refusal = refusalOf(member, type);
       if (refusal !== undefined) return refusal;
+      if (unfit.includes(member.info.id)) return UNFIT[this.faultOf(member.info.id, type)!];
       if (mismatched.includes(member.info.id))
         return `${type} is hosted by nodes with a different quorum setting`;
       return surplus.includes(member.info.id)
@@ -176,10 +184,20 @@ export class Placements {
     return (this.coordinators ??= this.coordinatorsAmong([])).nodeFor(name);
   }
 
-  /** True if the node persists this type to a store and hasn't received the store's first reply yet. */
-  awaitsStore(node: NodeId, type: string): boolean {
+  /**
+   * Returns the fault that makes a node unfit to host the type, if any. Older releases keep only stored types off
+   * an unfit node, so beside them, this node does the same, or they would disagree about owners.
+   */
+  faultOf(node: NodeId, type: string): NodeFault | undefined {
     const member = this.members.get(node);
-    return member?.awaitsStore === true && member.info.store?.types.includes(type) === true;
+    if (!member || member.faults.length === 0) return undefined;
+    if (member.info.store?.types.includes(type)) return member.faults[0];
+    return member.faults.includes('clock') && this.members.doAllKnowFaults ? 'clock' : undefined;
+  }
+
+  /** Returns the fault for which a node leaves the type's workers to fit nodes, or `undefined` if it doesn't. */
+  stepsAsideFor(node: NodeId, type: string): NodeFault | undefined {
+    return this.placementOf(type).unfit.includes(node) ? this.faultOf(node, type) : undefined;
   }
 
   /** Returns true if any member, even a leaving one, provides the worker type. */
@@ -218,11 +236,10 @@ export class Placements {
       // quorum.
       const alike = placed.filter(({ info }) => info.quorums[type] === undefined);
       const eligible = (alike.length > 0 ? alike : placed).map(({ info }) => info);
-      const placement = this.place(type, strategy, eligible);
       const mismatched =
         alike.length > 0 ? placed.flatMap((one) => (alike.includes(one) ? [] : one.info.id)) : [];
       const none = { surplus: [], unreachable: [], awaited: undefined, lacksSeats: false, isBelow: false };
-      return { ...none, eligible, mismatched, placement };
+      return { ...none, eligible, mismatched, ...this.place(type, strategy, eligible) };
     }
     const { quorumSize, members, unreachable, surplus } = this.seatHolders.seatsOf(type);
     const taken = new Set(unreachable.map(({ id }) => id));
@@ -244,26 +261,33 @@ export class Placements {
       awaited: isAwaited ? (isAnyLeft ? 'left' : 'unreachable') : undefined,
       lacksSeats: isAwaited && staying.length < quorumSize,
       isBelow,
-      placement: this.place(type, strategy, isBelow ? [] : nodes),
+      ...this.place(type, strategy, isBelow ? [] : nodes),
     };
   }
 
   /**
-   * Runs the strategy. Nodes that are still waiting for their store are excluded if enough other nodes
-   * remain. If too few remain, they're included, so that the start is attempted and the caller gets the
-   * database's error.
+   * Runs the strategy. Unfit nodes are excluded if enough other nodes remain. If too few remain, they're included, so
+   * that the start is attempted, and the caller at worst gets the database's error.
    */
-  private place(type: string, strategy: DistributionStrategy, nodes: readonly NodeInfo[]): GuardedPlacement {
+  private place(
+    type: string,
+    strategy: DistributionStrategy,
+    nodes: readonly NodeInfo[],
+  ): Pick<TypePlacement, 'placement' | 'unfit'> {
     const { context } = this;
-    const ready = nodes.filter(({ id }) => !this.awaitsStore(id, type));
+    const ready = nodes.filter(({ id }) => this.faultOf(id, type) === undefined);
     const hosts = ready.length >= (quorumSizeOf(strategy) ?? 1) ? ready : nodes;
     const reportError = (what: string): void => this.reportOnce(strategy, type, what);
     const { quorum, nodeFor } = context.runInAsyncScope(() =>
       guardedPlacement(strategy, hosts.map(placeable), reportError),
     );
     return {
-      quorum,
-      nodeFor: isRing(strategy) ? nodeFor : (name) => context.runInAsyncScope(nodeFor, undefined, name),
+      placement: {
+        quorum,
+        nodeFor: isRing(strategy) ? nodeFor : (name) => context.runInAsyncScope(nodeFor, undefined, name),
+      },
+      unfit:
+        hosts.length < nodes.length ? nodes.flatMap((node) => (hosts.includes(node) ? [] : node.id)) : [],
     };
   }
 

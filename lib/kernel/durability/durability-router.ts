@@ -158,6 +158,10 @@ export class DurabilityRouter {
     return row && isStored(row.type) && !(state?.isSaved && state.waitingCount === 0) ? failure : undefined;
   }
 
+  get isStoreFailing(): boolean {
+    return this.parts.storeConnection?.outage !== undefined;
+  }
+
   /** See `StoreSaver.checkClaim`. */
   checkClaim(name: string, done: (isHeld: boolean) => void): void {
     const row = this.parts.rows.get(name);

@@ -275,7 +275,7 @@ export class IncomingMoves {
     if (this.isClosed || (status !== 'up' && owner !== self)) return `${self} is ${status}`;
     if (membership.stall.isStalled) return `${self} is catching up after a stall`;
     if (!membership.leases.isHeld(type)) return `${self} has no lease for ${type}`;
-    if (this.parts.placements.awaitsStore(self, type)) return `${self} hasn't reached its store yet`;
+    if (this.parts.placements.faultOf(self, type) === 'store') return `${self} can't use its store`;
     if (owner !== self && !this.mayHostForLeaving(type, owner, from))
       return `${self} considers ${owner ?? 'no node'} to be the owner`;
     if (tombstones.has(registration)) return 'it was unregistered';
@@ -302,7 +302,8 @@ export class IncomingMoves {
       owner !== undefined &&
       source?.status === 'leaving' &&
       (quorum === undefined || source.info.quorums[type] !== quorum) &&
-      placements.eligible(type).some(({ id }) => id === self)
+      placements.eligible(type).some(({ id }) => id === self) &&
+      placements.stepsAsideFor(self, type) === undefined
     );
   }
 

@@ -50,6 +50,7 @@ const MAX_COMMITTED = 65_536;
  * - `startFailed`: the worker's code threw on the target, possibly because a resource is briefly unavailable.
  * - `unmovable`: the worker can't move to this target, and retrying won't help.
  * - `busy`: the worker's handlers didn't finish in time. If this node is leaving, the worker stays paused.
+ * - `unsaved`: the store has yet to accept the worker's state, and the target couldn't take over its claim.
  * - `refused`: the target can't accept the worker right now.
  */
 export type MoveOutcome =
@@ -58,11 +59,18 @@ export type MoveOutcome =
       /** How long the worker took to start, in milliseconds. */ readonly startMs: number;
     }
   | { readonly kind: 'ignored' | 'large' | 'cancelled' }
-  | { readonly kind: 'failed' | 'startFailed' | 'unmovable' | 'busy' | 'refused'; readonly reason: string };
+  | {
+      readonly kind: 'failed' | 'startFailed' | 'unmovable' | 'busy' | 'unsaved' | 'refused';
+      readonly reason: string;
+    };
 
 /** Settings for a single move attempt. */
 export interface MoveRules {
   readonly isNodeLeaving: boolean;
+  /** True if a worker with state fields moves even if it declines. */
+  readonly mustMove: boolean;
+  /** How long to wait for running handlers. */
+  readonly busyAfterMs: number;
   /**
    * True if a failing `@OnHandoff('begin')` hook won't be retried. The worker then moves with only its state
    * fields, if it has any.
@@ -274,7 +282,7 @@ export class OutgoingMoves {
    * synchronous, which is the usual case, so that many moves share a frame.
    */
   private pack(move: Move): void {
-    const { host, handoff, rows, membership } = this.parts;
+    const { host, rows, membership } = this.parts;
     const { row, to } = move;
     const { members } = membership;
     if (rows.isStopping(row)) return this.abort(move, { kind: 'refused', reason: 'the worker is stopping' });
@@ -284,7 +292,7 @@ export class OutgoingMoves {
         reason: `${row.type} is a different class on the target`,
       });
     if (row.status === RowStatus.suspended) return this.prepareWhenStopped(move);
-    const isIdle = host.pause(row.name, handoff.timeoutMs, move.rules.noMessagesMs);
+    const isIdle = host.pause(row.name, move.rules.busyAfterMs, move.rules.noMessagesMs);
     if (typeof isIdle === 'boolean') return this.packState(move, isIdle);
     void isIdle.then((isIdleNow) => this.packState(move, isIdleNow));
     return undefined;
@@ -307,7 +315,7 @@ export class OutgoingMoves {
     const { host, handoff } = this.parts;
     if (!this.isOpen(move)) return;
     if (!isIdle) {
-      const reason = `a handler is still running after ${handoff.timeoutMs} ms`;
+      const reason = `a handler is still running after ${move.rules.busyAfterMs} ms`;
       return this.abort(move, { kind: 'busy', reason });
     }
     const answer = host.packState(move.row.name, handoff.timeoutMs);
@@ -332,7 +340,7 @@ export class OutgoingMoves {
     if (!this.isOpen(move)) return undefined;
     if (answer.kind === 'resume') return this.sendState(move, answer.state);
     if (answer.kind === 'restart') return this.sendState(move, undefined);
-    if (move.rules.isNodeLeaving) return this.sendState(move, undefined, { kind: 'ignored' });
+    if (move.rules.mustMove) return this.sendState(move, undefined, { kind: 'ignored' });
     return this.abort(move, { kind: 'ignored' });
   }
 
@@ -386,7 +394,7 @@ export class OutgoingMoves {
     durability.whenMovable(move.row, membership.members.get(move.to)?.protocol ?? 0, (isMovable) => {
       if (!this.isOpen(move)) return;
       if (isMovable) this.prepare(move, state);
-      else this.abort(move, { kind: 'refused', reason: "its state couldn't be saved to the store" });
+      else this.abort(move, { kind: 'unsaved', reason: "its state couldn't be saved to the store" });
     });
   }
 

@@ -9,6 +9,7 @@ import type { Timer } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row } from '../tracker/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
+import { isHiddenType } from '../../protocol/hidden-types.js';
 import { FailedMoves } from './failed-moves.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { MoveOutcome, MoveRules, OutgoingMoves } from './outgoing-moves.js';
@@ -46,6 +47,8 @@ const RESERVED_MS = 2_000;
  * it becomes idle.
  */
 const NO_MESSAGES_PART = 1 / 2;
+/** How long a node without its store waits for a stored worker's handlers, which may be waiting for a save. */
+const UNSAVED_BUSY_MS = 1_000;
 /** The maximum total size of large states in transit. Both the source and the target hold them in memory. */
 const MAX_LARGE_BYTES = 16 * 1024 * 1024;
 
@@ -87,6 +90,7 @@ type RebalancerParts = Pick<
   | 'rows'
   | 'completeness'
   | 'host'
+  | 'durability'
   | 'logger'
   | 'history'
   | 'idleWaiters'
@@ -351,8 +355,11 @@ export class Rebalancer {
       bytes,
       slowTimer: undefined,
     };
+    const { placements, self, handoff } = this.parts;
     const rules: MoveRules = {
       isNodeLeaving: this.isLeaving,
+      mustMove: this.isLeaving || placements.stepsAsideFor(self, row.type) !== undefined,
+      busyAfterMs: Math.min(handoff.timeoutMs, this.lacksStore(row) ? UNSAVED_BUSY_MS : Infinity),
       isLastAttempt: this.isLeaving && this.failedMoves.countOf(name) >= LEAVING_ATTEMPTS - 1,
       noMessagesMs: this.noMessagesMs(name),
       maySendLarge: (size: number) => this.maySendLarge(attempt, size),
@@ -453,8 +460,12 @@ export class Rebalancer {
       this.failedMoves.forget(name);
       return undefined;
     }
-    if ('reason' in outcome) {
-      const isTemporary = outcome.kind === 'refused' || outcome.kind === 'busy';
+    if (this.mustRestartElsewhere(row, outcome)) {
+      this.failedMoves.forget(name);
+      this.parts.supervisor.stepAside(row);
+      this.retryLater(name);
+    } else if ('reason' in outcome) {
+      const isTemporary = ['refused', 'unsaved', 'busy'].includes(outcome.kind);
       trace(() => `"${name}" failed to move to ${to}: ${outcome.reason}`);
       if (outcome.kind === 'busy' && this.isLeaving) this.resumeLater(name);
       if (!isTemporary) this.moveFailed(row, destination, outcome, runtime.now() - startedAt);
@@ -466,6 +477,25 @@ export class Rebalancer {
       else if (this.isStale(destination)) this.retryLater(name);
     }
     return undefined;
+  }
+
+  /** Returns true if the worker can't be saved here, and a fit node can host it. */
+  private lacksStore({ type }: Row): boolean {
+    const { placements, self, durability } = this.parts;
+    return placements.stepsAsideFor(self, type) === 'store' && durability.isStoreFailing;
+  }
+
+  /**
+   * Returns true if a worker that failed to leave this unfit node loses less by a restart than by staying. That's a
+   * worker that can't be saved here, or a singleton, which declines every move and has no state.
+   */
+  private mustRestartElsewhere(row: Row, { kind }: MoveOutcome): boolean {
+    const { placements, self } = this.parts;
+    if (!row.isRunning || kind === 'refused' || kind === 'startFailed') return false;
+    if (this.lacksStore(row)) return true;
+    return (
+      kind === 'ignored' && isHiddenType(row.type) && placements.stepsAsideFor(self, row.type) !== undefined
+    );
   }
 
   /** Schedules a paused worker to resume, in case the next attempt to move it never comes. */

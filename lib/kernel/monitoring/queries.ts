@@ -1,4 +1,4 @@
-// Sends and handles monitoring queries. Every query ends with a reply, a broken link, or a timeout (guarantee
+// Sends and handles queries for monitoring and for `PeerStores`. Every query ends with a reply, a broken link, or a timeout (guarantee
 // P7). There is no background traffic.
 import { OperationTimeoutError, RemoteError, SwarmError } from '../../common/errors/index.js';
 import { errorNameOf, isErrorLike, messageOf } from '../../common/errors/thrown.js';

@@ -1,3 +1,4 @@
+import type { Unfitness } from '../cluster/fitness.js';
 import type { StoreStatus } from '../durability/store/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
 import type { ListedReminder } from './pending-reminders.js';
@@ -9,6 +10,11 @@ import type { TaskSummary } from '../workers/tasks/task-summary.js';
  * the worker, which carries it during moves (`moves`), or nowhere (`nowhere`).
  */
 export type StateLocation = 'store' | 'copies' | 'moves' | 'nowhere';
+
+export interface UnfitVitals extends Unfitness {
+  /** True if fit nodes take the workers of at least one type from this node. */
+  readonly isReplaced: boolean;
+}
 
 /** Worker counts for one type on one node. */
 export interface TypeRows {
@@ -72,6 +78,8 @@ export interface SwarmVitals extends Omit<SwarmSnapshot, 'rows'> {
   readonly store: StoreStatus | undefined;
   /** Why this node is standing by, if it is. */
   readonly standby?: string | undefined;
+  /** Set while this node is unfit. */
+  readonly unfit?: UnfitVitals | undefined;
   /** The number of streams and subscribers that are reading on this node. */
   readonly readers: Readonly<Record<ReaderKind, number>>;
   /** The longest event loop delay observed in the last minute. */

@@ -6,7 +6,14 @@ import { timeOfStamp } from '../../common/runtime/hybrid-logical-clock.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
 import { earliest, listOf } from './pending-reminders.js';
 import { snapshotWithoutRows, toSwarmNode } from './snapshot.js';
-import type { StateLocation, SwarmVitals, TypeRows, TypeVitals, WorkerVitals } from './vitals.interface.js';
+import type {
+  StateLocation,
+  SwarmVitals,
+  TypeRows,
+  TypeVitals,
+  UnfitVitals,
+  WorkerVitals,
+} from './vitals.interface.js';
 import { SHOWN_TASKS } from '../workers/tasks/task-summary.js';
 
 /** The number of workers sampled to estimate state sizes. It's small enough to sample every second. */
@@ -36,6 +43,7 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
     lost: lostNodes.list(all),
     store: store && { hasReplied: store.hasReplied, outage: store.outage, unsaved: store.unsaved },
     standby: parts.roster?.standby,
+    unfit: unfitVitalsOf(parts),
     readers: { ...parts.streams.readersByKind },
     eventLoopDelayMs: membership.detector.longestDelayMs,
   };
@@ -77,6 +85,12 @@ export function stateSizesOf({ rows, host }: MonitoredNode): ReadonlyMap<string,
     sums.set(type, sum);
   }
   return new Map(Array.from(sums, ([type, { count, bytes }]) => [type, Math.round(bytes / count)]));
+}
+
+function unfitVitalsOf({ self, host, membership, placements }: MonitoredNode): UnfitVitals | undefined {
+  const { unfitness } = membership.fitness;
+  if (!unfitness) return undefined;
+  return { ...unfitness, isReplaced: host.types.some((type) => placements.stepsAsideFor(self, type)) };
 }
 
 function typeRowsOf(table: RowTable, isMember: boolean): TypeRows[] {

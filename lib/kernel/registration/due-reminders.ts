@@ -80,8 +80,8 @@ export class DueReminders {
   /** Queries the store once, and starts waking the workers that have a reminder due. */
   async poll(): Promise<void> {
     const { members, logger, completeness, roster } = this.parts;
-    if (!members.isReporter || !completeness.isComplete || roster?.isActive === false || this.queue.size > 0)
-      return;
+    const isPoller = members.hasRole(({ hasStore }) => hasStore === true);
+    if (!isPoller || !completeness.isComplete || roster?.isActive === false || this.queue.size > 0) return;
     const failed = new Map<string, Failure>();
     // The overlap covers the entries that have left the list since the last poll.
     let skip =

@@ -33,7 +33,7 @@ const MAX_REST_MS = 10_000;
 
 export interface ExpiryParts {
   readonly runtime: Runtime;
-  readonly members: Pick<Members, 'self' | 'peers'>;
+  readonly members: Pick<Members, 'hasRole'>;
   readonly index: Pick<RegistryIndex, 'get'>;
   readonly rows: Pick<OwnRows, 'values' | 'get'>;
   readonly host: Pick<WorkerHost, 'types' | 'definition'>;
@@ -192,13 +192,11 @@ export class Expiry {
     return nextAt;
   }
 
-  /** True if this node has the lowest ID among the nodes that store the type. Releases without expiry don't announce such types. */
+  /** True if this node sweeps for the nodes that store the type. */
   private isSweeper(type: string): boolean {
     const { members, completeness, roster } = this.parts;
-    if (members.self.status !== 'up' || !completeness.isComplete || roster?.isActive === false) return false;
-    for (const { status, info } of members.peers())
-      if (status === 'up' && info.id < members.self.info.id && info.store?.types.includes(type)) return false;
-    return true;
+    if (!completeness.isComplete || roster?.isActive === false) return false;
+    return members.hasRole(({ store }) => store?.types.includes(type) === true);
   }
 }
 

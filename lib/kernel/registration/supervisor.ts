@@ -157,9 +157,18 @@ export class Supervisor {
 
   /** Suspends a worker while this node stands by. It restarts afterward without a backoff. */
   standBy(row: Row): void {
+    this.giveUp(row, 'this node is standing by', 'conflict');
+  }
+
+  /** Suspends a worker that this unfit node can't hand off, so that its owner restarts it from its saved state. */
+  stepAside(row: Row): void {
+    this.giveUp(row, 'this node is unfit', 'moved');
+  }
+
+  private giveUp(row: Row, why: string, reason: DieReason): void {
     if (!this.parts.rows.can(row, 'suspend')) return;
-    if (!row.isSuspended) this.parts.history.note(row.name, 'suspended, because this node is standing by');
-    this.stopActivation(row, 'conflict');
+    if (!row.isSuspended) this.parts.history.note(row.name, `suspended, because ${why}`);
+    this.stopActivation(row, reason);
     this.cancelBackoff(row);
   }
 

@@ -1,4 +1,4 @@
-// The worker behind a `@SwarmSingleton` method. It moves only when its node leaves, so a joining node never
+// The worker behind a `@SwarmSingleton` method. It moves only when its node leaves or is unfit, so a joining node never
 // interrupts it.
 import { messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';

@@ -3,6 +3,7 @@ import { EVENT_TYPES } from '../../common/events/index.js';
 import type { SwarmVitals } from '../../kernel/monitoring/vitals.interface.js';
 import { STORE_OPERATIONS } from '../../kernel/durability/store/store-connection.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
+import { NODE_FAULTS } from '../../protocol/node-info.js';
 import type { Latency } from './activity-report.js';
 import type { FailureCounts } from './failure-counts.js';
 import { BUCKET_BOUNDS_MS } from './histogram.js';
@@ -170,6 +171,14 @@ export const METRICS: readonly Metric[] = [
       [...new Set([...vitals.self.types, ...mailboxAges.keys()])]
         .filter((type) => !isHiddenType(type))
         .map((type) => [Math.round(mailboxAges.get(type) ?? 0) / 1_000, type]),
+  },
+  {
+    name: 'nestjs_swarm_unfit',
+    type: 'gauge',
+    labels: ['fault'],
+    help: '1 if this node leaves workers to other nodes because of its store or its clock, otherwise 0',
+    values: ({ vitals: { unfit } }) =>
+      NODE_FAULTS.map((fault) => [unfit?.faults.includes(fault) ? 1 : 0, fault]),
   },
   {
     name: 'nestjs_swarm_store_up',

@@ -94,7 +94,7 @@ export class NodeMonitor {
   private report({ since, limit }: ReportQuery): NodeReport {
     const { observed: kernel, parts } = this;
     const now = parts.runtime.now();
-    const { leases, eventLoopDelayMs, types, store } = kernel.monitor.vitals();
+    const { leases, eventLoopDelayMs, types, store, unfit } = kernel.monitor.vitals();
     const load = this.load.load(now);
     const failures = this.failures.sums(now);
     const stateBytes = kernel.monitor.stateSizes();
@@ -124,6 +124,7 @@ export class NodeMonitor {
       position: this.events.position,
       activity: this.meters.report(kernel.monitor.longestMailboxes(MAX_LISTED_WORKERS)),
       store: store ? storeReportOf(store) : null,
+      ...(unfit && { unfit }),
     };
   }
 

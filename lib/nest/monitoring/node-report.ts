@@ -1,6 +1,6 @@
 // The queries that the dashboard's node sends to its peers, and their replies. Nodes of different versions
 // exchange these, so only add fields, and don't assume that a peer sends every field.
-import type { StateLocation, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
+import type { StateLocation, UnfitVitals, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
 
@@ -55,6 +55,8 @@ export interface NodeReport {
   readonly activity?: ActivityReport;
   /** `null` if the node has no store. Absent if the node's version doesn't report it. */
   readonly store?: StoreReport | null;
+  /** Absent if the node is fit. */
+  readonly unfit?: UnfitVitals;
 }
 
 export interface WorkerReport extends WorkerVitals {

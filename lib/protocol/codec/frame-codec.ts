@@ -28,7 +28,17 @@ import { readEnvelope, writeEnvelope } from './envelope-codec.js';
 import { FrameReader } from './frame-reader.js';
 import { FrameWriter } from './frame-writer.js';
 import { readByLayout, writeByLayout } from './frame-layouts.js';
-import { float, validity, nullable, texts, durationMs, uint, wireError } from './field-codec.js';
+import {
+  float,
+  validity,
+  nullable,
+  texts,
+  durationMs,
+  tuple,
+  uint,
+  versioned,
+  wireError,
+} from './field-codec.js';
 import { MalformedFrameError } from '../malformed-frame.error.js';
 import { ReceivedPatterns, writeInlinePattern, type SentPatterns } from './pattern-table.js';
 import { StringCache } from '../../common/payload/string-cache.js';
@@ -52,6 +62,7 @@ export interface EncodedFrame {
 const NAMES: Array<string | undefined> = [];
 for (const [name, kind] of Object.entries(FrameKind)) NAMES[kind] = name;
 const seqOrNone = nullable(uint);
+const clockReading = versioned('Ping.clock', nullable(tuple(float, float)), null);
 const errorOrNone = nullable(wireError);
 
 /**
@@ -97,6 +108,7 @@ export class FrameEncoder {
         seqOrNone.write(out, frame.seq);
         float.write(out, frame.digest);
         durationMs.write(out, frame.eventLoopDelayMs);
+        clockReading.write(out, frame.clock);
         return undefined;
       case FrameKind.Pong:
         uint.write(out, frame.id);
@@ -218,6 +230,7 @@ export class FrameDecoder {
           seq: seqOrNone.read(reader, 'seq'),
           digest: float.read(reader, 'digest'),
           eventLoopDelayMs: durationMs.read(reader, 'eventLoopDelayMs'),
+          clock: clockReading.read(reader, 'clock'),
         };
       case FrameKind.Pong:
         return { kind, id: reader.uint('id'), viewVersion: reader.uint('viewVersion') };

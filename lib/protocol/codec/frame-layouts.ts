@@ -23,6 +23,7 @@ import {
   type Field,
   versioned,
 } from './field-codec.js';
+import { NODE_FAULTS } from '../node-info.js';
 import { row, logEntry, rows } from './row-codec.js';
 
 /** The most frequent frames, which have handwritten codecs in `frame-codec.ts`. */
@@ -46,6 +47,7 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
     status: oneOf('joining', 'starting', 'up', 'leaving', 'left'),
     memberDigest: uint,
     awaitsStore: versioned('StatusChange.awaitsStore', bool, false),
+    faults: versioned('StatusChange.faults', list(oneOf(...NODE_FAULTS)), []),
   },
   [FrameKind.LogRequest]: { incarnation: uint, seq: uint },
   [FrameKind.LogBatch]: { incarnation: uint, firstSeq: uint, needsAck: bool, entries: list(logEntry) },

@@ -2,6 +2,7 @@
 // ignored, so that nodes of different versions can understand each other.
 import {
   MAX_WEIGHT,
+  NODE_FAULTS,
   nodeIdOf,
   type EntryFile,
   type Hello,
@@ -61,12 +62,14 @@ export function readRefusalWithPeer(body: Buffer): { refusal: Refusal; peer: Nod
 function helloOf(fields: Fields): Hello {
   const protocol = fields.child('protocol');
   const awaitsStore = fields.optional('awaitsStore', () => fields.flag('awaitsStore'));
+  const faults = fields.optional('faults', () => textsOf(fields, 'faults'));
   return {
     cluster: fields.text('cluster'),
     protocol: { min: protocol.uint('min'), max: protocol.uint('max') },
     node: nodeOf(fields.child('node')),
     status: fields.oneOf('status', STATUSES),
     ...(awaitsStore !== undefined && { awaitsStore }),
+    ...(faults && { faults: NODE_FAULTS.filter((fault) => faults.includes(fault)) }),
     roll: fields.uint('roll'),
   };
 }

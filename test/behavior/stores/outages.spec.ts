@@ -170,7 +170,7 @@ describe('a store outage', () => {
     const deployment = await Deployment.of(2);
     const { swarm } = deployment;
     const host = deployment.hostOf('name-0');
-    swarm.database.unreachable.add(host.key);
+    swarm.database.isAway = true;
     for (const from of swarm.alive)
       await expect(deployment.call('name-0', 'add', 1, from)).rejects.toMatchObject({
         code: 'ERR_SWARM_CALL_TIMEOUT',
@@ -181,15 +181,49 @@ describe('a store outage', () => {
       reason: expect.stringContaining('connection was refused'),
     });
     expect(host.kernel.monitor.vitals().store?.unsaved).toBe(1);
-    expect(deployment.emitted('store-unavailable')).toHaveLength(1);
+    expect(deployment.emitted('store-unavailable')).toHaveLength(2);
     expect(deployment.emitted('store-recovered')).toEqual([]);
 
-    swarm.database.unreachable.clear();
+    swarm.database.isAway = false;
     await swarm.advance(2_000);
     expect(healthOf(host.kernel)).toEqual({ status: 'up', nodes: 2 });
     expect(host.kernel.monitor.vitals().store?.unsaved).toBe(0);
-    expect(deployment.emitted('store-recovered')).toHaveLength(1);
+    expect(deployment.emitted('store-recovered')).toHaveLength(2);
   });
+
+  it('of one node marks it as down and unfit, until some time after it has recovered', async () => {
+    const deployment = await Deployment.of(2);
+    const { swarm } = deployment;
+    const host = deployment.hostOf('name-0');
+    const reason = expect.stringMatching(/can use the store, but on this node, .*connection was refused/);
+    swarm.database.unreachable.add(host.key);
+    await swarm.advance(15_000);
+    expect(healthOf(host.kernel)).toEqual({ status: 'down', nodes: 2, reason });
+    expect(deployment.emitted('node-unfit')).toMatchObject([{ fault: 'store', reason }]);
+    expect(host.kernel.explain('name-0').candidates).toContainEqual({
+      node: host.kernel.self.id,
+      refusal: "it can't use its store",
+    });
+
+    swarm.database.unreachable.clear();
+    await swarm.advance(5_000);
+    expect(healthOf(host.kernel).reason).toContain('must stay healthy for 15 s');
+    await swarm.advance(15_000);
+    expect(healthOf(host.kernel)).toEqual({ status: 'up', nodes: 2 });
+    expect(deployment.emitted('node-fit')).toMatchObject([{ fault: 'store' }]);
+  });
+
+  it.each([2, 3])(
+    'of one of %i nodes marks it as down only if a quorum of fit nodes remains',
+    async (nodes) => {
+      const deployment = await Deployment.of(nodes, [tally({ strategy: staticQuorumRing({ size: 2 }) })]);
+      const host = deployment.hostOf('name-0');
+      deployment.swarm.database.unreachable.add(host.key);
+      await deployment.swarm.advance(15_000);
+      expect(healthOf(host.kernel).status).toBe(nodes === 3 ? 'down' : 'up');
+      expect(deployment.hostOf('name-0') === host).toBe(nodes === 2);
+    },
+  );
 
   it('is logged when only a claim fails, and clears without another request', async () => {
     const deployment = await Deployment.of(1);

@@ -171,6 +171,7 @@ export class ScriptedPeer {
       seq: null,
       digest: 0,
       eventLoopDelayMs: 0,
+      clock: null,
     });
     this.runtime.after(HEARTBEAT_MS, () => this.beat());
   }

@@ -1,5 +1,6 @@
 import { ring, type DistributionStrategy, type Placement } from '../../../lib/kernel/distribution/index.js';
 import type { DiscoveryProvider } from '../../../lib/discovery/discovery-provider.interface.js';
+import { storePeers } from '../../../lib/discovery/store-peers-discovery.js';
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
 import type { DrainReport } from '../../../lib/kernel/handoff/drain-report.js';
 import type { KernelOptions } from '../../../lib/kernel/assembly/kernel-options.js';
@@ -67,6 +68,8 @@ export interface SimulationOptions {
   readonly protocolOf?: (index: number) => Hello['protocol'] | undefined;
   /** True if nodes persist worker state to a database. */
   readonly hasDatabase?: boolean;
+  /** True if nodes find each other only through `storePeers()`. */
+  readonly hasStorePeers?: boolean;
   /** True if the database rejects the roster, so that the sides of a partition compete for stored workers. */
   readonly rejectsRoster?: boolean;
   /** Returns a node's worker types, replacing `simulatedWorkers`. */
@@ -96,6 +99,8 @@ export interface SimulatedNode {
   readonly hosting: boolean;
   readonly kernel: KernelNode;
   readonly runtime: VirtualRuntime;
+  /** Change `wallAheadMs` to make the wall clock jump. */
+  readonly clocks: { wallAheadMs: number };
   readonly logger: QuietLogger;
   alive: boolean;
   /** Virtual time when the process was paused (as if by SIGSTOP), or `undefined` if it's running. */
@@ -181,9 +186,11 @@ export class SimulatedSwarm {
     port = 7000 + this.nodes.length,
     { weight = 1, labels = {}, zone, hosting = true }: SimulatedNodeOptions = this.options.nodesAt?.(port) ??
       {},
+    wallAheadMs = 0,
   ): { node: SimulatedNode; started: Promise<void> } {
     const Runtime = this.options.canSuspend ? SuspendableRuntime : VirtualRuntime;
-    const runtime = new Runtime(this.scheduler, this.options.clocks?.(port));
+    const clocks = { wallAheadMs, ...this.options.clocks?.(port) };
+    const runtime = new Runtime(this.scheduler, clocks);
     const index = this.nodes.length;
     const build = this.options.isReleased?.(index)
       ? RELEASED[this.options.release ?? LATEST_RELEASE]
@@ -255,7 +262,8 @@ export class SimulatedSwarm {
       },
       {
         ...UNSET_KERNEL_PARTS,
-        ...{ runtime, transport, host, discovery: [discovery], codec, refs, logger },
+        ...{ runtime, transport, host, codec, refs, logger },
+        discovery: [this.options.hasStorePeers ? storePeers() : discovery],
         protocol: this.options.protocolOf?.(index),
         ...(this.options.hasDatabase && {
           store: build.store(this.database.clientFor(key, runtime, !predates(build.release, '0.4.0'))),
@@ -269,6 +277,7 @@ export class SimulatedSwarm {
       hosting,
       kernel: build.kernel(kernel),
       runtime,
+      clocks,
       logger,
       alive: true,
       pausedAt: undefined,

@@ -17,6 +17,7 @@ import { stateMutations } from './state.mutations.js';
 import { storedMutations } from './stored.mutations.js';
 import { subscriptionMutations } from './subscription.mutations.js';
 import { taskMutations } from './task.mutations.js';
+import { unfitMutations } from './unfit.mutations.js';
 
 /** All mutations. The simulation must detect every one of them. */
 export const mutations: readonly Mutation[] = [
@@ -38,4 +39,5 @@ export const mutations: readonly Mutation[] = [
   ...retryMutations,
   ...taskMutations,
   ...collectionMutations,
+  ...unfitMutations,
 ];

@@ -194,6 +194,22 @@ it('reports the evicted idempotency keys of all nodes, or else their evicted rep
   ]);
 });
 
+it('reports an unfit node instead of its store outage', () => {
+  const store = { status: 'unavailable', reason: 'Redis is unavailable: timeout', unsaved: 0 } as const;
+  const unfit = { faults: ['store'], reason: store.reason, isReplaced: true } as const;
+  expect(found({ reports: new Map([[idOf('b'), reportOf({ store, unfit })]]) })).toMatchObject([
+    {
+      level: 'act',
+      title: "A node can't use the store",
+      text: [
+        { node: idOf('b') },
+        ' is unfit: Redis is unavailable: timeout.',
+        ' Its stored workers run on other nodes until it has recovered.',
+      ],
+    },
+  ]);
+});
+
 it('reports a store that only another node cannot reach', () => {
   const store = { status: 'unavailable', reason: 'Redis is unavailable: timeout', unsaved: 2 } as const;
   const reports = new Map([

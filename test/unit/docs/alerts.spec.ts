@@ -43,6 +43,7 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
     ['no node that has joined', [{ up: '0x10', [SEEN]: '0x10' }], ['SwarmDown', 'SwarmNodeNotUp']],
     ['all nodes gone', [gone, gone], ['SwarmDown']],
     ['no metrics at all', [], ['SwarmDown']],
+    ['a wrong clock', withProblem({ 'unfit{fault="clock"}': '0 1x9' }), ['SwarmNodeUnfit']],
     ['a store outage', withProblem({ store_up: '1 0x9' }), ['SwarmStoreUnavailable']],
     [
       'failing calls',

@@ -150,6 +150,7 @@ describe('TCP link', () => {
         seq: null,
         digest: 0,
         eventLoopDelayMs: 0,
+        clock: null,
       });
     };
     ping(1);
@@ -183,6 +184,7 @@ describe('TCP link', () => {
           seq: null,
           digest: 0,
           eventLoopDelayMs: 0,
+          clock: null,
         });
     };
     const kinds = [FrameKind.Answer, FrameKind.LogAck, FrameKind.Pong] as const;

@@ -35,7 +35,7 @@ export interface DeletionMarksParts {
   readonly runtime: Runtime;
   readonly clock: HybridLogicalClock;
   readonly logger: KernelLogger;
-  readonly storeConnection: Pick<StoreConnection, 'searches'>;
+  readonly storeConnection: Pick<StoreConnection, 'ownSearches'>;
 }
 
 export class DeletionMarks {
@@ -90,7 +90,7 @@ export class DeletionMarks {
         return await statement();
       } catch (error) {
         // No worker has an empty name. This only throws if the store is unavailable.
-        await storeConnection.searches.add({ name: '' });
+        await storeConnection.ownSearches.add({ name: '' });
         if (attempt === 1) continue;
         if (this.warnings.allows('rejected', runtime.now()))
           logger.warn(

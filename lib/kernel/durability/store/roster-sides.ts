@@ -63,11 +63,20 @@ export class RosterSides {
     return [...this.members.peers()].some((peer) => !this.isQuiet(peer));
   }
 
-  /** True if this node is the oldest host that can write the roster. A leaving node comes last. */
+  /** True if this node is the oldest host that can write the roster. Leaving and unfit nodes come last. */
   get isWriter(): boolean {
+    return this.writers()[0] === this.members.self;
+  }
+
+  /** True if this node is next in line after the writer. */
+  get isDeputy(): boolean {
+    return this.writers()[1] === this.members.self;
+  }
+
+  private writers(): Member[] {
     const { self } = this.members;
-    const rank = ({ status, awaitsStore }: Member): number => Number(status === 'leaving' || awaitsStore);
-    const [writer] = this.hosts()
+    const rank = ({ status, faults }: Member): number => Number(status === 'leaving' || faults.length > 0);
+    return this.hosts()
       .filter((host) => host === self || protocolHas(host.protocol, 'Roster'))
       .sort(
         (a, b) =>
@@ -75,7 +84,6 @@ export class RosterSides {
           a.info.firstIncarnation - b.info.firstIncarnation ||
           (a.info.id < b.info.id ? -1 : 1),
       );
-    return writer === self;
   }
 
   /** Returns the nodes that this node would list. */

@@ -29,6 +29,8 @@ const HEALTHY_HEARTBEATS = 5;
 /** How many roster statements in a row may fail on a working store before the node continues without the roster. */
 const MAX_REJECTIONS = 3;
 const REJECTED_RETRY_HEARTBEATS = 10;
+/** How many heartbeats the row may stay unchanged before the deputy renews it. A new node waits longer than that. */
+const OVERDUE_HEARTBEATS = 1.25;
 const MAX_NAMED_NODES = 5;
 
 export interface RosterParts {
@@ -165,6 +167,16 @@ export class Roster {
     return this.seenAt - this.unchangedSince >= Math.max((suspectAfterMs * 2) / 3, heartbeatMs * 1.5);
   }
 
+  /**
+   * True if this node watches the row, and renews it while the writer doesn't. With `storePeers()`, a new node would
+   * otherwise start a cluster of its own in the seconds that it takes to replace a writer that is paused or has lost
+   * its store.
+   */
+  private get isDeputy(): boolean {
+    const { isDiscovery, membership } = this.parts;
+    return isDiscovery && membership.members.self.status === 'up' && this.sides.isDeputy;
+  }
+
   private doubt(): void {
     this.doubtUntil = this.parts.runtime.now() + this.parts.options.suspectAfterMs;
     this.parts.doubted();
@@ -185,6 +197,7 @@ export class Roster {
     if (storeConnection.outage !== undefined) return heartbeatMs;
     const isSearching = this.isSearching && membership.members.peerCount === 0;
     if ((this.isWaiting && this.standby === undefined) || isSearching || this.rejections > 0) return 0;
+    if (this.isDeputy && this.seen?.node !== this.parts.self) return 0;
     const isUnread = this.seenAt <= this.readDueAt;
     if (isUnread || standing.others.length > 0 || this.isInDoubt || this.hasToWrite()) return heartbeatMs;
     if (membership.members.peerCount > 0) return heartbeatMs * HEALTHY_HEARTBEATS;
@@ -195,7 +208,12 @@ export class Roster {
   private hasToWrite(): boolean {
     const { members } = this.parts.membership;
     const { sides, seen } = this;
-    if (!sides.isWriter) return false;
+    if (!sides.isWriter) {
+      const overdueMs = OVERDUE_HEARTBEATS * this.parts.options.heartbeatMs;
+      return (
+        this.isDeputy && (seen?.node === this.parts.self || this.seenAt - this.unchangedSince >= overdueMs)
+      );
+    }
     if (this.parts.isDiscovery) return true;
     if (members.self.status === 'joining') return false;
     if (sides.listing().length > 1 || this.hasLostPeer) return true;

@@ -22,6 +22,7 @@ import {
   type WorkerStore,
   type WriteResult,
 } from '../../../stores/index.js';
+import type { PeerStores, RowRequest } from './peer-stores.js';
 import { StoreRequests } from './store-requests.js';
 
 /**
@@ -57,6 +58,7 @@ export interface StoreConnectionParts {
   readonly observer: StoreObserver | undefined;
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
+  readonly peerStores: Pick<PeerStores, 'run'>;
   emit(event: SwarmEventContent): void;
   /** Called when `hasReplied` or `outage` has changed. */
   statusChanged(): void;
@@ -68,9 +70,17 @@ type BySize<T> = Readonly<Record<'small' | 'large', T>>;
 export class StoreConnection implements StoreStatus {
   hasReplied = false;
   outage: string | undefined;
+  /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
+  failingSince = Infinity;
   unsaved = 0;
   readonly claims: StoreRequests<ClaimRequest, ClaimResult>;
-  readonly searches: StoreRequests<{ readonly name: string }, StoredWorker | undefined>;
+  readonly searches = {
+    /** @throws StoreError */
+    add: (request: { readonly name: string }): Promise<StoredWorker | undefined> =>
+      this.throughPeer({ operation: 'find', request }) ?? this.ownSearches.add(request),
+  };
+  /** Like `searches`, but never through a peer. */
+  readonly ownSearches: StoreRequests<{ readonly name: string }, StoredWorker | undefined>;
   private readonly saves: BySize<StoreRequests<SaveRequest, SaveResult>>;
   private readonly removals: BySize<StoreRequests<RemoveRequest, WriteResult>>;
   /** Pages of entries take turns in these, so that many starting workers can't crowd out saves. */
@@ -82,6 +92,7 @@ export class StoreConnection implements StoreStatus {
    */
   private readonly rowFailures = new Map<string, string>();
   private isProbing = false;
+  private recoveredAt = -Infinity;
 
   constructor(
     private readonly parts: StoreConnectionParts,
@@ -105,7 +116,7 @@ export class StoreConnection implements StoreStatus {
       );
     this.saves = { small: saves(), large: saves() };
     this.removals = { small: removals(), large: removals() };
-    this.searches = this.coalesced('find', (requests) =>
+    this.ownSearches = this.coalesced('find', (requests) =>
       store.find(
         requests.map(({ name }) => name),
         STATEMENT_TIMEOUT_MS,
@@ -137,6 +148,29 @@ export class StoreConnection implements StoreStatus {
   /** @throws StoreError */
   remove(request: RemoveRequest): Promise<WriteResult> {
     return this.removals[isLarge(request) ? 'large' : 'small'].add(request);
+  }
+
+  /** Runs a request on a peer if this node has stepped aside and its store is failing. See `PeerStores.run`. */
+  throughPeer<R>(request: RowRequest): Promise<R> | undefined {
+    return this.outage === undefined ? undefined : this.parts.peerStores.run(this.store.database, request);
+  }
+
+  /** Resolves to the time since the last outage, or to `undefined` if the store doesn't accept a write now. */
+  async probeForPeer(): Promise<number | undefined> {
+    const works = (await this.acceptsWrites()) && this.outage === undefined;
+    return works ? this.parts.runtime.now() - this.recoveredAt : undefined;
+  }
+
+  /** Fails the pending requests that hold up a name, so that another node needn't wait for their timeouts. */
+  abandonRequests(): void {
+    const { claims, ownSearches, removals, store } = this;
+    const failure =
+      (operation: StatementKind) =>
+      ({ name }: { readonly name: string }): StoreError =>
+        new StoreError(store.database, operation, [name], new Error('this node has lost its store'));
+    claims.abandon(failure('claim'));
+    ownSearches.abandon(failure('find'));
+    for (const queue of Object.values(removals)) queue.abandon(failure('remove'));
   }
 
   /**
@@ -173,6 +207,14 @@ export class StoreConnection implements StoreStatus {
   acceptsWrites(): Promise<boolean> {
     return this.claims.add(PROBE).then(
       () => true,
+      () => false,
+    );
+  }
+
+  /** Like `acceptsWrites`, but doesn't queue behind statements that may be stuck, and doesn't change the status. */
+  acceptsWritesWithin(timeoutMs: number): Promise<boolean> {
+    return this.store.claim([PROBE], timeoutMs).then(
+      ([outcome]) => !(outcome instanceof StoreError),
       () => false,
     );
   }
@@ -228,6 +270,7 @@ export class StoreConnection implements StoreStatus {
       (result) => ended(Array.isArray(result) && result.some(isRejectedRow)),
       (error: unknown) => {
         ended(true);
+        if (this.outage === undefined) this.failingSince = sentAt;
         this.becameUnavailable(error instanceof StoreError ? error.reason : messageOf(error));
       },
     );
@@ -254,7 +297,9 @@ export class StoreConnection implements StoreStatus {
     const { logger, emit, statusChanged } = this.parts;
     this.hasReplied = true;
     this.outage = undefined;
+    this.failingSince = Infinity;
     if (outage !== undefined) {
+      this.recoveredAt = this.parts.runtime.now();
       logger.log(`${this.store.database} has recovered`);
       emit({ type: 'store-recovered' });
     }

@@ -26,6 +26,8 @@ interface Waiting<Q, R> {
 
 export class StoreRequests<Q, R> {
   private waiting: Array<Waiting<Q, R>> = [];
+  /** The requests of each statement in flight. */
+  private readonly sent = new Set<ReadonlyArray<Waiting<Q, R>>>();
   private statements = 0;
 
   constructor(
@@ -43,6 +45,12 @@ export class StoreRequests<Q, R> {
     return new Promise((resolve, reject) => this.enqueue({ request, resolve, reject, locked: undefined }));
   }
 
+  /** Fails all pending requests now, as a timeout would later. Those that have been sent may still take effect. */
+  abandon(errorFor: (request: Q) => StoreError): void {
+    for (const batch of [...this.sent, this.waiting.splice(0)])
+      for (const { request, reject } of batch) reject(errorFor(request));
+  }
+
   private enqueue(waiting: Waiting<Q, R>): void {
     this.waiting.push(waiting);
     if (this.statements >= MAX_STATEMENTS) return;
@@ -55,6 +63,7 @@ export class StoreRequests<Q, R> {
     while (this.waiting.length > 0) {
       const batch = this.waiting;
       this.waiting = [];
+      this.sent.add(batch);
       try {
         const outcomes = await this.send(batch.map(({ request }) => request));
         for (const [index, waiting] of batch.entries()) {
@@ -65,6 +74,7 @@ export class StoreRequests<Q, R> {
       } catch (error) {
         for (const { reject } of batch) reject(error);
       }
+      this.sent.delete(batch);
     }
     this.statements--;
   }

@@ -169,7 +169,13 @@ export class StoredNames {
   }
 
   /** Deletes a row if it still has the given claim. */
-  private async delete(row: DeletedRow): Promise<WriteResult> {
+  private delete({ name, registration, fence, node, format }: DeletedRow): Promise<WriteResult> {
+    const request = { name, registration, fence, node, format };
+    return this.storeConnection.throughPeer({ operation: 'remove', request }) ?? this.deleteHere(request);
+  }
+
+  /** Like `delete`, but never through a peer. */
+  async deleteHere(row: DeletedRow): Promise<WriteResult> {
     const { name, fence, node, format } = row;
     await this.parts.deletionMarks.add(row);
     return this.storeConnection.remove({ name, fence, node, format });

@@ -49,7 +49,8 @@ export function restart(): HandoffDecision<never> {
  * hook is called again after nodes join or leave.
  *
  * A worker can't stay on a node that is shutting down. In that case, it moves with just its `@SwarmState()`
- * fields or, if it has none, restarts on another node without state.
+ * fields or, if it has none, restarts on another node without state. A worker with state fields
+ * also leaves a node that is unfit to host it.
  */
 export function ignore(): HandoffDecision<never> {
   return new Decision<never>('ignore', undefined as never);

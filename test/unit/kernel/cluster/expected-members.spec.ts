@@ -39,6 +39,7 @@ function scene() {
     clock: new HybridLogicalClock(runtime),
     logger: new QuietLogger(),
     discovery: [],
+    emit: () => undefined,
     self: a,
     relays: { relay: () => undefined, viaOf: () => undefined },
     quorums: new Map(),

@@ -58,7 +58,7 @@ class Target {
         leases: { isHeld: () => true },
         fencing: { isConfirmedStopped: () => this.isConfirmedStopped },
       },
-      placements: { ownerOf: () => 'target', awaitsStore: () => false, quorumOf: () => this.quorum },
+      placements: { ownerOf: () => 'target', faultOf: () => undefined, quorumOf: () => this.quorum },
       peerRows: {
         tableOf: () => new Map(this.isReleased ? [] : [[NAME, this.sourceRow]]),
         isReleased: () => false,

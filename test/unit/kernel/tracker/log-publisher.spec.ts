@@ -117,6 +117,7 @@ describe('the log stream', () => {
       stamp: 1,
       incarnation: 1,
       eventLoopDelayMs: 0,
+      clock: null,
       ...state,
     });
     runtime.pass(1_000);

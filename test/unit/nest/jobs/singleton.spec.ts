@@ -36,6 +36,19 @@ it('runs a singleton on one node and fails it over after a crash', async () => {
   expect(shown!.since).toBeGreaterThan(0);
 });
 
+it('moves a singleton off a node whose clock has jumped, once its method has returned', async () => {
+  const { job, calls } = feed(SECOND);
+  const clocks = [0, 0, 0].map((wallAheadMs) => ({ wallAheadMs }));
+  const nodes = await job.form(3, clocks);
+  await job.advance(5 * SECOND);
+  const host = job.host(TYPE);
+  clocks[nodes.indexOf(host)]!.wallAheadMs = 3_600 * SECOND;
+  await job.advance(10 * SECOND);
+  expect(job.host(TYPE)).not.toBe(host);
+  expect(calls).toHaveLength(2);
+  expect(calls[1]!.at).toBeGreaterThanOrEqual(calls[0]!.abortedAt! + SECOND);
+});
+
 it("doesn't move a singleton when nodes join", async () => {
   const { job, calls } = feed();
   const [first] = await job.form(1);

@@ -92,6 +92,7 @@ export function frames(random: Random): Frame[] {
       seq: random.bool() ? null : whole(),
       digest: -5,
       eventLoopDelayMs: random.below(5_000),
+      clock: random.bool() ? null : [whole() + 0.5, random.below(5_000)],
     },
     { kind: FrameKind.Pong, id: whole(), viewVersion: whole() },
     {
@@ -99,6 +100,7 @@ export function frames(random: Random): Frame[] {
       status: random.pick(['joining', 'up', 'leaving', 'left'] as const),
       memberDigest: whole(),
       awaitsStore: random.pick([false, true]),
+      faults: random.pick([[], ['store'], ['store', 'clock']] as const),
     },
     { kind: FrameKind.LogRequest, incarnation: whole(), seq: whole() },
     {

@@ -156,6 +156,7 @@ export class TrackerNode {
         stamp: 1,
         incarnation: 1,
         eventLoopDelayMs: 0,
+        clock: null,
         ...state,
       });
     }

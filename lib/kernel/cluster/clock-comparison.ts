@@ -1,0 +1,124 @@
+// Finds out whether this node's wall clock is wrong, by comparing it with the readings in its peers' pings.
+//
+// A clock is wrong if it disagrees with most nodes. If no clock has a majority, the oldest fit node's clock is right.
+// Nodes below protocol 8 send no readings, so beside them, only a majority of the other nodes counts.
+import type { Runtime } from '../../common/runtime/runtime.interface.js';
+import type { ClockReading } from '../../protocol/frame.js';
+import { protocolHas } from '../../protocol/versions.js';
+import type { Fitness } from './fitness.js';
+import type { Member } from './member.js';
+import type { Members } from './members.js';
+
+/** The largest difference between two wall clocks that agree. */
+export const CLOCK_TOLERANCE_MS = 60_000;
+/** A reading that differs this much from the one before is a jump. */
+const JUMP_MS = 5_000;
+/** How long a verdict waits after a jump, because the other clocks may be about to follow. */
+const FOLLOW_MS = 5_000;
+/** A reading is outdated after this many heartbeats. The wait after a jump is at least as long. */
+const READING_HEARTBEATS = 3;
+/** Nodes that started within this time are equally old, because readings arrive with a delay. */
+const SAME_AGE_MS = 100;
+
+export interface ClockComparisonParts {
+  readonly runtime: Runtime;
+  readonly members: Members;
+  readonly fitness: Pick<Fitness, 'has' | 'faultFound' | 'faultAbsent'>;
+  readonly heartbeatMs: number;
+  /** Returns false while there may be members that this node hasn't heard from. */
+  knowsAllMembers(): boolean;
+}
+
+/** A member's clocks, relative to this node's monotonic clock. */
+interface MemberClock {
+  readonly member: Member;
+  readonly offsetMs: number;
+  readonly startedAt: number;
+  readonly readAt: number;
+}
+
+export class ClockComparison {
+  private readonly clocks = new WeakMap<Member, MemberClock>();
+  private readonly startedAt: number;
+  private jumpedAt = -Infinity;
+  /** Monotonic time when the current disagreement makes this node unfit. */
+  private verdictAt: number | undefined;
+
+  constructor(private readonly parts: ClockComparisonParts) {
+    this.startedAt = parts.runtime.now();
+  }
+
+  /** Compares the clocks every heartbeat, until the runtime is closed. */
+  start(): void {
+    this.compare();
+    this.parts.runtime.after(this.parts.heartbeatMs, () => this.start());
+  }
+
+  /** Reads this node's clocks. */
+  read(): ClockReading {
+    const { runtime } = this.parts;
+    return [runtime.wallClock(), runtime.now() - this.startedAt];
+  }
+
+  record(member: Member, [wallClock, uptimeMs]: ClockReading): MemberClock {
+    const readAt = this.parts.runtime.now();
+    const clock = { member, offsetMs: wallClock - readAt, startedAt: readAt - uptimeMs, readAt };
+    const before = this.clocks.get(member) ?? clock;
+    if (Math.abs(clock.offsetMs - before.offsetMs) > JUMP_MS) this.jumpedAt = readAt;
+    this.clocks.set(member, clock);
+    return clock;
+  }
+
+  /** Updates the verdict. A joining node calls this just before it comes up. */
+  compare(isComplete = this.parts.knowsAllMembers()): void {
+    const { members, fitness, heartbeatMs } = this.parts;
+    const own = this.record(members.self, this.read());
+    if (!isComplete) return undefined;
+    const right = this.contradicting(own);
+    if (!right) {
+      this.verdictAt = undefined;
+      return fitness.faultAbsent('clock');
+    }
+    this.verdictAt ??= this.jumpedAt + Math.max(FOLLOW_MS, READING_HEARTBEATS * heartbeatMs);
+    if (own.readAt < this.verdictAt && !fitness.has('clock')) return undefined;
+    const aheadMs = own.offsetMs - right.offsetMs;
+    const difference = `${Math.round(Math.abs(aheadMs) / 1_000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
+    return fitness.faultFound('clock', `its clock is ${difference} the clock of ${right.member.info.id}`);
+  }
+
+  /** Returns a clock that proves this node's clock wrong, if there is one. */
+  private contradicting(own: MemberClock): MemberClock | undefined {
+    const { members, heartbeatMs } = this.parts;
+    const known = [own];
+    let size = 1;
+    for (const peer of members.peers()) {
+      if (protocolHas(peer.protocol, 'Ping.clock')) size++;
+      const clock = this.clocks.get(peer);
+      if (clock && own.readAt - clock.readAt <= READING_HEARTBEATS * heartbeatMs) known.push(clock);
+    }
+    const others = known.filter((clock) => !agree(clock, own));
+    if (others.length === 0) return undefined;
+    const hasMajority = (clock: MemberClock): boolean =>
+      known.filter((other) => agree(clock, other)).length > size / 2;
+    if (hasMajority(own)) return undefined;
+    const right = others.find(hasMajority);
+    if (right || known.length <= members.peerCount) return right;
+    const oldest = known.reduce((one, other) => (precedes(other, one) ? other : one));
+    return agree(oldest, own) ? undefined : oldest;
+  }
+}
+
+function agree(one: MemberClock, other: MemberClock): boolean {
+  return Math.abs(one.offsetMs - other.offsetMs) <= CLOCK_TOLERANCE_MS;
+}
+
+/**
+ * Orders nodes by age. Incarnations won't do, because a clock that is behind makes a new node look old. A clock that is
+ * known to be wrong comes last, so that it doesn't become right when a node of the majority leaves.
+ */
+function precedes(one: MemberClock, other: MemberClock): boolean {
+  const [isWrong, isOtherWrong] = [one, other].map(({ member }) => member.faults.includes('clock'));
+  if (isWrong !== isOtherWrong) return !isWrong;
+  if (Math.abs(one.startedAt - other.startedAt) > SAME_AGE_MS) return one.startedAt < other.startedAt;
+  return one.member.info.id < other.member.info.id;
+}

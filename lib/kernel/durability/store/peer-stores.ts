@@ -1,0 +1,77 @@
+// Lets a node use the store through its peers. A node that has lost its store reads and deletes rows this way, so
+// that it can still wake workers on other nodes, and doesn't hold on to the names of workers that are stopping.
+import { messageOf } from '../../../common/errors/thrown.js';
+import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { protocolHas } from '../../../protocol/versions.js';
+import { STATEMENT_TIMEOUT_MS, type StoredWorker, StoreError } from '../../../stores/index.js';
+import type { Members } from '../../cluster/members.js';
+
+/** The topic of the `Query` frames that carry a `PeerRequest`. */
+export const STORE_TOPIC = '@store';
+
+export type RowRequest =
+  | { readonly operation: 'find'; readonly request: { readonly name: string } }
+  | {
+      readonly operation: 'remove';
+      readonly request: Pick<StoredWorker, 'name' | 'registration' | 'fence' | 'node' | 'format'>;
+    };
+
+export type PeerRequest = RowRequest | { readonly operation: 'probe' };
+
+export interface PeerStoresParts {
+  readonly runtime: Pick<Runtime, 'random'>;
+  readonly members: Members;
+  /** See `Queries.ask`. */
+  ask(node: NodeId, topic: string, data: unknown, timeoutMs: number): Promise<unknown>;
+}
+
+export class PeerStores {
+  /** The last peer that was seen using its store. */
+  private helper: NodeId | undefined;
+
+  constructor(private readonly parts: PeerStoresParts) {}
+
+  /** Returns up to `count` random peers that could take this node's stored workers, including `preferred` if it's one. */
+  pick(count: number, preferred: NodeId | undefined): NodeId[] {
+    const { members, runtime } = this.parts;
+    const ids = members
+      .fitPeers()
+      .filter(({ info, linked, protocol }) => linked && info.hasStore && protocolHas(protocol, 'Query.store'))
+      .map(({ info }) => info.id);
+    const picked = ids.filter((id) => id === preferred);
+    const others = ids.filter((id) => id !== preferred);
+    if (ids.length <= count) return [...picked, ...others];
+    while (picked.length < count)
+      picked.push(...others.splice(Math.floor(runtime.random() * others.length), 1));
+    return picked;
+  }
+
+  /**
+   * Has a peer write to its store. Resolves to the time since the peer's last outage, or to `undefined` unless the
+   * write succeeds within `timeoutMs`.
+   */
+  async probe(peer: NodeId, timeoutMs: number): Promise<number | undefined> {
+    const probe: PeerRequest = { operation: 'probe' };
+    // A peer that doesn't reply proves nothing, whatever the reason.
+    const result = await this.parts.ask(peer, STORE_TOPIC, probe, timeoutMs).catch(() => undefined);
+    if (typeof result !== 'number') return undefined;
+    this.helper = peer;
+    return result;
+  }
+
+  /**
+   * Has a peer run a request. Returns `undefined` if this node has to run it, because it's fit or no peer is.
+   *
+   * @throws StoreError
+   */
+  run<R>(database: string, sent: RowRequest): Promise<R> | undefined {
+    const { members, ask } = this.parts;
+    const [peer] = members.self.faults.includes('store') ? this.pick(1, this.helper) : [];
+    if (peer === undefined) return undefined;
+    return (ask(peer, STORE_TOPIC, sent, STATEMENT_TIMEOUT_MS) as Promise<R>).catch((error: unknown) => {
+      const cause = new Error(`${peer} couldn't do it for this node: ${messageOf(error)}`, { cause: error });
+      throw new StoreError(database, sent.operation, [sent.request.name], cause);
+    });
+  }
+}

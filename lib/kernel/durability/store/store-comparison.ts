@@ -1,0 +1,90 @@
+// Finds out whether a store outage is this node's own, by having it and a few peers send the same statement at the
+// same time. The statuses that the nodes have noticed can't tell, because each node notices the start and the end of a
+// shared outage only with its next statement, which may first have to time out.
+import { promiseWithResolvers } from '../../../common/runtime/promise-with-resolvers.js';
+import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { STATEMENT_TIMEOUT_MS } from '../../../stores/index.js';
+import type { Fitness } from '../../cluster/fitness.js';
+import type { PeerStores } from './peer-stores.js';
+import type { StoreConnection } from './store-connection.js';
+
+/** The length of a round, and the time that each node's statement has to succeed. */
+const ROUND_MS = 1_000;
+const PEERS_PER_ROUND = 3;
+/** How many rounds in a row must have the same result. */
+const MIN_ROUNDS = 2;
+/** How long this node's statements must have failed. Shorter outages aren't worth moving workers for. */
+const OUTAGE_MS = 5_000;
+/** How much later than its peers a node may recover from a shared outage, because its connections have to time out. */
+const LAG_MS = 2 * STATEMENT_TIMEOUT_MS;
+
+export interface StoreComparisonParts {
+  readonly runtime: Runtime;
+  readonly fitness: Pick<Fitness, 'has' | 'faultFound' | 'faultPersists' | 'faultAbsent'>;
+  readonly peerStores: Pick<PeerStores, 'pick' | 'probe'>;
+  readonly storeConnection: Pick<
+    StoreConnection,
+    'hasReplied' | 'outage' | 'failingSince' | 'acceptsWritesWithin' | 'abandonRequests'
+  >;
+}
+
+export class StoreComparison {
+  private isRunning = false;
+  /** The peer whose statement succeeded in the last round. It's asked again, because the others may share the fault. */
+  private witness: NodeId | undefined;
+  /** How many rounds in a row only the peers, or only this node, could use the store. */
+  private behindRounds = 0;
+  private aheadRounds = 0;
+  /** The last monotonic time at which no node could use the store, as far as this node knows. */
+  private sharedAt = -Infinity;
+
+  constructor(private readonly parts: StoreComparisonParts) {}
+
+  /** Called when the store's status has changed. Runs rounds for as long as it fails, or this node is unfit. */
+  async storeStatusChanged(): Promise<void> {
+    const { storeConnection, fitness } = this.parts;
+    if (this.isRunning || !storeConnection.hasReplied) return;
+    this.isRunning = true;
+    while (storeConnection.outage !== undefined || fitness.has('store')) await this.round();
+    this.behindRounds = this.aheadRounds = 0;
+    this.isRunning = false;
+  }
+
+  private async round(): Promise<void> {
+    const { runtime, peerStores, storeConnection, fitness } = this.parts;
+    const { promise: hasEnded, resolve } = promiseWithResolvers<void>();
+    runtime.after(ROUND_MS, resolve);
+    const peers = peerStores.pick(PEERS_PER_ROUND, this.witness);
+    if (peers.length === 0 && !fitness.has('store')) {
+      this.behindRounds = 0;
+      return hasEnded;
+    }
+    const [works, ...results] = await Promise.all([
+      storeConnection.acceptsWritesWithin(ROUND_MS),
+      ...peers.map((peer) => peerStores.probe(peer, ROUND_MS)),
+    ]);
+    const workedMs = Math.max(...results.map((ms) => ms ?? -1));
+    this.witness = peers[results.indexOf(workedMs)];
+    if (this.witness !== undefined) this.sharedAt = Math.max(this.sharedAt, runtime.now() - workedMs);
+    this.judge(works, peers.length > 0 && this.witness === undefined);
+    return hasEnded;
+  }
+
+  private judge(works: boolean, havePeersFailed: boolean): void {
+    const { runtime, storeConnection, fitness } = this.parts;
+    const { outage, failingSince } = storeConnection;
+    const now = runtime.now();
+    this.behindRounds = !works && this.witness !== undefined ? this.behindRounds + 1 : 0;
+    this.aheadRounds = works && havePeersFailed ? this.aheadRounds + 1 : 0;
+    if (!works && havePeersFailed) this.sharedAt = now;
+    // At the end of a shared outage, this node may only have been the first to notice.
+    const hasSharedEnded = now - this.sharedAt >= LAG_MS;
+    if (works && outage === undefined)
+      return fitness.faultAbsent('store', this.aheadRounds >= MIN_ROUNDS && hasSharedEnded);
+    if (fitness.has('store')) return fitness.faultPersists('store');
+    if (this.behindRounds < MIN_ROUNDS || now - failingSince < OUTAGE_MS || !hasSharedEnded) return undefined;
+    fitness.faultFound('store', `${this.witness} can use the store, but on this node, ${outage}`);
+    return storeConnection.abandonRequests();
+  }
+}

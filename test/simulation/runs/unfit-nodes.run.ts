@@ -1,0 +1,245 @@
+// One node loses its database or has a wrong clock, or all nodes do. A node with a fault of its own steps aside, and no
+// retried call fails. A shared fault moves no worker, and one that comes and goes moves them only once (guarantee P16).
+import { ListCalls } from '../harness/list-calls.js';
+import { type SimulatedNode, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
+import { storedLists } from '../harness/stored-lists.js';
+import { outcomeOf, type Outcome } from './outcome.js';
+
+export const NAMES = Array.from({ length: 18 }, (_, index) => `List-${index}`);
+export const HOUR_MS = 3_600_000;
+/** The time within which an unfit node's workers must reply from other nodes. */
+export const STEP_ASIDE_MS = 10_000;
+/** Longer than the first probation. */
+export const RETURN_MS = 25_000;
+const CALL_TIMEOUT_MS = 30_000;
+const CALL_EVERY_MS = 200;
+
+/** Injects a fault into a node, and returns its repair. */
+type NodeFault = (swarm: SimulatedSwarm, node: SimulatedNode) => () => void;
+
+function jump(aheadMs: number): NodeFault {
+  return (_, { clocks }) => {
+    clocks.wallAheadMs = aheadMs;
+    return () => void (clocks.wallAheadMs = 0);
+  };
+}
+
+export const NODE_FAULTS = {
+  refusedStatements({ database }, { key }) {
+    database.unreachable.add(key);
+    return () => void database.unreachable.delete(key);
+  },
+  hangingStatements: ({ database }, { key }) => database.stall(key),
+  lostResults: ({ database }, { key }) => database.holdResults(key),
+  clockAhead: jump(HOUR_MS),
+  clockBehind: jump(-HOUR_MS),
+} satisfies Record<string, NodeFault>;
+export type NodeFaultName = keyof typeof NODE_FAULTS;
+
+/** A cluster of stored lists whose first node is the oldest. */
+export class UnfitCluster {
+  readonly swarm: SimulatedSwarm;
+  readonly calls: ListCalls;
+  private readonly found: string[] = [];
+  private readonly pending = new Set<Promise<unknown>>();
+  private load: (() => void) | undefined;
+  /** The number of activations that have started, which grows with every move. */
+  starts = 0;
+
+  constructor(seed: number, options: Partial<SimulationOptions> = {}) {
+    this.swarm = new SimulatedSwarm({
+      seed,
+      hasDatabase: true,
+      definitions: (app) => storedLists(app, { isLinearizable: true, retryCalls: true }),
+      ...options,
+    });
+    this.calls = new ListCalls(this.swarm);
+  }
+
+  get violations(): string[] {
+    return [...this.found, ...this.calls.violations];
+  }
+
+  async boot(aheadMs = 0): Promise<SimulatedNode> {
+    const { node, started } = this.swarm.boot(undefined, undefined, aheadMs);
+    node.kernel.onEvent(({ type }) => void (this.starts += Number(type === 'worker-started')));
+    await this.swarm.settle(started);
+    return node;
+  }
+
+  async form(size: number): Promise<void> {
+    while (this.swarm.nodes.length < size) await this.boot().then(() => this.swarm.advance(500));
+    await this.swarm.settle(Promise.all(NAMES.map((name) => this.append(name))));
+    await this.swarm.advance(2_000);
+  }
+
+  /** Returns the lists that run on a node. */
+  hostedBy({ kernel }: SimulatedNode): string[] {
+    return NAMES.filter((name) => kernel.lookup(name)?.node === kernel.self.id);
+  }
+
+  /** Keeps writing to the lists through all nodes, and to new names, until `stopLoad`. */
+  startLoad(): void {
+    const { swarm } = this;
+    let count = 0;
+    const next = (): void => {
+      if (this.load !== next) return;
+      void this.append(++count % 10 === 0 ? `Sleepy-${count % 70}` : this.anyOf(NAMES));
+      swarm.scheduler.schedule(swarm.now + CALL_EVERY_MS, next);
+    };
+    this.load = next;
+    next();
+  }
+
+  async stopLoad(): Promise<void> {
+    this.load = undefined;
+    await this.swarm.settle(Promise.all(this.pending));
+  }
+
+  /** Writes to a list through any node. A failure is a violation. */
+  async append(name: string): Promise<void> {
+    const reply = this.calls.send(this.anyOf(this.swarm.alive), name, 'append', CALL_TIMEOUT_MS);
+    this.pending.add(reply);
+    const outcome = await reply;
+    this.pending.delete(reply);
+    this.check(!(outcome instanceof Error), `a retried call to "${name}" failed: ${String(outcome)}`);
+  }
+
+  check(isOk: boolean, violation: string): void {
+    if (!isOk) this.found.push(`P16: ${violation}`);
+  }
+
+  anyOf<const T>(items: readonly T[]): T {
+    return items[Math.floor(this.swarm.random() * items.length)]!;
+  }
+}
+
+function runOf(cluster: UnfitCluster, run: () => Promise<void>): Promise<Outcome> {
+  return outcomeOf(cluster.swarm, {
+    run,
+    get violations() {
+      return cluster.violations;
+    },
+  });
+}
+
+/** One node has a fault for a while. With `isMixed`, one of its peers runs the latest release. */
+export function ownFault(seed: number, fault: NodeFaultName, isMixed = false): Promise<Outcome> {
+  const size = isMixed ? 4 : 3;
+  const index = seed % size;
+  const cluster = new UnfitCluster(seed, {
+    isReleased: (one) => isMixed && one === (index + 1 + (seed % 3)) % size,
+  });
+  const { swarm } = cluster;
+  return runOf(cluster, async () => {
+    await cluster.form(size);
+    const node = swarm.nodes[index]!;
+    const own = cluster.hostedBy(node);
+    cluster.startLoad();
+    await swarm.advance(1_000 * swarm.random());
+    const repair = NODE_FAULTS[fault](swarm, node);
+    const until = swarm.now + STEP_ASIDE_MS;
+    await swarm.settle(Promise.all([...own, 'List-new'].map((name) => cluster.append(name))));
+    cluster.check(swarm.now <= until, `replies were ${(swarm.now - until).toFixed(0)} ms late`);
+    await swarm.advance(Math.max(until - swarm.now, 0));
+    cluster.check(
+      cluster.hostedBy(node).length === 0,
+      `the unfit node kept ${cluster.hostedBy(node).join()}`,
+    );
+    await cluster.stopLoad();
+    repair();
+    cluster.startLoad();
+    await swarm.advance(RETURN_MS);
+    await cluster.stopLoad();
+    cluster.check(cluster.hostedBy(node).join() === own.join(), "the node didn't get its workers back");
+  });
+}
+
+/** All nodes have a fault. It starts and ends at a different moment on each of them. */
+export function sharedFault(seed: number, fault: NodeFaultName): Promise<Outcome> {
+  const cluster = new UnfitCluster(seed);
+  const { swarm } = cluster;
+  const isClock = fault.startsWith('clock');
+  return runOf(cluster, async () => {
+    await cluster.form(3);
+    const { starts } = cluster;
+    const repairs: Array<() => void> = [];
+    // The nodes without messages notice the fault last, or never.
+    for (const node of swarm.nodes) {
+      repairs.push(NODE_FAULTS[fault](swarm, node));
+      if (node.index <= seed % 3) for (const name of cluster.hostedBy(node)) void cluster.append(name);
+      await swarm.advance(1_500 * swarm.random());
+    }
+    await swarm.advance(cluster.anyOf([6_000, 12_000]));
+    for (const repair of repairs.toReversed()) {
+      repair();
+      await swarm.advance((isClock ? 1_500 : 3_500) * swarm.random());
+    }
+    await swarm.advance(RETURN_MS);
+    await cluster.stopLoad();
+    cluster.check(cluster.starts === starts, `a shared fault moved ${cluster.starts - starts} workers`);
+  });
+}
+
+/** A node's fault comes and goes, and is absent for longer than the first probation after a while. */
+export function flappingFault(seed: number, fault: NodeFaultName): Promise<Outcome> {
+  const cluster = new UnfitCluster(seed);
+  const { swarm } = cluster;
+  return runOf(cluster, async () => {
+    await cluster.form(3);
+    const node = swarm.nodes[seed % 3]!;
+    const own = cluster.hostedBy(node);
+    const flap = async (times: number, absentMs: number): Promise<number> => {
+      const { starts } = cluster;
+      for (let count = 0; count < times; count++) {
+        const repair = NODE_FAULTS[fault](swarm, node);
+        for (const name of own) void cluster.append(name);
+        await swarm.advance(STEP_ASIDE_MS);
+        repair();
+        await swarm.advance(absentMs);
+      }
+      return (cluster.starts - starts) / own.length;
+    };
+    const quick = await flap(3, 8_000);
+    cluster.check(quick === 1, `a quickly flapping fault moved each worker ${quick} times`);
+    const slow = await flap(4, RETURN_MS);
+    cluster.check(slow === 2, `a slowly flapping fault moved each worker ${slow} times`);
+    await cluster.stopLoad();
+  });
+}
+
+/** A node with a wrong clock joins a cluster of one to three nodes. */
+export function wrongClockJoins(seed: number): Promise<Outcome> {
+  const cluster = new UnfitCluster(seed);
+  const { swarm } = cluster;
+  return runOf(cluster, async () => {
+    await cluster.form(1 + (seed % 3));
+    const { starts } = cluster;
+    const node = await cluster.boot(seed % 2 === 0 ? HOUR_MS : -HOUR_MS);
+    cluster.check(
+      node.kernel.monitor.vitals().unfit !== undefined,
+      'a node with a wrong clock came up as fit',
+    );
+    await swarm.advance(RETURN_MS);
+    cluster.check(cluster.starts === starts, `a wrong clock moved ${cluster.starts - starts} workers`);
+  });
+}
+
+/** With `storePeers()`, a node starts soon after the roster's writer has had a fault. It must join the others. */
+export function joinWithoutWriter(seed: number, fault: NodeFaultName): Promise<Outcome> {
+  const cluster = new UnfitCluster(seed, { hasStorePeers: true });
+  const { swarm } = cluster;
+  return runOf(cluster, async () => {
+    await cluster.form(3);
+    await swarm.advance(1_000 * swarm.random());
+    NODE_FAULTS[fault](swarm, swarm.nodes[0]!);
+    await swarm.advance([0, 1_000, 3_000, 6_000, 15_000][seed % 5]!);
+    const { kernel } = await cluster.boot();
+    await swarm.scheduler.runUntil(() => kernel.self.status === 'up', STEP_ASIDE_MS);
+    const { length } = kernel.nodes();
+    cluster.check(
+      kernel.self.status === 'up' && length === 4,
+      `a new node came up with ${length} of 4 nodes`,
+    );
+  });
+}
