@@ -55,7 +55,7 @@ export function unavailableStore({ picture, reports }: FindingsSource): Finding[
     // This node's own status is newer than its report.
     const own = vitals.store && { reason: vitals.store.outage ?? null, unsaved: vitals.store.unsaved };
     const store = id === vitals.self.id ? own : reports.get(id)?.store;
-    return store ? { id, ...store } : [];
+    return store ? { id, reason: store.reason, unsaved: store.unsaved } : [];
   });
   const affected = stores.filter(({ id, reason }) => {
     const unfit = picture.unfitnessOf(id, reports.get(id));
