@@ -95,6 +95,7 @@ type RegistrarParts = ReplacementParts &
     | 'durability'
     | 'storedNames'
     | 'roster'
+    | 'isStored'
     | 'codec'
     | 'registerTimeoutMs'
     | 'maxArgsBytes'
@@ -280,6 +281,7 @@ export class Registrar {
       if (!row) {
         const hasEndedIt = await this.endAsleep(name, registration);
         if (hasEndedIt === 'claimed') continue;
+        if (!hasEndedIt && !hasEnded) this.assertNotInMinority(name);
         return hasEndedIt;
       }
       if (registration !== undefined && row.registration !== registration) return false;
@@ -719,6 +721,16 @@ export class Registrar {
   private assertQuorum({ name, type }: Row): void {
     const { placements } = this.parts;
     if (placements.isBelowQuorum(type) && placements.isProvided(type)) throw this.noOwnerError(name, type);
+  }
+
+  /** Throws if a quorum that this node can't reach may have registered the name, and no store would show that. */
+  private assertNotInMinority(name: string): void {
+    const { host, placements, membership, isStored } = this.parts;
+    for (const type of host.types)
+      if (placements.isBelowQuorum(type) && !isStored(type) && membership.fencing.isAnyUnreachable(type))
+        throw new NoNodeAvailableError(
+          `Can't tell whether "${name}" is registered, because ${type} has no quorum`,
+        );
   }
 
   /** Throws if the worker may be running on the other side of a partition, which wouldn't learn why its row is gone. */

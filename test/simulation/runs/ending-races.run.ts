@@ -54,7 +54,10 @@ class Race {
 
   /** Sends a request that must succeed, and returns the worker's items. */
   async ask(request: Request, node?: SimulatedNode): Promise<readonly number[] | undefined> {
+    // The model orders two calls only if time passes between them.
+    await this.swarm.advance(1);
     const { reply, error } = await this.swarm.settle(this.send(request, node));
+    await this.swarm.advance(1);
     if (reply === undefined) this.found.push(`P7: ${request} failed: ${error}`);
     return (reply as List | undefined)?.items;
   }
@@ -205,6 +208,30 @@ export const ENDING_RACES = {
       await race.ask('append');
       await race.heal(() => swarm.resume(host));
       race.expectItems(await race.ask('peek'), 1, 'reapplied');
+    },
+  },
+
+  'a worker stops just after its row was deleted elsewhere': {
+    setups: STORES,
+    async play(race) {
+      const { swarm, host } = race;
+      for (const { key } of race.others) swarm.firewall.reject(host.key, key);
+      await swarm.advance(40);
+      await race.ask('unregister');
+      await swarm.settle(race.send('appendAndStop', host));
+    },
+  },
+
+  'a minority unregisters a name that it has never seen': {
+    setups: ['quorum'],
+    async play(race) {
+      const { swarm, host } = race;
+      await race.ask('unregister');
+      for (const { key } of race.others) swarm.network.cut(host.key, key);
+      await swarm.advance(FAILOVER_MS);
+      await race.ask('append');
+      await swarm.settle(race.send('unregister', host));
+      await race.ask('peek');
     },
   },
 

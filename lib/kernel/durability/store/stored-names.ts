@@ -47,7 +47,7 @@ export interface StoredNamesParts {
   readonly members: Members;
   readonly tombstones: Tombstones;
   readonly deletionMarks: Pick<DeletionMarks, 'add'>;
-  readonly claimChecks: Pick<ClaimChecks, 'isNeeded' | 'isInDoubt'>;
+  readonly claimChecks: Pick<ClaimChecks, 'isInDoubt'>;
   readonly logger: KernelLogger;
 }
 
@@ -133,7 +133,7 @@ export class StoredNames {
   async remove(row: Row, claim?: OwnClaim, needsClaim = false): Promise<EndingCommit> {
     const { self, logger, claimChecks } = this.parts;
     const { storeConnection } = this;
-    const { name, type, registration } = row;
+    const { name, registration } = row;
     // A deletion that is likely to be refused must not leave a mark.
     const isClaimTrusted = claim !== undefined && !(needsClaim && claimChecks.isInDoubt);
     let found: DeletedRow | undefined | 'unread' = isClaimTrusted
@@ -143,8 +143,7 @@ export class StoredNames {
     for (let failures = 0; ;) {
       try {
         if (found === 'unread') found = await storeConnection.searches.add({ name });
-        if (!found)
-          return { outcome: claim && claimChecks.isNeeded(type) ? 'ended' : 'confirmed', isUncertain };
+        if (!found) return { outcome: claim ? 'ended' : 'confirmed', isUncertain };
         if (found.registration !== registration) return { outcome: 'superseded', isUncertain };
         const isOwn = found.node === self;
         if (needsClaim && !isOwn) return { outcome: 'refused', isUncertain: false };
