@@ -6,6 +6,7 @@
 //      Either can refuse if the activation has been replaced.
 //   3. The worker's last messages are sent, its row is removed, and every node records a tombstone.
 import { NodeUnavailableError, type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
+import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
@@ -73,7 +74,7 @@ type WorkerStopsParts = Pick<
 
 export class WorkerStops {
   /** The endings that are waiting for their worker to stop, or for their commit. */
-  private readonly endings = new Map<Row, Promise<EndResult>>();
+  private readonly endings = new Map<Row, Promise<void>>();
 
   /** @param fellAsleep called once an idle worker has stopped and its row is removed */
   constructor(
@@ -138,6 +139,9 @@ export class WorkerStops {
       rows.transition(row, cause === 'replacement' ? 'replace' : 'end');
     if (earlier) return earlier.then(() => false);
     if (row.status === RowStatus.claiming) return this.untrack(row, ending);
+    // Do this first, because stopping the worker runs its code, which may ask for another ending.
+    const { promise, resolve } = promiseWithResolvers<void>();
+    this.endings.set(row, promise);
     const commit = this.commitOf(row, ending);
     // `WorkerNotFoundError` would expose an ending that the store can still refuse.
     if (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)) rows.transition(row, 'delete');
@@ -145,14 +149,17 @@ export class WorkerStops {
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
     if (!this.hasSuccessor(row)) rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
     else if (stopped.waiting.length > 0) reroute(row.name, stopped.waiting);
-    const finish = (): Promise<EndResult> | EndResult => {
-      if (!commit) return this.committed(row, ending, stopped, CONFIRMED);
-      rows.transition(row, 'delete');
-      return commit().then((result) => this.committed(row, ending, stopped, result));
+    const committed = (result: EndingCommit): EndResult => {
+      this.endings.delete(row);
+      resolve();
+      return this.committed(row, ending, stopped, result);
     };
-    const result = stopped.completion ? stopped.completion.then(finish) : finish();
-    if (result instanceof Promise) this.endings.set(row, result);
-    return result;
+    const finish = (): Promise<EndResult> | EndResult => {
+      if (!commit) return committed(CONFIRMED);
+      rows.transition(row, 'delete');
+      return commit().then(committed);
+    };
+    return stopped.completion ? stopped.completion.then(finish) : finish();
   }
 
   /**
@@ -177,7 +184,6 @@ export class WorkerStops {
   private committed(row: Row, ending: Ending, stopped: StoppedWorker, commit: EndingCommit): EndResult {
     const { outcome, isUncertain } = commit;
     const { self } = this.parts;
-    this.endings.delete(row);
     const isConfirmed = outcome === 'confirmed';
     stopped.confirm?.(isConfirmed);
     if (outcome === 'refused') this.endingRefused(row);
@@ -377,7 +383,7 @@ export class WorkerStops {
   /**
    * Stops all remaining workers when the node leaves. Their rows stay, so that other nodes restart them. Also
    * waits for conflict losers that are still stopping, because they may need resources that the application
-   * is about to close.
+   * is about to close, and for deletions from the store, which no other node would finish.
    */
   async stopAllWorkers(): Promise<void> {
     const { runtime, rows, host, self } = this.parts;
@@ -392,6 +398,7 @@ export class WorkerStops {
     };
     await new Promise<void>((done) => runSliced(runtime, [...rows.values()], stop, done));
     await host.allStopped();
+    await Promise.all([...this.endings].flatMap(([row, ending]) => (this.isInStore(row) ? [ending] : [])));
   }
 
   private reportStopped({ name, type }: Row, reason: DieReason, sleeping = false): void {

@@ -97,8 +97,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
 
   get hasDied(): boolean {
     // No other activation can start before the ending is committed.
-    const isEnding = this.lastMessages !== undefined && this.lastMessages.isConfirmed === undefined;
-    return this.isEnded && this.instance === undefined && !isEnding;
+    return this.isEnded && this.instance === undefined && !this.lastMessages?.isPending;
   }
 
   get isHandling(): boolean {
@@ -310,6 +309,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
 
   /** See `WorkerHost.prepareEnd`. */
   prepareEnd(): void {
+    // The ending that has stopped this activation wouldn't release the replies.
+    if (this.isEnded) return;
     this.delayedLastReplies ??= [];
     if (this.hosted.isStored) this.durable?.seal();
   }

@@ -23,5 +23,6 @@ export interface HandlerStream extends ItemSink {
 /** The `CallScope` of a streaming handler. */
 export interface StreamScope {
   readonly isRunning: boolean;
+  readonly actor: { readonly isReadOnly?: boolean };
   stream: HandlerStream | undefined;
 }

@@ -95,8 +95,9 @@ export class ActivationReaders implements ReadMailboxParts {
     const { endReason } = this.owner;
     const waiting = this.reads.end(endsRegistration);
     this.barrier.end(isFinal);
-    // A streaming handler that calls `stop()` itself may still finish its stream.
-    const stopper = endsRegistration && endReason === 'stopped' ? scopeStorage.getStore() : undefined;
+    // A streaming handler that ends its own worker may still finish its stream.
+    const isOwnEnding = endsRegistration && (endReason === 'stopped' || endReason === 'unregistered');
+    const stopper = isOwnEnding ? scopeStorage.getStore() : undefined;
     for (const stream of this.runningStreams())
       if (stream.scope !== stopper)
         stream.abandon(this.interruption(`it stopped on this node (${endReason})`));

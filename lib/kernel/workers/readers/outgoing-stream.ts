@@ -119,7 +119,8 @@ export class OutgoingStream implements HandlerStream, ReplyTarget, ChannelListen
   }
 
   release(outgoing: Outgoing): void {
-    this.barrier.afterSave(outgoing);
+    // An ending doesn't wait for read-only handlers.
+    this.barrier.afterSave(outgoing, () => this.scope?.isRunning === true && !this.scope.actor.isReadOnly);
   }
 
   released(item: StreamItem): void {

@@ -11,13 +11,18 @@ export class ReleaseBarrier {
 
   constructor(private readonly owner: OwningActivation) {}
 
-  /** Sends once the state is saved and the lease is valid. Fails if the activation stops first. */
-  afterSave(outgoing: Outgoing): void {
+  /**
+   * Sends once the state is saved and the lease is valid. Fails if the activation stops first.
+   *
+   * @param isAwaited see `Outgoing.isAwaited`
+   */
+  afterSave(outgoing: Outgoing, isAwaited?: () => boolean): void {
     const { durable, isEnded, isLastActivation } = this.owner;
     if (!durable || (isEnded && !isLastActivation)) return this.afterLease(outgoing);
     return durable.afterFinishedHandlers({
       send: () => this.afterLease(outgoing),
       fail: () => outgoing.fail(),
+      isAwaited,
     });
   }
 

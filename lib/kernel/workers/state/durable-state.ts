@@ -379,10 +379,15 @@ export class DurableState implements SavedStateSource {
 
   /**
    * Stops capturing after handlers, because the worker has asked to end. If a crash came between a last save and the
-   * deletion, the worker would live on, with the call or reminder that ended it marked as done.
+   * deletion, the worker would live on, with the call or reminder that ended it marked as done. The deletion waits for
+   * running handlers, so what they wait for no longer needs a capture.
    */
   seal(): void {
     this.isSealed = true;
+    const awaited = this.staged.filter(({ isAwaited }) => isAwaited?.());
+    if (awaited.length === 0) return;
+    this.staged = this.staged.filter((message) => !awaited.includes(message));
+    this.sendOrEnqueue(awaited, false);
   }
 
   renew(): void {
@@ -448,10 +453,10 @@ export class DurableState implements SavedStateSource {
   }
 
   whenSaved(send: () => void, fail = send): void {
-    const outgoing = { send, fail, isAwaited: true };
+    const outgoing = { send, fail, isAwaited: () => true };
     // The running handler may itself be waiting for `send`, for example in `join()`. Waiting for the capture
     // after that handler would deadlock.
-    if (this.isCapturePending && !this.owner.isMidHandler) this.staged.push(outgoing);
+    if (this.isCapturePending && !this.isSealed && !this.owner.isMidHandler) this.staged.push(outgoing);
     else this.sendOrEnqueue([outgoing], false);
   }
 
@@ -460,8 +465,9 @@ export class DurableState implements SavedStateSource {
    * for a running handler, and doesn't serialize the state.
    */
   afterFinishedHandlers(outgoing: Outgoing): void {
-    if (this.last) return this.last.add(outgoing);
-    if (this.isCapturePending) return void this.staged.push(outgoing);
+    if (this.last) return this.sendLast(outgoing, this.last);
+    if (this.isCapturePending && !(this.isSealed && outgoing.isAwaited?.()))
+      return void this.staged.push(outgoing);
     // The next activation might initialize differently, so even the initial state must be saved. See `capture`.
     const isInitial = this.revision === 0;
     if (isInitial) this.addRevision();
@@ -510,13 +516,18 @@ export class DurableState implements SavedStateSource {
     this.savedRevision = revision;
     for (const batch of outbox)
       for (const message of batch.messages) {
-        if (last && !message.isAwaited) last.add(message);
-        // The commit waits for the worker's code, so that code can't wait for the commit. A store that is failing is
-        // the usual reason why a stored worker is still waiting here.
-        else if (last ? !owner.isStored : message instanceof HeldCast && batch.revision <= movedRevision)
-          message.send();
+        if (last) this.sendLast(message, last);
+        else if (message instanceof HeldCast && batch.revision <= movedRevision) message.send();
         else message.fail();
       }
+  }
+
+  private sendLast(message: Outgoing, last: LastMessages): void {
+    if (!message.isAwaited?.()) last.add(message);
+    // The commit waits for the worker's code, so that code can't wait for the commit. A store that is failing is
+    // the usual reason why a stored worker is still waiting here.
+    else if (this.owner.isStored) message.fail();
+    else message.send();
   }
 
   private addRevision(isChange = false): void {

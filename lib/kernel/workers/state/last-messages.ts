@@ -6,9 +6,13 @@ import type { Outgoing } from './outgoing.interface.js';
  */
 export class LastMessages {
   private waiting: Outgoing[] = [];
+  /** True until the commit has a result, and the messages that waited for it have been sent or have failed. */
+  isPending: boolean;
 
   /** @param isConfirmed the commit's result, or `undefined` while it's pending */
-  constructor(public isConfirmed: boolean | undefined) {}
+  constructor(private isConfirmed: boolean | undefined) {
+    this.isPending = isConfirmed === undefined;
+  }
 
   add(outgoing: Outgoing): void {
     if (this.isConfirmed === undefined) this.waiting.push(outgoing);
@@ -20,5 +24,6 @@ export class LastMessages {
   confirm(isConfirmed: boolean): void {
     this.isConfirmed ??= isConfirmed;
     for (const outgoing of this.waiting.splice(0)) this.add(outgoing);
+    this.isPending = false;
   }
 }

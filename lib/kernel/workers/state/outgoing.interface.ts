@@ -5,8 +5,8 @@ export interface Outgoing {
   send(): void;
   /** Called instead of `send` if the activation stops before the state is saved. */
   fail(): void;
-  /** True if the worker's own code may be waiting for this, as in `save()`. */
-  readonly isAwaited?: boolean;
+  /** Returns true while the worker's own code may be waiting for this, as in `save()`, or in a stream that is holding too many items. */
+  readonly isAwaited?: (() => boolean) | undefined;
   /**
    * Called before `send` if serialization failed and the state was rolled back.
    *
