@@ -81,8 +81,8 @@ export const linearizableMutations: readonly Mutation[] = [
     withinSeeds: 3,
     plant: () =>
       replaceGetter(
-        Roster,
-        (roster) => roster.isInDoubt,
+        ClaimChecks,
+        (checks) => checks.isInDoubt,
         () => false,
       ),
   },

@@ -42,10 +42,10 @@ export const registryMutations: readonly Mutation[] = [
     history: quitting,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<WorkerStops, [() => void], void>(
+      replaceMethod<WorkerStops, [unknown, () => void], void>(
         WorkerStops,
         WorkerStops.prototype['whenReplicated'],
-        (_, _whenKnown, task) => task(),
+        (_, _whenKnown, _row, task) => task(),
       ),
   },
   {

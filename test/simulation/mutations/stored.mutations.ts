@@ -1,6 +1,7 @@
 import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
 import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
 import { DurableState, type SavedStateSource } from '../../../lib/kernel/workers/state/durable-state.js';
+import { LastMessages } from '../../../lib/kernel/workers/state/last-messages.js';
 import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
 import type { ActivationSpec } from '../../../lib/kernel/workers/worker-host.interface.js';
 import { WorkerNotFoundError } from '../../../lib/common/errors/index.js';
@@ -88,10 +89,10 @@ export const storedMutations: readonly Mutation[] = [
     history: storedInParts,
     withinSeeds: 40,
     plant: () =>
-      replaceMethod<DurableState, [boolean], void>(
+      replaceMethod<DurableState, [LastMessages | undefined], void>(
         DurableState,
         DurableState.prototype['close'],
-        (_, close) => close(true),
+        (_, close) => close(new LastMessages(true)),
       ),
   },
   {
