@@ -11,6 +11,7 @@ import type { WorkerStarts } from '../registration/worker-starts.js';
 
 /** The dependencies shared by the handoff classes. */
 export interface HandoffParts extends RegistrationParts {
+  readonly lostNodes: { readonly isAnySilent: boolean };
   readonly rowAcks: RowAcks;
   readonly starts: WorkerStarts;
   readonly stops: WorkerStops;

@@ -67,3 +67,11 @@ it("shares one array of replica nodes among a peer's rows", async () => {
   expect(rows.length).toBeGreaterThan(1);
   expect([...new Set(rows.map(({ replicaNodes }) => replicaNodes))]).toEqual([[id]]);
 });
+
+// In these seeds, a conflict's winner meets a third activation just after it has merged or outlasted the second.
+it.each([7, 13, 14, 30, 52])(
+  'merges the states of three or four sides of a partition (seed %i)',
+  async (seed) => {
+    expect((await replicaNodeChange(seed, 'cut')).violations).toEqual([]);
+  },
+);

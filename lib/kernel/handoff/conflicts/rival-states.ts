@@ -8,12 +8,19 @@
 //
 // Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
 import { messageOf } from '../../../common/errors/thrown.js';
+import { jitteredDelay } from '../../../common/runtime/backoff.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
 import type { MovedState } from '../../../protocol/moved-state.js';
 import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
 import type { Row } from '../../tracker/row.js';
 import type { SavedStateSource } from '../../workers/state/durable-state.js';
-import { lacksChange, type Lineage, readLineage, type Verdict } from '../../workers/state/lineage.js';
+import {
+  includes,
+  lacksChange,
+  type Lineage,
+  readLineage,
+  type Verdict,
+} from '../../workers/state/lineage.js';
 import { lineageTextOf } from '../../workers/state/record-format.js';
 import { WorkerBusyError } from '../../workers/worker-busy.error.js';
 import type { HandoffParts } from '../handoff-parts.js';
@@ -27,6 +34,8 @@ interface Source extends Pick<Row, 'registration' | 'fence'> {
   /** See `OwnLineage.deliveredRevision`. Only a live activation can tell. */
   readonly delivered?: number;
 }
+
+const HEAL_POLL_MS = 50;
 
 type RivalStatesParts = Pick<
   HandoffParts,
@@ -45,6 +54,9 @@ type RivalStatesParts = Pick<
   | 'emit'
   | 'rowSettled'
   | 'handoff'
+  | 'runtime'
+  | 'lostNodes'
+  | 'completeness'
 >;
 
 /** What `RivalStates` needs from `Conflicts`. */
@@ -82,8 +94,14 @@ export class RivalStates {
     const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
     const { keeps, isLoss } = own.lineage.compare(lineage);
     if (this.hasHook(row, offer)) {
-      if (isLoss || offer.state || !durability.pausesSaving(row))
+      // During a merge, the state has a third activation's acknowledged changes, which its saved lineage doesn't show yet.
+      if (isLoss || offer.state || !durability.pausesSaving(row) || this.isMerging(row.name))
         return this.merge(row, offer, loser, lineage);
+      // If the states are equal, the newer activation continues, because it has loaded the current external data.
+      if (includes(lineage, own.lineage.saved)) {
+        this.stepDown(row);
+        return false;
+      }
       this.overtaken.add(own);
     }
     if (isLoss) this.reportDivergence(row, lineage, keeps, loser.delivered);
@@ -125,7 +143,9 @@ export class RivalStates {
     const state = { fields: bytesOf(replica.state), revision };
     const lineage = this.lineageOf(row, state.fields, revision, { registration, fence });
     const { keeps, isLoss } = own.compare(lineage);
-    if (isLoss && this.hasHook(row, state)) return this.merge(row, state, { registration, fence }, lineage);
+    const needsMerge = isLoss || (keeps === 'other' && this.isMerging(row.name));
+    if (needsMerge && this.hasHook(row, state))
+      return this.merge(row, state, { registration, fence }, lineage);
     if (isLoss) this.reportDivergence(row, lineage, keeps);
     if (keeps === 'own') {
       if (fence > row.fence) this.contests.renewFence(row.name);
@@ -160,11 +180,24 @@ export class RivalStates {
     const { host, handoff, rowSettled } = this.parts;
     const state = host.stateOf(row.name);
     if (!state || !this.overtaken.has(state) || !this.stays(row)) return;
+    await this.untilAllNodesAreBack();
+    if (!this.stays(row) || this.contests.isContested(row.name)) return;
     // Let the worker save its changes under its new token, and send the replies that have been waiting.
     await host.pause(row.name, handoff.timeoutMs);
     if (!this.stays(row) || this.contests.isContested(row.name)) return;
     this.stepDown(row, 'restarted after a conflict');
     rowSettled(row);
+  }
+
+  /**
+   * Waits for the rest of a partition to heal, for up to `handoff.timeoutMs`. A returning node can bring another
+   * activation, and a worker that is restarting can neither merge that one's state nor offer its own.
+   */
+  private async untilAllNodesAreBack(): Promise<void> {
+    const { runtime, handoff, lostNodes, completeness } = this.parts;
+    const deadline = runtime.now() + handoff.timeoutMs;
+    while ((lostNodes.isAnySilent || !completeness.isComplete) && runtime.now() < deadline)
+      await jitteredDelay(this.parts, HEAL_POLL_MS);
   }
 
   private stays(row: Row): boolean {

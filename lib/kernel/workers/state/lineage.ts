@@ -66,7 +66,8 @@ export function compareLineages(own: Lineage, other: Lineage, saved = own): Verd
   return { keeps: keepsOther ? 'other' : 'own', isLoss: true };
 }
 
-function includes({ entries }: Lineage, other: Lineage): boolean {
+/** True if the first lineage has every change of the other. */
+export function includes({ entries }: Lineage, other: Lineage): boolean {
   const last = other.entries.at(-1);
   return !last || entries.some((one) => one.activation === last.activation && one.revision >= last.revision);
 }
