@@ -2,6 +2,7 @@
 // only the one that it uses.
 export { StateStore } from './backend/state-store.js';
 export {
+  DELETION_MARK_TYPE,
   MAX_ROW_FORMAT,
   MAX_SCANNED_ROWS,
   RowFormat,

@@ -184,6 +184,9 @@ export const RowFormat = {
 /** A node never claims or changes a row with a newer format than this, because it could misread it. */
 export const MAX_ROW_FORMAT = RowFormat.entries;
 
+/** The type of the rows that record deletions. Their number is bounded, and a database that is full should still accept them. */
+export const DELETION_MARK_TYPE = '@deleted';
+
 /** How long a node waits for the database to reply to one statement. Statements with many entries get more time. */
 export const STATEMENT_TIMEOUT_MS = 5_000;
 

@@ -8,7 +8,7 @@
 // client's own. Rows never move, so a node that reads only its own keyspace still finds them. ARGV[1] is the alternate keyspace's
 // sorted set, or empty. It can't be in KEYS, where the client would prefix it.
 import { RedisScript } from './redis-client.js';
-import { MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
+import { DELETION_MARK_TYPE, MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
 
 /**
  * The row fields that `rowsScript` returns, in order, after a flag that says whether the request was granted.
@@ -36,7 +36,7 @@ export const ROW_ERROR = 'BADROW';
  * the strings that were sent, because Lua rounds large numbers when it formats them.
  *
  * Redis checks `maxmemory` only on a script's first write, and not at all if that is a deletion. So inserts and saves start with HSET,
- * and fail if Redis is full. Claims of existing rows and marks start with an HDEL that deletes nothing, because `unregister` and expiry
+ * and fail if Redis is full. Claims of existing rows, sleep marks, and deletion marks start with an HDEL that deletes nothing, because `unregister` and expiry
  * need them before they can free memory. Redis also rejects that HDEL on a replica, whose stale rows must not decide a request.
  */
 export const rowsScript = new RedisScript(`
@@ -118,6 +118,12 @@ for index = 2, #KEYS do
     has_node = if_node == '' or row.node == if_node or row.revision == 0,
   }
   at = at + 11 + count
+end
+
+-- A batch has either only deletion marks or none, because they have a cluster key of their own.
+local fields = requests[1].values
+for index = 1, #fields, 2 do
+  if fields[index] == 'type' and fields[index + 1] == '${DELETION_MARK_TYPE}' then redis.call('HDEL', requests[1].row.key, '') end
 end
 
 for _, request in ipairs(requests) do

@@ -314,12 +314,36 @@ describe("a running worker's missing row", () => {
     const { swarm, first, table } = deployment;
     const { registration } = table.get('name-1') as { registration: string };
     await swarm.settle(first.kernel.unregister('name-1'));
-    const mark = { registration: isSeen ? registration : 'other', fence: Number.MAX_SAFE_INTEGER };
+    const mark = {
+      registration: isSeen ? registration : 'other',
+      fence: Number.MAX_SAFE_INTEGER,
+      forgottenFence: 0,
+    };
     const find = vi.spyOn(DeletionMarks.prototype, 'find').mockResolvedValue(mark);
     onTestFinished(() => find.mockRestore());
     table.delete('name-0');
     await Promise.allSettled([deployment.call('name-0', 'add', 1)]);
     expect([table.has('name-0'), deployment.emitted('state-lost').length]).toEqual([isSeen, isSeen ? 0 : 1]);
+  });
+
+  it('stays missing if a script outside the cluster unregistered it, and other endings have reused the marks', async () => {
+    const victims = Array.from({ length: 300 }, (_, index) => `victim-${index}`);
+    const others = Array.from({ length: 1_000 }, (_, index) => `other-${index}`);
+    const deployment = await Deployment.of(1, undefined, victims);
+    const { swarm, first, table } = deployment;
+    const unregister = ({ kernel }: SimulatedNode, names: string[]) =>
+      swarm.settle(Promise.all(names.map((name) => kernel.unregister(name))));
+    const { node: script, started } = swarm.boot(undefined, { hosting: false });
+    swarm.undiscovered.add(script.key);
+    await swarm.settle(started);
+    await unregister(script, victims);
+    swarm.crash(script);
+    await deployment.register(others);
+    await unregister(first, others);
+    for (const name of victims) await Promise.allSettled([deployment.call(name, 'add', 1)]);
+    expect([...table.keys()]).toEqual([]);
+    // Only the workers whose own mark was overwritten can't tell why their row is gone.
+    expect(deployment.emitted('state-lost').length).toBeGreaterThan(0);
   });
 
   it('is written again only after a briefly unreachable node has replied', async () => {

@@ -110,13 +110,15 @@ describe('the ending of a stored worker', () => {
     return { store, ...(await start({ store: store.backend as StateStore })) };
   }
 
-  it.each(['stop', 'unregister'] as const)('takes two statements after %s()', async (how) => {
+  it.each(['stop', 'unregister'] as const)('takes three statements after %s()', async (how) => {
     const { store, registry, cart } = await stored();
     await registry.register('printer', Printer);
-    const spies = (['claim', 'remove'] as const).map((method) => vi.spyOn(store.backend, method));
+    const spies = (['find', 'claim', 'remove'] as const).map((method) => vi.spyOn(store.backend, method));
     const { length } = store.saves;
     await (how === 'stop' ? cart.call('stop') : registry.unregister('cart'));
-    expect([...spies.map(({ mock }) => mock.calls.length), store.saves.length - length]).toEqual([1, 1, 0]);
+    expect([...spies.map(({ mock }) => mock.calls.length), store.saves.length - length]).toEqual([
+      1, 1, 1, 0,
+    ]);
   });
 
   it("leaves neither the worker's name nor its data in the store", async () => {

@@ -232,6 +232,15 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
       expect(await stateOf(nodeStore(store), 'full')).toBe('first');
     });
 
+    it('accepts a deletion mark', async () => {
+      await fill();
+      const insert = { registration: 'deleted', type: '@deleted', args: null, groups: '[]' };
+      const claim = { name: '@deleted-1', fence: 1, node: '0 r', insert };
+      expect(await (redisStore(client) as StoreBackend).claim('@roster:shop', [claim])).toMatchObject([
+        { isDone: true },
+      ]);
+    });
+
     it('rejects an insert as a row error, even if the batch starts by claiming an existing row', async () => {
       const store = redisStore(client) as StoreBackend;
       await firstSave(nodeStore(store), 'existing', 'first');

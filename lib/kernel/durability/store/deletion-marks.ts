@@ -2,9 +2,9 @@
 // tell an ending from a row that the database has lost, even if no node remembers the ending (guarantee P15).
 //
 // The marks are a fixed number of rows, the slots, under the roster's cluster key. A registration's slot is chosen by a
-// hash, and the mark is the slot's claim: `node` is the registration ID, and `fence` is the time of the ending. So a
-// mark takes one statement, holds nothing of the worker, and never has to be cleaned up. In exchange, a later ending
-// can overwrite it.
+// hash, and the mark is the slot's claim: `node` has the registration ID, and `fence` is the time of the ending. So a
+// mark holds nothing of the worker, and never has to be cleaned up. In exchange, a later ending can overwrite it. If
+// the overwriting node has no tombstone in its place, the new mark keeps the time of the old one.
 import { finalizeHash, HASH_SEED, hashString } from '../../../common/collections/string-hash.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import type { HybridLogicalClock } from '../../../common/runtime/hybrid-logical-clock.js';
@@ -13,28 +13,33 @@ import { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
 import {
   type ClaimRequest,
   type ClaimResult,
+  DELETION_MARK_TYPE,
   STATEMENT_TIMEOUT_MS,
   type StoredWorker,
   type WorkerStore,
 } from '../../../stores/index.js';
+import type { Tombstones } from '../../tracker/tombstones.js';
 import type { StoreConnection } from './store-connection.js';
 import { StoreRequests } from './store-requests.js';
 
 /** Nodes find each other's marks by their slot, so neither this number nor the hash may change. */
 const SLOTS = 16_384;
-const REGISTRATION = { registration: 'deleted', type: '@deleted', args: null, groups: [] };
+const REGISTRATION = { registration: 'deleted', type: DELETION_MARK_TYPE, args: null, groups: [] };
 
 /** The latest ending in a slot. */
 export interface DeletionMark {
   readonly registration: string;
   /** Above the fencing token of every activation that had claimed the deleted row. */
   readonly fence: number;
+  /** The `fence` of the latest overwritten mark for which the overwriting node had no tombstone, or 0. */
+  readonly forgottenFence: number;
 }
 
 export interface DeletionMarksParts {
   readonly runtime: Runtime;
   readonly clock: HybridLogicalClock;
   readonly logger: KernelLogger;
+  readonly tombstones: Pick<Tombstones, 'has'>;
   readonly storeConnection: Pick<StoreConnection, 'ownSearches'>;
 }
 
@@ -58,17 +63,23 @@ export class DeletionMarks {
    * @throws StoreError if the store is unavailable
    */
   async add({ registration, fence }: Pick<StoredWorker, 'registration' | 'fence'>): Promise<void> {
-    const claimAbove = (lower: number): Promise<ClaimResult> =>
-      this.claims.add({
-        name: slotOf(registration),
-        fence: Math.max(this.parts.clock.next(), lower + 1),
-        node: registration,
+    const { clock, tombstones } = this.parts;
+    const name = slotOf(registration);
+    const overwrite = (slot: StoredWorker | undefined): Promise<ClaimResult> => {
+      const last = slot && markOf(slot);
+      const isKnown = !last || last.registration === registration || tombstones.has(last.registration);
+      const forgottenFence = isKnown ? (last?.forgottenFence ?? 0) : last.fence;
+      return this.claims.add({
+        name,
+        fence: Math.max(clock.next(), fence + 1, (last?.fence ?? 0) + 1),
+        node: `${forgottenFence} ${registration}`,
         insert: REGISTRATION,
       });
+    };
     await this.unlessRejected(async () => {
-      const { isDone, worker: slot } = await claimAbove(fence);
-      // The slot's last mark came from a node whose clock is ahead.
-      if (!isDone && slot) await claimAbove(slot.fence);
+      const result = await overwrite(await this.searches.add(name));
+      // Another node has just written the slot.
+      if (!result.isDone) await overwrite(result.worker);
     });
   }
 
@@ -79,10 +90,10 @@ export class DeletionMarks {
    */
   async find(registration: string): Promise<DeletionMark | undefined> {
     const slot = await this.unlessRejected(() => this.searches.add(slotOf(registration)));
-    return slot && { registration: slot.node, fence: slot.fence };
+    return slot && markOf(slot);
   }
 
-  /** Gives up on a statement that fails on a working store. A full Redis, for example, still has to delete workers. */
+  /** Gives up on a statement that fails on a working store. A policy that rejects the marks must not prevent deletions. */
   private async unlessRejected<T>(statement: () => Promise<T>): Promise<T | undefined> {
     const { storeConnection, logger, runtime } = this.parts;
     for (let attempt = 1; ; attempt++) {
@@ -105,4 +116,9 @@ export class DeletionMarks {
 
 function slotOf(registration: string): string {
   return `@deleted-${(finalizeHash(hashString(HASH_SEED, registration)) >>> 0) % SLOTS}`;
+}
+
+function markOf({ node, fence }: StoredWorker): DeletionMark {
+  const space = node.indexOf(' ');
+  return { registration: node.slice(space + 1), fence, forgottenFence: Number(node.slice(0, space)) };
 }

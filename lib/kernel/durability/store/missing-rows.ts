@@ -71,7 +71,7 @@ export class MissingRows {
     const mayHideMark =
       mark !== undefined &&
       mark.fence > claim &&
-      (claimChecks.isNeeded(type) || !tombstones.has(mark.registration));
+      (mark.forgottenFence > claim || claimChecks.isNeeded(type) || !tombstones.has(mark.registration));
     // Older releases write no marks, so their tombstones count too, and a silent node can't be asked for those.
     if (mayHideMark || claimChecks.isLinearizable(type) || isAnyNodeSilent()) return 'unknown';
     const isDeleted = await hasEnded(row);
