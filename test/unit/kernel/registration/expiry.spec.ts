@@ -1,6 +1,7 @@
 // The background work of `Expiry` in virtual time. Each node sees only its own workers, as in a network partition.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { VirtualRuntime, VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
+import { Members } from '../../../../lib/kernel/cluster/members.js';
 import { StoredWorkers } from '../../../../lib/kernel/durability/store/stored-workers.js';
 import { Expiry, type ExpiryParts } from '../../../../lib/kernel/registration/expiry.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
@@ -30,7 +31,11 @@ describe('Expiry', () => {
     const store = new WorkerStore(backend, 'shop', runtime);
     const parts = {
       ...{ runtime, rows, index: rows, completeness: { isComplete: true } },
-      members: { self: { status: 'up', info: { id } }, peers: () => peers },
+      members: {
+        hasRole: Members.prototype.hasRole,
+        self: { status: 'up', faults: [], info: { id, firstIncarnation: 2 } },
+        peersById: new Set(peers),
+      },
       host: { types: ['Cart'], definition: () => ({ expireAfterMs: EXPIRE_AFTER_MS }) },
       logger: { log: () => undefined, warn: (line: string) => warnings.push(line) },
       expired: ({ name }: { name: string }) => expired.push(name),
@@ -65,9 +70,14 @@ describe('Expiry', () => {
     expect(expired).toEqual(['cart']);
   });
 
-  it('leaves the sweep to the lowest node that stores the type', async () => {
+  it('leaves the sweep to the oldest node that stores the type', async () => {
     const scan = vi.spyOn(backend, 'scan');
-    const peer = { status: 'up', info: { id: 'a', store: { types: ['Cart'] } } };
+    const peer = {
+      status: 'up',
+      faults: [],
+      protocol: 8,
+      info: { id: 'a', firstIncarnation: 1, store: { types: ['Cart'] } },
+    };
     startNode('b', { peers: [peer] });
     await pass(HOUR);
     expect(scan).not.toHaveBeenCalled();

@@ -16,7 +16,7 @@ async function linesFor(errorOf: (index: number) => Error): Promise<string[]> {
   new DueReminders({
     roster: undefined,
     runtime: new VirtualRuntime(scheduler),
-    members: { isReporter: true } as DueRemindersParts['members'],
+    members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: () => undefined } as unknown as DueRemindersParts['index'],
     storeConnection: { due: async (_, skip) => names.slice(skip) },
     logger,
@@ -47,7 +47,7 @@ async function pollerBesideTasks() {
   new DueReminders({
     roster: undefined,
     runtime: new VirtualRuntime(scheduler),
-    members: { isReporter: true } as DueRemindersParts['members'],
+    members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: (name: string) => awake.has(name) } as unknown as DueRemindersParts['index'],
     storeConnection: {
       async due(_, skip = 0) {
