@@ -92,7 +92,12 @@ function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
   if (!store || !workerStore) return NO_STORE;
   const peerStores = new PeerStores({ ...below, ask: (...query) => node().queries.ask(...query) });
   const storeConnection = new StoreConnection(
-    { ...below, peerStores, statusChanged: () => storeStatusChanged(node()) },
+    {
+      ...below,
+      peerStores,
+      statusChanged: () => storeStatusChanged(node()),
+      statementSlowed: () => void node().storeComparison?.compare(),
+    },
     workerStore,
   );
   const { fitness } = below.membership;

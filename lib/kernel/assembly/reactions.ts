@@ -133,7 +133,7 @@ export function stallEnded(node: Assembly, hasWitness: boolean): void {
 
 export function storeStatusChanged(node: Assembly): void {
   node.membership.fitness.setAwaitsStore(node.storeConnection?.hasReplied === false);
-  void node.storeComparison?.storeStatusChanged();
+  void node.storeComparison?.compare();
   node.idleWaiters.recheck();
 }
 

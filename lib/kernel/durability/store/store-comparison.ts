@@ -25,7 +25,7 @@ export interface StoreComparisonParts {
   readonly peerStores: Pick<PeerStores, 'pick' | 'probe'>;
   readonly storeConnection: Pick<
     StoreConnection,
-    'hasReplied' | 'outage' | 'failingSince' | 'acceptsWritesWithin' | 'abandonRequests'
+    'hasReplied' | 'outage' | 'failingSince' | 'slowStatements' | 'acceptsWritesWithin' | 'abandonRequests'
   >;
 }
 
@@ -41,12 +41,16 @@ export class StoreComparison {
 
   constructor(private readonly parts: StoreComparisonParts) {}
 
-  /** Called when the store's status has changed. Runs rounds for as long as it fails, or this node is unfit. */
-  async storeStatusChanged(): Promise<void> {
+  /**
+   * Runs rounds for as long as the store fails, or this node is unfit. A slow statement starts them too, so that the
+   * verdict is ready when it times out.
+   */
+  async compare(): Promise<void> {
     const { storeConnection, fitness } = this.parts;
     if (this.isRunning || !storeConnection.hasReplied) return;
     this.isRunning = true;
-    while (storeConnection.outage !== undefined || fitness.has('store')) await this.round();
+    while (storeConnection.outage !== undefined || storeConnection.slowStatements > 0 || fitness.has('store'))
+      await this.round();
     this.behindRounds = this.aheadRounds = 0;
     this.isRunning = false;
   }

@@ -32,6 +32,8 @@ import { StoreRequests } from './store-requests.js';
 const PROBE: ClaimRequest = { name: '', fence: 0, node: '' };
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 1_000;
+/** A statement that takes this long may be the first of an outage. */
+const SLOW_MS = 2_000;
 const MAX_ROW_FAILURES = 10_000;
 
 /** Describes whether a node can use its store. */
@@ -62,6 +64,8 @@ export interface StoreConnectionParts {
   emit(event: SwarmEventContent): void;
   /** Called when `hasReplied` or `outage` has changed. */
   statusChanged(): void;
+  /** Called when `slowStatements` has grown. */
+  statementSlowed(): void;
 }
 
 /** Requests with many entries have their own queue, because they would delay the rest of a batch by seconds. */
@@ -72,6 +76,8 @@ export class StoreConnection implements StoreStatus {
   outage: string | undefined;
   /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
   failingSince = Infinity;
+  /** The number of pending statements that may be about to time out. */
+  slowStatements = 0;
   unsaved = 0;
   readonly claims: StoreRequests<ClaimRequest, ClaimResult>;
   readonly searches = {
@@ -264,8 +270,17 @@ export class StoreConnection implements StoreStatus {
   private observed<R>(operation: StatementKind, statement: Promise<R>): Promise<R> {
     const { runtime, observer } = this.parts;
     const sentAt = runtime.now();
-    const ended = (isFailed: boolean): void =>
+    let isSlow = false;
+    const timer = runtime.after(SLOW_MS, () => {
+      isSlow = true;
+      this.slowStatements++;
+      this.parts.statementSlowed();
+    });
+    const ended = (isFailed: boolean): void => {
+      timer.cancel();
+      if (isSlow) this.slowStatements--;
       observer?.statementEnded(operation, runtime.now() - sentAt, isFailed);
+    };
     statement.then(
       (result) => ended(Array.isArray(result) && result.some(isRejectedRow)),
       (error: unknown) => {
