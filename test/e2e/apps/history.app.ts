@@ -31,6 +31,8 @@ export interface NodeStatus {
   /** The ID and incarnation of each member that is up, including this node. */
   readonly members: readonly string[];
   readonly isReady: boolean;
+  /** The number of workers that run on this node. */
+  readonly workers: number;
   /** True if no node is missing, and no worker on this node lacks a replica. */
   readonly isWhole: boolean;
 }
@@ -98,6 +100,11 @@ function now(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
+/** How far the wall clock is ahead. The history uses the monotonic clock. */
+let clockAheadMs = 0;
+const trueNow = Date.now;
+Date.now = () => trueNow() + clockAheadMs;
+
 const idOf = ({ id, incarnation }: SwarmNode): string => `${id} ${incarnation}`;
 const losses: Array<{ readonly name: string; readonly at: number }> = [];
 let registry: SwarmRegistry;
@@ -122,11 +129,12 @@ async function start(address: Address): Promise<void> {
 }
 
 function status(): NodeStatus {
-  const { self, nodes, copies, missing } = cluster.inspect();
+  const { self, nodes, copies, missing, workers } = cluster.inspect();
   return {
     self: idOf(self),
     members: nodes.filter((node) => node.status === 'up').map(idOf),
     isReady: cluster.isHealthy().swarm.status === 'up',
+    workers,
     isWhole: copies.lacking === 0 && missing.length === 0,
   };
 }
@@ -138,6 +146,7 @@ serve(
   {
     start,
     status,
+    setClock: (aheadMs: number) => void (clockAheadMs = aheadMs),
     discover: (addresses: Address[]) => void (peers = addresses),
     call: (name: string, pattern: string, item: number | null, key: string | null) =>
       registry.ref(name, typeOf(name)).call(pattern, item, { idempotencyKey: key ?? undefined }),

@@ -11,6 +11,8 @@ import { waitUntil } from '../../support/wait-until.js';
 import type { Call, Loss } from './history.js';
 
 const FIRST_PORT = 7000;
+/** How long a node that has been unfit twice waits before it takes its workers back. */
+const PROBATION_MS = 30_000;
 const ELECTION_TIMEOUT_MS = 5_000;
 
 export interface ClusterOptions {
@@ -155,12 +157,17 @@ export class Cluster {
     return node;
   }
 
-  /** Starts a node. Resolves when it passes its readiness check and gets calls, or when it's killed. */
-  async start(node: ClusterNode): Promise<void> {
+  /**
+   * Starts a node. Resolves when it passes its readiness check and gets calls, or when it's killed.
+   *
+   * @param beforeReady runs once the node has started
+   */
+  async start(node: ClusterNode, beforeReady?: () => Promise<void>): Promise<void> {
     this.nodes.push(node);
     await this.publish();
     await unlessEnded(node, async () => {
       await node.app.ask('start', node.address);
+      await beforeReady?.();
       await waitUntil(async () => (await node.status()).isReady, `${node.label} is ready`, PATIENCE_MS);
       node.isServing = !node.isEnded;
     });
@@ -216,7 +223,7 @@ export class Cluster {
       return statuses.every((one) => one.isReady && one.isWhole && one.members.toSorted().join() === all);
     };
     const wait = (): Promise<void> =>
-      waitUntil(isWhole, 'the cluster has recovered', PATIENCE_MS).catch((cause: Error) => {
+      waitUntil(isWhole, 'the cluster has recovered', PATIENCE_MS + PROBATION_MS).catch((cause: Error) => {
         throw new Error(`${cause.message}\n${JSON.stringify(statuses, undefined, 2)}`, { cause });
       });
     await wait();
@@ -227,6 +234,15 @@ export class Cluster {
   /** Returns the `state-lost` events of the nodes that are still running. */
   async losses(): Promise<Loss[]> {
     return (await Promise.all(this.nodes.map(({ app }) => app.ask<Loss[]>('losses')))).flat();
+  }
+
+  /** Waits until a node reports that it's down, and has given up its workers. */
+  async untilAside(node: ClusterNode): Promise<void> {
+    const isAside = async (): Promise<boolean> => {
+      const { self, members, isReady, workers } = await node.status();
+      return members.includes(self) && !isReady && workers === 0;
+    };
+    await waitUntil(isAside, `${node.label} has stepped aside`, PATIENCE_MS);
   }
 
   /** Returns the log of every process. */

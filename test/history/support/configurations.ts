@@ -27,6 +27,7 @@ const PARTITIONS: readonly Fault[] = [
   'partition during a join',
   'partition during a drain',
 ];
+const CLOCK_FAULTS: readonly Fault[] = ['wrong clock at start'];
 const QUORUM_FAULTS: readonly Fault[] = [...CRASHES, ...PAUSES, ...PARTITIONS];
 const STORE_FAULTS: readonly Fault[] = [
   ...QUORUM_FAULTS,
@@ -126,6 +127,13 @@ export const CONFIGURATIONS = {
     hasEndings,
     guarantee,
     faults: ALL_FAULTS,
+  },
+  'unfit nodes, ring': { worker, guarantee, faults: times(2, ...CLOCK_FAULTS) },
+  'unfit nodes, linearizable, PostgreSQL': {
+    worker: linearizable,
+    store: 'postgres',
+    guarantee,
+    faults: times(2, 'database loss', ...CLOCK_FAULTS),
   },
   'quorum of 3 nodes': { worker, quorum: 2, guarantee, faults: QUORUM_FAULTS },
   'quorum of 5 nodes': { worker, quorum: 3, nodes: 5, guarantee, faults: QUORUM_FAULTS },

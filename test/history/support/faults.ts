@@ -18,6 +18,7 @@ export interface Stage {
 const SUSPECT_AFTER_MS = 3_000;
 /** Well above `aloneAfterMs`, after which a node that has found no peers starts alone. */
 const DISCOVERY_DELAY_MS = 2_500;
+const HOUR_MS = 3_600_000;
 
 export const FAULTS = {
   /** A minority crashes, and restarts immediately or a little later. */
@@ -226,6 +227,39 @@ export const FAULTS = {
     await cluster.network.heal();
   },
 
+  /** One node loses the database until the others have taken over its workers. */
+  async 'database loss'(stage) {
+    const { cluster, choices } = stage;
+    const node = choices.anyOf(cluster.nodes);
+    await Promise.all(
+      cluster.databaseMachines.map((server) => cluster.network.separate(node.machine, server)),
+    );
+    await stepAside(stage, node);
+    await cluster.network.heal();
+  },
+
+  /** A node's wall clock jumps an hour ahead or back, until the others have taken over its workers. */
+  async 'clock jump'(stage) {
+    const { cluster, choices } = stage;
+    const node = choices.anyOf(cluster.nodes);
+    await node.app.ask('setClock', choices.anyOf([HOUR_MS, -HOUR_MS]));
+    await stepAside(stage, node);
+    await node.app.ask('setClock', 0);
+  },
+
+  /** A new node's wall clock is an hour ahead or behind. It gets its workers once the clock has been corrected. */
+  async 'wrong clock at start'(stage) {
+    const { cluster, choices } = stage;
+    const added = await cluster.load();
+    await added.app.ask('setClock', choices.anyOf([HOUR_MS, -HOUR_MS]));
+    await cluster.start(added, async () => {
+      await stepAside(stage, added);
+      await added.app.ask('setClock', 0);
+    });
+    await recovery(stage);
+    await cluster.stop(added);
+  },
+
   /** The database crashes during a partition, just as the larger side claims the other side's workers. */
   async 'database crash during a partition'(stage) {
     const { cluster, choices } = stage;
@@ -340,6 +374,12 @@ async function failover(
     cluster.nodes.filter((node) => !victims.includes(node)),
   );
   await lasts(choices.between(0, 4_000));
+}
+
+/** Waits until a node has given up its workers, and each worker has acknowledged a write. */
+async function stepAside({ cluster, clients }: Stage, node: ClusterNode): Promise<void> {
+  await cluster.untilAside(node);
+  await clients.reachAll('append', cluster.nodes);
 }
 
 function untilAboutFailover({ cluster, choices }: Stage): Promise<void> {

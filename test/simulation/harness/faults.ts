@@ -18,8 +18,12 @@ export const FAULTS = [
   'databasePartition',
   'slowStatements',
   'slowResults',
+  'databaseLoss',
 ] as const;
 export type Fault = (typeof FAULTS)[number];
+
+/** How long a fault outlasts its repair if its node is meant to step aside, which takes about 5 s. */
+const STEP_ASIDE_MS = 6_000;
 
 /** Ends a fault. */
 export type Repair = () => void;
@@ -154,6 +158,13 @@ export class Faults implements Record<Fault, () => Repair | undefined> {
   slowResults(): Repair {
     const releases = this.someNodes().map(({ key }) => this.swarm.database.holdResults(key));
     return () => releases.forEach((release) => release());
+  }
+
+  /** One node loses its database for long enough to step aside. */
+  databaseLoss(): Repair {
+    this.target ??= this.someNodes()[0];
+    const repair = this[this.anyOf(['databasePartition', 'slowStatements', 'slowResults'])]();
+    return () => void this.swarm.scheduler.schedule(this.swarm.now + STEP_ASIDE_MS, repair);
   }
 
   /** Picks up to half of the running nodes, unless the fault has a target. */
