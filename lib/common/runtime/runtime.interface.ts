@@ -22,8 +22,8 @@ export interface Runtime {
   /** Returns monotonic time in milliseconds, possibly fractional. Use it for leases and timeouts. */
   now(): number;
   /**
-   * Returns milliseconds since the Unix epoch. Use it for the hybrid logical clock and display, never for
-   * timeouts.
+   * Returns milliseconds since the Unix epoch. It can jump, and differs between nodes, so never use it for
+   * timeouts. See `ClockBounds`.
    */
   wallClock(): number;
   /** Returns a random number in [0, 1). */

@@ -48,6 +48,7 @@ import type { EndingWitness } from '../registration/ending-witness.js';
 import type { Expiry } from '../registration/expiry.js';
 import type { Failover } from '../registration/failover.js';
 import type { GroupChanges } from '../registration/group-changes.js';
+import type { MisdatedSleepers } from '../registration/misdated-sleepers.js';
 import type { NameCoordinator } from '../registration/name-coordinator.js';
 import type { NotRunningReasons } from '../registration/not-running-reasons.js';
 import type { ProcessCrashes } from '../registration/process-crashes.js';
@@ -183,6 +184,7 @@ export interface RegistrationLayer extends DurabilityLayer {
   readonly groupChanges: GroupChanges;
   readonly expiry: Expiry | undefined;
   readonly dueReminders: DueReminders | undefined;
+  readonly misdatedSleepers: MisdatedSleepers | undefined;
 }
 
 export interface HandoffLayer extends RegistrationLayer {

@@ -33,6 +33,7 @@ export function assemble(
   const node = buildMessaging(handoff, handleQuery);
   node.host.attach(workerServices(node));
   node.dueReminders?.start();
+  node.misdatedSleepers?.start();
   node.expiry?.start();
   node.membership.fitness.setAwaitsStore(node.storeConnection !== undefined);
   void node.storeConnection?.probe();

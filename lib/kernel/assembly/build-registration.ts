@@ -15,6 +15,7 @@ import { EndingWitness } from '../registration/ending-witness.js';
 import { Expiry } from '../registration/expiry.js';
 import { Failover } from '../registration/failover.js';
 import { GroupChanges } from '../registration/group-changes.js';
+import { MisdatedSleepers } from '../registration/misdated-sleepers.js';
 import { NameCoordinator } from '../registration/name-coordinator.js';
 import { NotRunningReasons } from '../registration/not-running-reasons.js';
 import { ProcessCrashes } from '../registration/process-crashes.js';
@@ -47,6 +48,12 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
   const tombstoneQuery = new TombstoneQuery(parts, stops);
   const registrar = new Registrar(parts, starts, stops, rowAcks, tombstoneQuery);
   const failover = new Failover(parts, starts, tombstoneQuery);
+  const dueReminders =
+    storeConnection &&
+    new DueReminders({
+      ...{ ...parts, members, storeConnection },
+      wake: (name) => registrar.awaitRow(name, options.registerTimeoutMs),
+    });
   return {
     ...below,
     ...{ failover, pendingRequests, coordinator, rowAcks, starts, stops, tombstoneQuery, registrar },
@@ -71,12 +78,12 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
         storedWorkers,
         expired: (worker) => stops.endEverywhere(worker, true),
       }),
-    dueReminders:
+    dueReminders,
+    misdatedSleepers:
+      dueReminders &&
       storeConnection &&
-      new DueReminders({
-        ...{ ...parts, members, storeConnection },
-        wake: (name) => registrar.awaitRow(name, options.registerTimeoutMs),
-      }),
+      storedWorkers &&
+      new MisdatedSleepers({ ...parts, storeConnection, storedWorkers, dueReminders }),
   };
 }
 

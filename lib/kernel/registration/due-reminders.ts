@@ -72,6 +72,16 @@ export class DueReminders {
     return this.queue.size + this.waking.size;
   }
 
+  /** True if this node polls for the cluster, and can tell which workers are asleep. */
+  get isPoller(): boolean {
+    const { members, completeness, roster } = this.parts;
+    return (
+      members.hasRole(({ hasStore }) => hasStore === true) &&
+      completeness.isComplete &&
+      roster?.isActive !== false
+    );
+  }
+
   /** Starts polling the store. Polling continues until the runtime is closed. */
   start(): void {
     this.parts.runtime.after(POLL_MS, () => void this.poll().finally(() => this.start()));
@@ -79,9 +89,7 @@ export class DueReminders {
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
   async poll(): Promise<void> {
-    const { members, logger, completeness, roster } = this.parts;
-    const isPoller = members.hasRole(({ hasStore }) => hasStore === true);
-    if (!isPoller || !completeness.isComplete || roster?.isActive === false || this.queue.size > 0) return;
+    if (!this.isPoller || this.queue.size > 0) return;
     const failed = new Map<string, Failure>();
     // The overlap covers the entries that have left the list since the last poll.
     let skip =
@@ -103,7 +111,7 @@ export class DueReminders {
       this.failures = failed;
       if (failed.size === 0 && this.size === 0) this.missingTypes.clear();
     } catch (error) {
-      logger.debug(`Failed to read due reminders from the store: ${messageOf(error)}`);
+      this.parts.logger.debug(`Failed to read due reminders from the store: ${messageOf(error)}`);
     }
   }
 
@@ -118,13 +126,15 @@ export class DueReminders {
     for (const name of names) {
       const failure = this.failures.get(name);
       if (failure) failed.set(name, failure);
-      this.wakeIfAsleep(name, failure);
+      this.wakeIfAsleep(name);
     }
     return { count: names.length, hasSleepers };
   }
 
-  private wakeIfAsleep(name: string, failure: Failure | undefined): void {
+  /** Starts waking a worker, unless it's running or has just failed to start. */
+  wakeIfAsleep(name: string): void {
     const { index, runtime } = this.parts;
+    const failure = this.failures.get(name);
     if (index.get(name) || this.waking.has(name) || runtime.calendar.now() < (failure?.retryAt ?? -Infinity))
       return;
     this.queue.add(name);

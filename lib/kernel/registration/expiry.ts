@@ -7,6 +7,7 @@
 // Behind a partition, a running worker looks asleep, and its count starts by mistake. So each host regularly clears the time of its
 // running workers, and a sweep waits two such intervals longer than `expireAfterMs`.
 import { messageOf } from '../../common/errors/thrown.js';
+import { ClockBounds } from '../../common/runtime/clock-bounds.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { batched } from '../../protocol/batches.js';
@@ -59,8 +60,11 @@ export class Expiry {
   private readonly unmarked = new Set<string>();
   /** True while rows of workers that have fallen asleep are being marked. */
   isMarking = false;
+  /** Marks take the latest time and sweeps the earliest, so that a jump can only delay a deletion. */
+  private readonly clock: ClockBounds;
 
   constructor(private readonly parts: ExpiryParts) {
+    this.clock = new ClockBounds(parts.runtime.calendar);
     for (const type of parts.host.types) {
       const expireAfterMs = parts.host.definition(type)?.expireAfterMs;
       if (expireAfterMs !== undefined) this.types.set(type, expireAfterMs);
@@ -123,14 +127,14 @@ export class Expiry {
   }
 
   private async markSleepers(): Promise<void> {
-    const { runtime, index, storedWorkers, logger } = this.parts;
+    const { index, storedWorkers, logger } = this.parts;
     this.isMarking = true;
     while (this.unmarked.size > 0) {
       const [names = []] = batchesOf(this.unmarked);
       for (const name of names) this.unmarked.delete(name);
       try {
         const records = await storedWorkers.records(names);
-        const asleepSince = runtime.calendar.wallClock();
+        const asleepSince = this.clock.read().latest;
         const asleep = records.filter(({ name }) => !index.get(name));
         await storedWorkers.mark(asleep.map((record) => ({ record, asleepSince })));
       } catch (error) {
@@ -168,14 +172,14 @@ export class Expiry {
       const records = await storedWorkers.records(
         page.rows.flatMap(({ name }) => (index.get(name) ? [] : [name])),
       );
-      const now = runtime.calendar.wallClock();
+      const { earliest, latest } = this.clock.read();
       const marks: MarkRequest[] = [];
       const overdue: WorkerRecord[] = [];
       for (const record of records) {
         const { name, reminders, asleepSince } = record;
         if (record.type !== type || reminders !== null || index.get(name)) continue;
-        if (asleepSince === undefined) marks.push({ record, asleepSince: now });
-        else if (asleepSince + lifetimeMs <= now) overdue.push(record);
+        if (asleepSince === undefined) marks.push({ record, asleepSince: latest });
+        else if (asleepSince + lifetimeMs <= earliest) overdue.push(record);
         else nextAt = Math.min(nextAt, asleepSince + lifetimeMs);
       }
       for (const record of await storedWorkers.removeUnchanged(overdue)) {

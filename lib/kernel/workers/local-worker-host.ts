@@ -1,4 +1,5 @@
 // Runs this node's workers: starts them, delivers their messages, moves them, and stops them.
+import { ClockBounds } from '../../common/runtime/clock-bounds.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import { UnknownWorkerTypeError, WorkerNotFoundError, WorkerStartError } from '../../common/errors/index.js';
 import { inspectableError } from '../../common/errors/thrown.js';
@@ -125,6 +126,7 @@ export class LocalWorkerHost implements WorkerHost {
       mailboxScheduler: new MailboxScheduler(runtime, newContext()),
       mailboxMemory: new MailboxMemory(),
       largeStarts: new LargeStarts(runtime),
+      clockBounds: new ClockBounds(runtime.calendar),
       evictionWarnings: new WarningThrottle(),
       rollbackWarnings: new WarningThrottle(),
       isStopping: () => this.isStopping,

@@ -3,6 +3,7 @@
 // before it starts, so an unfinished record tells the next activation that the run was interrupted.
 import { messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';
+import { RECHECK_MS } from '../../common/runtime/clock-bounds.js';
 import { assertMayAct } from '../../kernel/workers/handlers/call-scope.js';
 import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import { type CronRun, crashesOf, isSameRun, mergedRuns, RECORDED_RUNS, withRun } from './cron-run.js';
@@ -139,13 +140,15 @@ export class CronWorker {
     // The run in progress may belong to an earlier activation on this node. That activation wakes the job
     // when the run finishes.
     if (node.isRunning(job.type)) return undefined;
-    const now = node.wallClock();
+    // If a short jump of the clock moved `decided`, runs would be repeated afterward.
+    const { earliest: now, latest } = node.timeBounds();
+    if (now < latest && !this.isBackingOff) void this.wakeAfter(RECHECK_MS);
     this.adoptSchedule(now);
     this.closeLostRun(now);
     if (this.again !== undefined) return this.rerun(this.again, now);
-    if (this.decided - now > MAX_CLOCK_ERROR_MS) {
+    if (this.decided - latest > MAX_CLOCK_ERROR_MS) {
       node.warn(`${job.type} is ahead of its schedule because a node's clock was wrong`);
-      this.decided = now;
+      this.decided = latest;
     }
     const { upSince } = node;
     const { due, missed } = nextDue({ ...job, decided: this.decided, now, upSince });

@@ -1,5 +1,6 @@
 // The node as seen by its jobs: whether they may run, the signals that abort them, clocks, and error
 // reporting.
+import { ClockBounds, type TimeBounds } from '../../common/runtime/clock-bounds.js';
 import { AsyncResource } from 'node:async_hooks';
 import { isErrorLike, messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';
@@ -42,11 +43,13 @@ export class JobNode {
   /** The running methods, keyed by abort controller, with their worker type and monotonic start time. */
   private readonly running = new Map<AbortController, { readonly type: string; readonly since: number }>();
   private readonly failures: FailureLog;
+  private readonly clockBounds: ClockBounds;
   /** Limits warnings to one per job per minute. */
   private readonly warnings = new WarningThrottle();
 
   constructor(private readonly parts: JobNodeParts) {
     this.failures = new FailureLog(parts.runtime, parts.logger);
+    this.clockBounds = new ClockBounds(parts.runtime.calendar);
   }
 
   get handoffMs(): number {
@@ -82,6 +85,10 @@ export class JobNode {
 
   wallClock(): number {
     return this.parts.runtime.calendar.wallClock();
+  }
+
+  timeBounds(): TimeBounds {
+    return this.clockBounds.read();
   }
 
   /** Returns monotonic time in milliseconds. */

@@ -31,10 +31,12 @@ export interface SavedReminder {
   /** The number of failed attempts, not counting `crashes`. */
   readonly failures: number;
   readonly everyMs?: number;
+  /** Set once an `everyMs` reminder has run, so it's at most one interval away. Older releases don't set it. */
+  readonly hasRun?: true;
   readonly cron?: string;
   readonly timeZone?: string;
   /**
-   * The original scheduled time of a reminder that was postponed by a retry. Its message ID and its later
+   * The original scheduled time of a reminder that was postponed by a retry, or corrected after a wrong clock. Its message ID and its later
    * occurrences are computed from this time.
    */
   readonly occurrence?: Date;

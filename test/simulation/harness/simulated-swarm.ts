@@ -20,6 +20,7 @@ import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-de
 import { QuietLogger } from '../../support/quiet.logger.js';
 import { predates } from '../../released/released-build.js';
 import { CURRENT, LATEST_RELEASE, RELEASED, type SimulatedBuild, type SimulatedRelease } from './builds.js';
+import { CreepingRuntime } from './creeping-runtime.js';
 import { FenceLog } from './fence-log.js';
 import { Firewall } from './firewall.js';
 import { onceWorker } from './simulated-once.js';
@@ -53,6 +54,8 @@ export interface SimulationOptions {
   readonly quorum?: number;
   /** Returns the clocks for the node at a port. By default, all clocks run at the same rate. */
   readonly clocks?: (port: number) => VirtualClocks;
+  /** True if the clocks also advance within synchronous code. Nodes that can be suspended ignore it. */
+  readonly creeps?: boolean;
   /** True if nodes can be suspended. Their timers then cost more. */
   readonly canSuspend?: boolean;
   /** Returns the options for the node at a port, unless they're passed to `boot`. */
@@ -188,9 +191,8 @@ export class SimulatedSwarm {
       {},
     wallAheadMs = 0,
   ): { node: SimulatedNode; started: Promise<void> } {
-    const Runtime = this.options.canSuspend ? SuspendableRuntime : VirtualRuntime;
     const clocks = { wallAheadMs, ...this.options.clocks?.(port) };
-    const runtime = new Runtime(this.scheduler, clocks);
+    const runtime = this.newRuntime(clocks);
     const index = this.nodes.length;
     const build = this.options.isReleased?.(index)
       ? RELEASED[this.options.release ?? LATEST_RELEASE]
@@ -382,6 +384,13 @@ export class SimulatedSwarm {
       const { status, type, registration } = row;
       return [{ node: key, status, type, registration }];
     });
+  }
+
+  private newRuntime(clocks: VirtualClocks): VirtualRuntime {
+    const { canSuspend, creeps, seed } = this.options;
+    if (canSuspend) return new SuspendableRuntime(this.scheduler, clocks);
+    if (creeps) return new CreepingRuntime(this.scheduler, clocks, seed + this.nodes.length);
+    return new VirtualRuntime(this.scheduler, clocks);
   }
 
   private definitionsOf(app: SimulatedApp): ReadonlyMap<string, WorkerDefinition> {

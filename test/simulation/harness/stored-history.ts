@@ -48,7 +48,7 @@ export interface StoredOutcome extends Outcome {
   readonly answered: number;
 }
 
-export interface StoredOptions extends Pick<SimulationOptions, 'isReleased' | 'release'> {
+export interface StoredOptions extends Pick<SimulationOptions, 'isReleased' | 'creeps' | 'release'> {
   /** The number of workers. The load and the cost of a run grow with it. */
   readonly names?: number;
 }

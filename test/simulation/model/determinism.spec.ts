@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
 import { linearizableCalls } from '../runs/linearizable-calls.run.js';
 import { retriedCalls } from '../runs/retried-calls.run.js';
+import { tasks } from '../runs/tasks.run.js';
 import { gentle, lossy, mixed, narrow, rough, roughMixed } from './models.js';
 import { planOf, type Model } from './promises.js';
 
@@ -69,6 +70,7 @@ describe.each([
 
 it.each([
   ['retries', () => retriedCalls(SEED, { hasStore: true })],
+  ['creeping clocks', () => tasks(SEED, 'a store', ['crash', 'drain'])],
   ['claim checks', () => linearizableCalls(SEED)],
 ])('replays a run with %s exactly, without a real clock, timer, or random source', async (_, run) => {
   const stories: Array<readonly string[]> = [];

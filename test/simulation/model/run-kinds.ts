@@ -24,6 +24,7 @@ import { reportIfViolated, type Model, type Outcome } from './promises.js';
 import { RIVAL_SCHEDULES, rivals } from '../runs/rival-activations.run.js';
 import { ENDING_SETUPS, endings } from '../runs/endings.run.js';
 import { linearizableCalls } from '../runs/linearizable-calls.run.js';
+import { skewedRetries, workOnWrongClocks } from '../runs/wrong-clocks.run.js';
 
 export interface RunKind {
   readonly name: string;
@@ -51,7 +52,7 @@ function unplanned(name: string, play: (seed: number) => Promise<Outcome>): RunK
 
 /** Store runs are short, because many short runs cover more combinations than a few long ones. */
 const ROUNDS = 2;
-const FEW = { names: 4 };
+const FEW = { names: 4, creeps: true };
 const QUORUM = staticQuorumRing({ size: 2 });
 const REPLICATED_NAMES = 30;
 const OUTAGES = ['heal', 'cut', 'pause'] as const;
@@ -92,8 +93,8 @@ function anyRivals(seed: number, form?: LedgerForm): Promise<Outcome> {
 const rivalRuns = unplanned('rivals', anyRivals);
 
 const RETRIES = [
-  unplanned('retries, replicas', (seed) => retriedCalls(seed, {})),
-  unplanned('retries, store', (seed) => retriedCalls(seed, { hasStore: true })),
+  unplanned('retries, replicas', (seed) => retriedCalls(seed, { creeps: true })),
+  unplanned('retries, store', (seed) => retriedCalls(seed, { hasStore: true, creeps: true })),
   unplanned('retries, quorum', (seed) => retriedCalls(seed, { hasQuorum: true })),
   unplanned('retries, store, quorum', (seed) => retriedCalls(seed, { hasStore: true, hasQuorum: true })),
   unplanned('retries, upgrading', (seed) =>
@@ -170,11 +171,17 @@ const COLLECTIONS = [
 
 const ENDINGS = ENDING_SETUPS.map((setup) => unplanned(`endings, ${setup}`, (seed) => endings(seed, setup)));
 
+const WRONG_CLOCKS = [
+  unplanned('wrong clocks, work', (seed) => workOnWrongClocks(seed)),
+  unplanned('wrong clocks, retries', (seed) => skewedRetries(seed)),
+];
+
 /** The kinds that a seed runs as well, by its remainder. A new kind goes here, so that no seed loses its run. */
 const ADDITIONAL: Readonly<Record<number, readonly RunKind[]>> = {
   0: LINEARIZABLE,
   5: ENDINGS,
   9: COLLECTIONS,
+  7: WRONG_CLOCKS,
 };
 
 export function runKindsOf(seed: number): RunKind[] {

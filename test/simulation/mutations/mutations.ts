@@ -1,4 +1,5 @@
 import { castMutations } from './cast.mutations.js';
+import { clockMutations } from './clock.mutations.js';
 import { collectionMutations } from './collection.mutations.js';
 import { endingMutations } from './ending.mutations.js';
 import { handlerMutations } from './handler.mutations.js';
@@ -40,4 +41,5 @@ export const mutations: readonly Mutation[] = [
   ...taskMutations,
   ...collectionMutations,
   ...unfitMutations,
+  ...clockMutations,
 ];

@@ -73,9 +73,7 @@ export const taskMutations: readonly Mutation[] = [
     history: pauses,
     withinSeeds: 5,
     plant: () =>
-      replaceFunction(merge, merge.mergedTasks, (original, own, other, _, now) =>
-        original(own, other, false, now),
-      ),
+      replaceFunction(merge, merge.mergedTasks, (original, own, other) => original(own, other, false)),
   },
   {
     name: "lets a canceled task's step change the state",

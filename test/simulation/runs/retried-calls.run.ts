@@ -48,6 +48,8 @@ export interface RetrySetup {
   readonly hasStore?: boolean;
   /** True to keep the ledgers in `SwarmList` and `SwarmMap` fields. */
   readonly hasCollections?: boolean;
+  /** See `SimulationOptions.creeps`. */
+  readonly creeps?: boolean;
   /** The release that about half of the hosts run. By default, all run the current build. */
   readonly release?: SimulatedRelease;
 }
@@ -72,6 +74,7 @@ export function retriedCalls(
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed,
     hasDatabase: hasStore,
+    creeps: setup.creeps === true,
     // A fifth of the runs have slow links, and a seventh have skewed clocks.
     latencyMs: (random) => 0.5 + random() ** 3 * (seed % 5 === 0 ? 40 : 4),
     clocks: (port) => ({ wallAheadMs: seed % 7 === 0 ? (port % 3) * 2_000 : 0 }),

@@ -89,6 +89,7 @@ export async function tasks(
   const journeys: TaskJourneys = new TaskJourneys(() => swarm);
   const swarm = new SimulatedSwarm({
     seed,
+    creeps: true,
     hasDatabase: options.isStored === true,
     isReleased: (index) => isUpgrading && (index + seed) % 2 === 0,
     definitions: (app) => journeys.definitions(app, options),

@@ -1,3 +1,4 @@
+import type { ClockBounds } from '../../../common/runtime/clock-bounds.js';
 import type { EventLoopYielder } from '../../../common/runtime/event-loop-yielder.js';
 import type { IsolatedContexts } from '../../../common/runtime/node-async-context.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
@@ -48,6 +49,8 @@ export interface ActivationParts {
   readonly observer: DispatchObserver | undefined;
   readonly wrapper: HandlerWrapper | undefined;
   readonly onError: ErrorListener | undefined;
+  /** The bounds of `runtime.calendar`. They're shared, so that a worker that starts during a jump knows of it. */
+  readonly clockBounds: ClockBounds;
   /** Limits the warnings about evicted idempotency keys, by worker type. */
   readonly evictionWarnings: WarningThrottle;
   /** Limits the warnings about what rollbacks have undone. */

@@ -104,7 +104,7 @@ export class ReminderAttempt implements ActingWorker {
       // `ReminderTurn`.
       if (state.durable && state.checkpoint?.fields !== undefined) state.serializer.snapshot();
       state.serializer.collections?.assertUnmodified();
-      next = nextOccurrence(reminder, parts.runtime.calendar.wallClock());
+      next = nextOccurrence(reminder, parts.clockBounds.read().earliest);
     } catch (thrown) {
       if (messageContext.isCutOff) messageContext.log(thrown);
       else this.fail(thrown);

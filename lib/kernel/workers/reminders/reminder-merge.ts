@@ -3,6 +3,7 @@
 // other state's lineage includes that change only if it once had the reminder.
 import type { SavedReminder } from '../../../stores/index.js';
 import { includesChange, type Lineage } from '../state/lineage.js';
+import { occurrenceOf } from './reminder-time.js';
 import { idOf } from './reminders.js';
 
 /** One of the states in a conflict. */
@@ -32,8 +33,4 @@ export function mergedReminders(own: ReminderSide, other: ReminderSide): SavedRe
 /** True if a state has, or once had, one of the other state's reminders. */
 function hasHad(side: ReminderSide, source: ReminderSide, { origin }: SavedReminder): boolean {
   return origin ? includesChange(side.lineage, origin, source.lineage) : side.includesOther;
-}
-
-function occurrenceOf({ due, occurrence = due }: SavedReminder): number {
-  return occurrence.getTime();
 }

@@ -33,6 +33,14 @@ export function crashBackoffMs(crashes: number, random: number): number {
   return crashes >= MAX_CRASHES ? QUARANTINE_MS : CRASH_RETRY_MS * (0.5 + random);
 }
 
+/** Returns the longest backoff that can follow these unsuccessful attempts. */
+export function longestBackoffMs(failures: number, crashes: number): number {
+  return Math.max(
+    failures > 0 ? failureBackoffMs(failures - 1) : 0,
+    crashes > 0 ? crashBackoffMs(crashes, 1) : 0,
+  );
+}
+
 export function quarantineReason(crashes: number | undefined): string {
   return `it was interrupted by ${crashes} crashes in a row, and is now retried once an hour`;
 }
@@ -80,7 +88,8 @@ export function withoutMarker(reminder: SavedReminder): SavedReminder {
   return isRunning ? rest : reminder;
 }
 
-function postponed(reminder: SavedReminder, until: number): SavedReminder {
+/** Returns the same occurrence of the reminder with another due time. */
+export function postponed(reminder: SavedReminder, until: number): SavedReminder {
   const { occurrence = reminder.due } = reminder;
   return { ...reminder, occurrence, due: new Date(Math.ceil(until)) };
 }

@@ -42,6 +42,11 @@ export function timingOf(
   return { due: dueTimeOf(firstInMs, at, now), everyMs: Math.ceil(everyMs) };
 }
 
+/** Returns the scheduled time of a reminder's current occurrence, in milliseconds since the Unix epoch. */
+export function occurrenceOf({ due, occurrence = due }: SavedReminder): number {
+  return occurrence.getTime();
+}
+
 export function isRepeating({ everyMs, cron }: Repetition): boolean {
   return everyMs !== undefined || cron !== undefined;
 }
@@ -64,7 +69,8 @@ export function nextOccurrence(reminder: SavedReminder, now: number): SavedRemin
   let next: number | undefined;
   if (cron !== undefined) next = new Schedule(cron, timeZone).after(after);
   else if (everyMs !== undefined) next = after + everyMs - ((after - last) % everyMs);
-  return next === undefined || next > LATEST_MS ? undefined : { ...rest, due: new Date(next), failures: 0 };
+  if (next === undefined || next > LATEST_MS) return undefined;
+  return { ...rest, due: new Date(next), failures: 0, ...(everyMs !== undefined && { hasRun: true }) };
 }
 
 function dueTimeOf(inMs: unknown, at: unknown, now: number): Date {

@@ -10,10 +10,12 @@
 import { UnknownPatternError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { truncate } from '../../../common/errors/truncate.js';
+import { RECHECK_MS } from '../../../common/runtime/clock-bounds.js';
 import type { Clock, Timer } from '../../../common/runtime/runtime.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message } from '../mailbox/message.js';
 import { countCrashes } from './crash-count.js';
+import { correctedReminder } from './misdated-reminder.js';
 import {
   afterCrash,
   afterFailure,
@@ -24,7 +26,7 @@ import {
   withMarker,
   withoutMarker,
 } from './reminder-retry.js';
-import { hasSameSchedule, nextOccurrence, timingOf } from './reminder-time.js';
+import { hasSameSchedule, nextOccurrence, occurrenceOf, timingOf } from './reminder-time.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
 import { uniqueIdOf } from '../handlers/message-id.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
@@ -32,7 +34,7 @@ import type { TaskListener } from './task-listener.interface.js';
 import type { Change } from '../state/lineage.js';
 
 /** Maximum timer duration, because the system clock can be adjusted while a timer is running. */
-const LONGEST_TIMER_MS = 60 * 60_000;
+const LONGEST_TIMER_MS = 60_000;
 
 type ReminderName = Pick<SavedReminder, 'pattern' | 'key'>;
 
@@ -60,12 +62,17 @@ export class Reminders {
   /** The previous value of each reminder that has changed since `checkpoint()`. */
   private undoLog: Map<string, SavedReminder | undefined> | undefined;
   private timer: Timer | undefined;
+  /** The monotonic time at which the timer fires. */
   private timerAt = Infinity;
+  /** The `ClockBounds.changes` for which all due times have been checked. */
+  private clockChanges: number;
 
   constructor(
     private readonly owner: OwningActivation,
     private readonly tasks: TaskListener | undefined,
-  ) {}
+  ) {
+    this.clockChanges = owner.hosted.parts.clockBounds.changes;
+  }
 
   get size(): number {
     return this.byId.size;
@@ -135,13 +142,15 @@ export class Reminders {
     return this.put(updated);
   }
 
-  /** Adds a reminder as it is, in place of any with the same pattern and key. */
-  put(reminder: SavedReminder): void {
+  /** Adds a reminder in place of any with the same pattern and key. Corrects a due time from a wrong clock. */
+  put(given: SavedReminder): void {
+    const { earliest, latest } = this.owner.hosted.parts.clockBounds.read();
+    const reminder = this.corrected(given, latest);
     const id = idOf(reminder);
     const time = reminder.due.getTime();
     this.logChange(id);
     this.byId.set(id, reminder);
-    if (this.tasks?.owns(reminder) && time <= this.clock.wallClock()) this.tasks.requestTurn();
+    if (this.tasks?.owns(reminder) && time <= earliest) this.tasks.requestTurn();
     else this.findDueAt(time);
   }
 
@@ -183,6 +192,7 @@ export class Reminders {
     for (const reminder of this.taken.keys())
       if (this.isOccurrencePending(reminder)) this.byId.set(idOf(reminder), reminder);
     this.due = [];
+    this.clockChanges = NaN;
     this.findDueAt(-Infinity);
     this.tasks?.requestTurn();
   }
@@ -209,7 +219,10 @@ export class Reminders {
    * to an earlier due time.
    */
   isOccurrencePending(reminder: SavedReminder): boolean {
-    return (this.get(reminder)?.due.getTime() ?? Infinity) <= reminder.due.getTime();
+    const current = this.get(reminder);
+    return (
+      current !== undefined && current.due <= reminder.due && occurrenceOf(current) <= occurrenceOf(reminder)
+    );
   }
 
   /** Starts recording changes for `rollBack()`, and forgets those recorded so far. */
@@ -351,16 +364,32 @@ export class Reminders {
 
   /** Makes sure that the due reminders and tasks are looked for no later than `time`. */
   findDueAt(time: number): void {
-    if (time >= this.timerAt || this.owner.isEnded) return;
-    const longestMs = this.clock.isSteady ? Infinity : LONGEST_TIMER_MS;
-    const waitMs = Math.max(0, Math.min(time - this.clock.wallClock(), longestMs));
+    if (time === Infinity || this.owner.isEnded) return;
+    const { clock } = this;
+    const now = clock.now();
+    const { earliest, latest } = this.owner.hosted.parts.clockBounds.read();
+    const longestMs = earliest < latest ? RECHECK_MS : clock.isSteady ? Infinity : LONGEST_TIMER_MS;
+    const waitMs = Math.max(0, Math.min(time - earliest, longestMs));
+    if (now + waitMs >= this.timerAt) return;
     this.timer?.cancel();
-    this.timerAt = time;
-    this.timer = this.clock.after(waitMs, () => this.findDue());
+    this.timerAt = now + waitMs;
+    this.timer = clock.after(waitMs, () => this.findDue());
+  }
+
+  private corrected(reminder: SavedReminder, now: number): SavedReminder {
+    if (this.taken.has(reminder)) return reminder;
+    return this.tasks?.owns(reminder)
+      ? this.tasks.corrected(reminder, now)
+      : correctedReminder(reminder, now);
   }
 
   private findDue(): void {
-    const now = Math.ceil(this.clock.wallClock());
+    const { clockBounds } = this.owner.hosted.parts;
+    const { earliest, latest } = clockBounds.read();
+    if (this.clockChanges !== clockBounds.changes)
+      for (const [id, reminder] of this.byId) this.byId.set(id, this.corrected(reminder, latest));
+    this.clockChanges = clockBounds.changes;
+    const now = Math.ceil(earliest);
     const due: SavedReminder[] = [];
     let next = Infinity;
     for (const reminder of this.byId.values()) {

@@ -6,6 +6,8 @@ export interface TaskListener {
   owns(reminder: SavedReminder): boolean;
   /** Returns an earlier activation's task in the form in which this activation continues it. */
   adopt(task: SavedReminder): SavedReminder;
+  /** Like `correctedReminder`, for a task. */
+  corrected(task: SavedReminder, now: number): SavedReminder;
   /** Returns a reminder in the form in which it's saved. */
   savedForm(reminder: SavedReminder): SavedReminder;
   /** Called when a task has been added, changed, or removed, or is due. */

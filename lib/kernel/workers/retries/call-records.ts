@@ -20,13 +20,12 @@ import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { CallAttempt } from '../../../protocol/call-attempt.js';
 import { fingerprintsOf } from './call-fingerprint.js';
 import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
-import { CallerRecords } from './caller-records.js';
+import { CallerRecords, NO_NODE, readCallers, timeoutEntryOf } from './caller-records.js';
 import type { DurableState, RevisionRecords } from '../state/durable-state.js';
 import { evictedReplyError, keyScopeOf, keysFullError, savedKeysOf } from './idempotency-key.js';
 import { DEFAULT_KEY_LIMITS, type KeyRecord, KeyRecords } from './key-records.js';
 import type { Message } from '../mailbox/message.js';
 import {
-  corruptRecords,
   decodeOutcome,
   encodeOutcome,
   EVICTED_OUTCOME,
@@ -86,6 +85,8 @@ export class CallRecords implements RevisionRecords {
   private savedAt = 0;
   private expiryTimer: Timer | undefined;
   private sweepAt = Infinity;
+  /** The wall clock minus the monotonic clock when the records were created. */
+  private readonly offsetMs: number;
 
   // The remaining fields describe the running handler.
   private scope: CallScope | undefined;
@@ -102,6 +103,8 @@ export class CallRecords implements RevisionRecords {
     collections?: WorkerCollections,
   ) {
     if (collections) this.collections = collections;
+    const { runtime, clockBounds } = owner.hosted.parts;
+    this.offsetMs = clockBounds.read().latest - runtime.calendar.now();
   }
 
   /**
@@ -113,8 +116,8 @@ export class CallRecords implements RevisionRecords {
   restore(saved = NO_CALLERS, keys?: KeyRecords): void {
     this.keys ??= keys;
     const reader = new RecordReader(saved);
-    if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
-    for (let count = reader.number(); count > 0; count--) this.callers.push(CallerRecords.read(reader));
+    const { calendar } = this.owner.hosted.parts.runtime;
+    this.callers = this.callers.concat(readCallers(reader, calendar.now(), calendar.wallClock()));
     if (!reader.isDone) this.ownKeys().read(reader);
     this.noteSaved();
     this.sweep();
@@ -123,13 +126,11 @@ export class CallRecords implements RevisionRecords {
   /** Adds the records of another activation, whose changes a `conflict` hook has merged into this one's. */
   merge(saved: string): void {
     const reader = new RecordReader(saved);
-    if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
-    for (let count = reader.number(); count > 0; count--) {
-      const other = CallerRecords.read(reader);
+    const { calendar } = this.owner.hosted.parts.runtime;
+    const now = calendar.now();
+    for (const other of readCallers(reader, now, calendar.wallClock()))
       this.callerOf(other.node, other.process).merge(other);
-    }
-    const now = this.owner.hosted.parts.runtime.calendar.wallClock();
-    if (!reader.isDone) this.ownKeys().merge(reader, now);
+    if (!reader.isDone) this.ownKeys().merge(reader, this.keyTime());
     this.mustSave = true;
     this.sweepBy(now, now);
   }
@@ -167,11 +168,18 @@ export class CallRecords implements RevisionRecords {
   handlerEnded({ attempt, timeoutMs }: Message, error: SwarmError | undefined, reply?: Uint8Array): void {
     const { caller, durable, unusedKey } = this;
     if (!caller || !attempt) return;
-    const { codec, runtime } = this.owner.hosted.parts;
+    const { codec, runtime, clockBounds } = this.owner.hosted.parts;
     const outcome = encodeOutcome(codec, error, reply);
     caller.add(attempt.sequence, this.fitted(outcome));
-    const now = Math.floor(runtime.calendar.wallClock());
-    caller.keepUntil(now + timeoutMs);
+    const now = runtime.calendar.now();
+    const at = Math.floor(clockBounds.read().latest);
+    caller.keepFor(timeoutMs, now, at);
+    const entry = timeoutEntryOf(timeoutMs);
+    if (entry !== undefined) {
+      const timeout = this.callerOf(NO_NODE, entry);
+      timeout.keepFor(timeoutMs, now, at);
+      timeout.isSaved = true;
+    }
     this.sweepBy(caller.nextExpiry, now);
     // A handler that has called `save()` needs a record even if it changed nothing afterward.
     const hasSaved = durable.fields !== this.fieldsAtStart;
@@ -180,7 +188,7 @@ export class CallRecords implements RevisionRecords {
     // A failure without changes leaves the key unused. A method that an interceptor has given up on may still
     // make some.
     if (error && !hasSaved && !this.owner.isMidHandler && durable.isUnchanged()) return;
-    this.newKey = { ...unusedKey, at: now, outcome };
+    this.newKey = { ...unusedKey, at, outcome };
     this.mustSave = true;
   }
 
@@ -210,8 +218,9 @@ export class CallRecords implements RevisionRecords {
     return withRecords(fields, records, this.collections?.keys.count);
   }
 
-  /** Makes the next capture delete expired records from the store, even if the state hasn't changed. */
+  /** Called before the worker sleeps. Makes the next capture delete expired records, even if the state hasn't changed. */
   dropExpired(): void {
+    this.callers = CallerRecords.beforeSleep(this.callers, this.owner.hosted.parts.runtime.calendar.now());
     if (this.expire()) this.mustSave = true;
   }
 
@@ -276,8 +285,8 @@ export class CallRecords implements RevisionRecords {
   /** Looks up the running call's key. Returns the call's outcome, or `undefined` if its handler must run. */
   private useKey(key: string, savedKeys: string[], fingerprints: string[]): CallOutcome | undefined {
     const { name, hosted } = this.owner;
-    const { codec, runtime, services } = hosted.parts;
-    const now = Math.floor(runtime.calendar.wallClock());
+    const { codec, clockBounds, services } = hosted.parts;
+    const now = this.keyTime();
     const record = savedKeys.map((saved) => this.keys?.find(saved, now)).find(Boolean);
     if (!record) {
       if (this.keys?.rejectsNewKey(now)) return { error: keysFullError(name) };
@@ -287,8 +296,9 @@ export class CallRecords implements RevisionRecords {
     }
     if (!fingerprints.includes(record.fingerprint)) return { error: new IdempotencyError(name, key) };
     // The reply waits until the renewal is saved, because its sender will count on it.
-    if (now > record.at) {
-      this.renewedKey = { ...record, at: now };
+    const at = Math.floor(clockBounds.read().latest);
+    if (at > record.at) {
+      this.renewedKey = { ...record, at };
       this.mustSave = true;
     }
     if (record.outcome === EVICTED_OUTCOME) return { error: evictedReplyError(name, key) };
@@ -314,6 +324,18 @@ export class CallRecords implements RevisionRecords {
     return encodeOutcome(this.owner.hosted.parts.codec, error, undefined);
   }
 
+  /**
+   * Returns the wall-clock time by which keys expire. Only wall clocks can measure how long a worker has slept, but
+   * from then on, this time doesn't follow a clock that jumps ahead.
+   */
+  private keyTime(): number {
+    const { runtime, clockBounds } = this.owner.hosted.parts;
+    return Math.min(
+      Math.floor(clockBounds.read().earliest),
+      Math.round(runtime.calendar.now() + this.offsetMs),
+    );
+  }
+
   private ownKeys(): KeyRecords {
     return (this.keys ??= newKeyRecords(this.owner.hosted, this.collections));
   }
@@ -327,7 +349,7 @@ export class CallRecords implements RevisionRecords {
     const used = this.newKey ?? this.renewedKey;
     if (used) keys.add(used);
     this.newKey = this.renewedKey = undefined;
-    const evictions = keys.prune(runtime.calendar.wallClock());
+    const evictions = keys.prune(this.keyTime());
     if (evictions.keys + evictions.replies === 0) return;
     observer?.keysEvicted?.(type, evictions);
     const loss =
@@ -352,16 +374,16 @@ export class CallRecords implements RevisionRecords {
 
   private noteSaved(callers = this.savedCallers()): void {
     this.savedLength = callers.length + (this.keys?.length ?? 0);
-    this.savedAt = this.owner.hosted.parts.runtime.calendar.wallClock();
+    this.savedAt = this.owner.hosted.parts.runtime.calendar.now();
   }
 
   /** Frees expired records. Returns true if the store still has some that are gone here. */
   private expire(): boolean {
     const { isStored, parts } = this.owner.hosted;
-    const now = parts.runtime.calendar.wallClock();
+    const now = parts.runtime.calendar.now();
     // A touched caller has a call that is still running, or that no revision includes yet.
     this.callers = this.callers.filter((caller) => caller.isTouched || !caller.expire(now));
-    this.keys?.expire(now);
+    this.keys?.expire(this.keyTime());
     return isStored && this.savedCallers().length + (this.keys?.length ?? 0) < this.savedLength;
   }
 
@@ -370,20 +392,20 @@ export class CallRecords implements RevisionRecords {
     const { owner } = this;
     const { definition, parts } = owner.hosted;
     const { ttlMs } = definition.idempotency ?? DEFAULT_KEY_LIMITS;
-    const now = parts.runtime.calendar.wallClock();
+    const now = parts.runtime.calendar.now();
     const saveAt = this.expire() ? this.savedAt + Math.min(ttlMs, QUIET_MS) : Infinity;
     if (saveAt <= now && !owner.runsHandler && owner.mayDispatch(parts.runtime.now())) {
       this.mustSave = true;
       this.durable.captureSoon((error) => parts.handlerFailed(definition.type, owner.name, 'save()', error));
     }
-    const next = Math.min(saveAt, this.keys?.nextExpiry ?? Infinity);
+    const next = Math.min(saveAt, now + (this.keys?.nextExpiry ?? Infinity) - this.keyTime());
     this.sweepBy(
       this.callers.reduce((first, { nextExpiry }) => Math.min(first, nextExpiry), next),
       now,
     );
   }
 
-  /** Schedules a sweep for `time`, unless one comes earlier. */
+  /** Schedules a sweep for the monotonic time `time`, unless one comes earlier. */
   private sweepBy(time: number, now: number): void {
     const delayMs = Math.min(Math.max(time - now, EXPIRY_INTERVAL_MS), LONGEST_TIMER_MS);
     if (time === Infinity || now + delayMs >= this.sweepAt) return;

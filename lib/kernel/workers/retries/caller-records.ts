@@ -1,16 +1,25 @@
 // The outcomes of the calls from one process to one worker, for as long as that process may retry them. Every
 // attempt names the oldest call that its sender still waits for, so a busy caller has about as many records as
 // it has calls in flight.
+//
+// Records expire by the monotonic clock. Their saved expiry time is from another node's wall clock, so an activation
+// that restores them assumes that their calls have only just been made.
 import type { NodeId } from '../../../protocol/node-info.js';
-import { RecordReader, sized, sizedName } from '../state/record-format.js';
+import { corruptRecords, RecordReader, RECORDS_VERSION, sized, sizedName } from '../state/record-format.js';
 
-/** How long an outcome is kept after its call's deadline. It covers differences between the nodes' clocks. */
+/** How long an outcome is kept after its call's deadline. In release 0.4 and earlier, it covers clock skew. */
 const KEEP_OUTCOMES_S = 5;
 /**
  * How long the worker then still rejects the caller's old attempts. One can arrive that late if it was waiting
  * in a suspended process.
  */
 const REJECT_ATTEMPTS_S = 10 * 60;
+/** The longest timeout that restored records are assumed to have, unless they say otherwise. */
+const USUAL_TIMEOUT_MS = 60_000;
+/** The number of callers that a sleeping worker remembers, however old they look. */
+const RECENT_CALLERS = 8;
+/** The node of the entries that save a timeout. See `timeoutEntryOf`. */
+export const NO_NODE = '';
 
 interface CallRecord {
   readonly sequence: number;
@@ -36,8 +45,12 @@ export class CallerRecords {
   /** Calls with a lower sequence number have settled, so none of their attempts may run. */
   private oldestPending = 0;
   private highest = -1;
-  /** When the outcomes expire, in seconds since the Unix epoch. */
+  /** When the outcomes expire, in seconds since the Unix epoch. It's saved for later activations. */
   private expiresAt = 0;
+  /** The monotonic time of `expiresAt`. For restored records, it's only right if the wall clocks agree. */
+  private deadline = -Infinity;
+  /** The monotonic time by which the restored calls have timed out, whatever the wall clocks say. */
+  private restoredUntil = -Infinity;
   private readonly head: string;
 
   constructor(
@@ -66,6 +79,8 @@ export class CallerRecords {
       if (this.find(sequence) === undefined) this.add(sequence, other.find(sequence)!);
     this.acknowledge(other.oldestPending);
     this.expiresAt = Math.max(this.expiresAt, other.expiresAt);
+    this.deadline = Math.max(this.deadline, other.deadline);
+    this.restoredUntil = Math.max(this.restoredUntil, other.restoredUntil);
     this.save();
     this.isSaved = true;
   }
@@ -75,9 +90,10 @@ export class CallerRecords {
     return `${this.head}${this.oldestPending},${this.expiresAt},${sized(this.savedEntries)}`;
   }
 
-  /** When `expire` next has something to do, in milliseconds since the Unix epoch. */
+  /** The monotonic time at which `expire` next has something to do. */
   get nextExpiry(): number {
-    return (this.expiresAt + (this.records.length > 0 ? 0 : REJECT_ATTEMPTS_S)) * 1_000;
+    const keptUntil = Math.max(this.deadline, this.restoredUntil);
+    return keptUntil + (this.records.length > 0 ? 0 : REJECT_ATTEMPTS_S * 1_000);
   }
 
   /** True if the caller no longer waits for this call, whose record may be gone. */
@@ -103,9 +119,16 @@ export class CallerRecords {
     this.highest = Math.max(this.highest, sequence);
   }
 
-  /** Keeps the outcomes at least until `deadline`, in milliseconds since the Unix epoch. */
-  keepUntil(deadline: number): void {
-    this.expiresAt = Math.max(this.expiresAt, Math.ceil(deadline / 1_000) + KEEP_OUTCOMES_S);
+  /** Keeps the outcomes for a call that has just been handled. */
+  keepFor(timeoutMs: number, now: number, wallClock: number): void {
+    this.expiresAt = Math.max(this.expiresAt, Math.ceil((wallClock + timeoutMs) / 1_000) + KEEP_OUTCOMES_S);
+    this.deadline = Math.max(this.deadline, now + timeoutMs + KEEP_OUTCOMES_S * 1_000);
+  }
+
+  /** Starts the time of records that were just read. No call of theirs had a longer timeout than `timeoutMs`. */
+  keepRestored(timeoutMs: number, now: number, wallClock: number): void {
+    this.restoredUntil = now + timeoutMs + KEEP_OUTCOMES_S * 1_000;
+    this.deadline = now + this.expiresAt * 1_000 - wallClock;
   }
 
   /** Drops the records of the calls before `oldestPending`, because the caller no longer waits for them. */
@@ -146,11 +169,48 @@ export class CallerRecords {
   }
 
   /**
-   * Drops the outcomes once all of their deadlines have passed. Their calls then count as settled, so a wrong
-   * clock can fail a retry, but can't run it twice. Returns true if the caller can be forgotten.
+   * Drops the outcomes once all of their deadlines have passed. Their calls then count as settled, so they can't run
+   * again. Returns true if the caller can be forgotten.
    */
   expire(now: number): boolean {
-    if (now >= this.expiresAt * 1_000) this.acknowledge(this.highest + 1);
-    return now >= (this.expiresAt + REJECT_ATTEMPTS_S) * 1_000;
+    const keptUntil = Math.max(this.deadline, this.restoredUntil);
+    if (now >= keptUntil) this.acknowledge(this.highest + 1);
+    return now >= keptUntil + REJECT_ATTEMPTS_S * 1_000;
   }
+
+  /**
+   * Expires what the wall clock says has expired, for a worker that may never stay awake long enough for `expire`.
+   * A wrong clock can then fail a retry. To run one twice, it must also outdate its caller by `RECENT_CALLERS` others.
+   * Returns the callers to keep.
+   */
+  static beforeSleep(callers: readonly CallerRecords[], now: number): CallerRecords[] {
+    for (const caller of callers) if (now >= caller.deadline) caller.acknowledge(caller.highest + 1);
+    const recent = callers
+      .flatMap(({ node, deadline }) => (node === NO_NODE ? [] : [deadline]))
+      .sort((one, other) => other - one);
+    const before = Math.min(now, recent[RECENT_CALLERS - 1] ?? -Infinity) - REJECT_ATTEMPTS_S * 1_000;
+    return callers.filter(({ deadline, isTouched }) => isTouched || deadline > before);
+  }
+}
+
+/**
+ * Returns the `process` of the entry that saves a long timeout, or `undefined` if the timeout needs none. The saved
+ * form has no place for a duration, so it's saved as a caller without a node, which every release keeps and expires.
+ */
+export function timeoutEntryOf(timeoutMs: number): number | undefined {
+  // Rounding keeps the number of entries small.
+  return timeoutMs > USUAL_TIMEOUT_MS ? 2 ** Math.ceil(Math.log2(timeoutMs)) : undefined;
+}
+
+/** Reads the callers of saved records, and starts their time. */
+export function readCallers(reader: RecordReader, now: number, wallClock: number): CallerRecords[] {
+  if (reader.number() !== RECORDS_VERSION) throw corruptRecords();
+  const callers: CallerRecords[] = [];
+  for (let count = reader.number(); count > 0; count--) callers.push(CallerRecords.read(reader));
+  const timeoutMs = callers.reduce(
+    (longest, { node, process }) => (node === NO_NODE ? Math.max(longest, process) : longest),
+    USUAL_TIMEOUT_MS,
+  );
+  for (const caller of callers) caller.keepRestored(timeoutMs, now, wallClock);
+  return callers;
 }

@@ -3,12 +3,15 @@
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { type CrashCount, type Marker, MAX_CRASHED } from '../reminders/crash-count.js';
-import { crashBackoffMs, failureBackoffMs } from '../reminders/reminder-retry.js';
+import { crashBackoffMs, failureBackoffMs, longestBackoffMs } from '../reminders/reminder-retry.js';
 import type { Change } from '../state/lineage.js';
 
 export const MAX_TASKS = 1_000;
 export const MAX_OPERATIONS = 1_000;
 const MAX_TASK_BYTES = 256 * 1024;
+
+/** The due time of a task that waits for nothing. Unlike the current time, it's in the past on every clock. */
+export const ALWAYS_DUE = 0;
 
 export const NO_CRASHES: Partial<TaskData> = { crashes: 0, crashedIn: [] };
 
@@ -74,7 +77,6 @@ export function newTask(
   pattern: string,
   key: string,
   start: Pick<TaskData, 'id' | 'origin' | 'input'>,
-  now: number,
 ): SavedTask {
   const progress = {
     steps: [],
@@ -84,7 +86,13 @@ export function newTask(
     crashes: 0,
     isRunning: false as const,
   };
-  return { pattern, key, due: new Date(now), data: { version: 1, ...start, ...progress }, failures: 0 };
+  return {
+    pattern,
+    key,
+    due: new Date(ALWAYS_DUE),
+    data: { version: 1, ...start, ...progress },
+    failures: 0,
+  };
 }
 
 /** Returns a changed copy of a task. It leaves out what an older release has added while postponing the task. */
@@ -92,6 +100,16 @@ export function changed(task: SavedTask, changes: Partial<TaskData>, dueAt?: num
   const { pattern, key, occurrence = task.due } = task;
   const due = dueAt === undefined ? occurrence : new Date(Math.ceil(dueAt));
   return { pattern, key, due, data: { ...task.data, ...changes }, failures: 0 };
+}
+
+/** Returns the task with an earlier due time if it's further away than it can be. Otherwise, returns it as it is. */
+export function correctedTask(task: SavedTask, now: number): SavedTask {
+  const { waiting, inbox, attempts, crashes, isRunning } = task.data;
+  // The first crash has no backoff.
+  const backoffMs = isRunning ? 0 : longestBackoffMs(attempts, crashes > 1 ? crashes : 0);
+  if (task.due.getTime() <= Math.ceil(now + backoffMs)) return task;
+  if (backoffMs > 0 && !waiting) return changed(task, {}, now + backoffMs);
+  return waiting && !inbox.some(({ name }) => name === waiting.name) ? task : changed(task, {}, ALWAYS_DUE);
 }
 
 export function withEntry(task: SavedTask, entry: JournalEntry): SavedTask {
@@ -127,7 +145,7 @@ export function afterCrash(task: SavedTask, count: CrashCount, now: number, rand
   return changed(
     task,
     { crashes, crashedIn, isRunning: false },
-    crashes > 1 ? now + crashBackoffMs(crashes, random) : now,
+    crashes > 1 ? now + crashBackoffMs(crashes, random) : ALWAYS_DUE,
   );
 }
 

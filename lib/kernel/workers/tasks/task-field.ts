@@ -9,7 +9,16 @@ import { hashOf, uniqueIdOf } from '../handlers/message-id.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { ReadOnlyRun } from '../readers/read-only-run.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
-import { changed, checked, copyOf, isSavedTask, MAX_TASKS, newTask, type SavedTask } from './saved-task.js';
+import {
+  ALWAYS_DUE,
+  changed,
+  checked,
+  copyOf,
+  isSavedTask,
+  MAX_TASKS,
+  newTask,
+  type SavedTask,
+} from './saved-task.js';
 import { assertStateAccess } from './task-scope.js';
 
 export class TaskField implements TaskControl {
@@ -41,7 +50,7 @@ export class TaskField implements TaskControl {
 
   start(data: unknown, key: string | undefined): boolean {
     const { owner, state, pattern } = this;
-    const { codec, services, runtime } = owner.hosted.parts;
+    const { codec, services } = owner.hosted.parts;
     if (!this.mayChange('start')) return false;
     if (key !== undefined) assertName("the task's key", key);
     if (key !== undefined && state.reminders.get({ pattern, key })) return false;
@@ -51,7 +60,7 @@ export class TaskField implements TaskControl {
     const input = copyOf(codec, data, 'data');
     const origin = state.durable?.lineage?.changeIn(state.durable.revision + 1);
     const start = { id, ...(origin && { origin }), input };
-    this.put(checked(codec, newTask(pattern, key ?? id, start, runtime.calendar.wallClock())));
+    this.put(checked(codec, newTask(pattern, key ?? id, start)));
     return true;
   }
 
@@ -70,7 +79,7 @@ export class TaskField implements TaskControl {
   }
 
   notify(name: string, value: unknown, key: string | undefined): boolean {
-    const { codec, runtime } = this.owner.hosted.parts;
+    const { codec } = this.owner.hosted.parts;
     if (!this.mayChange('notify')) return false;
     assertName("the wait's name", name);
     const notification = { name, value: copyOf(codec, value, 'value') };
@@ -83,9 +92,7 @@ export class TaskField implements TaskControl {
         const { inbox, waiting } = task.data;
         const all = [...inbox, notification];
         if (waiting?.name !== name) return checked(codec, changed(task, { inbox: all }), all);
-        return checked(codec, changed(task, { inbox: all }, Math.floor(runtime.calendar.wallClock())), [
-          notification,
-        ]);
+        return checked(codec, changed(task, { inbox: all }, ALWAYS_DUE), [notification]);
       });
     for (const task of notified) this.put(task);
     return notified.length > 0;

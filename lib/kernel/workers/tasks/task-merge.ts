@@ -2,7 +2,7 @@
 // finished in the other. Its origin, the change that started it, tells which: the other state's lineage includes that
 // change only if it once had the task.
 import { includesChange, type Lineage } from '../state/lineage.js';
-import { changed, type SavedTask } from './saved-task.js';
+import { ALWAYS_DUE, changed, type SavedTask } from './saved-task.js';
 
 /** One of the states in a conflict. */
 export interface TaskSide {
@@ -16,13 +16,13 @@ export interface TaskSide {
  * @param mergesFields true if a `conflict` hook keeps the changes of both states. Otherwise, the other state's updates
  * are discarded, so its progress must be too.
  */
-export function mergedTasks(own: TaskSide, other: TaskSide, mergesFields: boolean, now: number): SavedTask[] {
+export function mergedTasks(own: TaskSide, other: TaskSide, mergesFields: boolean): SavedTask[] {
   const ownById = new Map(own.tasks.map((task) => [task.data.id, task]));
   const theirs = other.tasks.filter((task) => ownById.has(task.data.id) || !hasHad(own, other, task));
   if (!mergesFields) return [...theirs, ...own.tasks];
   return [
     ...own.tasks.filter((task) => !hasHad(other, own, task)),
-    ...theirs.map((task) => furthest(task, ownById.get(task.data.id) ?? task, now)),
+    ...theirs.map((task) => furthest(task, ownById.get(task.data.id) ?? task)),
   ];
 }
 
@@ -32,12 +32,12 @@ function hasHad({ lineage }: TaskSide, other: TaskSide, { data: { origin } }: Sa
 }
 
 /** Returns the version of a task with the longer journal, and with the notifications of both. */
-function furthest(first: SavedTask, second: SavedTask, now: number): SavedTask {
+function furthest(first: SavedTask, second: SavedTask): SavedTask {
   const [ahead, behind] =
     second.data.steps.length > first.data.steps.length ? [second, first] : [first, second];
   const { steps, inbox, waiting } = ahead.data;
   const taken = new Set([...inbox, ...steps.filter(({ kind }) => kind === 'wait')].map(({ name }) => name));
   const added = behind.data.inbox.filter(({ name }) => !taken.has(name));
-  const dueAt = added.some(({ name }) => name === waiting?.name) ? now : undefined;
+  const dueAt = added.some(({ name }) => name === waiting?.name) ? ALWAYS_DUE : undefined;
   return changed(ahead, { inbox: [...inbox, ...added] }, dueAt);
 }

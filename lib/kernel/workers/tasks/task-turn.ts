@@ -12,6 +12,7 @@ import type { Outgoing } from '../state/outgoing.interface.js';
 import {
   afterFailure,
   afterWait,
+  ALWAYS_DUE,
   attemptOf,
   changed,
   checked,
@@ -36,6 +37,8 @@ export interface TurnRuns {
 
 export class TaskTurn implements Outgoing {
   private readonly now: number;
+  /** Like `now`, but it doesn't follow a jump ahead until that has lasted. */
+  private readonly earliest: number;
   /** The runs that the turn has changed something for, each with its next move. */
   private readonly continuations: Array<readonly [TaskRun, (() => void)?]> = [];
   private isRolledBack = false;
@@ -45,7 +48,9 @@ export class TaskTurn implements Outgoing {
     private readonly state: TurnState,
     private readonly runs: TurnRuns,
   ) {
-    this.now = Math.ceil(owner.hosted.parts.runtime.calendar.wallClock());
+    const { runtime, clockBounds } = owner.hosted.parts;
+    this.now = Math.ceil(runtime.calendar.wallClock());
+    this.earliest = Math.ceil(clockBounds.read().earliest);
   }
 
   /** True if the turn has something to save. */
@@ -70,8 +75,12 @@ export class TaskTurn implements Outgoing {
 
   /** Returns a due task in the form in which it can run, or `undefined` if it isn't due. */
   takeIfDue(task: SavedTask): SavedTask | undefined {
-    if (task.due.getTime() > this.now) return undefined;
-    return changed(afterWait(task, Infinity)!, { isRunning: this.owner.hosted.parts.services.process });
+    if (task.due.getTime() > this.earliest) return undefined;
+    return changed(
+      afterWait(task, Infinity)!,
+      { isRunning: this.owner.hosted.parts.services.process },
+      ALWAYS_DUE,
+    );
   }
 
   /** Saves a task, and calls `next` once that's done, unless the run has ended by then. */

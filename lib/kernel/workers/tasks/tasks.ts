@@ -9,7 +9,15 @@ import { countCrashes } from '../reminders/crash-count.js';
 import { MAX_CRASHES, quarantineReason } from '../reminders/reminder-retry.js';
 import type { TaskListener } from '../reminders/task-listener.interface.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
-import { afterCrash, changed, isSavedTask, nameOf, type SavedTask, withoutMarker } from './saved-task.js';
+import {
+  afterCrash,
+  changed,
+  correctedTask,
+  isSavedTask,
+  nameOf,
+  type SavedTask,
+  withoutMarker,
+} from './saved-task.js';
 import { TaskField } from './task-field.js';
 import type { TaskRequest } from './task-request.js';
 import { TaskRun } from './task-run.js';
@@ -89,6 +97,10 @@ export class Tasks implements TaskListener, TurnRuns {
     return task;
   }
 
+  corrected(task: SavedTask, now: number): SavedTask {
+    return correctedTask(task, now);
+  }
+
   savedForm(reminder: SavedReminder): SavedReminder {
     return this.owner.hosted.parts.mayRunTasks() ? reminder : withoutMarker(reminder);
   }
@@ -149,8 +161,7 @@ export class Tasks implements TaskListener, TurnRuns {
     // The journals may be replaced.
     if (mergesFields) this.endRuns();
     const own = { tasks: state.reminders.all.filter(isSavedTask), lineage: state.durable!.lineage!.current };
-    const now = Math.floor(this.owner.hosted.parts.runtime.calendar.wallClock());
-    return mergedTasks(own, { tasks: reminders.filter(isSavedTask), lineage }, mergesFields, now);
+    return mergedTasks(own, { tasks: reminders.filter(isSavedTask), lineage }, mergesFields);
   }
 
   /**

@@ -59,6 +59,16 @@ describe('Expiry', () => {
     expect([expired, marked]).toEqual([['cart'], ['r']]);
   });
 
+  it('deletes nothing if the clock is far ahead during one sweep', async () => {
+    startNode('a');
+    await pass(HOUR);
+    const wallClock = vi.spyOn(VirtualRuntime.prototype, 'wallClock').mockReturnValue(Date.UTC(2030, 0));
+    await pass(HOUR);
+    wallClock.mockRestore();
+    await pass(2 * HOUR);
+    expect(expired).toEqual([]);
+  });
+
   it('spares a worker that runs behind a partition, and counts from its crash', async () => {
     startNode('a');
     const rows = startNode('b', { running: ['cart'] });

@@ -217,6 +217,19 @@ it('keeps running a job after a node whose clock was a day ahead is replaced', a
   ).toBeGreaterThan(7);
 });
 
+it.each([3_600 * SECOND, -3_600 * SECOND])('keeps its schedule through a short jump of %i ms', async (ms) => {
+  const job = new JobSwarm();
+  const clocks = { wallAheadMs: 0 };
+  await job.form(1, [clocks]);
+  await job.advance(5 * SECOND);
+  clocks.wallAheadMs = ms;
+  await job.advance(3 * SECOND);
+  clocks.wallAheadMs = 0;
+  await job.advance(5 * SECOND);
+  expect(job.runs.length).toBeGreaterThan(10);
+  expect([secondsOf(job.runs), job.missed]).toEqual([upTo(job.runs.length), []]);
+});
+
 describe('after a full cluster restart', () => {
   const restart = async (job: JobSwarm): Promise<void> => {
     await job.form(2);

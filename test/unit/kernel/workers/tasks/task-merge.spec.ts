@@ -11,7 +11,7 @@ import { mergedTasks, type TaskSide } from '../../../../../lib/kernel/workers/ta
 const changeOf = (text: string) => ({ activation: text[0]!, revision: Number(text.slice(1)) });
 /** Returns a task that is named after the change that started it. */
 const taskOf = (id: string, changes: Partial<TaskData> = {}): SavedTask =>
-  changed(newTask('@task:job', id, { id, origin: changeOf(id), input: undefined }, 0), changes);
+  changed(newTask('@task:job', id, { id, origin: changeOf(id), input: undefined }), changes);
 const sideOf = (lineage: string, ...tasks: SavedTask[]): TaskSide => ({
   lineage: { createdAt: 1, entries: lineage.split(' ').map(changeOf) },
   tasks,
@@ -24,13 +24,13 @@ describe('if the states forked at revision 5', () => {
   const other = sideOf('a5 b9', taskOf('a2'), taskOf('a3', { steps: [step] }), taskOf('b8'));
 
   it('keeps the new tasks and the progress of both sides, and no task that either has finished', () => {
-    const merged = mergedTasks(own, other, true, 0);
+    const merged = mergedTasks(own, other, true);
     expect(keysOf(merged)).toEqual(['a3', 'a6', 'b8']);
     expect(merged.findLast(({ key }) => key === 'a3')!.data.steps).toEqual([step]);
   });
 
   it("takes only the other side's new tasks if its fields are discarded", () => {
-    const merged = mergedTasks(own, other, false, 0);
+    const merged = mergedTasks(own, other, false);
     expect(keysOf(merged)).toEqual(['a1', 'a3', 'a6', 'b8']);
     expect(merged.findLast(({ key }) => key === 'a3')!.data.steps).toEqual([]);
   });
@@ -43,32 +43,32 @@ it('wakes the longer journal for a notification that only the shorter one has', 
     900,
   );
   const inbox = [{ name: 'go', value: true }];
-  const merged = mergedTasks(sideOf('a7', taskOf('a1', { inbox })), sideOf('a5 b9', waiting), true, 50);
-  expect(merged).toMatchObject([{ due: new Date(50), data: { steps: [step], inbox } }]);
+  const merged = mergedTasks(sideOf('a7', taskOf('a1', { inbox })), sideOf('a5 b9', waiting), true);
+  expect(merged).toMatchObject([{ due: new Date(0), data: { steps: [step], inbox } }]);
 });
 
 it('drops a finished task that is older than both lineages, but not one that the other side has outrun', () => {
   const old = sideOf('b2 c3 d4 e5 f6 g7 h8 i10', taskOf('a1'));
-  expect(mergedTasks(old, sideOf('c3 d4 e5 f6 g7 h8 i9 j12'), true, 0)).toEqual([]);
+  expect(mergedTasks(old, sideOf('c3 d4 e5 f6 g7 h8 i9 j12'), true)).toEqual([]);
   const outrun = sideOf('a2', taskOf('a2'));
-  expect(keysOf(mergedTasks(outrun, sideOf('b3 c4 d5 e6 f7 g8 h9 i10'), true, 0))).toEqual(['a2']);
+  expect(keysOf(mergedTasks(outrun, sideOf('b3 c4 d5 e6 f7 g8 h9 i10'), true))).toEqual(['a2']);
 });
 
 it("drops a finished task whose origin has just left the other side's lineage", () => {
   const paused = sideOf('a1 b2 c3 d4 e5 f6 g7 h8', taskOf('a1'), taskOf('h8'));
-  expect(keysOf(mergedTasks(paused, sideOf('b2 c3 d4 e5 f6 g7 h7 i9'), true, 0))).toEqual(['h8']);
+  expect(keysOf(mergedTasks(paused, sideOf('b2 c3 d4 e5 f6 g7 h7 i9'), true))).toEqual(['h8']);
 });
 
 it("keeps a task whose start is its activation's first change, and isn't in a full lineage yet", () => {
   const paused = sideOf('a1 b2 c3 d4 e5 f6 g7 h8', taskOf('i9'));
-  expect(keysOf(mergedTasks(paused, sideOf('b2 c3 d4 e5 f6 g7 h8 j12'), true, 0))).toEqual(['i9']);
+  expect(keysOf(mergedTasks(paused, sideOf('b2 c3 d4 e5 f6 g7 h8 j12'), true))).toEqual(['i9']);
 });
 
 it('drops a finished task that was started by an activation with no entry of its own', () => {
-  expect(mergedTasks(sideOf('b4', taskOf('a1')), sideOf('b3 c5'), true, 0)).toEqual([]);
+  expect(mergedTasks(sideOf('b4', taskOf('a1')), sideOf('b3 c5'), true)).toEqual([]);
 });
 
 it('keeps a task that an earlier merge has brought from a third state', () => {
   const merged = sideOf('c3 d4 e5 f6 g7 x9 h8 i20', taskOf('x9'));
-  expect(keysOf(mergedTasks(merged, sideOf('c3 d4 e5 f6 g7 h8 i15 y16'), true, 0))).toEqual(['x9']);
+  expect(keysOf(mergedTasks(merged, sideOf('c3 d4 e5 f6 g7 h8 i15 y16'), true))).toEqual(['x9']);
 });

@@ -1,0 +1,42 @@
+// Keeps a short jump of the wall clock from doing lasting damage. The monotonic clock exposes a jump, but not which of
+// the two times is right. So both count as possible until the new one has lasted, and each caller takes the safe one.
+import type { Clock } from './runtime.interface.js';
+
+/** A smaller change between two readings isn't a jump. */
+const JUMP_MS = 1_000;
+/** How long a new time must last to be the only possible one. */
+const CONFIRM_MS = 10_000;
+/** How often to read the bounds while they differ, to notice when a jump has been undone or confirmed. */
+export const RECHECK_MS = 1_000;
+
+/** The possible wall-clock times, in milliseconds since the Unix epoch. They're equal unless the clock has just jumped. */
+export interface TimeBounds {
+  readonly earliest: number;
+  readonly latest: number;
+}
+
+export class ClockBounds {
+  /** Increases whenever a jump starts or ends, which may leave wrong times behind. */
+  changes = 0;
+  /** The wall clock minus the monotonic clock, as last confirmed. */
+  private offsetMs: number;
+  private jump: { readonly offsetMs: number; readonly seenAt: number } | undefined;
+
+  constructor(private readonly clock: Pick<Clock, 'now' | 'wallClock'>) {
+    this.offsetMs = clock.wallClock() - clock.now();
+  }
+
+  read(): TimeBounds {
+    const now = this.clock.now();
+    const time = this.clock.wallClock();
+    const offsetMs = time - now;
+    const before = this.jump;
+    if (Math.abs(offsetMs - this.offsetMs) <= JUMP_MS) this.jump = undefined;
+    else if (!before || Math.abs(offsetMs - before.offsetMs) > JUMP_MS) this.jump = { offsetMs, seenAt: now };
+    else if (now - before.seenAt >= CONFIRM_MS) this.jump = undefined;
+    if (this.jump !== before) this.changes++;
+    if (!this.jump) this.offsetMs = offsetMs;
+    const confirmed = this.jump ? now + this.offsetMs : time;
+    return { earliest: Math.min(time, confirmed), latest: Math.max(time, confirmed) };
+  }
+}
