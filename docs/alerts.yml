@@ -41,6 +41,19 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has stepped aside because of its {{ $labels.fault }}'
 
+      - alert: SwarmMemoryShort
+        expr: increase(nestjs_swarm_early_sleeps_total[10m]) > 0 or nestjs_swarm_memory_pressure > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is near its memory limit'
+
+      - alert: SwarmOutOfMemory
+        expr: sum by (job, instance) (increase(nestjs_swarm_memory_rejections_total[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} is out of memory, and rejects new workers or replicas'
+
       - alert: SwarmCallsFailing
         expr: |
           sum by (job, type) (rate(nestjs_swarm_call_failures_total[5m]))

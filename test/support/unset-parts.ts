@@ -9,6 +9,7 @@ export const UNSET_KERNEL_OPTIONS = {
 };
 
 export const UNSET_KERNEL_PARTS = {
+  memoryGauge: undefined,
   secrets: undefined,
   protocol: undefined,
   store: undefined,

@@ -6,6 +6,8 @@ import { SwarmError } from './swarm.error.js';
  * Thrown when a worker's constructor or `onWorkerStart` throws. The name is left unregistered, and `cause` is
  * the original error. If the cause is an `HttpException`, so is this error, with the same response (see
  * `RemoteError`).
+ *
+ * It's also thrown, without a `cause`, if the worker's node is out of memory.
  */
 export class WorkerStartError extends SwarmError {
   readonly code = 'ERR_SWARM_WORKER_START';

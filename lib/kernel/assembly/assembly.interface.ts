@@ -10,6 +10,7 @@ import type { WorkerStore } from '../../stores/index.js';
 import type { RelayTransport } from '../../transport/relay/relay-transport.js';
 import type { CoalescedChanges } from '../cluster/coalesced-changes.js';
 import type { Members } from '../cluster/members.js';
+import type { MemoryPressure } from '../cluster/memory-pressure.js';
 import type { Membership } from '../cluster/membership.js';
 import type { Placements } from '../distribution/placements.js';
 import type { DurabilityPolicy } from '../durability/durability-policy.js';
@@ -44,6 +45,7 @@ import type { LostNodes } from '../monitoring/lost-nodes.js';
 import type { Queries } from '../monitoring/queries.js';
 import type { CalledOrphans } from '../registration/called-orphans.js';
 import type { DueReminders } from '../registration/due-reminders.js';
+import type { EarlySleep } from '../registration/early-sleep.js';
 import type { EndingWitness } from '../registration/ending-witness.js';
 import type { Expiry } from '../registration/expiry.js';
 import type { Failover } from '../registration/failover.js';
@@ -97,6 +99,7 @@ export interface Basics extends Environment {
   readonly typeLogger: LoggerPerType;
   readonly history: PlacementHistory;
   readonly idleWaiters: IdleWaiters;
+  readonly memory: MemoryPressure;
   /** Sends control frames. */
   readonly sender: PacedSender;
   /** Sends the states of moving workers. */
@@ -183,6 +186,7 @@ export interface RegistrationLayer extends DurabilityLayer {
   readonly calledOrphans: CalledOrphans;
   readonly groupChanges: GroupChanges;
   readonly expiry: Expiry | undefined;
+  readonly earlySleep: EarlySleep;
   readonly dueReminders: DueReminders | undefined;
   readonly misdatedSleepers: MisdatedSleepers | undefined;
 }

@@ -5,9 +5,10 @@ import { IdleWaiters } from '../../common/runtime/idle-waiters.js';
 import { LimitedLogger, LoggerPerType } from '../../common/runtime/limited-logger.js';
 import type { Address } from '../../protocol/node-info.js';
 import { WorkerStore } from '../../stores/index.js';
+import { MemoryPressure } from '../cluster/memory-pressure.js';
 import type { QueryHandler } from '../monitoring/queries.js';
 import { PacedSender } from '../tracker/paced-sender.js';
-import type { Assembly, Basics, Environment } from './assembly.interface.js';
+import type { Assembly, Basics, Environment, FinishedNode } from './assembly.interface.js';
 import { buildCluster, buildRegistry } from './build-registry.js';
 import { buildDurability } from './build-durability.js';
 import { buildHandoff, buildRegistration } from './build-registration.js';
@@ -27,11 +28,12 @@ export function assemble(
   handleQuery: QueryHandler,
 ): Assembly {
   const finished = (): Assembly => node;
-  const cluster = buildCluster(buildBasics(environment, bound), finished, viewChanged);
+  const cluster = buildCluster(buildBasics(environment, bound, finished), finished, viewChanged);
   const durability = buildDurability(buildRegistry(cluster, finished), finished);
   const handoff = buildHandoff(buildRegistration(durability, finished), finished);
   const node = buildMessaging(handoff, handleQuery);
   node.host.attach(workerServices(node));
+  node.memory.start();
   node.dueReminders?.start();
   node.misdatedSleepers?.start();
   node.expiry?.start();
@@ -41,7 +43,7 @@ export function assemble(
   return node;
 }
 
-function buildBasics(environment: Environment, bound: Address): Basics {
+function buildBasics(environment: Environment, bound: Address, node: FinishedNode): Basics {
   const { options, runtime, transport, host, logger, events, store, wrapStatement } = environment;
   const clock = new HybridLogicalClock(runtime);
   const quorums = ownQuorums(options, host);
@@ -54,6 +56,11 @@ function buildBasics(environment: Environment, bound: Address): Basics {
     typeLogger: new LoggerPerType(runtime, logger),
     history: new PlacementHistory(() => runtime.wallClock()),
     idleWaiters: new IdleWaiters(runtime),
+    memory: new MemoryPressure({
+      ...{ ...environment, self: info.id },
+      hasSleepers: host.types.some((type) => host.definition(type)?.idleMs !== undefined),
+      makeRoom: (share, mayWait) => node().earlySleep.makeRoom(share, mayWait),
+    }),
     sender: new PacedSender(runtime, transport),
     stateSender: new PacedSender(runtime, transport),
     replicaSender: new PacedSender(runtime, transport),

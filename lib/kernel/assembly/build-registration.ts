@@ -11,6 +11,7 @@ import { ReplicaOffers } from '../handoff/conflicts/replica-offers.js';
 import { PendingRequests } from '../messaging/pending-requests.js';
 import { CalledOrphans } from '../registration/called-orphans.js';
 import { DueReminders } from '../registration/due-reminders.js';
+import { EarlySleep } from '../registration/early-sleep.js';
 import { EndingWitness } from '../registration/ending-witness.js';
 import { Expiry } from '../registration/expiry.js';
 import { Failover } from '../registration/failover.js';
@@ -38,12 +39,16 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
   const parts = registrationParts({ ...below, pendingRequests }, node);
   const coordinator = new NameCoordinator(parts);
   const rowAcks = new RowAcks(parts);
-  const starts = new WorkerStarts(parts, coordinator, rowAcks, (row, error) =>
+  const expiry =
+    storedWorkers &&
+    new Expiry({ ...parts, members, storedWorkers, expired: (worker) => stops.endEverywhere(worker, true) });
+  const earlySleep: EarlySleep = new EarlySleep(parts, expiry);
+  const starts = new WorkerStarts(parts, coordinator, rowAcks, earlySleep, (row, error) =>
     node().supervisor.startFailed(row, error),
   );
   const endingWitness = new EndingWitness(parts, (...ending) => stops.witnessed(...ending));
   const stops: WorkerStops = new WorkerStops(parts, endingWitness, rowAcks, (row) =>
-    node().expiry?.fellAsleep(row),
+    earlySleep.fellAsleep(row),
   );
   const tombstoneQuery = new TombstoneQuery(parts, stops);
   const registrar = new Registrar(parts, starts, stops, rowAcks, tombstoneQuery);
@@ -70,15 +75,7 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
     notRunningReasons: new NotRunningReasons(parts),
     calledOrphans: new CalledOrphans(parts, failover),
     groupChanges: new GroupChanges(parts, (...change) => node().incomingMoves.changeGroup(...change)),
-    expiry:
-      storedWorkers &&
-      new Expiry({
-        ...parts,
-        members,
-        storedWorkers,
-        expired: (worker) => stops.endEverywhere(worker, true),
-      }),
-    dueReminders,
+    ...{ expiry, earlySleep, dueReminders },
     misdatedSleepers:
       dueReminders &&
       storeConnection &&
@@ -88,7 +85,7 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
 }
 
 export function buildHandoff(below: RegistrationLayer, node: FinishedNode): HandoffLayer {
-  const { options, logger, membership, durability, starts, failover, quorumSupervisor } = below;
+  const { options, logger, membership, durability, starts, failover, quorumSupervisor, earlySleep } = below;
   const isContested = (name: string): boolean => conflicts.rivals.isContested(name);
   const parts: HandoffParts = {
     ...below,
@@ -104,9 +101,9 @@ export function buildHandoff(below: RegistrationLayer, node: FinishedNode): Hand
   const components = {
     outgoingMoves,
     conflicts,
-    incomingMoves: new IncomingMoves(parts, failover),
+    incomingMoves: new IncomingMoves(parts, failover, earlySleep),
     replicaOffers: new ReplicaOffers(parts, conflicts.rivalStates, isContested),
-    rebalancer: new Rebalancer(parts, outgoingMoves, quorumSupervisor),
+    rebalancer: new Rebalancer(parts, outgoingMoves, quorumSupervisor, earlySleep),
     remainingWorkers: new RemainingWorkers({
       ...parts,
       hasQueuedWork: () => node().router.waiting + starts.size > 0,

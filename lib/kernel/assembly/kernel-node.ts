@@ -484,6 +484,7 @@ export class KernelNode implements Kernel {
       this.transport.close(withinMs),
     ]);
     this.runtime.close();
+    this.parts.memoryGauge?.close();
     return report;
   }
 

@@ -1,4 +1,5 @@
 import type { DiscoveryProvider } from '../../discovery/discovery-provider.interface.js';
+import type { MemoryGauge } from '../../common/runtime/memory-gauge.interface.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import type { PayloadCodec, RefFactory } from '../../common/payload/payload.interface.js';
 import type { Transport } from '../../protocol/transport.interface.js';
@@ -11,6 +12,8 @@ import type { WorkerHost } from '../workers/worker-host.interface.js';
 /** The kernel's external dependencies. */
 export interface KernelParts {
   readonly runtime: Runtime;
+  /** Without a gauge, the node never limits its memory. */
+  readonly memoryGauge: MemoryGauge | undefined;
   readonly transport: Transport;
   readonly host: WorkerHost;
   readonly discovery: readonly DiscoveryProvider[];

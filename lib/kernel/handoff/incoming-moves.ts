@@ -4,6 +4,10 @@
 // move is identified by its fencing token, so duplicate and late frames are harmless.
 import { messageOf } from '../../common/errors/thrown.js';
 import { isSameList } from '../../common/collections/same-list.js';
+import { keepLatest } from '../../common/collections/keep-latest.js';
+import { isHiddenType } from '../../protocol/hidden-types.js';
+import type { EarlySleep } from '../registration/early-sleep.js';
+import { SHOULD_SLEEP } from './outgoing-moves.js';
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { type Row, RowStatus, UntrackReason } from '../tracker/row.js';
@@ -32,6 +36,7 @@ import { setStartTimeout } from '../registration/start-timeout.js';
 
 /** How long to wait before asking the source for its decision, and between repeated requests. */
 const DECISION_TIMEOUT_MS = 1_000;
+const MAX_ASKED_TO_SLEEP = 100_000;
 
 interface IncomingMove {
   readonly row: Row;
@@ -63,6 +68,7 @@ type IncomingMovesParts = Pick<
   | 'runtime'
   | 'clock'
   | 'membership'
+  | 'memory'
   | 'placements'
   | 'index'
   | 'rows'
@@ -89,12 +95,15 @@ export class IncomingMoves {
   private readonly results: FrameBatches<MovePreparedFrame['results'][number]>;
   private readonly decisionRequests: FrameBatches<MoveDecisionRequestFrame['workers'][number]>;
   private readonly deadlines: Deadlines;
+  /** The workers whose last move was refused so that they would sleep instead. */
+  private readonly askedToSleep = new Map<string, true>();
   private isRequestDue = false;
   private isClosed = false;
 
   constructor(
     private readonly parts: IncomingMovesParts,
     private readonly failover: Pick<Failover, 'keepGroups' | 'adopt' | 'release'>,
+    private readonly earlySleep: Pick<EarlySleep, 'isAllowed'>,
   ) {
     const { runtime, sender } = parts;
     this.deadlines = new Deadlines(runtime);
@@ -198,7 +207,7 @@ export class IncomingMoves {
   }
 
   private prepare(from: NodeId, [content, state]: MovedWorker, timeoutMs: number): void {
-    const { rows, membership, placements, self, runtime, host, durability } = this.parts;
+    const { rows, membership, placements, self, runtime, host, durability, memory } = this.parts;
     const { name, type, args, fence, replicaNodes = [] } = content;
     const sender = membership.members.get(from)?.info;
     // The source went down while its frame was being processed in time slices.
@@ -209,7 +218,7 @@ export class IncomingMoves {
       this.abort(previous);
     }
     const owner = placements.ownerOf(name, type);
-    const refusal = this.whyRefused(content, from, owner);
+    const refusal = this.whyRefused(content, from, owner) ?? this.askToSleep(content);
     if (refusal !== undefined) return this.results.add(from, [name, fence, 'refused', refusal, 0]);
     const replicaFields = durability.replicaFieldsAfter(content, state !== null);
     const brought = splitState(state);
@@ -237,7 +246,10 @@ export class IncomingMoves {
     this.requestDecisionsLater();
     const deadline = move.startedAt + timeoutMs;
     const mayLackRecords = !protocolHas(membership.members.get(from)?.protocol ?? 0, 'Call.attempt');
-    const activation = { name, type, args, fence, ...brought, isMove: true, mayLackRecords };
+    const isLastChance =
+      state !== null && !move.isDurable && membership.members.get(from)?.status === 'leaving';
+    const admit = isHiddenType(type) ? undefined : () => memory.admitStart(name, isLastChance);
+    const activation = { name, type, args, fence, ...brought, isMove: true, mayLackRecords, admit };
     // No state was transferred, so start the worker as a restart would, from its replicas or the store.
     const starting = state === null ? durability.start(activation, move.row, origin) : host.start(activation);
     if (starting) this.awaitStart(starting, move, deadline);
@@ -285,6 +297,19 @@ export class IncomingMoves {
       .rowsOf(name)
       .find((row) => row.node !== from && row.occupiesName && !peerRows.isReleased(row));
     return rival && `${self} sees the name on ${rival.node}`;
+  }
+
+  /**
+   * Returns `SHOULD_SLEEP` if the worker should sleep instead of moving here. Only the source knows whether it can, so
+   * the worker's next attempt is accepted.
+   */
+  private askToSleep({ name, type, groups }: RowContent): string | undefined {
+    const { askedToSleep } = this;
+    if (askedToSleep.delete(name)) return undefined;
+    if (!this.earlySleep.isAllowed({ type, groups })) return undefined;
+    if (!this.parts.memory.isShort()) return void askedToSleep.clear();
+    keepLatest(askedToSleep, name, true, MAX_ASKED_TO_SLEEP);
+    return SHOULD_SLEEP;
   }
 
   /**

@@ -38,6 +38,8 @@ const LARGE_STATE_BYTES = 256 * 1024;
  * target.
  */
 const MAX_COMMITTED = 65_536;
+/** The reason for which a target refuses a worker that should sleep instead. Other nodes recognize this text. */
+export const SHOULD_SLEEP = 'the target is short of memory';
 
 /**
  * The result of a move:

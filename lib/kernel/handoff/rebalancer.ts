@@ -2,6 +2,7 @@
 // are checked when membership changes, and a single worker after it starts. Also handles workers that have no
 // eligible host.
 import { NameTimers } from '../registration/name-timers.js';
+import type { EarlySleep } from '../registration/early-sleep.js';
 import type { QuorumSupervisor } from '../registration/quorum-supervisor.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
 import { FifoMap } from '../../common/collections/fifo-map.js';
@@ -12,7 +13,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { FailedMoves } from './failed-moves.js';
 import type { HandoffParts } from './handoff-parts.js';
-import type { MoveOutcome, MoveRules, OutgoingMoves } from './outgoing-moves.js';
+import { type MoveOutcome, type MoveRules, type OutgoingMoves, SHOULD_SLEEP } from './outgoing-moves.js';
 import { MovePace, MoveWindow } from './move-concurrency.js';
 
 /**
@@ -150,6 +151,7 @@ export class Rebalancer {
     private readonly parts: RebalancerParts,
     private readonly moves: OutgoingMoves,
     private readonly quorumSupervisor: QuorumSupervisor,
+    private readonly earlySleep: Pick<EarlySleep, 'sleep'>,
   ) {
     this.window = new MoveWindow(parts.handoff.concurrency);
     this.retries = new NameTimers(parts.runtime);
@@ -464,6 +466,8 @@ export class Rebalancer {
       this.failedMoves.forget(name);
       this.parts.supervisor.stepAside(row);
       this.retryLater(name);
+    } else if (outcome.kind === 'refused' && outcome.reason === SHOULD_SLEEP) {
+      this.sleepInstead(name);
     } else if ('reason' in outcome) {
       const isTemporary = ['refused', 'unsaved', 'busy'].includes(outcome.kind);
       trace(() => `"${name}" failed to move to ${to}: ${outcome.reason}`);
@@ -477,6 +481,16 @@ export class Rebalancer {
       else if (this.isStale(destination)) this.retryLater(name);
     }
     return undefined;
+  }
+
+  /** Puts a worker to sleep, or moves it again if it can't sleep. */
+  private sleepInstead(name: string): void {
+    const recheck = (): void => {
+      this.retries.cancel(name);
+      this.recheck(name);
+    };
+    this.retries.set(name, this.parts.handoff.timeoutMs, recheck);
+    void this.earlySleep.sleep(name).then(recheck);
   }
 
   /** Returns true if the worker can't be saved here, and a fit node can host it. */
@@ -558,15 +572,17 @@ export class Rebalancer {
 
   /** Rechecks the worker's placement after a backoff, but no later than `until`. */
   private retryLater(name: string, until = Infinity): void {
-    const { runtime, rows, idleWaiters } = this.parts;
+    const { runtime } = this.parts;
     const attempt = this.retryCounts.get(name) ?? 0;
     this.retryCounts.set(name, attempt + 1);
     const pauseMs = backoffMs(RETRY_MS, attempt, RETRY_MAX_MS) * (0.5 + runtime.random());
-    this.retries.set(name, Math.min(pauseMs, until - runtime.now()), () => {
-      const row = rows.get(name);
-      if (row) this.checkPlacement(row);
-      idleWaiters.recheck();
-    });
+    this.retries.set(name, Math.min(pauseMs, until - runtime.now()), () => this.recheck(name));
+  }
+
+  private recheck(name: string): void {
+    const row = this.parts.rows.get(name);
+    if (row) this.checkPlacement(row);
+    this.parts.idleWaiters.recheck();
   }
 
   /** Returns the reason why this leaving node didn't hand off a worker. */

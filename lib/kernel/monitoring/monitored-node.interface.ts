@@ -9,6 +9,7 @@ import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { DrainParts } from '../handoff/drain.js';
 import type { GroupFanOut } from '../messaging/group-fan-out.js';
 import type { Router } from '../messaging/router.js';
+import type { EarlySleep } from '../registration/early-sleep.js';
 import type { Failover } from '../registration/failover.js';
 import type { QuorumSupervisor } from '../registration/quorum-supervisor.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
@@ -24,7 +25,7 @@ export interface MonitoredNode
   extends
     DurabilityPolicy,
     Pick<RegistrationParts, 'self' | 'transport' | 'peerRows' | 'orphans' | 'completeness'>,
-    Pick<RegistrationParts, 'waiters' | 'pendingRequests' | 'roster'>,
+    Pick<RegistrationParts, 'waiters' | 'pendingRequests' | 'roster' | 'memory'>,
     Pick<DrainParts, 'runtime' | 'host' | 'membership' | 'placements' | 'index' | 'rows' | 'logPublisher'>,
     Pick<DrainParts, 'hostedReplicas' | 'outgoingMoves' | 'incomingMoves' | 'rebalancer' | 'conflicts'> {
   readonly options: { readonly cluster: string };
@@ -42,6 +43,7 @@ export interface MonitoredNode
   readonly supervisor: Supervisor;
   readonly quorumSupervisor: QuorumSupervisor;
   readonly failover: Failover;
+  readonly earlySleep: EarlySleep;
   readonly router: Router;
   readonly groups: GroupFanOut;
   readonly streams: Streams;

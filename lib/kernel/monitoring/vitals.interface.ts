@@ -1,3 +1,4 @@
+import type { PressureLevel } from '../cluster/memory-pressure.js';
 import type { Unfitness } from '../cluster/fitness.js';
 import type { StoreStatus } from '../durability/store/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
@@ -80,10 +81,19 @@ export interface SwarmVitals extends Omit<SwarmSnapshot, 'rows'> {
   readonly standby?: string | undefined;
   /** Set while this node is unfit. */
   readonly unfit?: UnfitVitals | undefined;
+  /** Absent in reports from older releases. */
+  readonly memory?: MemoryVitals;
   /** The number of streams and subscribers that are reading on this node. */
   readonly readers: Readonly<Record<ReaderKind, number>>;
   /** The longest event loop delay observed in the last minute. */
   readonly eventLoopDelayMs: number;
+}
+
+/** A node's memory pressure, and what the node has done about it since it started. */
+export interface MemoryVitals {
+  readonly pressure: PressureLevel;
+  readonly earlySleeps: number;
+  readonly rejections: { readonly start: number; readonly replica: number };
 }
 
 /** Monitoring data about a worker, as reported by its host. */

@@ -44,6 +44,11 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
     store: store && { hasReplied: store.hasReplied, outage: store.outage, unsaved: store.unsaved },
     standby: parts.roster?.standby,
     unfit: unfitVitalsOf(parts),
+    memory: {
+      pressure: parts.memory.level,
+      earlySleeps: parts.earlySleep.count,
+      rejections: { ...parts.memory.rejections },
+    },
     readers: { ...parts.streams.readersByKind },
     eventLoopDelayMs: membership.detector.longestDelayMs,
   };

@@ -4,6 +4,8 @@
 // time has passed, unless they have been claimed or saved since. A sleeping worker's row can lack that time, for example after a
 // crash. The sweep then starts the count.
 //
+// A worker that sleeps early gets a time that is `idleMs` later, so that it doesn't expire any sooner.
+//
 // Behind a partition, a running worker looks asleep, and its count starts by mistake. So each host regularly clears the time of its
 // running workers, and a sweep waits two such intervals longer than `expireAfterMs`.
 import { messageOf } from '../../common/errors/thrown.js';
@@ -53,11 +55,19 @@ interface Pace {
   readonly restFactor: number;
 }
 
+/** A row that is waiting for its mark. */
+interface PendingMark {
+  readonly name: string;
+  readonly delayMs: number;
+  /** Set if the worker is still awake, and waits for the result. */
+  readonly waiter?: { resolve(): void; reject(error: unknown): void };
+}
+
 export class Expiry {
   /** The `expireAfterMs` of each type that has one. */
   private readonly types = new Map<string, number>();
-  /** Local workers that have fallen asleep, until their rows are marked. */
-  private readonly unmarked = new Set<string>();
+  /** Local workers that have fallen asleep or are about to, until their rows are marked. */
+  private readonly unmarked = new Map<string, PendingMark>();
   /** True while rows of workers that have fallen asleep are being marked. */
   isMarking = false;
   /** Marks take the latest time and sweeps the earliest, so that a jump can only delay a deletion. */
@@ -82,10 +92,20 @@ export class Expiry {
   }
 
   /** Called when a local worker has fallen asleep. */
-  fellAsleep({ name, type }: Row): void {
+  fellAsleep({ name, type }: Row, isEarly: boolean): void {
+    if (this.types.has(type)) this.markLater({ name, delayMs: isEarly ? this.idleMsOf(type) : 0 });
+  }
+
+  /**
+   * Marks the row of a local worker that is about to sleep early.
+   *
+   * @throws StoreError
+   */
+  async postpone({ name, type }: Row): Promise<void> {
     if (!this.types.has(type)) return;
-    this.unmarked.add(name);
-    if (!this.isMarking) void this.markSleepers();
+    await new Promise<void>((resolve, reject) => {
+      this.markLater({ name, delayMs: this.idleMsOf(type), waiter: { resolve, reject } });
+    });
   }
 
   /** Clears the marks of all local workers now. The test kit calls it on every node before `sweepNow`. */
@@ -126,18 +146,33 @@ export class Expiry {
     });
   }
 
+  private idleMsOf(type: string): number {
+    return this.parts.host.definition(type)?.idleMs ?? 0;
+  }
+
+  private markLater(mark: PendingMark): void {
+    this.unmarked.get(mark.name)?.waiter?.resolve();
+    this.unmarked.set(mark.name, mark);
+    if (!this.isMarking) void this.markSleepers();
+  }
+
   private async markSleepers(): Promise<void> {
     const { index, storedWorkers, logger } = this.parts;
     this.isMarking = true;
     while (this.unmarked.size > 0) {
-      const [names = []] = batchesOf(this.unmarked);
+      const [names = []] = batchesOf(this.unmarked.keys());
+      const marks = new Map(names.map((name) => [name, this.unmarked.get(name)!]));
       for (const name of names) this.unmarked.delete(name);
       try {
         const records = await storedWorkers.records(names);
-        const asleepSince = this.clock.read().latest;
-        const asleep = records.filter(({ name }) => !index.get(name));
-        await storedWorkers.mark(asleep.map((record) => ({ record, asleepSince })));
+        const { latest } = this.clock.read();
+        const asleep = records.filter(({ name }) => marks.get(name)?.waiter ?? !index.get(name));
+        await storedWorkers.mark(
+          asleep.map((record) => ({ record, asleepSince: latest + (marks.get(record.name)?.delayMs ?? 0) })),
+        );
+        for (const { waiter } of marks.values()) waiter?.resolve();
       } catch (error) {
+        for (const { waiter } of marks.values()) waiter?.reject(error);
         logger.debug(
           `Failed to record that workers fell asleep, so a sweep will start their count: ${messageOf(error)}`,
         );

@@ -33,6 +33,8 @@ type FailoverParts = Pick<
   | 'self'
   | 'runtime'
   | 'membership'
+  | 'memory'
+  | 'host'
   | 'placements'
   | 'index'
   | 'orphans'
@@ -68,7 +70,9 @@ export class Failover {
     private readonly starts: Pick<WorkerStarts, 'startOrFindHolder' | 'claimPrepared'>,
     private readonly tombstoneQuery: Pick<TombstoneQuery, 'hasNotEnded'>,
   ) {
-    this.slots = new RestartSlots(parts.runtime, () => this.startLater());
+    const room = (starting: number): number =>
+      parts.memory.roomForWorkers(parts.host.inspect().workers - starting);
+    this.slots = new RestartSlots(parts.runtime, () => this.startLater(), room);
   }
 
   /** Keeps claiming a prepared worker's name until it's granted or `release()` is called. */

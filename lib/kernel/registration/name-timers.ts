@@ -24,6 +24,11 @@ export class NameTimers {
     this.timers.set(name, timer);
   }
 
+  cancel(name: string): void {
+    this.timers.get(name)?.cancel();
+    this.timers.delete(name);
+  }
+
   cancelAll(): void {
     for (const timer of this.timers.values()) timer.cancel();
     this.timers.clear();

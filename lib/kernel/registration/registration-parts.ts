@@ -1,3 +1,4 @@
+import type { MemoryPressure } from '../cluster/memory-pressure.js';
 import type { Membership } from '../cluster/membership.js';
 import type { HostedReplicas } from '../durability/replicas/hosted-replicas.js';
 import type { DurabilityRouter } from '../durability/durability-router.js';
@@ -34,6 +35,7 @@ export interface RegistrationParts {
   readonly clock: HybridLogicalClock;
   readonly transport: Transport;
   readonly membership: Membership;
+  readonly memory: MemoryPressure;
   readonly placements: Placements;
   readonly index: RegistryIndex;
   readonly rows: OwnRows;

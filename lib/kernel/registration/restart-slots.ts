@@ -4,6 +4,8 @@
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 
 const MAX_RESTARTS = 64;
+/** The number of slots on a node that has no memory to spare. */
+const MIN_RESTARTS = 4;
 /** The additional slots for workers that messages are waiting for. */
 const CALLED_RESTARTS = 64;
 /**
@@ -29,11 +31,14 @@ export class RestartSlots {
     private readonly runtime: Runtime,
     /** Called when a slot may have become free. */
     private readonly freed: () => void,
+    /** Estimates how many more workers fit into memory. A starting worker may not have allocated its share yet. */
+    private readonly room: (starting: number) => number,
   ) {}
 
   /** Returns true if a slot is free. If not, `freed` is called later. */
   hasFreeSlot(isCalled = false): boolean {
-    if (this.taken.size < MAX_RESTARTS + (isCalled ? CALLED_RESTARTS : 0)) return true;
+    const slots = Math.min(Math.max(this.room(this.taken.size), MIN_RESTARTS), MAX_RESTARTS);
+    if (this.taken.size < slots + (isCalled ? CALLED_RESTARTS : 0)) return true;
     this.dropStuckLater();
     return false;
   }

@@ -8,7 +8,12 @@ import {
   WorkerStartError,
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
-import { UnregisteredError, type StartOrigin, StoredNameError } from '../durability/store/store-saver.js';
+import {
+  UnregisteredError,
+  type StartOrigin,
+  StaysAsleepError,
+  StoredNameError,
+} from '../durability/store/store-saver.js';
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
@@ -18,6 +23,9 @@ import { FrameKind } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf, type RegistrationContent } from '../../protocol/row-content.js';
 import type { ActivationSpec } from '../workers/worker-host.interface.js';
+import { withProperties } from '../../common/collections/with-properties.js';
+import { isHiddenType } from '../../protocol/hidden-types.js';
+import type { EarlySleep } from './early-sleep.js';
 import type { NameCoordinator } from './name-coordinator.js';
 import type { RowAcks } from './row-acks.js';
 import { type RequestParts, sendRequest } from './requests.js';
@@ -64,6 +72,7 @@ type WorkerStartsParts = RequestParts &
     | 'rows'
     | 'host'
     | 'durability'
+    | 'memory'
     | 'registerTimeoutMs'
     | 'idleWaiters'
     | 'emit'
@@ -84,6 +93,7 @@ export class WorkerStarts {
     private readonly parts: WorkerStartsParts,
     private readonly coordinator: NameCoordinator,
     private readonly rowAcks: RowAcks,
+    private readonly earlySleep: Pick<EarlySleep, 'isAllowed' | 'leaveAsleep'>,
     /** Called when an existing registration fails to restart. */
     private readonly restartFailed: (row: Row, error: unknown) => void,
   ) {
@@ -375,10 +385,20 @@ export class WorkerStarts {
     const { name, type, args, fence } = row;
     if (spec.isRestart && this.parts.delaysStart(row)) return this.suspend(row);
     if (this.isClosed) return this.startFailed(row, spec.isRestart, new ShuttingDownError());
-    const activation = { name, type, args, fence, ...(spec.pinned && { pinned: spec.pinned }) };
-    const { rows, durability } = this.parts;
+    const { rows, durability, memory } = this.parts;
+    // A pinned object already exists, and jobs take almost no memory.
+    const admit = spec.pinned || isHiddenType(type) ? undefined : () => memory.admitStart(name);
+    const maySleep = spec.isRestart && !spec.isAsleep && !spec.pinned && this.earlySleep.isAllowed(row);
+    try {
+      // Don't load the state of a worker that has no room.
+      if (!maySleep) void admit?.();
+    } catch (error) {
+      return this.startFailed(row, spec.isRestart, error);
+    }
+    const activation = { name, type, args, fence, admit, ...(spec.pinned && { pinned: spec.pinned }) };
+    const origin = maySleep ? withProperties(spec, { staysAsleep: () => memory.isShort() }) : spec;
     if (needsAcks) rows.requireAcks(row);
-    const starting = durability.start(activation, row, spec);
+    const starting = durability.start(activation, row, origin);
     if (!starting && !needsAcks) return this.workerStarted(row, spec.isRestart, ringVersion);
     const ready = async (): Promise<void> => {
       const until = starting
@@ -388,11 +408,17 @@ export class WorkerStarts {
     };
     return ready().then(
       () => this.workerStarted(row, spec.isRestart, ringVersion),
-      (error: unknown) =>
-        error instanceof StoredNameError && !spec.isRestart && rows.can(row, 'withdraw')
+      (error: unknown) => {
+        if (error instanceof StaysAsleepError) return this.leaveAsleep(row, error);
+        return error instanceof StoredNameError && !spec.isRestart && rows.can(row, 'withdraw')
           ? this.startStored(row, error, needsAcks, deadline, timeoutMs)
-          : this.startFailed(row, spec.isRestart, error),
+          : this.startFailed(row, spec.isRestart, error);
+      },
     );
+  }
+
+  private async leaveAsleep(row: Row, error: StaysAsleepError): Promise<Row> {
+    return (await this.earlySleep.leaveAsleep(row)) ? row : this.startFailed(row, true, error);
   }
 
   /**

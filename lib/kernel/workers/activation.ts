@@ -45,6 +45,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
   isRestored = false;
   fields: ActivationFields | undefined;
   readers: ActivationReaders | undefined;
+  /** The idle timer. Set only if the worker sleeps when idle. */
+  sleep: Sleep | undefined;
   private phase: ActivationPhase = 'created';
   private midHandler = false;
   private endsRegistration = false;
@@ -55,8 +57,6 @@ export class Activation implements ActivationInternals, MailboxOwner {
   private keptHooks: HandoffHooks | undefined;
   /** Final replies that are delayed until the name is unregistered. See `StoppedWorker.sendReplies`. */
   private delayedLastReplies: Array<(failure?: SwarmError) => void> | undefined;
-  /** The idle timer. Set only if the worker sleeps when idle. */
-  private sleep: Sleep | undefined;
 
   constructor(
     readonly name: string,

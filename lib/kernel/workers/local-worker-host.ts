@@ -171,7 +171,9 @@ export class LocalWorkerHost implements WorkerHost {
     this.activations.set(name, activation);
     try {
       const ending = this.endings.size > 0 ? this.endings.get(name) : undefined;
-      const starting = ending ? ending.then(() => activation.start(spec)) : activation.start(spec);
+      const starting = ending
+        ? ending.then(() => startAdmitted(activation, spec))
+        : startAdmitted(activation, spec);
       return starting && starting.catch((error: unknown) => this.startFailed(activation, spec, error));
     } catch (error) {
       return this.startFailed(activation, spec, error);
@@ -352,6 +354,21 @@ export class LocalWorkerHost implements WorkerHost {
     return this.activations.get(name)?.fields?.savedReminders ?? [];
   }
 
+  idleWorkers(minIdleMs: number): string[] {
+    const latest = this.parts.runtime.calendar.now() - minIdleMs;
+    const idle: Array<{ name: string; since: number }> = [];
+    for (const { name, sleep } of this.activations.values()) {
+      const since = sleep?.idleSince;
+      if (since !== undefined && since <= latest) idle.push({ name, since });
+    }
+    return idle.sort((one, other) => one.since - other.since).map(({ name }) => name);
+  }
+
+  async sleepEarly(name: string): Promise<void> {
+    await this.activations.get(name)?.sleep?.sleepEarly();
+    await this.endings.get(name);
+  }
+
   waitingFor(name: string): number {
     return this.activations.get(name)?.mailbox.size ?? 0;
   }
@@ -446,6 +463,11 @@ export class LocalWorkerHost implements WorkerHost {
   private forget(activation: Activation): void {
     if (this.activations.get(activation.name) === activation) this.activations.delete(activation.name);
   }
+}
+
+function startAdmitted(activation: Activation, spec: ActivationSpec): Promise<void> | void {
+  const waiting = activation.isEnded ? undefined : spec.admit?.();
+  return waiting ? waiting.then(() => startAdmitted(activation, spec)) : activation.start(spec);
 }
 
 function hasLabels(

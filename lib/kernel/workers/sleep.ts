@@ -33,6 +33,16 @@ export class Sleep {
     this.activeAt = this.owner.hosted.parts.runtime.calendar.now();
   }
 
+  /** When the worker was last active, on the calendar's monotonic clock. `undefined` if it can't sleep now. */
+  get idleSince(): number | undefined {
+    return this.owner.isIdle && !this.isFallingAsleep ? this.activeAt : undefined;
+  }
+
+  /** Puts the worker to sleep now, if it's idle. */
+  async sleepEarly(): Promise<void> {
+    if (this.idleSince !== undefined) await this.fallAsleep();
+  }
+
   stop(): void {
     this.timer?.cancel();
   }
@@ -42,7 +52,7 @@ export class Sleep {
     this.timer = calendar.after(ms, () => {
       const leftMs = Math.ceil(this.activeAt + this.idleMs - calendar.now());
       this.checkIn(leftMs > 0 ? leftMs : this.idleMs);
-      if (leftMs <= 0 && this.owner.isIdle && !this.isFallingAsleep) void this.fallAsleep();
+      if (leftMs <= 0 && this.idleSince !== undefined) void this.fallAsleep();
     });
   }
 

@@ -53,6 +53,8 @@ export interface ActivationSpec {
   readonly pinned?: { readonly definition: WorkerDefinition; readonly instance: object };
   /** Throws `WorkerStartError` if the start has been canceled. Set by `WorkerHost.startLater`. */
   readonly assertWanted?: () => void;
+  /** Called right before the worker is constructed. See `MemoryPressure.admitStart`. */
+  readonly admit?: (() => Promise<void> | undefined) | undefined;
 }
 
 /** A worker's serialized state fields and their revision. */
@@ -261,6 +263,10 @@ export interface WorkerHost {
   busyWorker(): string | undefined;
   /** Returns a worker's pending reminders, including its tasks. */
   remindersOf(name: string): readonly SavedReminder[];
+  /** Returns the workers that could sleep now and have been idle for `minIdleMs`, least recently used first. */
+  idleWorkers(minIdleMs: number): string[];
+  /** Puts a worker to sleep if it's idle. Resolves once it has stopped, or has turned out to be busy. */
+  sleepEarly(name: string): Promise<void>;
   /** Returns the number of messages in a worker's mailbox. */
   waitingFor(name: string): number;
   /** Returns up to `limit` workers with the most messages in their mailboxes, longest first. */

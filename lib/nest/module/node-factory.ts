@@ -7,6 +7,7 @@ import type { ResolvedSwarmOptions } from '../options/resolve-options.js';
 import type { TestParts } from './test-parts.js';
 import { acceptedSecrets } from '../options/accepted-secrets.js';
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
+import { processMemory } from '../../common/runtime/process-memory.js';
 import { TcpTransport } from '../../transport/tcp/tcp-transport.js';
 import { LocalWorkerHost, type LocalWorkerHostParts } from '../../kernel/workers/local-worker-host.js';
 import type { DispatchObserver } from '../../kernel/workers/handlers/hosted-type.js';
@@ -55,6 +56,8 @@ export function createNode(
   const { store } = options;
   const kernelParts: KernelParts = {
     runtime,
+    // The nodes of a test cluster share their process with each other and with the test runner.
+    memoryGauge: parts.transport ? undefined : processMemory(),
     transport,
     host: workers,
     discovery,

@@ -1,5 +1,6 @@
 // Formats a node's metrics for Prometheus: https://prometheus.io/docs/instrumenting/exposition_formats/
 import { EVENT_TYPES } from '../../common/events/index.js';
+import { PRESSURE_LEVELS } from '../../kernel/cluster/memory-pressure.js';
 import type { SwarmVitals } from '../../kernel/monitoring/vitals.interface.js';
 import { STORE_OPERATIONS } from '../../kernel/durability/store/store-connection.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
@@ -179,6 +180,28 @@ export const METRICS: readonly Metric[] = [
     help: '1 if this node leaves workers to other nodes because of its store or its clock, otherwise 0',
     values: ({ vitals: { unfit } }) =>
       NODE_FAULTS.map((fault) => [unfit?.faults.includes(fault) ? 1 : 0, fault]),
+  },
+  {
+    name: 'nestjs_swarm_memory_pressure',
+    type: 'gauge',
+    labels: [],
+    help: '1 if this node is short of memory and puts workers to sleep early, 2 if it also rejects work, otherwise 0',
+    values: ({ vitals: { memory } }) => [[PRESSURE_LEVELS.indexOf(memory?.pressure ?? 'none')]],
+  },
+  {
+    name: 'nestjs_swarm_early_sleeps_total',
+    type: 'counter',
+    labels: [],
+    help: 'Workers that this node put to sleep early, or left asleep, because of memory pressure',
+    values: ({ vitals: { memory } }) => [[memory?.earlySleeps ?? 0]],
+  },
+  {
+    name: 'nestjs_swarm_memory_rejections_total',
+    type: 'counter',
+    labels: ['kind'],
+    help: 'Starts and replicas that this node rejected because it was out of memory',
+    values: ({ vitals: { memory } }) =>
+      Object.entries(memory?.rejections ?? {}).map(([kind, count]) => [count, kind]),
   },
   {
     name: 'nestjs_swarm_store_up',

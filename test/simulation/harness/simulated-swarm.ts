@@ -10,6 +10,7 @@ import {
   VirtualScheduler,
   type VirtualClocks,
 } from '../../../lib/common/runtime/virtual-runtime.js';
+import type { MemoryGauge } from '../../../lib/common/runtime/memory-gauge.interface.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
 import { FrameEncoder } from '../../../lib/protocol/codec/frame-codec.js';
 import type { Frame } from '../../../lib/protocol/frame.js';
@@ -75,6 +76,8 @@ export interface SimulationOptions {
   readonly hasStorePeers?: boolean;
   /** True if the database rejects the roster, so that the sides of a partition compete for stored workers. */
   readonly rejectsRoster?: boolean;
+  /** Returns the memory gauge of the node with this key. By default, memory is unlimited. */
+  readonly memoryOf?: (key: string) => MemoryGauge | undefined;
   /** Returns a node's worker types, replacing `simulatedWorkers`. */
   readonly definitions?: (node: SimulatedApp) => ReadonlyMap<string, WorkerDefinition>;
 }
@@ -266,6 +269,7 @@ export class SimulatedSwarm {
         ...UNSET_KERNEL_PARTS,
         ...{ runtime, transport, host, codec, refs, logger },
         discovery: [this.options.hasStorePeers ? storePeers() : discovery],
+        memoryGauge: this.options.memoryOf?.(key),
         protocol: this.options.protocolOf?.(index),
         ...(this.options.hasDatabase && {
           store: build.store(this.database.clientFor(key, runtime, !predates(build.release, '0.4.0'))),

@@ -44,6 +44,13 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
     ['all nodes gone', [gone, gone], ['SwarmDown']],
     ['no metrics at all', [], ['SwarmDown']],
     ['a wrong clock', withProblem({ 'unfit{fault="clock"}': '0 1x9' }), ['SwarmNodeUnfit']],
+    ['lasting memory pressure', withProblem({ memory_pressure: '0 1x9' }), ['SwarmMemoryShort']],
+    ['early sleep', withProblem({ early_sleeps_total: '0 0 20x8' }), ['SwarmMemoryShort']],
+    [
+      'a rejected start',
+      withProblem({ 'memory_rejections_total{kind="start"}': '0 0 1x8' }),
+      ['SwarmOutOfMemory'],
+    ],
     ['a store outage', withProblem({ store_up: '1 0x9' }), ['SwarmStoreUnavailable']],
     [
       'failing calls',

@@ -1,6 +1,7 @@
 // Stores replicas of other nodes' worker state, and releases those that are no longer needed (guarantee P9).
 // There is no release message: each node decides based on the registry.
 import type { Members } from '../../cluster/members.js';
+import type { MemoryPressure } from '../../cluster/memory-pressure.js';
 import type { PacedSender } from '../../tracker/paced-sender.js';
 import type { RegistryCompleteness } from '../../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../../tracker/registry-index.js';
@@ -54,6 +55,7 @@ export interface HostedReplicasParts {
   readonly sender: PacedSender;
   /** Maximum total size of the replicas on this node. */
   readonly maxBytes: number;
+  readonly memory: Pick<MemoryPressure, 'admitsReplica'>;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** See `ReplicaOffers.offer`. */
   offer(replica: Replica, row: Row): boolean;
@@ -146,7 +148,8 @@ export class HostedReplicas {
 
   private hasRoom({ length }: Replica['state'], former: Replica | undefined): boolean {
     const growth = length - (former?.state.length ?? 0);
-    return growth <= 0 || this.totalBytes + growth <= this.parts.maxBytes;
+    const { maxBytes, memory } = this.parts;
+    return growth <= 0 || (this.totalBytes + growth <= maxBytes && memory.admitsReplica(growth));
   }
 
   private applyEntries(saved: SavedState, former: Replica | undefined): LoggedReplica | Rejection {

@@ -294,7 +294,7 @@ export class ReplicaSaver {
 
   private nodeFull(node: NodeId): void {
     this.parts.logger.warn(
-      `${node} has no room for more replicas, so other nodes will be used instead. Raise maxBackupBytes on that node, or add nodes`,
+      `${node} has no room for more replicas, so other nodes will be used instead. Raise maxBackupBytes or the memory limit on that node, or add nodes`,
     );
     this.choice.nodeFull(node);
     this.membersChanged();

@@ -46,6 +46,8 @@ export interface StartOrigin {
   readonly isAsleep?: boolean | undefined;
   /** The result of claiming the name in the store, if that has already been done for this start. */
   readonly claimed?: Claimed | undefined;
+  /** Returns true if the worker shouldn't start, provided that the store has its state. */
+  readonly staysAsleep?: (() => boolean) | undefined;
 }
 
 /** The persistence status of one local worker's state. */
@@ -103,6 +105,13 @@ export class UnregisteredError extends WorkerStartError {
   }
 }
 
+/** Thrown instead of starting a worker, as `StartOrigin.staysAsleep` has asked. Its name is claimed in the store. */
+export class StaysAsleepError extends WorkerStartError {
+  constructor(name: string) {
+    super(name, 'its node is short of memory');
+  }
+}
+
 export interface StoreSaverParts extends RowWriterParts, StateLossParts {
   readonly self: NodeId;
   readonly clock: HybridLogicalClock;
@@ -149,12 +158,12 @@ export class StoreSaver {
    *
    * @param recover starts a worker that has no stored state, for example because its class didn't use the
    * store before
-   * @throws StoredNameError, UnregisteredError, StoreError, or any error from `WorkerHost.start`
+   * @throws StoredNameError, UnregisteredError, StaysAsleepError, StoreError, or any error from `WorkerHost.start`
    */
   async start(
     spec: ActivationSpec,
     row: Row,
-    { isRestart, previous, isAsleep = false, claimed }: StartOrigin,
+    { isRestart, previous, isAsleep = false, claimed, staysAsleep }: StartOrigin,
     recover: (spec: ActivationSpec) => Promise<void> | void,
   ): Promise<void> {
     const { host, rows, tombstones } = this.parts;
@@ -200,6 +209,12 @@ export class StoreSaver {
     if (!result.isDone)
       throw new WorkerStartError(name, `${result.worker?.node ?? 'another node'} has claimed its state`);
     const { state, worker, isCleared } = result;
+    // A wake wouldn't look for replicas, and would restore the groups that the worker has left.
+    const isComplete = (state !== null || !previous?.replicaNodes?.length) && worker.groups.length === 0;
+    if (isComplete && staysAsleep?.()) {
+      this.inserted.delete(registration);
+      throw withoutStack(() => new StaysAsleepError(name));
+    }
     const contents = contentsOfClaim(result, true);
     const entries = contents.position === 'found' ? await this.writer.load(worker, spec) : undefined;
     const savedRevision = worker.revision;

@@ -85,11 +85,15 @@ class Target {
         return true;
       },
     };
-    this.moves = new IncomingMoves(parts as unknown as ConstructorParameters<typeof IncomingMoves>[0], {
-      adopt: (worker) => (this.adopted = worker),
-      release: () => (this.adopted = undefined),
-      keepGroups: (_, groups) => (this.groupsForFailover = groups),
-    });
+    this.moves = new IncomingMoves(
+      parts as unknown as ConstructorParameters<typeof IncomingMoves>[0],
+      {
+        adopt: (worker) => (this.adopted = worker),
+        release: () => (this.adopted = undefined),
+        keepGroups: (_, groups) => (this.groupsForFailover = groups),
+      },
+      { isAllowed: () => false },
+    );
     this.moves.onPrepareMove('source', {
       kind: FrameKind.PrepareMove,
       timeoutMs: 5_000,

@@ -24,7 +24,11 @@ it('enforces the limit on concurrent restarts again once a slow worker replies t
       });
     }
   };
-  const slots = new RestartSlots(runtime, () => runtime.defer(begin));
+  const slots = new RestartSlots(
+    runtime,
+    () => runtime.defer(begin),
+    () => Infinity,
+  );
   begin();
   await scheduler.advance(100 * ANSWER_MS);
   expect([begun > 100, most]).toEqual([true, 128]);
