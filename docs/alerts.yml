@@ -97,6 +97,13 @@ groups:
         annotations:
           summary: Workers may have lost state in a partition, or because several nodes crashed
 
+      - alert: SwarmCallsRefused
+        expr: sum by (job, type, reason) (rate(nestjs_swarm_refused_calls_total[2m])) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: Calls to {{ $labels.type }} are being refused because of an overload ({{ $labels.reason }})
+
       - alert: SwarmWorkerStuck
         expr: nestjs_swarm_mailbox_age_seconds > 3 # below callTimeoutMs, because a call that times out leaves the mailbox
         for: 2m

@@ -4,6 +4,7 @@ import { REMEDIES } from '../../common/events/index.js';
 import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
 import { evictedKeys, failingCalls, standby, unavailableStore, unfitNodes } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
+import { refusedCalls } from './overload-findings.js';
 import { listed, node, remedyFor, sentenceOf, withNodes, worker } from '../sentences.js';
 import type { SwarmPicture } from '../swarm-picture.js';
 import type { Finding, FindingLevel, NodeView, Sentence } from '../swarm-view.interface.js';
@@ -26,6 +27,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...unavailableStore(source),
     ...unfitNodes(source),
     ...blockedWorkers(source),
+    ...refusedCalls(source),
     ...failingCalls(source),
     ...evictedKeys(source),
     ...surplusNodes(source),

@@ -59,7 +59,14 @@ const FACTORIES: Readonly<
   ERR_SWARM_REMOTE: (d) => new RemoteError(failure(d['remote'])),
   ERR_SWARM_NODE_UNAVAILABLE: (d, { isNotHandled }) =>
     new (isNotHandled ? NotHandledError : NodeUnavailableError)(text(d['node'])),
-  ERR_SWARM_MAILBOX_FULL: (d) => new MailboxFullError(text(d['workerName']), Number(d['limit'])),
+  ERR_SWARM_MAILBOX_FULL: ({ workerName, limit, retryAfterMs }, { message }) =>
+    // Release 0.4 and earlier don't send `retryAfterMs`.
+    new MailboxFullError(
+      text(workerName),
+      Number(limit),
+      message,
+      typeof retryAfterMs === 'number' ? retryAfterMs : undefined,
+    ),
   ERR_SWARM_LINK_OVERLOADED: (d) => new LinkOverloadedError(text(d['node'])),
   ERR_SWARM_PAYLOAD_TOO_LARGE: (d) =>
     new PayloadTooLargeError(text(d['what']), Number(d['bytes']), Number(d['maxBytes'])),

@@ -2,6 +2,7 @@
 // startup, and serializes it for moves, replicas, and the store.
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
+import type { CallAttempt } from '../../protocol/call-attempt.js';
 import type { SavedReminder } from '../../stores/index.js';
 import { type CallScope, scopeStorage } from './handlers/call-scope.js';
 import { Checkpoint, logRollback, type RevertibleState } from './fields/checkpoint.js';
@@ -130,6 +131,11 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   keepRecords(): void {
     if (this.durable) this.records ??= new CallRecords(this.owner, this.durable, this.collections);
+  }
+
+  /** See `MailboxOwner.mayHaveRecord`. */
+  mayHaveRecord(attempt: CallAttempt): boolean {
+    return this.awaitsRecords || this.records?.mayInclude(attempt) === true;
   }
 
   adoptRecords(stored: Uint8Array | null): boolean {

@@ -3,7 +3,6 @@
 import { types } from 'node:util';
 import {
   CallTimeoutError,
-  MailboxFullError,
   type SwarmError,
   WorkerNotFoundError,
   WorkerStartError,
@@ -24,6 +23,7 @@ import { HandoffHooks } from './handoff-hooks.js';
 import { type Effect, whyStale } from './leases/stale-activation.js';
 import { Mailbox, type MailboxOwner } from './mailbox/mailbox.js';
 import type { Body, Message } from './mailbox/message.js';
+import { type Overload, overloadError } from './mailbox/overload.js';
 import { Pause } from './pause.js';
 import { ActivationReaders } from './readers/activation-readers.js';
 import { Sleep } from './sleep.js';
@@ -63,8 +63,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
     public fence: number,
     readonly hosted: HostedType,
   ) {
-    const { runtime, mailboxScheduler, mailboxMemory } = hosted.parts;
-    this.mailbox = new Mailbox(this, runtime, mailboxScheduler, mailboxMemory);
+    this.mailbox = new Mailbox(this, hosted.parts);
   }
 
   get concurrency(): number {
@@ -157,13 +156,22 @@ export class Activation implements ActivationInternals, MailboxOwner {
     if (this.isEnded) return message.reply(this.refusal(), undefined);
     this.sleep?.noteActivity();
     const mailbox = isRead(this, message) ? this.ensureReaders().reads.mailbox : this.mailbox;
-    // A retry's first attempt may still hold a place.
-    if (mailbox.push(message, message.attempt?.isRetry === true)) return undefined;
-    const { mailboxMemory } = this.hosted.parts;
-    const full = mailbox.isFull
-      ? new MailboxFullError(this.name, this.mailboxLimit)
-      : mailboxMemory.fullError(this.name);
-    return message.reply(full, undefined);
+    return mailbox.admit(message);
+  }
+
+  refuse(message: Message, overload: Overload): void {
+    message.reply(this.reportOverload(overload));
+  }
+
+  reportOverload(overload: Overload): SwarmError {
+    const { name, hosted, mailboxLimit: limit } = this;
+    hosted.parts.observer?.refused?.(hosted.definition.type, name, overload.reason);
+    // Replies that wait for a save count toward the limit too, so the mailbox doesn't know it.
+    return overloadError(name, overload.reason === 'mailbox-limit' ? { ...overload, limit } : overload);
+  }
+
+  mayHaveRecord({ attempt }: Message): boolean {
+    return attempt !== undefined && this.fields?.mayHaveRecord(attempt) === true;
   }
 
   ensureFields(): ActivationFields {

@@ -1,4 +1,5 @@
 // The part of a node's report that describes recent calls. Every list is bounded.
+import type { RefusalReason } from '../../kernel/workers/mailbox/overload.js';
 
 /** The label for calls whose worker type or pattern isn't known, or didn't fit within the limits. */
 export const OTHER = '(other)';
@@ -55,6 +56,20 @@ export interface MailboxReport {
   readonly waiting: number;
 }
 
+export interface RefusedWorker {
+  readonly name: string;
+  readonly type: string;
+  readonly count: number;
+}
+
+/** The messages that the reporting node has refused for one reason. */
+export interface RefusalReport {
+  readonly reason: RefusalReason;
+  readonly count: number;
+  /** The workers with the most refusals. */
+  readonly workers: readonly RefusedWorker[];
+}
+
 /** A node's activity in the last minute. */
 export interface ActivityReport {
   /** The period that the counts cover: 50 to 60 seconds, or less if the node has just started. */
@@ -73,6 +88,8 @@ export interface ActivityReport {
   readonly failing: readonly WorkerActivity[];
   /** The workers with the most queued messages right now. */
   readonly mailboxes: readonly MailboxReport[];
+  /** Missing in the reports of release 0.4 and earlier. */
+  readonly refusals?: readonly RefusalReport[];
 }
 
 export interface StoreReport {

@@ -10,6 +10,7 @@ import type { CallObserver } from '../../kernel/messaging/call-observer.interfac
 import { DispatchChannel } from '../../kernel/workers/handlers/dispatch-channel.js';
 import type { DispatchObserver, Evictions } from '../../kernel/workers/handlers/hosted-type.js';
 import type { Message } from '../../kernel/workers/mailbox/message.js';
+import type { RefusalReason } from '../../kernel/workers/mailbox/overload.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { type ActivityReport, type MailboxReport, OTHER } from './activity-report.js';
@@ -19,6 +20,7 @@ import { type HandlerMeter, HandlerMeters, Tally } from './handler-meters.js';
 import { Intervals } from './last-minute.js';
 import { MessageMeter } from './message-meter.js';
 import { NotableWorkers } from './notable-workers.js';
+import { RefusalCounts } from './refusal-counts.js';
 
 /** The parts of a handled message that are metered. */
 type Handled = Pick<Message, 'kind' | 'name' | 'pattern' | 'since' | 'cancellation'>;
@@ -34,6 +36,7 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
     find: new Tally(),
   };
   readonly evictions = new EvictionCounts();
+  readonly refusals = new RefusalCounts(this.intervals);
   private readonly workers = new NotableWorkers(this.intervals);
   private readonly errors = new LatestErrors();
   private readonly channel = new DispatchChannel();
@@ -80,6 +83,10 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
     if (weight > 0) this.timeCall(meter, startedAt, weight);
   }
 
+  refused(type: string, name: string, reason: RefusalReason): void {
+    this.refusals.add(type, name, reason);
+  }
+
   keysEvicted(type: string, evictions: Evictions): void {
     this.evictions.add(type, evictions, this.runtime.now());
   }
@@ -97,6 +104,7 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
       errors: this.errors.list(),
       ...this.workers.report(),
       mailboxes: mailboxes.filter(({ type }) => !isHiddenType(type)),
+      refusals: this.refusals.report(),
     };
   }
 

@@ -3,6 +3,7 @@ import { EVENT_TYPES } from '../../common/events/index.js';
 import { PRESSURE_LEVELS } from '../../kernel/cluster/memory-pressure.js';
 import type { SwarmVitals } from '../../kernel/monitoring/vitals.interface.js';
 import { STORE_OPERATIONS } from '../../kernel/durability/store/store-connection.js';
+import { REFUSAL_REASONS } from '../../kernel/workers/mailbox/overload.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { NODE_FAULTS } from '../../protocol/node-info.js';
 import type { Latency } from './activity-report.js';
@@ -172,6 +173,18 @@ export const METRICS: readonly Metric[] = [
       [...new Set([...vitals.self.types, ...mailboxAges.keys()])]
         .filter((type) => !isHiddenType(type))
         .map((type) => [Math.round(mailboxAges.get(type) ?? 0) / 1_000, type]),
+  },
+  {
+    name: 'nestjs_swarm_refused_calls_total',
+    type: 'counter',
+    labels: ['type', 'reason'],
+    help: 'Calls and casts that this node refused because it or one of its workers was overloaded',
+    values: ({ vitals, meters: { refusals } }) =>
+      [...new Set([...vitals.self.types, ...refusals.types])]
+        .filter((type) => !isHiddenType(type))
+        .flatMap((type) =>
+          REFUSAL_REASONS.map((reason): Value => [refusals.totalOf(type, reason), type, reason]),
+        ),
   },
   {
     name: 'nestjs_swarm_unfit',

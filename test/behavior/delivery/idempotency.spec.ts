@@ -109,9 +109,11 @@ class Wallet {
     return this.slow(ctx);
   }
 
-  @MessagePattern('deferred')
-  deferred(@Ctx() ctx: SwarmContext) {
-    return from(this.slow(ctx));
+  @MessagePattern('stalls')
+  stalls(@Ctx() ctx: SwarmContext) {
+    runs.push(ctx);
+    this.paid++;
+    return from(gate.promise).pipe(map(() => this.paid));
   }
 
   @MessagePattern('statement')
@@ -287,15 +289,29 @@ describe('idempotencyKey', () => {
     expect([await wallet.ref.call('peek'), runs.length]).toEqual([1, 2]);
   });
 
-  it("doesn't cut off the Observable of a canceled call", async () => {
+  it('rolls back a call whose Observable stalls, and runs its repeat', async () => {
+    const { ref } = await startWallet();
+    const reply = await withTimeStopped(async () => {
+      const stalled = ref.call('stalls', undefined, { ...key('a'), timeoutMs: 50 });
+      await eventually(() => expect(runs).toHaveLength(1));
+      return { stalled };
+    });
+    await expect(reply.stalled).rejects.toMatchObject({ code: 'ERR_SWARM_CALL_TIMEOUT' });
+    expect(await ref.call('peek')).toBe(0);
+    gate.resolve();
+    expect([await ref.call('stalls', undefined, key('a')), runs.length]).toEqual([1, 2]);
+  });
+
+  it('rolls back a canceled call whose Observable is still running', async () => {
     const { ref } = await startWallet();
     const controller = new AbortController();
-    const reply = ref.call('deferred', undefined, { ...key('a'), signal: controller.signal });
+    const reply = ref.call('stalls', undefined, { ...key('a'), signal: controller.signal });
     await eventually(() => expect(runs).toHaveLength(1));
     controller.abort();
     await expect(reply).rejects.toThrow();
+    expect(await ref.call('peek')).toBe(0);
     gate.resolve();
-    expect([await ref.call('deferred', undefined, key('a')), runs.length]).toEqual([1, 1]);
+    expect([await ref.call('stalls', undefined, key('a')), runs.length]).toEqual([1, 2]);
   });
 
   it("records an interceptor's early reply together with the method's changes", async () => {

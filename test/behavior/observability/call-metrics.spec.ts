@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import {
   ReadOnly,
+  SwarmCluster,
   type SwarmContext,
   SwarmFeed,
   SwarmGroups,
@@ -124,7 +125,7 @@ describe('call metrics', () => {
   });
 
   it('counts calls that reach no handler', async () => {
-    const { ref, name, registry, counts, report } = await setUp();
+    const { cluster, ref, name, registry, counts, report } = await setUp();
     const controller = new AbortController();
     const patient = { timeoutMs: 100_000 };
     const held = ref.call('hold', undefined, { signal: controller.signal, ...patient });
@@ -132,6 +133,12 @@ describe('call metrics', () => {
     const queued = [1, 2, 3].map(() => ref.call('add', undefined, patient));
     await expect(ref.call('add')).rejects.toMatchObject({ code: 'ERR_SWARM_MAILBOX_FULL' });
     expect((await report(1)).activity.mailboxes).toEqual([{ name, type: 'Desk', waiting: 3 }]);
+    expect((await report(1)).activity.refusals).toEqual([
+      { reason: 'mailbox-limit', count: 1, workers: [{ name, type: 'Desk', count: 1 }] },
+    ]);
+    expect(cluster.app(1).get(SwarmCluster).metrics()).toContain(
+      'refused_calls_total{type="Desk",reason="mailbox-limit"} 1\n',
+    );
     controller.abort();
     await Promise.allSettled([held, ...queued]);
     await Promise.allSettled([

@@ -20,6 +20,7 @@ import { feedCase } from './b18-feed.case.js';
 import { retriesCase } from './b19-retries.case.js';
 import { collectionsCase } from './b20-collections.case.js';
 import { otherStoresCase } from './b21-other-stores.case.js';
+import { overloadCase } from './b22-overload.case.js';
 
 /** All cases, in the order in which they run. */
 export const cases: readonly BenchCase[] = [
@@ -44,4 +45,5 @@ export const cases: readonly BenchCase[] = [
   retriesCase,
   collectionsCase,
   otherStoresCase,
+  overloadCase,
 ];

@@ -95,7 +95,12 @@ export class RetriedLedgers {
   }
 
   /** Asks a worker for a change. Calls `failed` if the caller isn't told the entry's position. */
-  write(caller: SimulatedNode, change: Change, timeoutMs: number, failed?: () => void): void {
+  write(
+    caller: SimulatedNode,
+    change: Change,
+    timeoutMs: number,
+    failed?: (error: SwarmError) => void,
+  ): void {
     const { name, pattern, entry, key } = change;
     const call = { pattern, data: entry, timeoutMs, ...(key !== undefined && { idempotencyKey: key }) };
     // A 0.2.0 node sends only plain calls.
@@ -110,7 +115,7 @@ export class RetriedLedgers {
       // A 0.2.0 node's errors don't say whether the message was handled.
       if (wasNotHandled(error) && caller.build.release !== '0.2.0') change.mayBeHandled--;
       if (isRetried) this.retriedCallFailed(caller, call, error);
-      return failed?.();
+      return failed?.(error);
     });
   }
 

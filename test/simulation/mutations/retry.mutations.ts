@@ -2,6 +2,10 @@
 import { bytesOf, type StateBytes } from '../../../lib/common/payload/state-bytes.js';
 import { RetriedCall } from '../../../lib/kernel/messaging/retried-call.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import { Backlog } from '../../../lib/kernel/workers/mailbox/backlog.js';
+import { Mailbox } from '../../../lib/kernel/workers/mailbox/mailbox.js';
+import { Pace } from '../../../lib/kernel/workers/mailbox/pace.js';
+import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
 import { CallRecords } from '../../../lib/kernel/workers/retries/call-records.js';
 import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';
 import { Checkpoint } from '../../../lib/kernel/workers/fields/checkpoint.js';
@@ -10,6 +14,7 @@ import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interf
 import { type KeyRecord, KeyRecords } from '../../../lib/kernel/workers/retries/key-records.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+import { overloadedLedger } from '../runs/overloaded-ledger.run.js';
 import { repeatedKeys } from '../runs/repeated-keys.run.js';
 import { retriedCalls, type RetryFailure, type RetrySetup } from '../runs/retried-calls.run.js';
 import { keyAcrossRollback } from '../runs/key-across-rollback.run.js';
@@ -20,6 +25,8 @@ const LOST = /^P9: .* was acknowledged at position .* but is/;
 const NOT_RETRIED = /^P12: .* failed instead of being retried/;
 
 const REPEATED_KEYS: SimulatedHistory = { name: 'repeated keys', run: repeatedKeys };
+const OVERLOAD: SimulatedHistory = { name: 'an overloaded ledger', run: overloadedLedger };
+const REFUSED_BUT_APPLIED = /^P12: .* was refused, although/;
 
 type AddTo = (fields: StateBytes) => StateBytes;
 type HandlerEnded = (reply: Outgoing, captureNow: boolean) => void;
@@ -32,6 +39,57 @@ function under(setup: RetrySetup, ...failures: readonly RetryFailure[]): Simulat
 }
 
 export const retryMutations: readonly Mutation[] = [
+  {
+    name: 'refuses a repeated key without looking for its record',
+    promise: REFUSED_BUT_APPLIED,
+    history: OVERLOAD,
+    withinSeeds: 1,
+    plant: () => replaceMethod(KeyRecords, KeyRecords.prototype.has, () => false),
+  },
+  {
+    name: 'refuses a repeated key whose first call is still queued',
+    promise: REFUSED_BUT_APPLIED,
+    history: OVERLOAD,
+    withinSeeds: 1,
+    plant: () => replaceMethod(Backlog, Backlog.prototype.hasKey, () => false),
+  },
+  {
+    name: 'refuses a repeated key whose first call is still running',
+    promise: REFUSED_BUT_APPLIED,
+    history: OVERLOAD,
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod(
+        CallRecords,
+        CallRecords.prototype.mayInclude,
+        (self: CallRecords, original, ...args: unknown[]) => {
+          self['latestKey'] = undefined;
+          return original(...args);
+        },
+      ),
+  },
+  {
+    name: 'runs the handler of a call that it has refused',
+    promise: REFUSED_BUT_APPLIED,
+    history: OVERLOAD,
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod(
+        Mailbox,
+        Mailbox.prototype.admit,
+        (self: Mailbox, original: (message: Message) => void, message: Message) => {
+          original(message);
+          if (message.isAnswered) self.push(message);
+        },
+      ),
+  },
+  {
+    name: 'accepts more calls than it can answer',
+    promise: /^overload: /,
+    history: OVERLOAD,
+    withinSeeds: 1,
+    plant: () => replaceMethod(Pace, Pace.prototype.add, () => undefined),
+  },
   {
     name: "doesn't retry a call after a crash",
     promise: NOT_RETRIED,

@@ -5,6 +5,7 @@ import type { FindingsSource } from '../../../lib/dashboard/findings/findings-so
 import type { JobView } from '../../../lib/dashboard/swarm-view.interface.js';
 import type { SwarmEventContent } from '../../../lib/common/events/index.js';
 import { mergedLatency } from '../../../lib/nest/monitoring/index.js';
+import { Meters } from '../../../lib/nest/monitoring/meters.js';
 import { idOf, NOW, pictureOf, reportOf } from './support.js';
 
 const NAMES = ['a', 'b', 'c'];
@@ -192,6 +193,25 @@ it('reports the evicted idempotency keys of all nodes, or else their evicted rep
   expect(titles(undefined, { keys: 0, replies: 1 })).toEqual([
     'watch: Lamp evicted 1 recorded reply in the last hour',
   ]);
+});
+
+it('names the workers whose calls a node has refused in the last minute', () => {
+  const meters = new Meters({ now: () => 0, wallClock: () => 0 }, new Map());
+  const findings = () =>
+    found({ reports: new Map([[idOf('b'), reportOf({ activity: meters.report([]) })]]) });
+  for (let count = 0; count < 20; count++) meters.refused('Lamp', 'hot', 'worker');
+  for (let count = 0; count < 5_000; count++) meters.refused('Lamp', `lamp-${count}`, 'worker');
+  meters.refused('Lamp', 'any', 'node');
+  const [hot, busy] = findings();
+  expect(hot).toMatchObject({ level: 'act', title: 'A worker is overloaded' });
+  expect(hot!.text.filter((part) => typeof part !== 'string').slice(0, 2)).toEqual([
+    { node: idOf('b') },
+    { name: 'hot' },
+  ]);
+  expect(hot!.text.join('')).toContain('refused 5,020 messages');
+  expect(busy).toMatchObject({ level: 'watch', title: 'A node is overloaded' });
+  for (let count = 0; count < 6; count++) meters.intervals.next(0);
+  expect(findings()).toEqual([]);
 });
 
 it('reports an unfit node instead of its store outage', () => {

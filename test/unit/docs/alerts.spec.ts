@@ -14,6 +14,7 @@ type Node = Readonly<Record<string, string>>;
 
 const SEEN = 'nodes{status="up"}';
 const AGE = 'mailbox_age_seconds{type="Cart"}';
+const REFUSED = 'refused_calls_total{type="Cart",reason="worker"}';
 const CERTAIN = 'state_losses_total{certainty="certain"}';
 const POSSIBLE = 'state_losses_total{certainty="possible"}';
 const healthy: Node = { up: '1x10', [SEEN]: '2x10', [AGE]: '0x10' };
@@ -37,6 +38,8 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
     ['a short backlog', withProblem({ [AGE]: '0 4 40 0x7' }), []],
     ['casts behind a stuck handler', withProblem({ [AGE]: '0+60x10' }), ['SwarmWorkerStuck']],
     ['calls that time out behind a stuck handler', withProblem({ [AGE]: '4.9x10' }), ['SwarmWorkerStuck']],
+    ['a burst of refusals', withProblem({ [REFUSED]: '0 0 500x8' }), []],
+    ['a lasting overload', withProblem({ [REFUSED]: '0+60x10' }), ['SwarmCallsRefused']],
     ['nodes that each run alone', [alone, alone], ['SwarmSplit']],
     ['one node that runs alone', [healthy, healthy, alone], ['SwarmSplit']],
     ['a node that stays joining', [healthy, healthy, { up: '0x10', [SEEN]: '0x10' }], ['SwarmNodeNotUp']],

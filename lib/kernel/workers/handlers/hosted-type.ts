@@ -9,6 +9,7 @@ import type { LeasedReplies } from '../leases/leased-replies.js';
 import type { MailboxMemory } from '../mailbox/mailbox-memory.js';
 import type { MailboxScheduler } from '../mailbox/mailbox-scheduler.js';
 import type { Message } from '../mailbox/message.js';
+import type { RefusalReason } from '../mailbox/overload.js';
 import type { WorkerDefinition } from '../api/worker-definition.interface.js';
 import type { WorkerServices } from './worker-services.interface.js';
 import type { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
@@ -91,6 +92,8 @@ export interface DispatchObserver {
    * @param startedAt the `checkedAt` that was passed to `dispatching`
    */
   handlerEnded?(type: string, message: Message, startedAt: number, error: Error | undefined): void;
+  /** Called when this node refuses work for a worker, because the worker or the node is overloaded. */
+  refused?(type: string, name: string, reason: RefusalReason): void;
   /** Called when a worker has evicted idempotency keys, or their replies, before they expired. */
   keysEvicted?(type: string, evictions: Evictions): void;
 }

@@ -95,7 +95,7 @@ export class MessageContext extends SwarmContext {
     const controller = (this.controller = new AbortController());
     // Abort in a new async context, because the signal's listeners are worker code.
     const abort = (): void => this.owner.hosted.parts.context.runInAsyncScope(() => controller.abort());
-    if (!this.isFinished) this.stopWatching = [this.watchCaller(abort), onAbort(this.worker.signal, abort)];
+    if (!this.isFinished) this.stopWatching = [this.onCallerGone(abort), onAbort(this.worker.signal, abort)];
     return controller.signal;
   }
 
@@ -110,15 +110,10 @@ export class MessageContext extends SwarmContext {
   }
 
   /**
-   * Calls `stop` when the caller cancels, or shortly after the message's deadline. A cast has neither, and a call
-   * with an idempotency key only stops if its handler reads `signal`, so `stop` is never called for those. Returns a
-   * function that removes the listener.
+   * Calls `listener` when the caller cancels, or shortly after the message's deadline. A cast has neither, so
+   * it's never called for one. Returns a function that removes the listener.
    */
-  onCallerGone(stop: () => void): () => void {
-    return this.message.attempt?.key === undefined ? this.watchCaller(stop) : () => undefined;
-  }
-
-  private watchCaller(listener: () => void): () => void {
+  onCallerGone(listener: () => void): () => void {
     const { deadline, cancellation } = this.message;
     const { runtime } = this.owner.hosted.parts;
     const stop = (): void => {

@@ -5,6 +5,7 @@ import type { GateWaiter } from '../leases/lease-gate.js';
 import type { ActivationStatus } from '../leases/stale-activation.js';
 import type { Mailbox } from '../mailbox/mailbox.js';
 import type { Body, Message } from '../mailbox/message.js';
+import type { Overload } from '../mailbox/overload.js';
 import type { DurableState } from '../state/durable-state.js';
 import type { ActingWorker } from './call-scope.js';
 import type { HostedType } from './hosted-type.js';
@@ -67,6 +68,8 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   expired(message: Message): void;
   /** Returns the error for callers that are still waiting when the worker stops. */
   refusal(): SwarmError;
+  /** Counts a message that is refused because of an overload, and returns its error. */
+  reportOverload(overload: Overload): SwarmError;
   /** Runs worker code in an async context of its own, and in a scope with an empty call chain. */
   runMethod<T>(method: () => T): T;
   /** Like `runMethod`, but also passes the hook's error to `onError`. */

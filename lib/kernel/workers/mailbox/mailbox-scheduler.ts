@@ -1,6 +1,13 @@
-import { MicrotaskBudget } from '../../../common/runtime/microtask-budget.js';
 import { NodeAsyncContext } from '../../../common/runtime/node-async-context.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import { Pace } from './pace.js';
+import { ResumedWork } from './resumed-work.js';
+import { TurnBudget } from './turn-budget.js';
+
+/** A refusal shows that the node is overloaded only if the wait is this long, whatever the call's timeout is. */
+const OVERLOAD_WAIT_MS = 1_000;
+/** How long the node counts as overloaded after its last refusal. */
+const OVERLOAD_LASTS_MS = 1_000;
 
 interface ScheduledMailbox {
   handleWaiting(): void;
@@ -12,41 +19,119 @@ interface ScheduledMailbox {
  * context instead of the first sender's.
  *
  * Code that keeps calling local workers would never leave the microtask queue, so the scheduler yields to the
- * event loop when its time budget is spent. Otherwise, the node would stop reading its sockets, and its peers
- * would declare it dead.
+ * event loop when its budget is spent. Otherwise, the node would stop reading its sockets, and its peers
+ * would declare it dead. On a node that is short of CPU, work therefore queues up here, where its wait can be
+ * predicted, and not in the event loop.
  */
 export class MailboxScheduler {
   private waiting: ScheduledMailbox[] = [];
   /** Mailboxes that have yielded to the event loop and will continue on the next tick. */
   private interrupted: ScheduledMailbox[] = [];
-  private readonly budget: MicrotaskBudget;
+  private readonly budget: TurnBudget;
+  private readonly resumed: ResumedWork;
+  /** True if the last turn has left mailboxes waiting for the next one. */
+  private hasBacklog = false;
+  /** Set while there's a backlog. During an overload, it also outlasts a queue whose calls have all expired at once. */
+  private pace: Pace | undefined;
+  private overloadedUntil = -Infinity;
   private readonly run = (): void => this.context.runInAsyncScope(this.runAll, this);
-  private readonly continueInterrupted = (): void => {
-    this.budget.reset(this.runtime.now());
+  private readonly startTurn = (): void => {
+    const { budget, resumed, runtime } = this;
+    const now = runtime.now();
+    const delayMs = resumed.delayMs(now);
+    if (delayMs >= 1) return void runtime.after(delayMs, () => this.deferTurn());
+    if (this.hasBacklog) this.pace?.add(now - budget.startedAt, budget.starts - budget.dropped);
+    budget.turnStarts(now, resumed.maxStarts);
+    resumed.turnStarts();
     this.waiting = [...this.interrupted, ...this.waiting];
     this.interrupted = [];
-    this.run();
+    return this.run();
+  };
+  private readonly endTurn = (): void => {
+    const { budget, resumed } = this;
+    if (!budget.isInTurn) return;
+    const now = this.runtime.now();
+    budget.turnEnded(now);
+    resumed.turnEnded(budget.suspended - budget.finished, now);
+    this.dropStalePace(now);
+    this.hasBacklog = this.interrupted.length > 0;
+    if (this.hasBacklog) this.pace ??= new Pace();
   };
 
   constructor(
-    private readonly runtime: Pick<Runtime, 'now' | 'defer' | 'soon'>,
+    private readonly runtime: Pick<Runtime, 'now' | 'after' | 'defer' | 'soon'>,
     private readonly context = new NodeAsyncContext(),
   ) {
-    this.budget = new MicrotaskBudget(runtime.now());
+    this.budget = new TurnBudget(runtime.now());
+    this.resumed = new ResumedWork(runtime);
+  }
+
+  /** True if mailboxes have been waiting for the event loop long enough for `waitMs` to have an estimate. */
+  isBehind(now: number): boolean {
+    this.dropStalePace(now);
+    return this.pace !== undefined && this.pace.ms > 0;
   }
 
   add(mailbox: ScheduledMailbox): void {
     if (this.waiting.push(mailbox) === 1) this.runtime.soon(this.run);
   }
 
-  /** True if a mailbox must call `yieldToEventLoop` before handling its next message. */
+  /** True if a mailbox must call `yieldToEventLoop`. Otherwise, it must handle its next message. */
   mustYield(now: number): boolean {
-    return this.interrupted.length > 0 || this.budget.isSpent(now);
+    return this.interrupted.length > 0 || !this.budget.take(now);
+  }
+
+  /** Called when a handler has returned a promise, so the rest of its work is still to come. */
+  handlerSuspended(): void {
+    this.budget.suspended++;
+  }
+
+  /** Called when such a handler has finished. */
+  handlerFinished(): void {
+    this.budget.finished++;
+    this.resumed.handlerFinished();
+  }
+
+  /** Called when a message that `mustYield` has let through isn't handled after all. */
+  messageDropped(): void {
+    this.budget.dropped++;
   }
 
   /** Continues the mailbox on the next tick, after any mailboxes that yielded earlier. */
   yieldToEventLoop(mailbox: ScheduledMailbox): void {
-    if (this.interrupted.push(mailbox) === 1) this.runtime.defer(this.continueInterrupted);
+    if (this.interrupted.push(mailbox) === 1) this.deferTurn();
+  }
+
+  /**
+   * Returns the estimated time until a new message has been handled, given that the mailboxes take turns.
+   *
+   * @param ahead the number of messages in its own mailbox
+   * @param total the number of messages in all mailboxes
+   */
+  waitMs(ahead: number, total: number): number {
+    const mailboxes = this.interrupted.length + this.waiting.length;
+    return (this.pace?.ms ?? 0) * Math.min(mailboxes * (ahead + 1), total + 1);
+  }
+
+  /** True if the node is behind, and has just refused calls for that reason. */
+  isOverloaded(now: number): boolean {
+    return this.hasBacklog && now < this.overloadedUntil;
+  }
+
+  /** Called when a call is refused because of `waitMs`. */
+  refused(waitMs: number, now: number): void {
+    if (this.hasBacklog && (waitMs >= OVERLOAD_WAIT_MS || now < this.overloadedUntil))
+      this.overloadedUntil = now + OVERLOAD_LASTS_MS;
+  }
+
+  private dropStalePace(now: number): void {
+    if (!this.hasBacklog && now >= this.overloadedUntil) this.pace = undefined;
+  }
+
+  private deferTurn(): void {
+    this.runtime.defer(this.startTurn);
+    // This runs after the turn's microtasks, and before any I/O.
+    this.runtime.defer(this.endTurn);
   }
 
   private runAll(): void {

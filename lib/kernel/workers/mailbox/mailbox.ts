@@ -1,10 +1,13 @@
 // Queues one worker's messages and dispatches them in arrival order, up to the class's `concurrency`. A
-// message is rejected if the mailbox or the node's mailbox memory is full, and dropped if its caller has
+// message is refused if there's no room for it or it can't be answered in time, and dropped if its caller has
 // timed out (guarantees P2 and P7).
 import type { Runtime, Timer } from '../../../common/runtime/runtime.interface.js';
-import type { MailboxMemory } from './mailbox-memory.js';
+import { overloadAtStart, overloadOnArrival, type Queue } from './admission.js';
+import { Backlog } from './backlog.js';
+import { type MailboxMemory, MAX_MAILBOX_BYTES } from './mailbox-memory.js';
 import type { MailboxScheduler } from './mailbox-scheduler.js';
 import type { Message } from './message.js';
+import type { Overload } from './overload.js';
 
 /** Minimum number of handled messages before the queue array is compacted. */
 const MIN_HANDLED_TO_COMPACT = 256;
@@ -17,6 +20,16 @@ const MAX_MESSAGES_PER_RUN = 128;
 
 /** How often to remove expired messages that are stuck behind a running handler. */
 const EXPIRY_INTERVAL_MS = 1_000;
+
+/** A mailbox starts to measure its queue when a message has waited this long. */
+const BACKLOG_WAIT_MS = 10;
+
+/** What all mailboxes of a node share. */
+export interface MailboxParts {
+  readonly runtime: Runtime;
+  readonly mailboxScheduler: MailboxScheduler;
+  readonly mailboxMemory: MailboxMemory;
+}
 
 /** What `Mailbox` needs from its activation. */
 export interface MailboxOwner {
@@ -34,16 +47,25 @@ export interface MailboxOwner {
   handle(message: Message, now: number): Promise<void> | void;
   /** Called when a message's caller timed out before the message was handled. */
   expired(message: Message): void;
+  /** Replies to a message that won't be handled. */
+  refuse(message: Message, overload: Overload): void;
+  /**
+   * True if the worker may have handled, or is handling, an earlier attempt of the call or a call with the same
+   * idempotency key. If such a message is dispatched with `overload` set, the owner refuses it unless it finds a record.
+   */
+  mayHaveRecord(message: Message): boolean;
   /** Called when the last running handler has finished. */
   becameIdle(): void;
 }
 
-export class Mailbox {
+export class Mailbox implements Queue {
+  runningHandlers = 0;
+  /** Set while messages have to wait. */
+  backlog: Backlog | undefined;
   /** The queue. It's allocated only while messages are waiting, because most mailboxes are empty. */
   private waiting: Array<Message | undefined> | undefined;
   /** Index of the next message in `waiting`. */
   private head = 0;
-  private runningHandlers = 0;
   /** The pattern of the handler that started last, or its reminder. Only set while a handler is running. */
   private latest: string | { readonly pattern: string } | undefined;
   private isScheduled = false;
@@ -53,9 +75,7 @@ export class Mailbox {
 
   constructor(
     private readonly owner: MailboxOwner,
-    private readonly runtime: Runtime,
-    private readonly scheduler: MailboxScheduler,
-    private readonly memory: MailboxMemory,
+    readonly parts: MailboxParts,
   ) {}
 
   /** The number of queued messages. */
@@ -99,12 +119,25 @@ export class Mailbox {
     this.latest = reminder;
   }
 
-  /**
-   * Queues a message. Returns false if the mailbox is full or closed, or if the node's mailbox memory is
-   * full.
-   */
-  push(message: Message, ignoresLimit = false): boolean {
-    if (this.isClosed || (this.isFull && !ignoresLimit) || !this.memory.reserve(message)) return false;
+  /** Queues a message that has just arrived, or refuses it. */
+  admit(message: Message): void {
+    // A retry's first attempt may still hold a place.
+    const overload = message.attempt?.isRetry ? undefined : this.overloadFor(message);
+    if (overload) {
+      if (!this.mayBeRepeat(message) || this.size >= 2 * Math.max(this.owner.limit, 1))
+        return this.owner.refuse(message, overload);
+      message.overload = overload;
+    }
+    if (this.push(message)) return undefined;
+    return this.owner.refuse(message, this.limitReached('mailbox-bytes', MAX_MAILBOX_BYTES, message));
+  }
+
+  /** Queues a message, however long the queue is. Returns false if the mailbox is closed, or is out of memory. */
+  push(message: Message): boolean {
+    if (this.isClosed) return false;
+    const { mailboxMemory: memory } = this.parts;
+    if (!memory.reserve(message, memory.isScarce ? this.ensureBacklog().bytes : 0)) return false;
+    this.backlog?.add(message);
     this.waiting ??= [];
     this.waiting.push(message);
     message.queuedIn = this;
@@ -117,7 +150,7 @@ export class Mailbox {
   schedule(): void {
     if (this.isScheduled || !this.canHandleNext) return;
     this.isScheduled = true;
-    this.scheduler.add(this);
+    this.parts.mailboxScheduler.add(this);
   }
 
   /** Starts handling queued messages synchronously. */
@@ -129,13 +162,14 @@ export class Mailbox {
 
   /** Handles as many messages as currently allowed. Called by the scheduler. */
   handleWaiting(): void {
+    const { runtime, mailboxScheduler: scheduler } = this.parts;
     for (let run = 0; this.canHandleNext; run++) {
-      const now = this.runtime.now();
+      const now = runtime.now();
       if (!this.owner.mayDispatch(now, this.waiting![this.head]!)) break;
-      if (run === MAX_MESSAGES_PER_RUN || this.scheduler.mustYield(now)) {
+      if (run === MAX_MESSAGES_PER_RUN || scheduler.mustYield(now)) {
         this.compact();
         // Go to the back of the line, so that a mailbox that is never empty can't starve the others.
-        return run > 0 ? this.scheduler.add(this) : this.scheduler.yieldToEventLoop(this);
+        return run > 0 ? scheduler.add(this) : scheduler.yieldToEventLoop(this);
       }
       const message = this.shift();
       if (message) this.dispatch(message, now);
@@ -143,6 +177,7 @@ export class Mailbox {
     this.compact();
     this.isScheduled = false;
     if (this.size > 0) this.expireLater();
+    else if (this.backlog) this.queueEmptied(this.backlog);
   }
 
   /** Stops accepting messages, and returns the queued ones. */
@@ -150,17 +185,51 @@ export class Mailbox {
     this.isClosed = true;
     this.expiryTimer?.cancel();
     const { waitingMessages } = this;
-    for (const message of waitingMessages) this.memory.release(message);
-    this.waiting = undefined;
+    for (const message of waitingMessages) this.release(message);
+    this.waiting = this.backlog = undefined;
     this.head = 0;
     return waitingMessages;
   }
 
+  private overloadFor(message: Message): Overload | undefined {
+    if (this.isFull) return this.limitReached('mailbox-limit', this.size, message);
+    return overloadOnArrival(this, message);
+  }
+
+  private limitReached(reason: Overload['reason'], limit: number, { since }: Message): Overload {
+    return { reason, limit, waitMs: this.backlog?.waitMs(since) ?? 0 };
+  }
+
+  /** True if refusing the message now could deny a change that an earlier call with its key has made, or will make. */
+  private mayBeRepeat(message: Message): boolean {
+    const key = message.attempt?.key;
+    return key !== undefined && (this.owner.mayHaveRecord(message) || this.ensureBacklog().hasKey(key));
+  }
+
+  private ensureBacklog(): Backlog {
+    if (this.backlog) return this.backlog;
+    // The timer drops the backlog if no message comes to do so.
+    this.expireLater();
+    return (this.backlog = new Backlog(this.owner.concurrency, this.waitingMessages));
+  }
+
+  private queueEmptied(backlog: Backlog): void {
+    if (this.isOccupied) return;
+    backlog.ranDry();
+    if (!this.isBusy && !backlog.outlastsQueue(this.parts.runtime.now())) this.backlog = undefined;
+  }
+
+  private release(message: Message): void {
+    this.parts.mailboxMemory.release(message);
+    this.backlog?.remove(message);
+  }
+
   private expireLater(): void {
-    this.expiryTimer ??= this.runtime.after(EXPIRY_INTERVAL_MS, () => {
+    this.expiryTimer ??= this.parts.runtime.after(EXPIRY_INTERVAL_MS, () => {
       this.expiryTimer = undefined;
       this.expire();
-      if (this.size > 0) this.expireLater();
+      if (this.backlog && this.size === 0) this.queueEmptied(this.backlog);
+      if (this.size > 0 || this.backlog) this.expireLater();
     });
   }
 
@@ -169,7 +238,7 @@ export class Mailbox {
    * of the node's mailboxes share.
    */
   private expire(): void {
-    const now = this.runtime.now();
+    const now = this.parts.runtime.now();
     const { waitingMessages } = this;
     const expired = waitingMessages.filter(({ deadline }) => now > deadline);
     if (expired.length === 0) return;
@@ -177,7 +246,7 @@ export class Mailbox {
     this.head = 0;
     this.compact();
     for (const message of expired) {
-      this.memory.release(message);
+      this.release(message);
       this.owner.expired(message);
     }
   }
@@ -201,14 +270,16 @@ export class Mailbox {
   }
 
   private dispatch(message: Message, now: number): void {
-    this.memory.release(message);
-    if (now > message.deadline) return this.owner.expired(message);
+    this.release(message);
+    if (!this.mayStart(message, now)) return this.parts.mailboxScheduler.messageDropped();
     this.runningHandlers++;
     this.latest = message.pattern;
     message.queuedIn = undefined;
     const work = this.owner.handle(message, now);
     if (!(work instanceof Promise)) return this.handlerEnded();
+    this.parts.mailboxScheduler.handlerSuspended();
     const handleNext = (): void => {
+      this.parts.mailboxScheduler.handlerFinished();
       this.handlerEnded();
       this.handleNow();
     };
@@ -216,8 +287,28 @@ export class Mailbox {
     return undefined;
   }
 
+  /** Returns false if it has failed the message, because its reply would come too late. */
+  private mayStart(message: Message, now: number): boolean {
+    if (now > message.deadline) {
+      this.owner.expired(message);
+      return false;
+    }
+    const hasWaited = now - message.since >= BACKLOG_WAIT_MS && message.since > 0;
+    if (!hasWaited && !this.backlog && !message.overload) return true;
+    const backlog = this.ensureBacklog();
+    const overload = message.overload ?? overloadAtStart(this, backlog, message, now);
+    if (overload && !this.owner.mayHaveRecord(message)) {
+      this.owner.refuse(message, overload);
+      return false;
+    }
+    if (overload) message.overload = overload;
+    backlog.started(message, now);
+    return true;
+  }
+
   private handlerEnded(): void {
     this.runningHandlers--;
+    if (this.backlog && this.size === 0) this.queueEmptied(this.backlog);
     if (this.runningHandlers > 0) return;
     this.latest = undefined;
     this.owner.becameIdle();

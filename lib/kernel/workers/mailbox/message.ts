@@ -8,6 +8,7 @@ import type { LinkedItem } from '../../../common/collections/linked-list.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { CallAttempt } from '../../../protocol/call-attempt.js';
 import type { HandlerStream } from './handler-stream.interface.js';
+import type { Overload } from './overload.js';
 
 /**
  * The payload of a message or reply: either serialized bytes, or a value copied for delivery on the same
@@ -154,6 +155,8 @@ export class Message implements MessageContent, Deadline {
   declare attempt: CallAttempt | undefined;
   /** The scope of the attempt's idempotency key. Set once the call has passed its guards. */
   declare keyScope: string | undefined;
+  /** Set if the call must be refused, unless the worker has a record of it or of its idempotency key. */
+  declare overload: Overload | undefined;
   /** Only set on the node that made the call. */
   declare sender: CallSender | undefined;
   /** Set if the call can be canceled. */
@@ -236,6 +239,7 @@ export class Message implements MessageContent, Deadline {
   leaveMailbox(deadline: number): void {
     this.release();
     this.queuedIn = undefined;
+    if (this.overload) this.overload = undefined;
     this.deadline = deadline;
     this.hops = 0;
     this.hasBackedOff = false;

@@ -2,6 +2,11 @@ import type { MessageContent } from './message.js';
 
 type Counted = Pick<MessageContent, 'body' | 'envelope'>;
 
+/** Returns the size of a message's envelope and serialized body. */
+export function sizeOf({ body, envelope }: Counted): number {
+  return (envelope?.byteLength ?? 0) + ('bytes' in body ? body.bytes.length : 0);
+}
+
 /**
  * Tracks the total size of queued messages' bodies and envelopes. A body that was copied locally counts as
  * zero. Messages to a group's members share one body and envelope, which count once until the last message is
@@ -17,10 +22,9 @@ export class WaitingBytes {
   }
 
   /** Returns the number of bytes that `add` would add to the total. */
-  addedBy({ body, envelope }: Counted): number {
-    const envelopeBytes = envelope?.byteLength ?? 0;
-    if (!('bytes' in body)) return envelopeBytes;
-    return body.isShared && this.shared.has(body.bytes) ? 0 : body.bytes.length + envelopeBytes;
+  addedBy(message: Counted): number {
+    const { body } = message;
+    return 'bytes' in body && body.isShared && this.shared.has(body.bytes) ? 0 : sizeOf(message);
   }
 
   add(message: Counted): void {

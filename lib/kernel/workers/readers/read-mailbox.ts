@@ -5,6 +5,7 @@ import { type StreamRequest, streamRequestOf } from '../../../protocol/stream-re
 import { copyOfReply } from '../fields/ended-message.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Body, Message } from '../mailbox/message.js';
+import type { Overload } from '../mailbox/overload.js';
 import type { Channel } from '../handlers/channel.interface.js';
 import { LiveTopic } from './live-topic.js';
 import { END_OF_ITEMS } from './outgoing-stream.js';
@@ -26,8 +27,7 @@ export class ReadMailbox implements MailboxOwner {
   private readonly unanswered = new Set<Message>();
 
   constructor(private readonly parts: ReadMailboxParts) {
-    const { runtime, mailboxScheduler, mailboxMemory } = parts.owner.hosted.parts;
-    this.mailbox = new Mailbox(this, runtime, mailboxScheduler, mailboxMemory);
+    this.mailbox = new Mailbox(this, parts.owner.hosted.parts);
   }
 
   get concurrency(): number {
@@ -49,6 +49,14 @@ export class ReadMailbox implements MailboxOwner {
 
   expired(message: Message): void {
     this.parts.owner.expired(message);
+  }
+
+  refuse(message: Message, overload: Overload): void {
+    message.reply(this.parts.owner.reportOverload(overload));
+  }
+
+  mayHaveRecord(): boolean {
+    return false;
   }
 
   becameIdle(): void {}
@@ -145,7 +153,7 @@ export class ReadMailbox implements MailboxOwner {
         send: () => {
           if (!take()) return;
           if (!isRepeatable || rollbacks === this.parts.rollbacks) owner.reply(message, error, body?.());
-          else if (!this.mailbox.push(message, true)) message.reply(owner.refusal());
+          else if (!this.mailbox.push(message)) message.reply(owner.refusal());
         },
         fail() {
           if (take()) message.reply(owner.refusal());

@@ -330,7 +330,7 @@ export class Reminders {
     const { owner } = this;
     if (this.placeholder || this.hasExclusiveTurn || owner.isEnded || !this.peek()) return;
     this.placeholder = this.messageFor('');
-    owner.mailbox.push(this.placeholder, true);
+    owner.mailbox.push(this.placeholder);
   }
 
   /** Returns a cast from the worker to itself. */

@@ -80,6 +80,8 @@ export class CallRecords implements RevisionRecords {
   private newKey: KeyRecord | undefined;
   /** Like `newKey`, if the last call was a repeat. */
   private renewedKey: KeyRecord | undefined;
+  /** The key of the last call that had one, without its scope. `keys` may not have it yet. */
+  private latestKey: string | undefined;
   /** The length of the latest revision's records, and when that revision was made or restored. */
   private savedLength = 0;
   private savedAt = 0;
@@ -142,6 +144,14 @@ export class CallRecords implements RevisionRecords {
   /** True if a handler is running, and the calling code isn't part of it. */
   get isOutsideHandler(): boolean {
     return this.owner.isMidHandler && (!this.scope || scopeStorage.getStore() !== this.scope);
+  }
+
+  /** False if the attempt can't be answered from a record, even once the running handler has finished. */
+  mayInclude({ key, isRetry }: CallAttempt): boolean {
+    if (isRetry || key === undefined) return isRetry;
+    // A key's scope is only known after the guards.
+    if (key === this.latestKey || this.owner.hosted.definition.idempotency?.scope) return true;
+    return savedKeysOf(key, undefined).some((saved) => this.keys?.has(saved));
   }
 
   /**
@@ -260,6 +270,8 @@ export class CallRecords implements RevisionRecords {
       const reason = `"${name}" no longer has a record of this call: the message may or may not have been handled`;
       this.replay = { error: new NodeUnavailableError(hosted.parts.services.node, reason) };
     }
+    if (key === undefined) this.replay ??= this.refusalOf(message);
+    else this.latestKey = key;
     if (this.replay) return SKIP_HANDLER;
     this.caller = caller;
     this.fieldsAtStart = this.durable.fields;
@@ -274,7 +286,7 @@ export class CallRecords implements RevisionRecords {
       const fingerprints = fingerprintsOf(parts.codec, handler.name ?? message.pattern, payload);
       const isNew = (): boolean => {
         message.keyScope = keyScopeOf(definition);
-        this.replay = this.useKey(key, savedKeysOf(key, message.keyScope), fingerprints);
+        this.replay = this.useKey(message, key, fingerprints);
         return this.replay === undefined;
       };
       if (handler.invokeIf) return handler.invokeIf(isNew, instance, payload, context);
@@ -283,12 +295,14 @@ export class CallRecords implements RevisionRecords {
   }
 
   /** Looks up the running call's key. Returns the call's outcome, or `undefined` if its handler must run. */
-  private useKey(key: string, savedKeys: string[], fingerprints: string[]): CallOutcome | undefined {
+  private useKey(message: Message, key: string, fingerprints: string[]): CallOutcome | undefined {
+    const savedKeys = savedKeysOf(key, message.keyScope);
     const { name, hosted } = this.owner;
     const { codec, clockBounds, services } = hosted.parts;
     const now = this.keyTime();
     const record = savedKeys.map((saved) => this.keys?.find(saved, now)).find(Boolean);
     if (!record) {
+      if (message.overload) return this.refusalOf(message);
       if (this.keys?.rejectsNewKey(now)) return { error: keysFullError(name) };
       const form = savedKeys.length + fingerprints.length > 2 && services.hasOlderHosts() ? -1 : 0;
       this.unusedKey = { key: savedKeys.at(form)!, fingerprint: fingerprints.at(form)! };
@@ -303,6 +317,13 @@ export class CallRecords implements RevisionRecords {
     }
     if (record.outcome === EVICTED_OUTCOME) return { error: evictedReplyError(name, key) };
     return decodeOutcome(codec, record.outcome);
+  }
+
+  /** Returns the outcome of a call that was only dispatched in case it had a record. It gets no record either. */
+  private refusalOf({ overload }: Message): CallOutcome | undefined {
+    if (!overload) return undefined;
+    this.caller = undefined;
+    return { error: this.owner.reportOverload(overload) };
   }
 
   private callerOf(node: string, process: number): CallerRecords {

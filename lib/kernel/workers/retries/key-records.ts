@@ -102,6 +102,11 @@ export class KeyRecords {
     for (const record of [...records.values()].sort((one, other) => one.at - other.at)) this.add(record);
   }
 
+  /** True if a key has a record, which may have expired. */
+  has(key: string): boolean {
+    return this.byKey.has(key);
+  }
+
   /** Returns a key's record, unless it has expired. */
   find(key: string, now: number): KeyRecord | undefined {
     const entry = this.byKey.get(key);

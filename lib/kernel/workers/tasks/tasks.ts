@@ -109,7 +109,7 @@ export class Tasks implements TaskListener, TurnRuns {
     const { owner } = this;
     if (this.placeholder || owner.isEnded || !owner.hosted.parts.mayRunTasks()) return;
     this.placeholder = this.state.reminders.messageFor('');
-    owner.mailbox.push(this.placeholder, true);
+    owner.mailbox.push(this.placeholder);
   }
 
   /** Called when the mailbox dispatches the placeholder. */

@@ -63,3 +63,32 @@ describe('SliceQueue', () => {
     expect(ran).toEqual(['other']);
   });
 });
+
+describe('SliceQueue on a busy event loop', () => {
+  /** Returns the budget of each tick, if other code takes the given times in between. */
+  function budgets(otherMs: readonly number[]): number[] {
+    let now = 0;
+    const deferred: Array<() => void> = [];
+    const queue = new SliceQueue({ now: () => now, defer: (task) => void deferred.push(task) });
+    const found: number[] = [];
+    const job = (): void => {
+      found.push(queue.endOf(now) - now);
+      now = queue.endOf(now);
+      queue.add(job);
+    };
+    queue.add(job);
+    for (const ms of otherMs) {
+      now += ms;
+      for (const task of deferred.splice(0)) task();
+    }
+    return found;
+  }
+
+  it('gives jobs more time while every tick is long', () => {
+    expect(budgets([30, 30, 500, 500, 1, 1, 1])).toEqual([2, 20, 20, 200, 200, 200, 2]);
+  });
+
+  it('ignores a single pause', () => {
+    expect(budgets([1, 500, 1])).toEqual([2, 2, 2]);
+  });
+});

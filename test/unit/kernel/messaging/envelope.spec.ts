@@ -69,13 +69,13 @@ describe('the size of an envelope', () => {
     const memory = new MailboxMemory();
     const bytes = new Uint8Array(256 * 1024 * 1024 - envelope.byteLength);
     const [first, second] = [messageOf({ envelope }), messageOf({ envelope })];
-    expect([messageOf({ body: { bytes } }), first, second].map((one) => memory.reserve(one))).toEqual([
+    expect([messageOf({ body: { bytes } }), first, second].map((one) => memory.reserve(one, 0))).toEqual([
       true,
       true,
       false,
     ]);
     memory.release(first);
-    expect(memory.reserve(second)).toBe(true);
+    expect(memory.reserve(second, 0)).toBe(true);
   });
 
   it('counts once for all members of a group, until the last is removed', () => {

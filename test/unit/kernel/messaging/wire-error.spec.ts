@@ -83,6 +83,13 @@ describe('a swarm error sent to another node', () => {
     expect(start.cause).toMatchObject({ remote: { name: 'TypeError', message: 'no power' } });
   });
 
+  it('keeps its retryAfterMs, or gets a default from a node that sends none', () => {
+    const error = new errors.MailboxFullError('lamp', 3, 'overloaded', 250);
+    expect(sent(error)).toMatchObject({ message: 'overloaded', limit: 3, retryAfterMs: 250 });
+    Reflect.deleteProperty(error, 'retryAfterMs');
+    expect(sent(error)).toMatchObject({ retryAfterMs: 1_000 });
+  });
+
   it('accepts any value as its cause', () => {
     const hostile = Object.values(indescribable());
     for (const cause of [undefined, null, 'text', 7, Symbol('s'), ...hostile, { a: 1 }]) {

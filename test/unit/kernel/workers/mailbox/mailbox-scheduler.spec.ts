@@ -72,6 +72,7 @@ describe('MailboxScheduler', () => {
     const turns = new MailboxScheduler({
       now: () => now,
       soon: queueMicrotask,
+      after: () => expect.unreachable('no handler is async'),
       defer: (task) => void deferred.push(task),
     });
     const seen: string[] = [];

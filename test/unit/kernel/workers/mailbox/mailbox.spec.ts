@@ -25,6 +25,7 @@ function mailbox(more: Partial<MailboxOwner> = {}, memory = new MailboxMemory())
   runtime.now = () => virtualNow() + spent;
   const handled: string[] = [];
   const expired: string[] = [];
+  const refused: string[] = [];
   const running = new Map<string, () => void>();
   const gate = { open: true };
   let rests = 0;
@@ -39,11 +40,20 @@ function mailbox(more: Partial<MailboxOwner> = {}, memory = new MailboxMemory())
       return new Promise<void>((resolve) => running.set(pattern, resolve));
     },
     expired: ({ pattern }) => void expired.push(pattern),
+    refuse: ({ pattern }) => void refused.push(pattern),
+    mayHaveRecord: () => false,
     ...more,
   };
-  const box = new Mailbox(owner, runtime, new MailboxScheduler(runtime), memory);
-  const push = (pattern: string, deadline = Infinity, body?: Body): boolean =>
-    box.push(messageOf({ pattern, deadline, ...(body && { body }) }));
+  const box = new Mailbox(owner, {
+    runtime,
+    mailboxScheduler: new MailboxScheduler(runtime),
+    mailboxMemory: memory,
+  });
+  const push = (pattern: string, deadline = Infinity, body?: Body): boolean => {
+    const before = refused.length;
+    box.admit(messageOf({ pattern, deadline, ...(body && { body }) }));
+    return refused.length === before;
+  };
   const end = async (pattern: string): Promise<void> => {
     running.get(pattern)?.();
     running.delete(pattern);
@@ -294,7 +304,10 @@ describe('mailboxes on one node', () => {
         if (again && now < 1_000 && handled.includes(0)) boxes[index]!.push(messageOf({ pattern: 'again' }));
       };
       const owner = { concurrency: 1, limit: 10, mayDispatch: () => true, becameIdle: () => undefined };
-      return new Mailbox({ ...owner, handle, expired: () => undefined }, runtime, turns, memory);
+      return new Mailbox(
+        { ...owner, handle, expired: () => undefined, refuse: () => undefined, mayHaveRecord: () => false },
+        { runtime, mailboxScheduler: turns, mailboxMemory: memory },
+      );
     });
     for (const box of boxes) box.push(messageOf({ pattern: 'first' }));
     await scheduler.advance(0);
@@ -334,11 +347,6 @@ describe('mailboxes with large serialized messages', () => {
     expect(other.push('b', Infinity, LARGE)).toBe(true);
     expect(one.push('c', Infinity, LARGE)).toBe(false);
     expect(one.box.isFull).toBe(false);
-    expect(memory.fullError('x')).toMatchObject({
-      code: 'ERR_SWARM_MAILBOX_FULL',
-      limit: 256 * 1024 * 1024,
-      message: 'no room for a message to "x": its node\'s mailboxes already contain 209715200 bytes',
-    });
     // Small and unserialized messages still fit.
     expect(one.push('d')).toBe(true);
     expect(one.push('e', Infinity, { bytes: new Uint8Array(1024) })).toBe(true);
@@ -346,6 +354,19 @@ describe('mailboxes with large serialized messages', () => {
     one.box.close();
     other.box.close();
     expect(memory.size).toBe(0);
+  });
+
+  it('leave room for an idle worker, however many of them are full', () => {
+    const memory = new MailboxMemory();
+    const body = { bytes: new Uint8Array(1024 * 1024) };
+    const fill = (): number => {
+      const { push, gate, box } = mailbox({}, memory);
+      gate.open = false;
+      while (push('large', Infinity, body));
+      return box.size;
+    };
+    expect([fill(), fill(), fill()]).toEqual([192, 48, 12]);
+    expect(mailbox({}, memory).push('a', Infinity, body)).toBe(true);
   });
 
   it.each(['is handled', 'has expired', 'is given back'])(
