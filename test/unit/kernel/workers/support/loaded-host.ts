@@ -33,8 +33,8 @@ export async function loadedHost(workers = 1, more: Partial<WorkerDefinition> = 
   const handlerOf =
     (work: (ms: number) => unknown): HandlerEntry['invoke'] =>
     (_, payload) => {
-      const [call, ms] = payload as [Call, number];
-      call.hasRun = true;
+      const [made, ms] = payload as [Call, number];
+      made.hasRun = true;
       return work(ms);
     };
   const reasons = new Set<string>();
