@@ -1,4 +1,4 @@
-// Splits a node's requests into statements of a limited size, and says how much longer a large statement may take.
+// Defines the size of a request and the largest statement, and says how much longer a large statement may take.
 import { extraTimeMs } from '../common/entries/index.js';
 import { type EntryChanges, RowFormat } from './backend/store-backend.js';
 
@@ -8,7 +8,7 @@ export const MAX_BATCH_NAMES = 500;
  * The maximum total size of a batch's values, because the client and database each keep several copies in
  * memory. A larger state gets its own batch.
  */
-const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+export const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 /** Writing or deleting an entry takes about as long as this many bytes. */
 const ENTRY_BYTES = 500;
 /** A removal doesn't know how many entries its row has, so it allows for as many as a worker can have. */
@@ -62,7 +62,8 @@ function sizeOf(request: BatchedRequest): number {
   return (state?.length ?? 0) + (answers?.length ?? 0) + (insert?.args?.length ?? 0) + entryBytesOf(request);
 }
 
-function entryBytesOf({ entries, format }: Pick<BatchedRequest, 'entries' | 'format'>): number {
+/** Returns the size of the entries that a request writes or deletes. */
+export function entryBytesOf({ entries, format }: Pick<BatchedRequest, 'entries' | 'format'>): number {
   let bytes = ENTRY_BYTES * (format === RowFormat.entries ? REMOVED_ENTRIES : (entries?.deleted.length ?? 0));
   if (entries) for (const { value } of entries.written) bytes += Math.max(ENTRY_BYTES, value.length);
   return bytes;

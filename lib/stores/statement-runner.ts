@@ -3,6 +3,7 @@
 import { NodeAsyncContext } from '../common/runtime/node-async-context.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import type { StoreBackend } from './backend/store-backend.js';
+import { StatementTimeoutError } from './backend/store.error.js';
 
 /**
  * The maximum number of concurrent statements, so that the store can't exhaust a pool that it shares with the
@@ -20,7 +21,14 @@ const BUSY_DELAY_MS = 3;
 /** Runs a statement in surroundings of the node's choice, such as a context in which tracing is turned off. */
 export type StatementWrapper = <R>(statement: () => Promise<R>) => Promise<R>;
 
+interface QueuedStatement {
+  start(): void;
+  restartTimeout(): void;
+}
+
 export class StatementRunner {
+  /** The monotonic time at which a statement last succeeded, even if it had timed out. */
+  repliedAt = -Infinity;
   /**
    * The async context that statements run in. Transaction libraries find the current transaction in the async
    * context, so a statement that ran in a request's context could be rolled back with that request's
@@ -29,8 +37,8 @@ export class StatementRunner {
   private readonly context = new NodeAsyncContext();
   private running = 0;
   private abandoned = 0;
-  /** The start callbacks of queued statements, oldest first. */
-  private readonly queue = new Set<() => void>();
+  /** The statements that wait for their turn, oldest first. */
+  private readonly queue = new Set<QueuedStatement>();
 
   constructor(
     private readonly backend: StoreBackend,
@@ -40,10 +48,12 @@ export class StatementRunner {
 
   /**
    * Runs a database statement, and retries it while the database is busy. If the statement fails, rejects
-   * with the client's error. If it's still pending at `deadline`, rejects with a timeout error.
+   * with the client's error. If it's still pending after `timeoutMs`, rejects with a `StatementTimeoutError`. Waiting for its turn
+   * counts only since the last reply to another statement.
    */
-  async run<R>(statement: () => Promise<R>, deadline: number, timeoutMs: number): Promise<R> {
+  async run<R>(statement: () => Promise<R>, timeoutMs: number): Promise<R> {
     const { runtime, backend } = this;
+    const deadline = runtime.now() + timeoutMs;
     for (;;) {
       const delayMs = BUSY_DELAY_MS * (1 + runtime.random());
       try {
@@ -61,38 +71,52 @@ export class StatementRunner {
   private runOnce<R>(statement: () => Promise<R>, deadline: number, timeoutMs: number): Promise<R> {
     return new Promise((resolve, reject) => {
       let isAbandoned = false;
-      const timer = this.runtime.after(Math.max(0, deadline - this.runtime.now()), () => {
-        reject(new Error(`timed out after ${Math.round(timeoutMs)} ms`));
-        if (this.queue.delete(start)) return;
+      const timedOut = (): void => {
+        reject(new StatementTimeoutError(`timed out after ${Math.round(timeoutMs)} ms`));
+        if (this.queue.delete(queued)) return;
         isAbandoned = true;
         this.running--;
         this.abandoned++;
         this.backend.statementTimedOut();
         this.startQueued();
-      });
+      };
+      let timer = this.runtime.after(Math.max(0, deadline - this.runtime.now()), timedOut);
       const settled = (): void => {
         timer.cancel();
         if (isAbandoned) this.abandoned--;
         else this.running--;
         this.startQueued();
       };
-      const start = (): void => {
-        this.running++;
-        this.context
-          .runInAsyncScope(() => this.wrap(statement))
-          .finally(settled)
-          .then(resolve, reject);
+      const queued: QueuedStatement = {
+        start: () => {
+          this.running++;
+          this.context
+            .runInAsyncScope(() => this.wrap(statement))
+            .then((result) => this.replied(result))
+            .finally(settled)
+            .then(resolve, reject);
+        },
+        restartTimeout: () => {
+          timer.cancel();
+          timer = this.runtime.after(timeoutMs, timedOut);
+        },
       };
-      this.queue.add(start);
+      this.queue.add(queued);
       this.startQueued();
     });
   }
 
+  private replied<R>(result: R): R {
+    this.repliedAt = this.runtime.now();
+    for (const queued of this.queue) queued.restartTimeout();
+    return result;
+  }
+
   private startQueued(): void {
-    for (const start of this.queue) {
+    for (const queued of this.queue) {
       if (this.running >= MAX_RUNNING || this.abandoned >= MAX_ABANDONED) return;
-      this.queue.delete(start);
-      start();
+      this.queue.delete(queued);
+      queued.start();
     }
   }
 }

@@ -141,7 +141,7 @@ export type StoreOutcome<R> = R | StoreError;
 
 /**
  * A node's interface to its cluster's stored workers. Batch methods return one outcome per request, in
- * request order. They throw `StoreError` if the database fails or doesn't respond within `timeoutMs`. Some
+ * request order. They throw `StoreError` if the database fails or doesn't reply to a statement within `timeoutMs`. Some
  * requests may have taken effect by then, but all are safe to retry.
  */
 export class WorkerStore {
@@ -172,13 +172,14 @@ export class WorkerStore {
     return this.backend.scansInOrder;
   }
 
+  /** See `StatementRunner.repliedAt`. */
+  get repliedAt(): number {
+    return this.runner.repliedAt;
+  }
+
   /** Returns warnings about client or server settings that put state at risk. */
   warnings(timeoutMs: number): Promise<string[]> {
-    return this.runner.run(
-      () => this.backend.warnings(this.cluster),
-      this.runtime.now() + timeoutMs,
-      timeoutMs,
-    );
+    return this.runner.run(() => this.backend.warnings(this.cluster), timeoutMs);
   }
 
   /** Claims each name for an activation, inserting a row first if the request includes one. */
@@ -330,7 +331,6 @@ export class WorkerStore {
     send: (batch: readonly Q[], timeoutMs: number) => Promise<R[]>,
   ): Promise<Array<StoreOutcome<R>>> {
     const { backend, runner } = this;
-    let deadline = this.runtime.now() + timeoutMs;
     const errorOf = (batch: readonly Q[], cause: unknown, failure: StoreFailure): StoreError =>
       new StoreError(
         backend.database,
@@ -343,18 +343,14 @@ export class WorkerStore {
     const batches = [...batchesOf(requests)];
     for (let batch = batches.shift(); batch; batch = batches.shift()) {
       const sent = batch;
-      const extraMs = extraMsFor(sent);
-      const limitMs = timeoutMs + extraMs;
-      deadline += extraMs;
+      const limitMs = timeoutMs + extraMsFor(sent);
       try {
-        const results = await runner.run(() => send(sent, limitMs), deadline, limitMs);
+        const results = await runner.run(() => send(sent, limitMs), limitMs);
         for (const [index, result] of results.entries())
           outcomes.push(isLocked(result) ? errorOf([sent[index]!], ROW_LOCKED, 'locked') : result);
       } catch (error) {
         if (!backend.isRowError(error)) throw errorOf(sent, error, 'outage');
-        // The error doesn't say which row caused it, so bisect the batch. Bisecting may take long, but the
-        // database is known to be responsive.
-        deadline = this.runtime.now() + timeoutMs;
+        // The error doesn't say which row caused it, so bisect the batch.
         const half = sent.length >> 1;
         if (half > 0) batches.unshift(sent.slice(0, half), sent.slice(half));
         else outcomes.push(errorOf(sent, error, backend.isBusy(error) ? 'locked' : 'rejected'));

@@ -30,6 +30,11 @@ export class LinkedList<T extends LinkedItem> implements LinkedItem {
     return this.isEmpty ? undefined : (this.next as T);
   }
 
+  /** The newest item, or `undefined` if the list is empty. */
+  get last(): T | undefined {
+    return this.isEmpty ? undefined : (this.previous as T);
+  }
+
   /** Returns a snapshot of the items, oldest first. */
   items(): T[] {
     const items: T[] = [];

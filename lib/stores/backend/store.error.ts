@@ -14,6 +14,9 @@ export type StoreOperation = 'claim' | 'save' | 'remove' | 'find' | 'mark';
  */
 export type StoreFailure = 'outage' | 'locked' | 'rejected';
 
+/** The cause of a `StoreError` if the node stopped waiting for the database. */
+export class StatementTimeoutError extends Error {}
+
 /**
  * Indicates that a database statement failed or timed out. `cause` is the client's error. The statement may
  * or may not have taken effect, but it's always safe to retry.
@@ -31,6 +34,10 @@ export class StoreError extends Error {
     // "Could not find" would suggest that the row is missing.
     const verb = operation === 'find' ? 'read' : operation;
     super(`${database} could not ${verb} ${listed(names)}: ${reasonOf(cause)}`, { cause });
+  }
+
+  get isTimeout(): boolean {
+    return this.cause instanceof StatementTimeoutError;
   }
 
   /** The client's message, without the operation and the names. */

@@ -19,6 +19,11 @@ export class SimulatedDatabase {
   /** Nodes that cannot reach the database. */
   readonly unreachable = new Set<string>();
   isAway = false;
+  /** The time that it takes to save a row, and to return a byte of a claimed state. Statements with such costs take turns. */
+  readonly costMs = { row: 0, byte: 0 };
+  /** The number of rows in all save statements so far. */
+  savedRows = 0;
+  private freeAt = 0;
   /** The statements that are held up on their way to the database, by node. */
   private readonly stalled = new Map<string, Array<() => void>>();
   /** The results that are held up on their way back, by node. */
@@ -63,13 +68,18 @@ export class SimulatedDatabase {
   }
 
   /** Runs a statement. It takes effect even if the node crashes in the meantime. */
-  run<T>(key: string, runtime: VirtualRuntime, statement: (rows: Rows) => Promise<T>): Promise<T> {
+  run<T>(
+    key: string,
+    runtime: VirtualRuntime,
+    statement: (rows: Rows) => Promise<T>,
+    savedRows = 0,
+  ): Promise<T> {
     const { scheduler } = this;
     const way = (): number => LONGEST_WAY_MS * this.random();
     return new Promise((resolve, reject) => {
       const stalled = this.stalled.get(key);
       if (stalled) {
-        stalled.push(() => this.run(key, runtime, statement).then(resolve, reject));
+        stalled.push(() => this.run(key, runtime, statement, savedRows).then(resolve, reject));
         return;
       }
       if (this.isAway || this.unreachable.has(key)) {
@@ -81,13 +91,26 @@ export class SimulatedDatabase {
         if (this.isAway) return;
         void statement(this.rows).then((result) => {
           if (this.unreachable.has(key)) return;
-          const deliver = (): void => void runtime.after(way(), () => resolve(result));
+          const busyMs = this.occupy(savedRows, result);
+          const deliver = (): void => void runtime.after(busyMs + way(), () => resolve(result));
           const held = this.heldResults.get(key);
           if (held) held.push(deliver);
           else deliver();
         });
       });
     });
+  }
+
+  /** Returns how long a statement has to wait for its own costs, and for those of earlier statements. */
+  private occupy(savedRows: number, result: unknown): number {
+    const { costMs, scheduler } = this;
+    const rows = Array.isArray(result) ? (result as Array<Partial<RowResult> | undefined>) : [];
+    const bytes = rows.reduce((sum, row) => sum + ((row?.isDone && row.state?.length) || 0), 0);
+    const ms = savedRows * costMs.row + bytes * costMs.byte;
+    this.savedRows += savedRows;
+    if (ms === 0) return 0;
+    this.freeAt = Math.max(this.freeAt, scheduler.now) + ms;
+    return this.freeAt - scheduler.now;
   }
 }
 
@@ -179,7 +202,7 @@ class SimulatedClient extends StoreBackend {
   }
 
   save(...[cluster, requests]: Parameters<Rows['save']>): ReturnType<Rows['save']> {
-    return this.change(cluster, requests, (rows, allowed) => rows.save(cluster, allowed));
+    return this.change(cluster, requests, (rows, allowed) => rows.save(cluster, allowed), requests.length);
   }
 
   remove(...[cluster, requests]: Parameters<Rows['remove']>): ReturnType<Rows['remove']> {
@@ -215,8 +238,9 @@ class SimulatedClient extends StoreBackend {
     cluster: string,
     requests: readonly R[],
     statement: (rows: Rows, allowed: readonly R[]) => Promise<RowResult[]>,
+    savedRows = 0,
   ): Promise<RowResult[]> {
-    if (this.knowsEntries) return this.run((rows) => statement(rows, requests));
+    if (this.knowsEntries) return this.run((rows) => statement(rows, requests), savedRows);
     return this.run(async (rows) => {
       const found = await rows.find(
         cluster,
@@ -237,7 +261,7 @@ class SimulatedClient extends StoreBackend {
       : undefined;
   }
 
-  private run<T>(statement: (rows: Rows) => Promise<T>): Promise<T> {
-    return this.server.run(this.key, this.runtime, statement);
+  private run<T>(statement: (rows: Rows) => Promise<T>, savedRows = 0): Promise<T> {
+    return this.server.run(this.key, this.runtime, statement, savedRows);
   }
 }

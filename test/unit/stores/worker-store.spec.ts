@@ -118,6 +118,16 @@ describe('WorkerStore', () => {
     expect(database.batches).toEqual([['a'], ['b'], ['c'], ['d']]);
   });
 
+  it('gives each statement its own timeout while the database replies', async () => {
+    database.answer = () =>
+      new Promise((resolve) => void scheduler.schedule(scheduler.now + 400, () => resolve([DONE])));
+    const queued = Array.from('abcdefghi', (name) => store.save([saveOf(name)], 500));
+    const split = store.save([saveOf('z'), saveOf('z')], 500);
+    const outcomes = Promise.all([...queued, split]);
+    await scheduler.advance(2_000);
+    expect((await outcomes).flat()).toEqual(Array.from({ length: 11 }, () => DONE));
+  });
+
   it('fails only the rows that the database rejects', async () => {
     database.answer = async (batch) => {
       if (batch.some(({ name }) => name.startsWith('bad'))) throw new Error('constraint');

@@ -16,6 +16,7 @@ import {
   DELETION_MARK_TYPE,
   STATEMENT_TIMEOUT_MS,
   type StoredWorker,
+  StoreError,
   type WorkerStore,
 } from '../../../stores/index.js';
 import type { Tombstones } from '../../tracker/tombstones.js';
@@ -45,7 +46,7 @@ export interface DeletionMarksParts {
 
 export class DeletionMarks {
   private readonly claims: StoreRequests<ClaimRequest, ClaimResult>;
-  private readonly searches: StoreRequests<string, StoredWorker | undefined>;
+  private readonly searches: StoreRequests<{ readonly name: string }, StoredWorker | undefined>;
   private readonly warnings = new WarningThrottle();
 
   /** @param store a store with the roster's cluster key */
@@ -54,7 +55,15 @@ export class DeletionMarks {
     store: Pick<WorkerStore, 'claim' | 'find'>,
   ) {
     this.claims = new StoreRequests(parts.runtime, (claims) => store.claim(claims, STATEMENT_TIMEOUT_MS));
-    this.searches = new StoreRequests(parts.runtime, (names) => store.find(names, STATEMENT_TIMEOUT_MS));
+    this.searches = new StoreRequests(
+      parts.runtime,
+      (slots) =>
+        store.find(
+          slots.map(({ name }) => name),
+          STATEMENT_TIMEOUT_MS,
+        ),
+      { isRead: true },
+    );
   }
 
   /**
@@ -77,7 +86,7 @@ export class DeletionMarks {
       });
     };
     await this.unlessRejected(async () => {
-      const result = await overwrite(await this.searches.add(name));
+      const result = await overwrite(await this.searches.add({ name }));
       // Another node has just written the slot.
       if (!result.isDone) await overwrite(result.worker);
     });
@@ -89,7 +98,7 @@ export class DeletionMarks {
    * @throws StoreError if the store is unavailable
    */
   async find(registration: string): Promise<DeletionMark | undefined> {
-    const slot = await this.unlessRejected(() => this.searches.add(slotOf(registration)));
+    const slot = await this.unlessRejected(() => this.searches.add({ name: slotOf(registration) }));
     return slot && markOf(slot);
   }
 
@@ -100,6 +109,8 @@ export class DeletionMarks {
       try {
         return await statement();
       } catch (error) {
+        // The store is slow or down, and hasn't rejected anything.
+        if (error instanceof StoreError && error.isTimeout) throw error;
         // No worker has an empty name. This only throws if the store is unavailable.
         await storeConnection.ownSearches.add({ name: '' });
         if (attempt === 1) continue;

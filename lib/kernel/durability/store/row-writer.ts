@@ -60,6 +60,13 @@ export interface RowWriterParts {
   hasOlderHosts(): boolean;
 }
 
+export interface WriteOptions {
+  /** See `RequestOptions.isOverdue`. */
+  readonly isOverdue: boolean;
+  /** Returns false once the state's later revisions must not be saved. */
+  isCurrent(): boolean;
+}
+
 type Target = Pick<SaveRequest, 'name' | 'fence' | 'node' | 'groups'>;
 type Granted = Extract<ClaimResult, { readonly isDone: true }>;
 
@@ -114,11 +121,16 @@ export class RowWriter {
    *
    * @throws StoreError
    */
-  async write(target: Target, known: RowContents, state: SavedStateSource): Promise<WriteOutcome> {
+  async write(
+    target: Target,
+    known: RowContents,
+    state: SavedStateSource,
+    { isOverdue, isCurrent }: WriteOptions,
+  ): Promise<WriteOutcome> {
     const hasEntries = known.format === RowFormat.entries;
     if (state.entries && !hasEntries && !this.canStoreEntries && !this.parts.hasOlderHosts())
       await this.checkStore();
-    const { revision } = state;
+    let { revision } = state;
     const keepsFormat = revision === known.revision;
     const usesEntries = keepsFormat
       ? hasEntries
@@ -138,16 +150,14 @@ export class RowWriter {
       entries = changes instanceof Promise ? await changes : changes;
     }
     const { name, fence, node, groups } = target;
-    const result = await this.storeConnection.save({
-      name,
-      fence,
-      node,
-      groups,
-      revision,
-      state: bytes,
-      base: known,
-      entries,
-    });
+    const request = { name, fence, node, groups, revision, state: bytes, base: known, entries };
+    // Behind a backlog, the callers of a later revision couldn't wait for a second save.
+    const refresh = (): SaveRequest | undefined => {
+      if (state.revision === revision || entries || state.entries || !isCurrent()) return undefined;
+      ({ revision } = state);
+      return { ...request, revision, state: bytesOf(state.bytes) };
+    };
+    const result = await this.storeConnection.save(request, { isOverdue, refresh });
     const format = log ? RowFormat.entries : RowFormat.plain;
     const sent = { revision, format, position, digests: result.isDone ? result.digests : undefined };
     return {

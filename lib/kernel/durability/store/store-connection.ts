@@ -9,6 +9,7 @@ import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.inte
 import {
   type ClaimRequest,
   type ClaimResult,
+  entryBytesOf,
   type EntryPage,
   type EntryPageRequest,
   isLarge,
@@ -23,7 +24,7 @@ import {
   type WriteResult,
 } from '../../../stores/index.js';
 import type { PeerStores, RowRequest } from './peer-stores.js';
-import { StoreRequests } from './store-requests.js';
+import { type RequestKind, type RequestOptions, StoreRequests } from './store-requests.js';
 
 /**
  * The request used to check the store's availability. It's a write that changes nothing, because no worker
@@ -97,6 +98,8 @@ export class StoreConnection implements StoreStatus {
    * succeeds.
    */
   private readonly rowFailures = new Map<string, string>();
+  /** When each kind of statement was first found too large since its last success. */
+  private readonly shrunkAt = { claim: Infinity, save: Infinity, remove: Infinity, find: Infinity };
   private isProbing = false;
   private recoveredAt = -Infinity;
 
@@ -107,6 +110,11 @@ export class StoreConnection implements StoreStatus {
     this.claims = this.coalesced(
       'claim',
       (claims) => store.claim(claims, STATEMENT_TIMEOUT_MS),
+      {
+        requestBytes: ({ insert }) => insert?.args?.length ?? 0,
+        stateBytes: (result) =>
+          (result.worker?.args?.length ?? 0) + (result.isDone ? (result.state?.length ?? 0) : 0),
+      },
       // Small writes can succeed while saves don't, for example when the disk is full.
       () => this.unsaved === 0,
     );
@@ -114,19 +122,25 @@ export class StoreConnection implements StoreStatus {
       this.coalesced<SaveRequest, SaveResult>(
         'save',
         (requests) => store.save(requests, STATEMENT_TIMEOUT_MS),
+        { requestBytes: (request) => request.state.length + entryBytesOf(request) },
         () => true,
       );
     const removals = () =>
-      this.coalesced<RemoveRequest, WriteResult>('remove', (requests) =>
-        store.remove(requests, STATEMENT_TIMEOUT_MS),
+      this.coalesced<RemoveRequest, WriteResult>(
+        'remove',
+        (requests) => store.remove(requests, STATEMENT_TIMEOUT_MS),
+        { requestBytes: entryBytesOf },
       );
     this.saves = { small: saves(), large: saves() };
     this.removals = { small: removals(), large: removals() };
-    this.ownSearches = this.coalesced('find', (requests) =>
-      store.find(
-        requests.map(({ name }) => name),
-        STATEMENT_TIMEOUT_MS,
-      ),
+    this.ownSearches = this.coalesced(
+      'find',
+      (requests) =>
+        store.find(
+          requests.map(({ name }) => name),
+          STATEMENT_TIMEOUT_MS,
+        ),
+      { isRead: true },
     );
   }
 
@@ -147,8 +161,13 @@ export class StoreConnection implements StoreStatus {
   }
 
   /** @throws StoreError */
-  save(request: SaveRequest): Promise<SaveResult> {
-    return this.saves[isLarge(request) ? 'large' : 'small'].add(request);
+  save(request: SaveRequest, options?: RequestOptions<SaveRequest>): Promise<SaveResult> {
+    return this.saves[isLarge(request) ? 'large' : 'small'].add(request, options);
+  }
+
+  /** Notes that a new caller is waiting for a worker's pending save. */
+  preferSave(name: string): void {
+    this.saves.small.prefer(name);
   }
 
   /** @throws StoreError */
@@ -253,10 +272,11 @@ export class StoreConnection implements StoreStatus {
   private coalesced<Q extends { readonly name: string }, R>(
     operation: StatementKind,
     send: (requests: readonly Q[]) => Promise<Array<StoreOutcome<R>>>,
+    kind: RequestKind<Q, R>,
     provesAvailability = (): boolean => false,
   ): StoreRequests<Q, R> {
-    return new StoreRequests<Q, R>(this.parts.runtime, async (requests) => {
-      const outcomes = await this.observed(operation, send(requests));
+    const sendObserved = async (requests: readonly Q[]): Promise<Array<StoreOutcome<R>>> => {
+      const outcomes = await this.observed(operation, send(requests), requests.length > 1);
       for (const [index, outcome] of outcomes.entries()) {
         if (outcome instanceof StoreError)
           keepLatest(this.rowFailures, requests[index]!.name, outcome.message, MAX_ROW_FAILURES);
@@ -264,10 +284,13 @@ export class StoreConnection implements StoreStatus {
       }
       if (provesAvailability()) this.becameAvailable();
       return outcomes;
-    });
+    };
+    const isUnavailable = (): boolean => this.outage !== undefined;
+    return new StoreRequests(this.parts.runtime, sendObserved, { ...kind, isUnavailable });
   }
 
-  private observed<R>(operation: StatementKind, statement: Promise<R>): Promise<R> {
+  /** @param canShrink true if the statement's requests can be sent again in smaller statements */
+  private observed<R>(operation: StatementKind, statement: Promise<R>, canShrink = false): Promise<R> {
     const { runtime, observer } = this.parts;
     const sentAt = runtime.now();
     let isSlow = false;
@@ -275,6 +298,9 @@ export class StoreConnection implements StoreStatus {
       isSlow = true;
       this.slowStatements++;
       this.parts.statementSlowed();
+      // A reply tells `wasTooLarge` that the database is still working.
+      if (canShrink && this.outage === undefined)
+        void this.acceptsWritesWithin(STATEMENT_TIMEOUT_MS - SLOW_MS);
     });
     const ended = (isFailed: boolean): void => {
       timer.cancel();
@@ -282,14 +308,32 @@ export class StoreConnection implements StoreStatus {
       observer?.statementEnded(operation, runtime.now() - sentAt, isFailed);
     };
     statement.then(
-      (result) => ended(Array.isArray(result) && result.some(isRejectedRow)),
+      (result) => {
+        ended(Array.isArray(result) && result.some(isRejectedRow));
+        this.shrunkAt[operation] = Infinity;
+      },
       (error: unknown) => {
         ended(true);
+        if (canShrink && this.wasTooLarge(operation, sentAt, error)) return;
         if (this.outage === undefined) this.failingSince = sentAt;
         this.becameUnavailable(error instanceof StoreError ? error.reason : messageOf(error));
       },
     );
     return statement;
+  }
+
+  /**
+   * True if a statement timed out while the database replied to others, so that smaller ones may succeed. If those time out too, it's an
+   * outage after all: the database may be unable to run this kind of statement.
+   */
+  private wasTooLarge(operation: StatementKind, sentAt: number, error: unknown): boolean {
+    const { runtime, logger } = this.parts;
+    const isTimeout = error instanceof StoreError && error.isTimeout;
+    if (!isTimeout || this.store.repliedAt < sentAt + SLOW_MS || sentAt >= this.shrunkAt[operation])
+      return false;
+    logger.debug(`${error.message}. The next statements are smaller`);
+    this.shrunkAt[operation] = Math.min(this.shrunkAt[operation], runtime.now());
+    return true;
   }
 
   private becameUnavailable(cause: string): void {

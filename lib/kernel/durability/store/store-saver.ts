@@ -174,7 +174,7 @@ export class StoreSaver {
     // The earlier registration's worker then starts instead.
     const expected = isRestart || isAsleep ? registration : undefined;
     const claimName = async (request: Pick<ClaimRequest, 'registration' | 'insert'>): Promise<Claimed> => {
-      const reply = await names.claim({ name, ...request }, fence);
+      const reply = await names.claim({ name, ...request }, fence, { assertWanted: spec.assertWanted });
       // A canceled start must not insert a row, or replace the status of the name's next activation.
       spec.assertWanted?.();
       return reply;
@@ -296,7 +296,8 @@ export class StoreSaver {
       this.states.set(name, stored);
     }
     stored.state = state;
-    if (!stored.isSaving) void this.save(stored, state);
+    if (stored.isSaving) this.storeConnection.preferSave(name);
+    else void this.save(stored, state);
   }
 
   /**
@@ -398,18 +399,21 @@ export class StoreSaver {
     const { storeConnection } = this;
     const { name } = stored;
     let failures = 0;
+    let failedRevision: number | undefined;
     stored.isSaving = true;
     while (
       this.isCurrent(stored, state) &&
       (stored.claim === undefined || stored.savedRevision < state.revision || this.lacksGroups(name))
     ) {
+      const { revision } = state;
       try {
         await (stored.claim === undefined
           ? this.claimMoved(stored, state)
-          : this.write(stored, stored.claim, state));
+          : this.write(stored, stored.claim, state, revision === failedRevision));
         if (failures > 0) storeConnection.unsaved--;
         failures = 0;
       } catch (error) {
+        failedRevision = revision;
         if (failures === 0) storeConnection.unsaved++;
         if (this.isCurrent(stored, state)) this.saveFailed(stored, error, failures === 0);
         if (this.isCurrent(stored, state)) stored.onFailure?.();
@@ -436,7 +440,12 @@ export class StoreSaver {
     }
   }
 
-  private async write(stored: StoredState, claim: number, state: SavedStateSource): Promise<void> {
+  private async write(
+    stored: StoredState,
+    claim: number,
+    state: SavedStateSource,
+    isOverdue: boolean,
+  ): Promise<void> {
     const { rows, self } = this.parts;
     const { name } = stored;
     const groups = rows.get(name)?.groups;
@@ -446,7 +455,10 @@ export class StoreSaver {
       node: self,
       groups: stored.savedGroups === groups ? undefined : groups,
     };
-    const { revision, result, contents } = await this.writer.write(target, stored.contents, state);
+    const { revision, result, contents } = await this.writer.write(target, stored.contents, state, {
+      isOverdue,
+      isCurrent: () => this.isCurrent(stored, state),
+    });
     if (!this.isCurrent(stored, state)) return;
     if (contents) stored.contents = contents;
     if (result.isDone) stored.savedGroups = groups;

@@ -21,6 +21,7 @@ import type { EndingCommit } from '../../tracker/ending-commit.interface.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { DeletionMarks } from './deletion-marks.js';
 import type { StoreConnection } from './store-connection.js';
+import type { RequestOptions } from './store-requests.js';
 
 /** How long to cache that a name isn't in the store, so that unknown names don't overload the database. */
 const UNKNOWN_FOR_MS = 1_000;
@@ -87,17 +88,24 @@ export class StoredNames {
    *
    * @throws StoreError
    */
-  async claim(request: Omit<ClaimRequest, 'fence' | 'node'>, fence: number): Promise<Claimed> {
+  async claim(
+    request: Omit<ClaimRequest, 'fence' | 'node'>,
+    fence: number,
+    options?: RequestOptions<ClaimRequest>,
+  ): Promise<Claimed> {
     const { self, clock, members } = this.parts;
     const { claims } = this.storeConnection;
-    const result = await claims.add(withProperties(request, { fence, node: self }));
+    const result = await claims.add(withProperties(request, { fence, node: self }), options);
     const { isDone, worker } = result;
     const { registration = worker?.registration } = request;
     if (isDone || !worker || worker.registration !== registration) return { result, claim: fence };
     clock.observe(worker.fence);
     if (worker.node !== self && members.get(worker.node)) return { result, claim: fence };
     const above = clock.next();
-    return { result: await claims.add(withProperties(request, { fence: above, node: self })), claim: above };
+    return {
+      result: await claims.add(withProperties(request, { fence: above, node: self }), options),
+      claim: above,
+    };
   }
 
   /**
