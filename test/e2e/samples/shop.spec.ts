@@ -42,11 +42,12 @@ it.skipIf(skipReason !== undefined)('restores carts after the only process is ki
 
   const pool = new Pool({ connectionString: urlOf(server) });
   pool.on('error', () => undefined);
-  const { rows } = await pool.query('select name, state from swarm.workers');
-  expect(rows).toEqual([{ name: 'anna', state: { items: [tea, cup] } }]);
+  const carts = async () =>
+    (await pool.query("select name, state from swarm.workers where cluster = 'shop'")).rows;
+  expect(await carts()).toEqual([{ name: 'anna', state: { items: [tea, cup] } }]);
 
   expect(await shop.post('carts/anna/check-out')).toEqual({ items: [tea, cup], cents: 1300 });
   expect((await shop.request('GET', 'carts/anna')).status).toBe(404);
-  expect((await pool.query('select name from swarm.workers')).rows).toEqual([]);
+  expect(await carts()).toEqual([]);
   await pool.end();
 });
