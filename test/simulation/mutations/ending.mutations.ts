@@ -4,8 +4,11 @@ import { ClaimAudit } from '../../../lib/kernel/durability/store/claim-audit.js'
 import { DeletionMarks } from '../../../lib/kernel/durability/store/deletion-marks.js';
 import { MissingRows } from '../../../lib/kernel/durability/store/missing-rows.js';
 import { StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
+import { type OwnClaim, StoredNames } from '../../../lib/kernel/durability/store/stored-names.js';
 import * as retries from '../../../lib/kernel/messaging/retried-call.js';
 import { EndingWitness } from '../../../lib/kernel/registration/ending-witness.js';
+import type { EndingCommit } from '../../../lib/kernel/tracker/ending-commit.interface.js';
+import type { Row } from '../../../lib/kernel/tracker/row.js';
 import { scopeStorage } from '../../../lib/kernel/workers/handlers/call-scope.js';
 import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
 import { type EndingRace, endingRace } from '../runs/ending-races.run.js';
@@ -65,6 +68,18 @@ export const endingMutations: readonly Mutation[] = [
     plant: () =>
       replaceFunction(retries, retries.otherRegistrationError, (check, self, message, row) =>
         message.attempt?.isRetry ? check(self, message, row) : undefined,
+      ),
+  },
+  {
+    name: "deletes another node's row after a failed start",
+    promise: /^P15: erased/,
+    history: race('a first start fails on one node and succeeds on another', 'linearizable'),
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod<StoredNames, [Row, OwnClaim?], Promise<EndingCommit>>(
+        StoredNames,
+        StoredNames.prototype.remove,
+        (_, remove, row, claim) => remove(row, claim),
       ),
   },
   {

@@ -235,6 +235,29 @@ export const ENDING_RACES = {
     },
   },
 
+  'a first start fails on one node and succeeds on another': {
+    setups: STORES,
+    async play(race) {
+      const { swarm, host } = race;
+      await race.ask('unregister');
+      const first = race.send('append');
+      let release = (): void => undefined;
+      // The host doesn't learn that it has inserted the row, and the caller asks the next owner.
+      while (!swarm.database.table.has(NAME)) {
+        release();
+        release = swarm.database.holdResults(host.key);
+        await swarm.advance(50);
+      }
+      for (const { key } of race.others) swarm.network.cut(host.key, key);
+      await swarm.settle(first);
+      await swarm.advance(FAILOVER_MS);
+      const items = await race.ask('append');
+      release();
+      await race.heal(() => race.others.forEach(({ key }) => swarm.firewall.open(host.key, key)));
+      race.expectItems(await race.ask('peek'), items?.length, 'erased by the failed start');
+    },
+  },
+
   'a backup is restored over a recreated worker': {
     setups: STORES,
     async play(race) {

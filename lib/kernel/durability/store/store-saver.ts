@@ -141,8 +141,8 @@ export interface StoreSaverParts extends RowWriterParts, StateLossParts {
 
 export class StoreSaver {
   private readonly states = new Map<string, StoredState>();
-  /** New registrations whose workers are starting. */
-  private readonly inserted = new Set<string>();
+  /** New registrations whose workers are starting, each with true once its row is known to have been unsaved. */
+  private readonly inserted = new Map<string, boolean>();
   private readonly writer: RowWriter;
 
   constructor(
@@ -197,8 +197,9 @@ export class StoreSaver {
       // A worker without state isn't stored until it sets its first reminder.
       if (!alwaysHasState(host.definition(type) ?? {})) return recover(spec);
       const insert = { registration, type, args, groups };
-      this.inserted.add(registration);
+      this.inserted.set(registration, false);
       ({ result, claim } = await claimName({ registration, insert }));
+      this.inserted.set(registration, result.worker?.revision === 0);
       if (isRestart && !previous?.replicaNodes?.length && previous?.status !== RowStatus.starting)
         this.stateLost(row, "its node is gone, and didn't persist it");
     }
@@ -268,10 +269,13 @@ export class StoreSaver {
 
   /**
    * Removes a new registration from the store after its worker failed to start. Returns `undefined` if
-   * there's nothing to remove.
+   * there's nothing to remove. Another node may have started the same registration in the meantime, so the row stays
+   * if that node has claimed or saved it.
    */
   withdraw(row: Row): Promise<unknown> | undefined {
-    return this.inserted.delete(row.registration) ? this.names.remove(row) : undefined;
+    const wasUnsaved = this.inserted.get(row.registration);
+    if (!this.inserted.delete(row.registration)) return undefined;
+    return this.names.remove(row, undefined, true, wasUnsaved ? Infinity : 0);
   }
 
   /**
