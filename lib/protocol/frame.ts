@@ -168,7 +168,7 @@ export interface PingFrame {
   /** `null` before protocol 8. */
   readonly clock: ClockReading | null;
 }
-/** A node's wall clock, and how long it has been running. */
+/** A node's wall clock, and how long it has been running, both in whole milliseconds. */
 export type ClockReading = [wallClock: number, uptimeMs: number];
 /** The reply to a `Ping`. It can also renew the pinging node's leases. */
 export interface PongFrame {

@@ -57,7 +57,7 @@ export class ClockComparison {
   /** Reads this node's clocks. */
   read(): ClockReading {
     const { runtime } = this.parts;
-    return [runtime.wallClock(), runtime.now() - this.startedAt];
+    return [Math.max(0, Math.floor(runtime.wallClock())), Math.floor(runtime.now() - this.startedAt)];
   }
 
   record(member: Member, [wallClock, uptimeMs]: ClockReading): MemberClock {

@@ -62,7 +62,7 @@ export interface EncodedFrame {
 const NAMES: Array<string | undefined> = [];
 for (const [name, kind] of Object.entries(FrameKind)) NAMES[kind] = name;
 const seqOrNone = nullable(uint);
-const clockReading = versioned('Ping.clock', nullable(tuple(float, float)), null);
+const clockReading = versioned('Ping.clock', nullable(tuple(uint, uint)), null);
 const errorOrNone = nullable(wireError);
 
 /**
