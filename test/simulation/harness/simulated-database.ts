@@ -24,6 +24,8 @@ export class SimulatedDatabase {
   /** The number of rows in all save statements so far. */
   savedRows = 0;
   private freeAt = 0;
+  /** Returns the time that a node's statement waits, as it does in an overloaded database or connection pool. */
+  delayMs: (key: string) => number = () => 0;
   /** The statements that are held up on their way to the database, by node. */
   private readonly stalled = new Map<string, Array<() => void>>();
   /** The results that are held up on their way back, by node. */
@@ -86,7 +88,7 @@ export class SimulatedDatabase {
         runtime.after(REFUSED_AFTER_MS, () => reject(new Error('the connection was refused')));
         return;
       }
-      scheduler.schedule(scheduler.now + way(), () => {
+      scheduler.schedule(scheduler.now + this.delayMs(key) + way(), () => {
         // The client finds out about a lost statement or result only by timing out.
         if (this.isAway) return;
         void statement(this.rows).then((result) => {

@@ -2,7 +2,7 @@
 import { ClockComparison } from '../../../lib/kernel/cluster/clock-comparison.js';
 import { Fitness } from '../../../lib/kernel/cluster/fitness.js';
 import { Placements } from '../../../lib/kernel/distribution/placements.js';
-import { PeerStores } from '../../../lib/kernel/durability/store/peer-stores.js';
+import { PeerStores, type ProbeResult } from '../../../lib/kernel/durability/store/peer-stores.js';
 import { Roster } from '../../../lib/kernel/durability/store/roster.js';
 import { StoreComparison } from '../../../lib/kernel/durability/store/store-comparison.js';
 import { StoreConnection } from '../../../lib/kernel/durability/store/store-connection.js';
@@ -14,10 +14,11 @@ import {
   type NodeFaultName,
   ownFault,
   sharedFault,
+  slowDatabase,
   wrongClockJoins,
 } from '../runs/unfit-nodes.run.js';
 import type { SimulatedHistory } from './histories.js';
-import { type Mutation, replaceMethod } from './mutation.interface.js';
+import { type Mutation, replaceGetter, replaceMethod } from './mutation.interface.js';
 
 function historyOf(
   run: (seed: number, fault: NodeFaultName) => Promise<Outcome>,
@@ -54,13 +55,25 @@ export const unfitMutations: readonly Mutation[] = [
     history: historyOf(sharedFault, 'refusedStatements'),
     withinSeeds: 6,
     plant: () =>
-      replaceMethod<StoreComparison, [boolean, boolean], void>(
+      replaceMethod<StoreComparison, [boolean, readonly ProbeResult[]], void>(
         StoreComparison,
         StoreComparison.prototype['judge'],
         (comparison, judge, ...result) => {
           comparison['sharedAt'] = -Infinity;
           judge(...result);
         },
+      ),
+  },
+  {
+    name: 'takes a slow store for a lost one',
+    promise: /^P16: a slow database moved/,
+    history: { name: 'slow statements on one node', run: (seed) => slowDatabase(seed, false) },
+    withinSeeds: 3,
+    plant: () =>
+      replaceGetter(
+        StoreConnection,
+        ({ isLost }) => isLost,
+        ({ outage }) => outage !== undefined,
       ),
   },
   {

@@ -9,6 +9,8 @@ export const NAMES = Array.from({ length: 18 }, (_, index) => `List-${index}`);
 export const HOUR_MS = 3_600_000;
 /** The time within which an unfit node's workers must reply from other nodes. */
 export const STEP_ASIDE_MS = 10_000;
+/** The part of that time that is left for the work of real processes, which takes no virtual time. */
+const MARGIN_MS = 2_000;
 /** Longer than the first probation. */
 export const RETURN_MS = 25_000;
 const CALL_TIMEOUT_MS = 30_000;
@@ -139,8 +141,15 @@ export function ownFault(seed: number, fault: NodeFaultName, isMixed = false): P
     await swarm.advance(1_000 * swarm.random());
     const repair = NODE_FAULTS[fault](swarm, node);
     const until = swarm.now + STEP_ASIDE_MS;
-    await swarm.settle(Promise.all([...own, 'List-new'].map((name) => cluster.append(name))));
-    cluster.check(swarm.now <= until, `replies were ${(swarm.now - until).toFixed(0)} ms late`);
+    const replies = own.map((name) => cluster.append(name));
+    // The statements for the last new names begin just before the node steps aside.
+    for (let count = 0; count < 24; count++) {
+      replies.push(cluster.append(`List-new-${count}`));
+      await swarm.advance(250);
+    }
+    await swarm.settle(Promise.all(replies));
+    const lateMs = swarm.now + MARGIN_MS - until;
+    cluster.check(lateMs <= 0, `replies were ${lateMs.toFixed(0)} ms late`);
     await swarm.advance(Math.max(until - swarm.now, 0));
     cluster.check(
       cluster.hostedBy(node).length === 0,
@@ -205,6 +214,28 @@ export function flappingFault(seed: number, fault: NodeFaultName): Promise<Outco
     const slow = await flap(4, RETURN_MS);
     cluster.check(slow === 2, `a slowly flapping fault moved each worker ${slow} times`);
     await cluster.stopLoad();
+  });
+}
+
+/** Most statements take seconds, and some time out, on one node or on all. No node has lost the database. */
+export function slowDatabase(seed: number, isShared: boolean): Promise<Outcome> {
+  const cluster = new UnfitCluster(seed);
+  const { swarm } = cluster;
+  return runOf(cluster, async () => {
+    await cluster.form(3);
+    const { starts } = cluster;
+    const slow = swarm.nodes[seed % 3]!;
+    let count = 0;
+    swarm.database.delayMs = (key) => {
+      if (isShared) return cluster.anyOf([100, 500, 500, 1_500, 3_000, 6_000]);
+      if (key !== slow.key) return 0;
+      return ++count % 5 === 0 ? 6_000 : 1_000 + 1_000 * swarm.random();
+    };
+    for (let second = 0; second < 30; second++) {
+      for (const name of NAMES) void cluster.calls.send(cluster.anyOf(swarm.nodes), name, 'append');
+      await swarm.advance(1_000);
+    }
+    cluster.check(cluster.starts === starts, `a slow database moved ${cluster.starts - starts} workers`);
   });
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { ignore } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import { healthOf } from '../../../lib/nest/monitoring/health.js';
 import type { SimulatedApp, SimulatedNode, SimulationOptions } from '../harness/simulated-swarm.js';
 import { EXPIRE_AFTER_MS, storedLists } from '../harness/stored-lists.js';
 import type { Outcome } from '../runs/outcome.js';
@@ -13,6 +14,7 @@ import {
   type NodeFaultName,
   ownFault,
   sharedFault,
+  slowDatabase,
   STEP_ASIDE_MS,
   UnfitCluster,
   wrongClockJoins,
@@ -64,6 +66,27 @@ describe.each(FAULTS)('with %s', (fault) => {
     NODE_FAULTS[fault](swarm, nodes[0]);
     await swarm.advance(STEP_ASIDE_MS);
     expect(cluster.hostedBy(nodes[0])).toEqual([]);
+  });
+});
+
+describe('under overload, no worker moves', () => {
+  it('if the database is slow', () => expectClean(3, (seed) => slowDatabase(seed, true)));
+
+  it("if one node's statements are slow", () => expectClean(3, (seed) => slowDatabase(seed, false)));
+
+  it("if one node's event loop lags", async () => {
+    const { cluster, swarm, nodes } = await clusterOf(3, { kernel: { suspectAfterMs: 20_000 } });
+    const { starts } = cluster;
+    for (const lagMs of [1_500, 2_500, 6_000, 1_500, 6_000, 6_000, 2_500]) {
+      for (const name of NAMES) void cluster.append(name);
+      await swarm.advance(10 * swarm.random());
+      swarm.pause(nodes[0]);
+      await swarm.advance(lagMs);
+      swarm.resume(nodes[0]);
+    }
+    await cluster.stopLoad();
+    await swarm.advance(STEP_ASIDE_MS);
+    expect(cluster.starts).toBe(starts);
   });
 });
 
@@ -135,12 +158,20 @@ describe('if a node has lost its database', () => {
       expect(faultsOf(nodes[0])).toBe('store');
       if (fate === 'crashes') swarm.crash(nodes[1]);
       else NODE_FAULTS.refusedStatements(swarm, nodes[1]);
-      await swarm.advance(fate === 'crashes' ? 1_000 : 3_500);
+      await swarm.advance(fate === 'crashes' ? 1_000 : 7_000);
       expect(faultsOf(nodes[0])).toBe('');
       await swarm.settle(Promise.all(NAMES.map((name) => cluster.append(name))));
       expect(cluster.violations).toEqual([]);
     },
   );
+
+  it('it serves its probation if the last fit node is only slow', async () => {
+    const { swarm, nodes, repair } = await afterLoss(0, 2);
+    repair();
+    swarm.database.delayMs = (key) => (key === nodes[1].key ? 1_500 : 0);
+    await swarm.advance(STEP_ASIDE_MS);
+    expect(faultsOf(nodes[0])).toBe('store');
+  });
 
   it('a worker whose handler waits for a save restarts on another node', async () => {
     const { cluster, swarm, nodes } = await clusterOf(3, {
@@ -176,6 +207,18 @@ describe('if a node has lost its database', () => {
 
 describe("if a node's clock is wrong", () => {
   it('it gets no worker when it joins', () => expectClean(6, wrongClockJoins));
+
+  it('its health check and an event give the reason', async () => {
+    const { swarm, nodes } = await clusterOf(3);
+    const { kernel, clocks } = nodes[0];
+    const events: unknown[] = [];
+    kernel.onEvent((event) => void (event.type === 'node-unfit' && events.push(event)));
+    clocks.wallAheadMs = -HOUR_MS;
+    await swarm.advance(STEP_ASIDE_MS);
+    const reason = expect.stringContaining('its clock is 3600 s behind the clock of');
+    expect(healthOf(kernel)).toMatchObject({ status: 'down', reason });
+    expect(events).toMatchObject([{ fault: 'clock', reason }]);
+  });
 
   it("workers that don't use the store leave it too", async () => {
     const { cluster, swarm, nodes } = await clusterOf(3, listsWith({ isStored: false }));

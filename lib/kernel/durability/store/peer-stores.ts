@@ -19,6 +19,12 @@ export type RowRequest =
 
 export type PeerRequest = RowRequest | { readonly operation: 'probe' };
 
+/**
+ * The time since a node's last outage if its store has just accepted a write, `lost` if it has accepted none for a while,
+ * and otherwise `undefined`.
+ */
+export type ProbeResult = number | 'lost' | undefined;
+
 export interface PeerStoresParts {
   readonly runtime: Pick<Runtime, 'random'>;
   readonly members: Members;
@@ -47,15 +53,12 @@ export class PeerStores {
     return picked;
   }
 
-  /**
-   * Has a peer write to its store. Resolves to the time since the peer's last outage, or to `undefined` unless the
-   * write succeeds within `timeoutMs`.
-   */
-  async probe(peer: NodeId, timeoutMs: number): Promise<number | undefined> {
+  /** Has a peer write to its store. */
+  async probe(peer: NodeId, timeoutMs: number): Promise<ProbeResult> {
     const probe: PeerRequest = { operation: 'probe' };
     // A peer that doesn't reply proves nothing, whatever the reason.
     const result = await this.parts.ask(peer, STORE_TOPIC, probe, timeoutMs).catch(() => undefined);
-    if (typeof result !== 'number') return undefined;
+    if (typeof result !== 'number') return result === 'lost' ? result : undefined;
     this.helper = peer;
     return result;
   }

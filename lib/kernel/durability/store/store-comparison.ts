@@ -6,16 +6,14 @@ import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import { STATEMENT_TIMEOUT_MS } from '../../../stores/index.js';
 import type { Fitness } from '../../cluster/fitness.js';
-import type { PeerStores } from './peer-stores.js';
+import type { PeerStores, ProbeResult } from './peer-stores.js';
 import type { StoreConnection } from './store-connection.js';
 
 /** The length of a round, and the time that each node's statement has to succeed. */
 const ROUND_MS = 1_000;
 const PEERS_PER_ROUND = 3;
-/** How many rounds in a row must have the same result. */
+/** In how many rounds in a row only a peer's statement must succeed. */
 const MIN_ROUNDS = 2;
-/** How long this node's statements must have failed. Shorter outages aren't worth moving workers for. */
-const OUTAGE_MS = 5_000;
 /** How much later than its peers a node may recover from a shared outage, because its connections have to time out. */
 const LAG_MS = 2 * STATEMENT_TIMEOUT_MS;
 
@@ -25,7 +23,7 @@ export interface StoreComparisonParts {
   readonly peerStores: Pick<PeerStores, 'pick' | 'probe'>;
   readonly storeConnection: Pick<
     StoreConnection,
-    'hasReplied' | 'outage' | 'failingSince' | 'slowStatements' | 'acceptsWritesWithin' | 'abandonRequests'
+    'hasReplied' | 'outage' | 'isLost' | 'slowStatements' | 'probeDirectly' | 'abandonRequests'
   >;
 }
 
@@ -33,9 +31,8 @@ export class StoreComparison {
   private isRunning = false;
   /** The peer whose statement succeeded in the last round. It's asked again, because the others may share the fault. */
   private witness: NodeId | undefined;
-  /** How many rounds in a row only the peers, or only this node, could use the store. */
+  /** How many rounds in a row only the peers could use the store. */
   private behindRounds = 0;
-  private aheadRounds = 0;
   /** The last monotonic time at which no node could use the store, as far as this node knows. */
   private sharedAt = -Infinity;
 
@@ -51,7 +48,7 @@ export class StoreComparison {
     this.isRunning = true;
     while (storeConnection.outage !== undefined || storeConnection.slowStatements > 0 || fitness.has('store'))
       await this.round();
-    this.behindRounds = this.aheadRounds = 0;
+    this.behindRounds = 0;
     this.isRunning = false;
   }
 
@@ -65,29 +62,30 @@ export class StoreComparison {
       return hasEnded;
     }
     const [works, ...results] = await Promise.all([
-      storeConnection.acceptsWritesWithin(ROUND_MS),
+      Promise.race([storeConnection.probeDirectly(), hasEnded.then(() => false)]),
       ...peers.map((peer) => peerStores.probe(peer, ROUND_MS)),
     ]);
-    const workedMs = Math.max(...results.map((ms) => ms ?? -1));
+    const workedMs = Math.max(...results.map((ms) => (typeof ms === 'number' ? ms : -1)));
     this.witness = peers[results.indexOf(workedMs)];
     if (this.witness !== undefined) this.sharedAt = Math.max(this.sharedAt, runtime.now() - workedMs);
-    this.judge(works, peers.length > 0 && this.witness === undefined);
+    this.judge(works, results);
     return hasEnded;
   }
 
-  private judge(works: boolean, havePeersFailed: boolean): void {
+  private judge(works: boolean, results: readonly ProbeResult[]): void {
     const { runtime, storeConnection, fitness } = this.parts;
-    const { outage, failingSince } = storeConnection;
+    const { outage, isLost } = storeConnection;
     const now = runtime.now();
     this.behindRounds = !works && this.witness !== undefined ? this.behindRounds + 1 : 0;
-    this.aheadRounds = works && havePeersFailed ? this.aheadRounds + 1 : 0;
+    const havePeersFailed = results.length > 0 && this.witness === undefined;
     if (!works && havePeersFailed) this.sharedAt = now;
     // At the end of a shared outage, this node may only have been the first to notice.
     const hasSharedEnded = now - this.sharedAt >= LAG_MS;
-    if (works && outage === undefined)
-      return fitness.faultAbsent('store', this.aheadRounds >= MIN_ROUNDS && hasSharedEnded);
+    // Slow peers don't end a probation. If the workers' own load is the cause, they would move back and forth.
+    const isNeeded = havePeersFailed && hasSharedEnded && results.every((result) => result === 'lost');
+    if (works && outage === undefined) return fitness.faultAbsent('store', isNeeded);
     if (fitness.has('store')) return fitness.faultPersists('store');
-    if (this.behindRounds < MIN_ROUNDS || now - failingSince < OUTAGE_MS || !hasSharedEnded) return undefined;
+    if (this.behindRounds < MIN_ROUNDS || !isLost || !hasSharedEnded) return undefined;
     fitness.faultFound('store', `${this.witness} can use the store, but on this node, ${outage}`);
     return storeConnection.abandonRequests();
   }

@@ -23,8 +23,8 @@ import {
   type WorkerStore,
   type WriteResult,
 } from '../../../stores/index.js';
-import type { PeerStores, RowRequest } from './peer-stores.js';
 import { type RequestKind, type RequestOptions, StoreRequests } from './store-requests.js';
+import type { PeerStores, ProbeResult, RowRequest } from './peer-stores.js';
 
 /**
  * The request used to check the store's availability. It's a write that changes nothing, because no worker
@@ -35,6 +35,8 @@ const RETRY_MS = 50;
 const RETRY_MAX_MS = 1_000;
 /** A statement that takes this long may be the first of an outage. */
 const SLOW_MS = 2_000;
+/** How long no write must have succeeded for the store to count as lost. Shorter outages aren't worth moving workers for. */
+const LOST_MS = 5_000;
 const MAX_ROW_FAILURES = 10_000;
 
 /** Describes whether a node can use its store. */
@@ -75,8 +77,6 @@ type BySize<T> = Readonly<Record<'small' | 'large', T>>;
 export class StoreConnection implements StoreStatus {
   hasReplied = false;
   outage: string | undefined;
-  /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
-  failingSince = Infinity;
   /** The number of pending statements that may be about to time out. */
   slowStatements = 0;
   unsaved = 0;
@@ -102,6 +102,10 @@ export class StoreConnection implements StoreStatus {
   private readonly shrunkAt = { claim: Infinity, save: Infinity, remove: Infinity, find: Infinity };
   private isProbing = false;
   private recoveredAt = -Infinity;
+  /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
+  private failingSince = Infinity;
+  private wroteAt = -Infinity;
+  private ownProbe: Promise<boolean> | undefined;
 
   constructor(
     private readonly parts: StoreConnectionParts,
@@ -149,6 +153,11 @@ export class StoreConnection implements StoreStatus {
     return !this.hasReplied && this.outage === undefined;
   }
 
+  /** True if the store is more than slow. Under overload, some statements time out, but others succeed. */
+  get isLost(): boolean {
+    return this.parts.runtime.now() - Math.max(this.failingSince, this.wroteAt) >= LOST_MS;
+  }
+
   /** Checks the store in the background until it's available. */
   async probe(): Promise<void> {
     if (this.isProbing) return;
@@ -180,8 +189,8 @@ export class StoreConnection implements StoreStatus {
     return this.outage === undefined ? undefined : this.parts.peerStores.run(this.store.database, request);
   }
 
-  /** Resolves to the time since the last outage, or to `undefined` if the store doesn't accept a write now. */
-  async probeForPeer(): Promise<number | undefined> {
+  async probeForPeer(): Promise<ProbeResult> {
+    if (this.isLost) return 'lost';
     const works = (await this.acceptsWrites()) && this.outage === undefined;
     return works ? this.parts.runtime.now() - this.recoveredAt : undefined;
   }
@@ -236,12 +245,22 @@ export class StoreConnection implements StoreStatus {
     );
   }
 
-  /** Like `acceptsWrites`, but doesn't queue behind statements that may be stuck, and doesn't change the status. */
-  acceptsWritesWithin(timeoutMs: number): Promise<boolean> {
-    return this.store.claim([PROBE], timeoutMs).then(
-      ([outcome]) => !(outcome instanceof StoreError),
-      () => false,
-    );
+  /**
+   * Like `acceptsWrites`, but doesn't queue behind claims that may be stuck, and doesn't start or end an outage. Calls
+   * share a pending statement, so that they can't fill the pool of a slow database.
+   */
+  probeDirectly(): Promise<boolean> {
+    return (this.ownProbe ??= this.store
+      .claim([PROBE], STATEMENT_TIMEOUT_MS)
+      .then(
+        ([outcome]) => !(outcome instanceof StoreError),
+        () => false,
+      )
+      .then((works) => {
+        this.ownProbe = undefined;
+        if (works) this.wroteAt = this.parts.runtime.now();
+        return works;
+      }));
   }
 
   /** Returns the database's error message if requests for this name are failing. */
@@ -299,8 +318,7 @@ export class StoreConnection implements StoreStatus {
       this.slowStatements++;
       this.parts.statementSlowed();
       // A reply tells `wasTooLarge` that the database is still working.
-      if (canShrink && this.outage === undefined)
-        void this.acceptsWritesWithin(STATEMENT_TIMEOUT_MS - SLOW_MS);
+      if (canShrink && this.outage === undefined) void this.probeDirectly();
     });
     const ended = (isFailed: boolean): void => {
       timer.cancel();
@@ -352,13 +370,14 @@ export class StoreConnection implements StoreStatus {
 
   private becameAvailable(): void {
     const { hasReplied, outage } = this;
+    this.wroteAt = this.parts.runtime.now();
     if (hasReplied && outage === undefined) return;
     const { logger, emit, statusChanged } = this.parts;
     this.hasReplied = true;
     this.outage = undefined;
     this.failingSince = Infinity;
     if (outage !== undefined) {
-      this.recoveredAt = this.parts.runtime.now();
+      this.recoveredAt = this.wroteAt;
       logger.log(`${this.store.database} has recovered`);
       emit({ type: 'store-recovered' });
     }

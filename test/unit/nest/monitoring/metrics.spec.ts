@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FailureCounts } from '../../../../lib/nest/monitoring/failure-counts.js';
 import { Meters } from '../../../../lib/nest/monitoring/meters.js';
 import { METRICS, prometheusText } from '../../../../lib/nest/monitoring/metrics.js';
@@ -53,6 +53,18 @@ describe('SwarmCluster.metrics()', () => {
     expect(
       Object.keys(after).filter((key) => !METRICS.some((metric) => key.startsWith(metric.name))),
     ).toEqual([]);
+  });
+
+  it("names an unfit node's fault", () => {
+    const { kernel } = application.cluster.app(0).get(KernelHolder, { strict: false });
+    const unfit = { faults: ['clock'] as const, reason: '', isReplaced: true };
+    const vitals = { ...kernel.monitor.vitals(), unfit };
+    const spy = vi.spyOn(kernel.monitor, 'vitals').mockReturnValue(vitals);
+    onTestFinished(() => spy.mockRestore());
+    expect(valuesIn(application.swarm(0).metrics())).toMatchObject({
+      'nestjs_swarm_unfit{fault="clock"}': 1,
+      'nestjs_swarm_unfit{fault="store"}': 0,
+    });
   });
 
   it.skipIf(skipReason)(`passes promtool's checks${skipReason ? `: skipped, ${skipReason}` : ''}`, () => {
