@@ -19,7 +19,7 @@ const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Faul
   ['endings, ring', ['pause', 'kill']],
   ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
   ['endings, linearizable, Redis', ['pause', 'kill']],
-  ['unfit nodes, ring', ['wrong clock at start']],
+  ['unfit nodes, ring', ['clock jump', 'wrong clock at start']],
   ['unfit nodes, linearizable, PostgreSQL', ['database loss']],
   ['ring, late discovery', ['late discovery']],
   ['ring, late discovery with minNodes', ['late discovery', 'deploy']],

@@ -27,7 +27,7 @@ const PARTITIONS: readonly Fault[] = [
   'partition during a join',
   'partition during a drain',
 ];
-const CLOCK_FAULTS: readonly Fault[] = ['wrong clock at start'];
+const CLOCK_FAULTS: readonly Fault[] = ['clock jump', 'wrong clock at start'];
 const QUORUM_FAULTS: readonly Fault[] = [...CRASHES, ...PAUSES, ...PARTITIONS];
 const STORE_FAULTS: readonly Fault[] = [
   ...QUORUM_FAULTS,
@@ -128,12 +128,14 @@ export const CONFIGURATIONS = {
     guarantee,
     faults: ALL_FAULTS,
   },
-  'unfit nodes, ring': { worker, guarantee, faults: times(2, ...CLOCK_FAULTS) },
+  'unfit nodes, ring': { worker, guarantee, failsNoCall: true, faults: times(2, ...CLOCK_FAULTS) },
   'unfit nodes, linearizable, PostgreSQL': {
     worker: linearizable,
     store: 'postgres',
+    module: { callTimeoutMs: 30_000 },
     guarantee,
-    faults: times(2, 'database loss', ...CLOCK_FAULTS),
+    failsNoCall: true,
+    faults: ['database loss', 'database loss with resets', ...times(2, ...CLOCK_FAULTS)],
   },
   'quorum of 3 nodes': { worker, quorum: 2, guarantee, faults: QUORUM_FAULTS },
   'quorum of 5 nodes': { worker, quorum: 3, nodes: 5, guarantee, faults: QUORUM_FAULTS },

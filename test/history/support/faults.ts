@@ -227,16 +227,9 @@ export const FAULTS = {
     await cluster.network.heal();
   },
 
-  /** One node loses the database until the others have taken over its workers. */
-  async 'database loss'(stage) {
-    const { cluster, choices } = stage;
-    const node = choices.anyOf(cluster.nodes);
-    await Promise.all(
-      cluster.databaseMachines.map((server) => cluster.network.separate(node.machine, server)),
-    );
-    await stepAside(stage, node);
-    await cluster.network.heal();
-  },
+  'database loss': (stage) => loseDatabase(stage, 'drop'),
+
+  'database loss with resets': (stage) => loseDatabase(stage, 'reset'),
 
   /** A node's wall clock jumps an hour ahead or back, until the others have taken over its workers. */
   async 'clock jump'(stage) {
@@ -374,6 +367,17 @@ async function failover(
     cluster.nodes.filter((node) => !victims.includes(node)),
   );
   await lasts(choices.between(0, 4_000));
+}
+
+/** One node loses the database until the others have taken over its workers. */
+async function loseDatabase(stage: Stage, how: 'drop' | 'reset'): Promise<void> {
+  const { cluster, choices } = stage;
+  const node = choices.anyOf(cluster.nodes);
+  await Promise.all(
+    cluster.databaseMachines.map((server) => cluster.network.separate(node.machine, server, how)),
+  );
+  await stepAside(stage, node);
+  await cluster.network.heal();
 }
 
 /** Waits until a node has given up its workers, and each worker has acknowledged a write. */

@@ -47,8 +47,9 @@ export async function expectGuarantee(
   const { history, faults } = recording;
   const violations = violationsOf(history, configuration.guarantee);
   const errors = history.calls.flatMap(({ error }) => error ?? []);
+  const longestMs = history.calls.reduce((longest, { start, end }) => Math.max(longest, end - start), 0);
   const summary =
-    `${history.calls.length} calls; errors: ${counted(errors)}; ` +
+    `${history.calls.length} calls; longest: ${longestMs.toFixed(0)} ms; errors: ${counted(errors)}; ` +
     `anomalies: ${counted(anomaliesOf(history).map(({ kind }) => kind))}; state-lost events: ${history.losses.length}`;
   console.log(`${test.task.name}: ${summary}`);
   const describe = ({ kind, name, detail, call }: Anomaly): string => {

@@ -194,7 +194,8 @@ export class SimulatedSwarm {
       {},
     wallAheadMs = 0,
   ): { node: SimulatedNode; started: Promise<void> } {
-    const clocks = { wallAheadMs, ...this.options.clocks?.(port) };
+    const usual = this.options.clocks?.(port);
+    const clocks = { ...usual, wallAheadMs: wallAheadMs + (usual?.wallAheadMs ?? 0) };
     const runtime = this.newRuntime(clocks);
     const index = this.nodes.length;
     const build = this.options.isReleased?.(index)

@@ -3,7 +3,7 @@ import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { REPLICA_CHANGES, replicaNodeChange } from '../runs/replica-changes.run.js';
 import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../runs/quorum-state.run.js';
-import { retriedCalls } from '../runs/retried-calls.run.js';
+import { CLOCK_FAILURES, retriedCalls } from '../runs/retried-calls.run.js';
 import { LATEST_RELEASE } from '../harness/builds.js';
 import { COLLECTION_LEDGER, type LedgerForm } from '../harness/ledger-forms.js';
 import { DISRUPTIONS, storedStates } from '../harness/stored-history.js';
@@ -174,6 +174,9 @@ const ENDINGS = ENDING_SETUPS.map((setup) => unplanned(`endings, ${setup}`, (see
 const WRONG_CLOCKS = [
   unplanned('wrong clocks, work', (seed) => workOnWrongClocks(seed)),
   unplanned('wrong clocks, retries', (seed) => skewedRetries(seed)),
+  unplanned('wrong clocks, failures', (seed) =>
+    retriedCalls(seed, { hasStore: seed % 5 < 2, hasQuorum: seed % 11 < 5 }, CLOCK_FAILURES),
+  ),
 ];
 
 /** The kinds that a seed runs as well, by its remainder. A new kind goes here, so that no seed loses its run. */

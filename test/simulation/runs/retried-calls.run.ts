@@ -33,6 +33,7 @@ const LONGEST_OUTAGE_MS = 8_000;
 const COUNTS_AFTER_MS = 4_000;
 /** How often a caller that isn't told an outcome repeats its key. */
 const MOST_REPEATS = 2;
+const CLOCK_ERRORS_MS = [3_600_000, -3_600_000];
 
 /** Disruptions that fail no retried call. */
 const HIDDEN_FAILURES = ['crash', 'breakLinks', 'replace'] as const;
@@ -40,7 +41,11 @@ const HIDDEN_FAILURES = ['crash', 'breakLinks', 'replace'] as const;
 const ROUGH_FAILURES = ['partition', 'pause', 'loseClient', 'cutLink', 'crashDuringMoves'] as const;
 /** Disruptions that only workers with a store survive. */
 const STORE_FAILURES = ['crashHosts', 'loseDatabase'] as const;
-export type RetryFailure = (typeof HIDDEN_FAILURES | typeof ROUGH_FAILURES | typeof STORE_FAILURES)[number];
+/** Disruptions that make a node unfit. They fail no retried call either. */
+export const CLOCK_FAILURES = ['jumpClock', 'restartWithWrongClock'] as const;
+export type RetryFailure = (
+  typeof HIDDEN_FAILURES | typeof ROUGH_FAILURES | typeof STORE_FAILURES | typeof CLOCK_FAILURES
+)[number];
 
 export interface RetrySetup {
   readonly hasQuorum?: boolean;
@@ -108,9 +113,9 @@ class RetriedCalls {
     /** True if workers can sleep in a row format that the older release can't wake. */
     private readonly needsUpgrade: boolean,
   ) {
-    const hidden: readonly RetryFailure[] = HIDDEN_FAILURES;
+    const hidden = new Set<RetryFailure>([...HIDDEN_FAILURES, ...CLOCK_FAILURES]);
     ledgers.hidesFailures =
-      setup.release !== '0.2.0' && !needsUpgrade && failures.every((failure) => hidden.includes(failure));
+      setup.release !== '0.2.0' && !needsUpgrade && failures.every((failure) => hidden.has(failure));
     // A quorum with a 0.2.0 node has no replicas.
     if (setup.release === '0.2.0' && setup.hasQuorum && !setup.hasStore)
       swarm.losses.tolerate('silentLosses');
@@ -154,7 +159,7 @@ class RetriedCalls {
   }
 
   /** Crashes a host. It comes back under its own ID or a new one, before or after the failover. */
-  async crash(): Promise<void> {
+  async crash(wallAheadMs = 0): Promise<void> {
     const { swarm } = this;
     const victim = this.anyOf(this.hosts);
     // Few calls are between their save and their reply at any instant, so half of the crashes lose more replies.
@@ -167,7 +172,7 @@ class RetriedCalls {
     swarm.network.healBetween(victim.key, this.client.key);
     await this.outage();
     const port = swarm.random() < 0.5 ? Number(victim.key.split(':')[1]) : undefined;
-    await swarm.settle(swarm.boot(port).started);
+    await swarm.settle(swarm.boot(port, undefined, wallAheadMs).started);
   }
 
   /** Breaks all links of a node several times. The links reconnect right away. */
@@ -250,6 +255,34 @@ class RetriedCalls {
     swarm.database.crash();
     await (swarm.random() < 0.5 ? this.crash() : this.outage());
     swarm.database.isAway = false;
+  }
+
+  jumpClock(): Promise<void> {
+    const node = this.anyOf(this.hosts);
+    const aheadMs = this.anyOf(CLOCK_ERRORS_MS);
+    node.clocks.wallAheadMs += aheadMs;
+    return this.correctClock(node, aheadMs);
+  }
+
+  async restartWithWrongClock(): Promise<void> {
+    const aheadMs = this.anyOf(CLOCK_ERRORS_MS);
+    await this.crash(aheadMs);
+    await this.correctClock(this.swarm.nodes.at(-1)!, aheadMs);
+  }
+
+  /** Corrects a clock before or after its node steps aside. Half of the time, something else fails first. */
+  private async correctClock({ key, clocks }: SimulatedNode, aheadMs: number): Promise<void> {
+    const { swarm } = this;
+    swarm.log(`the clock of ${key} is ${aheadMs} ms ahead`);
+    await this.outage();
+    if (swarm.random() < 0.5) {
+      await this.recover();
+      await this.burst();
+      await this[this.anyOf(HIDDEN_FAILURES)]();
+    }
+    await this.burst();
+    swarm.log(`correct the clock of ${key}`);
+    clocks.wallAheadMs -= aheadMs;
   }
 
   /** Replaces the hosts of the older release, so that every ledger can be read. */
