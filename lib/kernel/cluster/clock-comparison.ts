@@ -48,12 +48,6 @@ export class ClockComparison {
     this.startedAt = parts.runtime.now();
   }
 
-  /** Compares the clocks every heartbeat, until the runtime is closed. */
-  start(): void {
-    this.compare();
-    this.parts.runtime.after(this.parts.heartbeatMs, () => this.start());
-  }
-
   /** Reads this node's clocks. */
   read(): ClockReading {
     const { runtime } = this.parts;
@@ -69,7 +63,7 @@ export class ClockComparison {
     return clock;
   }
 
-  /** Updates the verdict. A joining node calls this just before it comes up. */
+  /** Updates the verdict. Called every heartbeat, and just before a joining node comes up. */
   compare(isComplete = this.parts.knowsAllMembers()): void {
     const { members, fitness, heartbeatMs } = this.parts;
     const own = this.record(members.self, this.read());

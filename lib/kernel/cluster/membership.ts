@@ -257,7 +257,7 @@ export class Membership {
 
   start(): void {
     this.detector.start();
-    this.clocks.start();
+    this.watchClock();
     this.dialer.start();
     this.expected.start();
     this.comeUpIfReady();
@@ -302,6 +302,14 @@ export class Membership {
     if (self.takesWorkers === takesWorkers) return;
     self.takesWorkers = takesWorkers;
     if (self.status === 'up') this.broadcastStatus(this.announcedStatus);
+  }
+
+  /** Checks the wall clock every heartbeat, until the runtime is closed. */
+  private watchClock(): void {
+    const { runtime, options, listener } = this.parts;
+    listener.heartbeat();
+    this.clocks.compare();
+    runtime.after(options.heartbeatMs, () => this.watchClock());
   }
 
   private setFaults(faults: readonly NodeFault[]): void {

@@ -152,6 +152,10 @@ export class LocalWorkerHost implements WorkerHost {
     observer?.attached?.(services.node);
   }
 
+  observeClock(): void {
+    this.shared?.clockBounds.read();
+  }
+
   definition(type: string): WorkerDefinition | undefined {
     return this.parts.definitions.get(type);
   }

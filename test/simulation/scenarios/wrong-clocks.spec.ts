@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
+import { ListCalls } from '../harness/list-calls.js';
+import { SimulatedSwarm } from '../harness/simulated-swarm.js';
+import { storedLists } from '../harness/stored-lists.js';
 import type { Outcome } from '../runs/outcome.js';
+import { CLOCK_FAILURES, retriedCalls } from '../runs/retried-calls.run.js';
 import { CLOCK_FAULTS, skewedRetries, workOnWrongClocks } from '../runs/wrong-clocks.run.js';
 
 const MINUTE = 60_000;
@@ -18,6 +22,11 @@ describe('a retried call is applied once, and gets its reply', () => {
   it('if its caller takes 15 minutes to retry it there', () =>
     expectClean(1, (seed) => skewedRetries(seed, { skewMs: 60 * MINUTE, pauseMs: 15 * MINUTE })));
 
+  it.each([{}, { hasQuorum: true }, { hasStore: true }])(
+    'while nodes step aside for their clocks, with %o',
+    (setup) => expectClean(2, (seed) => retriedCalls(seed, setup, CLOCK_FAILURES)),
+  );
+
   it('if the latest release has saved its record', () =>
     expectClean(4, (seed) => skewedRetries(seed, { released: 'first' })));
 
@@ -30,3 +39,18 @@ describe('a retried call is applied once, and gets its reply', () => {
 it.each(CLOCK_FAULTS)('stalls no task or repeating reminder with the clock fault "%s"', (fault) =>
   expectClean(6, (seed) => workOnWrongClocks(seed, fault)),
 );
+
+it('delays no reminder for a jump that happened while the node was idle', async () => {
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    hasDatabase: true,
+    definitions: (app) => storedLists(app, { isLinearizable: false, retryCalls: false }),
+  });
+  await swarm.form(1);
+  const node = swarm.nodes[0]!;
+  node.clocks.wallAheadMs = 60 * MINUTE;
+  await swarm.advance(15_000);
+  await swarm.settle(new ListCalls(swarm).send(node, 'List-0', 'remind'));
+  await swarm.advance(5_000);
+  expect(swarm.database.table.get('List-0')).toMatchObject({ reminders: null });
+});
