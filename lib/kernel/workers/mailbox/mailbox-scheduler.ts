@@ -72,6 +72,11 @@ export class MailboxScheduler {
     return this.pace !== undefined && this.pace.ms > 0;
   }
 
+  /** False if the node can handle this many messages within `ms`, or has no estimate. */
+  takesLongerThan(ms: number, messages: number): boolean {
+    return this.pace !== undefined && this.pace.ms * messages > ms;
+  }
+
   add(mailbox: ScheduledMailbox): void {
     if (this.waiting.push(mailbox) === 1) this.runtime.soon(this.run);
   }

@@ -21,7 +21,7 @@ const MAX_MESSAGES_PER_RUN = 128;
 /** How often to remove expired messages that are stuck behind a running handler. */
 const EXPIRY_INTERVAL_MS = 1_000;
 
-/** A mailbox starts to measure its queue when a message has waited this long. */
+/** Shorter waits are neither measured nor checked, which keeps that work off the path of most calls. */
 const BACKLOG_WAIT_MS = 10;
 
 /** What all mailboxes of a node share. */
@@ -193,7 +193,9 @@ export class Mailbox implements Queue {
 
   private overloadFor(message: Message): Overload | undefined {
     if (this.isFull) return this.limitReached('mailbox-limit', this.size, message);
-    return overloadOnArrival(this, message);
+    const { mailboxScheduler: scheduler, mailboxMemory: memory } = this.parts;
+    const mayWait = this.backlog !== undefined || scheduler.takesLongerThan(BACKLOG_WAIT_MS, memory.size);
+    return mayWait ? overloadOnArrival(this, message) : undefined;
   }
 
   private limitReached(reason: Overload['reason'], limit: number, { since }: Message): Overload {
@@ -293,8 +295,13 @@ export class Mailbox implements Queue {
       this.owner.expired(message);
       return false;
     }
-    const hasWaited = now - message.since >= BACKLOG_WAIT_MS && message.since > 0;
-    if (!hasWaited && !this.backlog && !message.overload) return true;
+    // A placeholder has no time of arrival.
+    const hasWaited = message.since > 0 ? now - message.since >= BACKLOG_WAIT_MS : this.backlog !== undefined;
+    if (!hasWaited && !this.backlog?.isOverloaded && !message.overload) {
+      // The worker has caught up, even if its next call always arrives before it's idle.
+      this.backlog = undefined;
+      return true;
+    }
     const backlog = this.ensureBacklog();
     const overload = message.overload ?? overloadAtStart(this, backlog, message, now);
     if (overload && !this.owner.mayHaveRecord(message)) {

@@ -77,6 +77,16 @@ describe('an overloaded worker', () => {
 });
 
 describe('a worker below its capacity', () => {
+  it('stops measuring once its calls no longer wait, even if it is never idle', async () => {
+    const { offer, call, host } = await loadedHost();
+    const { mailbox }: Activation = host['activations'].get('worker-0')!;
+    call({ ms: 50 });
+    await offer(500, 60, () => ({ ms: 1 }));
+    expect(mailbox.backlog).toBeDefined();
+    await offer(1_000, 80, () => ({ ms: 0.8 }));
+    expect([mailbox.size > 0, mailbox.backlog]).toEqual([true, undefined]);
+  });
+
   it.each([10, 100, 850])('answers a burst of %d ms calls that takes 70% of their timeout', async (ms) => {
     const { offer, call, advance } = await loadedHost();
     // It already knows its pace when the burst arrives.
