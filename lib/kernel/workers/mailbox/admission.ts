@@ -14,6 +14,8 @@ const PLANNED_SHARE = 0.8;
  * it several times, so it's kept short.
  */
 const OVERLOADED_NODE_SHARE = 0.2;
+/** A queue that takes up to this share of a call's timeout is no overload. */
+const BURST_SHARE = 0.75;
 /** During an overload, the share of its timeout that a call must have to spare when it starts. */
 const SPARE_SHARE = 0.1;
 
@@ -34,16 +36,14 @@ export function overloadOnArrival(queue: Queue, message: Message): Overload | un
   return overload;
 }
 
-function nodeOverload(
-  { size, parts }: Queue,
-  { since: now, deadline, chain }: Message,
-): Overload | undefined {
+function nodeOverload({ size, parts }: Queue, message: Message): Overload | undefined {
+  const { since: now, deadline, chain } = message;
   const { mailboxScheduler: scheduler, mailboxMemory: memory } = parts;
   if (!scheduler.isBehind(now)) return undefined;
   const waitMs = scheduler.waitMs(size, memory.size);
   const reason = size > memory.size / 2 ? 'worker' : 'node';
   // Refusing a worker's call would waste the work that its handler has already done.
-  const isStrict = reason === 'node' && chain.length === 0 && scheduler.isOverloaded(now);
+  const isStrict = reason === 'node' && chain.length === 0 && isNodeOverloaded(scheduler, message, now);
   const share = isStrict ? OVERLOADED_NODE_SHARE : PLANNED_SHARE;
   return waitMs > share * (deadline - now) ? { reason, limit: size, waitMs } : undefined;
 }
@@ -69,7 +69,7 @@ export function overloadAtStart(
 ): Overload | undefined {
   const { size, parts } = queue;
   const { mailboxScheduler: scheduler } = parts;
-  const isNode = !backlog.isOverloaded && scheduler.isOverloaded(now);
+  const isNode = !backlog.isOverloaded && isNodeOverloaded(scheduler, message, now);
   // A close call is worth trying, unless it would take the place of one that is sure to succeed.
   const spareMs = isNode || (backlog.isOverloaded && size > 0) ? SPARE_SHARE * message.timeoutMs : 0;
   if (message.deadline - now >= replyMs(backlog, message, queue.runningHandlers + 1) + spareMs)
@@ -77,6 +77,11 @@ export function overloadAtStart(
   return isNode
     ? { reason: 'node', limit: size, waitMs: scheduler.waitMs(size, parts.mailboxMemory.size) }
     : { reason: 'worker', limit: size, waitMs: backlog.waitMs(now) };
+}
+
+/** True if the node's queue has been too long for calls like this one. Refusing less patient ones doesn't count. */
+function isNodeOverloaded(scheduler: MailboxScheduler, { timeoutMs }: Message, now: number): boolean {
+  return scheduler.refusedWaitMs(now) > BURST_SHARE * timeoutMs;
 }
 
 /** Returns the estimated time from a message's start to its reply. A stream is accepted before its handler runs. */

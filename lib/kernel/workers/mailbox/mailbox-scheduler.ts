@@ -4,8 +4,6 @@ import { Pace } from './pace.js';
 import { ResumedWork } from './resumed-work.js';
 import { TurnBudget } from './turn-budget.js';
 
-/** A refusal shows that the node is overloaded only if the wait is this long, whatever the call's timeout is. */
-const OVERLOAD_WAIT_MS = 1_000;
 /** How long the node counts as overloaded after its last refusal. */
 const OVERLOAD_LASTS_MS = 1_000;
 
@@ -34,6 +32,7 @@ export class MailboxScheduler {
   /** Set while there's a backlog. During an overload, it also outlasts a queue whose calls have all expired at once. */
   private pace: Pace | undefined;
   private overloadedUntil = -Infinity;
+  private longestRefusedMs = 0;
   private readonly run = (): void => this.context.runInAsyncScope(this.runAll, this);
   private readonly startTurn = (): void => {
     const { budget, resumed, runtime } = this;
@@ -118,15 +117,16 @@ export class MailboxScheduler {
     return (this.pace?.ms ?? 0) * Math.min(mailboxes * (ahead + 1), total + 1);
   }
 
-  /** True if the node is behind, and has just refused calls for that reason. */
-  isOverloaded(now: number): boolean {
-    return this.hasBacklog && now < this.overloadedUntil;
+  /** Returns the longest wait for which the node has refused a call in the current overload, or 0 if there's none. */
+  refusedWaitMs(now: number): number {
+    return this.hasBacklog && now < this.overloadedUntil ? this.longestRefusedMs : 0;
   }
 
   /** Called when a call is refused because of `waitMs`. */
   refused(waitMs: number, now: number): void {
-    if (this.hasBacklog && (waitMs >= OVERLOAD_WAIT_MS || now < this.overloadedUntil))
-      this.overloadedUntil = now + OVERLOAD_LASTS_MS;
+    if (!this.hasBacklog) return;
+    this.longestRefusedMs = Math.max(this.refusedWaitMs(now), waitMs);
+    this.overloadedUntil = now + OVERLOAD_LASTS_MS;
   }
 
   private dropStalePace(now: number): void {

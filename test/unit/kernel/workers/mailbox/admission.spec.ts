@@ -170,9 +170,14 @@ describe.each(['sync', 'afterAwait', 'afterTimer'])(
 
     it('answers a burst that takes 70% of its timeout', async () => {
       const { offer, advance } = await loadedHost(500);
-      const calls = await offer(220, 1_000, options);
+      let count = 0;
+      // The refusals of impatient calls must not affect the others.
+      const calls = await offer(210, 1_000, () => ({
+        ...options(),
+        timeoutMs: ++count % 11 ? 5_000 : 1_300,
+      }));
       await advance(5_000);
-      expect(failed(calls)).toEqual([]);
+      expect(failed(calls).filter(({ timeoutMs }) => timeoutMs === 5_000)).toEqual([]);
     });
 
     it("answers a quiet worker's calls while another worker is overloaded", async () => {
