@@ -39,6 +39,11 @@ const ADVICE: Readonly<Record<RefusalReport['reason'], Advice>> = {
     cause: "the mailbox had used up its share of the node's memory for messages",
     remedy: 'Check whether the worker is stuck, or send it smaller messages.',
   },
+  memory: {
+    title: 'A node is out of memory',
+    cause: 'it had no memory to start their workers',
+    remedy: 'Raise its memory limit, add nodes, or give stored workers idleMs.',
+  },
 };
 
 /** Reports each node's refusals of the last minute by reason, and names the workers that had the most. */

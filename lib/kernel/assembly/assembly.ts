@@ -59,6 +59,7 @@ function buildBasics(environment: Environment, bound: Address, node: FinishedNod
     memory: new MemoryPressure({
       ...{ ...environment, self: info.id },
       hasSleepers: host.types.some((type) => host.definition(type)?.idleMs !== undefined),
+      startRejected: (name, type) => environment.observer?.refused?.(type, name, 'memory'),
       makeRoom: (share, mayWait) => node().earlySleep.makeRoom(share, mayWait),
     }),
     sender: new PacedSender(runtime, transport),

@@ -7,6 +7,7 @@ import type { StateStore } from '../../stores/index.js';
 import type { StatementWrapper } from '../../stores/statement-runner.js';
 import type { StoreObserver } from '../durability/store/store-connection.js';
 import type { CallObserver } from '../messaging/call-observer.interface.js';
+import type { DispatchObserver } from '../workers/handlers/hosted-type.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 
 /** The kernel's external dependencies. */
@@ -30,5 +31,5 @@ export interface KernelParts {
   readonly codec: PayloadCodec;
   readonly refs: RefFactory;
   readonly logger: KernelLogger;
-  readonly observer: (CallObserver & StoreObserver) | undefined;
+  readonly observer: (CallObserver & StoreObserver & Pick<DispatchObserver, 'refused'>) | undefined;
 }

@@ -42,6 +42,7 @@ export interface MemoryPressureParts {
   readonly memoryGauge: MemoryGauge | undefined;
   /** True if this node hosts a type with `idleMs`. If not, high pressure has no effect, and isn't worth a collection. */
   readonly hasSleepers: boolean;
+  startRejected(name: string, type: string): void;
   /** See `EarlySleep.makeRoom`. */
   makeRoom(share: number, mayWait: boolean): Promise<void> | undefined;
 }
@@ -86,11 +87,12 @@ export class MemoryPressure {
    * @param isLastChance true if a rejection would lose the worker's state. It may then use half of the reserve.
    * @throws WorkerStartError if there is no room
    */
-  admitStart(name: string, isLastChance = false): Promise<void> | undefined {
+  admitStart(name: string, type: string, isLastChance = false): Promise<void> | undefined {
     if (!this.isCritical()) return undefined;
     if (this.relief) return this.relief;
     if (isLastChance && this.reading.live < this.threshold('lastChance')) return undefined;
     this.rejections.start++;
+    this.parts.startRejected(name, type);
     const reason = `${this.parts.self} is out of memory (${this.describe()}), and none of its workers can sleep`;
     throw new WorkerStartError(name, reason);
   }

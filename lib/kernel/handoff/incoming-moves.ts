@@ -248,7 +248,7 @@ export class IncomingMoves {
     const mayLackRecords = !protocolHas(membership.members.get(from)?.protocol ?? 0, 'Call.attempt');
     const isLastChance =
       state !== null && !move.isDurable && membership.members.get(from)?.status === 'leaving';
-    const admit = isHiddenType(type) ? undefined : () => memory.admitStart(name, isLastChance);
+    const admit = isHiddenType(type) ? undefined : () => memory.admitStart(name, type, isLastChance);
     const activation = { name, type, args, fence, ...brought, isMove: true, mayLackRecords, admit };
     // No state was transferred, so start the worker as a restart would, from its replicas or the store.
     const starting = state === null ? durability.start(activation, move.row, origin) : host.start(activation);

@@ -387,7 +387,7 @@ export class WorkerStarts {
     if (this.isClosed) return this.startFailed(row, spec.isRestart, new ShuttingDownError());
     const { rows, durability, memory } = this.parts;
     // A pinned object already exists, and jobs take almost no memory.
-    const admit = spec.pinned || isHiddenType(type) ? undefined : () => memory.admitStart(name);
+    const admit = spec.pinned || isHiddenType(type) ? undefined : () => memory.admitStart(name, type);
     const maySleep = spec.isRestart && !spec.isAsleep && !spec.pinned && this.earlySleep.isAllowed(row);
     try {
       // Don't load the state of a worker that has no room.

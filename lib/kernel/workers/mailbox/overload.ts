@@ -9,13 +9,14 @@ import { withoutStack } from '../../../common/errors/without-stack.js';
  * - `node`: too many workers are waiting for the node's event loop.
  * - `mailbox-limit`: the mailbox has reached `mailboxLimit`.
  * - `mailbox-bytes`: the mailbox has used up its share of the node's memory for messages.
+ * - `memory`: the node has no memory to start the worker.
  */
-export const REFUSAL_REASONS = ['worker', 'node', 'mailbox-limit', 'mailbox-bytes'] as const;
+export const REFUSAL_REASONS = ['worker', 'node', 'mailbox-limit', 'mailbox-bytes', 'memory'] as const;
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
 
 /** The decision to refuse a message. */
 export interface Overload {
-  readonly reason: 'worker' | 'node' | 'mailbox-limit' | 'mailbox-bytes';
+  readonly reason: Exclude<RefusalReason, 'memory'>;
   /** See `MailboxFullError.limit`. */
   readonly limit: number;
   /** The estimated time to handle the messages that are already queued, or 0 if it's unknown. */
