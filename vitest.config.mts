@@ -43,6 +43,10 @@ export default defineConfig({
       },
       {
         oxc,
+        test: { name: 'overload', include: ['test/soak/overload.spec.ts'], testTimeout: 600_000 },
+      },
+      {
+        oxc,
         test: { name: 'deploy', include: ['test/soak/deploy/**/*.spec.ts'], testTimeout: 300_000 },
       },
       {
