@@ -5,6 +5,8 @@ import {
   orderedPageOf,
   RowFormat,
   type EntryChanges,
+  type DueRequest,
+  type DueRow,
   type EntryPage,
   type EntryPageRequest,
   type StoreEntry,
@@ -103,10 +105,13 @@ class MemoryBackend extends StoreBackend {
     return names.map((name) => rows.get(name));
   }
 
-  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
-    const due = [...this.rowsOf(cluster).values()].filter(({ dueAt }) => dueAt && dueAt <= at);
-    due.sort((a, b) => Number(a.dueAt) - Number(b.dueAt));
-    return due.slice(skip, skip + limit).map(({ name }) => name);
+  async due(cluster: string, { at, after, limit }: DueRequest): Promise<DueRow[]> {
+    const due: DueRow[] = [];
+    for (const { name, type, dueAt } of this.rowsOf(cluster).values()) {
+      const row = dueAt && dueAt <= at && { name, type, dueAt: String(dueAt.getTime()) };
+      if (row && (!after || byDueTime(row, after) > 0)) due.push(row);
+    }
+    return due.sort(byDueTime).slice(0, limit);
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
@@ -161,6 +166,12 @@ function changedEntries(
   for (const id of deleted) entries.delete(id);
   for (const entry of written) entries.set(entry.id, entry);
   return entries;
+}
+
+function byDueTime(one: DueRow, other: DueRow): number {
+  return (
+    Number(one.dueAt) - Number(other.dueAt) || Number(one.name > other.name) - Number(one.name < other.name)
+  );
 }
 
 /** Binary search for the first name that passes a test, which all later names pass too. */

@@ -10,6 +10,7 @@ import { StatementRunner, type StatementWrapper } from './statement-runner.js';
 import type { StateStore } from './backend/state-store.js';
 import {
   StoreBackend,
+  type DueRow,
   type EntryChanges,
   type EntryPage,
   type EntryPageRequest,
@@ -243,12 +244,14 @@ export class WorkerStore {
   }
 
   /**
-   * Returns a page of the worker names that have a reminder due at or before `at`, in milliseconds since the
-   * Unix epoch.
+   * Returns a page of the workers that have a reminder due at or before `at`, in milliseconds since the
+   * Unix epoch. Only the last page has fewer than `MAX_BATCH_NAMES` rows.
+   *
+   * @param after the row that precedes the page
    */
-  async due(at: number, skip: number, timeoutMs: number): Promise<string[]> {
+  async due(at: number, after: DueRow | undefined, timeoutMs: number): Promise<DueRow[]> {
     return this.query('due reminders', timeoutMs, () =>
-      this.backend.due(this.cluster, new Date(at), skip, MAX_BATCH_NAMES),
+      this.backend.due(this.cluster, { at: new Date(at), after, limit: MAX_BATCH_NAMES }),
     );
   }
 

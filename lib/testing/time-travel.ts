@@ -5,7 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate as nextTick, setTimeout as pause } from 'node:timers/promises';
 import { describeValue } from '../common/errors/describe-value.js';
 import { PromiseQueue } from '../common/runtime/promise-queue.js';
-import { MAX_BATCH_NAMES, remindersOfColumn, StoreError } from '../stores/index.js';
+import { type DueRow, MAX_BATCH_NAMES, remindersOfColumn, StoreError } from '../stores/index.js';
 import type { TestCalendar } from './test-calendar.js';
 import { SETTLE_TIMEOUT_MS, type TestNode } from './test-node.js';
 
@@ -149,9 +149,9 @@ export class TimeTravel {
     if (!rows) return [];
     const now = this.parts.calendar.now();
     const times = new Set<number>();
-    for (let skip = 0; ; skip += MAX_BATCH_NAMES) {
-      const names = await rows.due(limit, skip, SETTLE_TIMEOUT_MS);
-      for (const name of names) {
+    for (let after: DueRow | undefined; ;) {
+      const page = await rows.due(limit, after, SETTLE_TIMEOUT_MS);
+      for (const { name } of page) {
         if (nodes.some(({ parts }) => parts.host.has(name))) continue;
         const [record] = await rows.read([name], { withState: false }, SETTLE_TIMEOUT_MS);
         const reminders = record instanceof StoreError ? [] : remindersOfColumn(record?.reminders);
@@ -159,7 +159,8 @@ export class TimeTravel {
         times.add(time);
         if (time > now) return [...times];
       }
-      if (names.length < MAX_BATCH_NAMES) return [...times];
+      after = page[MAX_BATCH_NAMES - 1];
+      if (!after) return [...times];
     }
   }
 

@@ -1,8 +1,8 @@
 // Wakes sleeping workers when their reminders are due. One node polls the store for the whole cluster, and
 // each worker starts on its owner. After a full cluster restart, many reminders can be due at once, so
-// concurrent wake-ups are limited.
+// they take turns in a `WakeQueue`.
 //
-// A running task stays overdue, so the list of due workers can start with thousands that are awake. A poll then reads
+// A running task stays overdue, so the list of due workers can start with thousands that are awake, or queued. A poll then reads
 // only the end of the list, where new entries appear, and one page of the rest.
 import type { Members } from '../cluster/members.js';
 import type { StoreConnection } from '../durability/store/store-connection.js';
@@ -11,17 +11,20 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { LimitedLogger } from '../../common/runtime/limited-logger.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
-import { MAX_BATCH_NAMES } from '../../stores/index.js';
+import { type DueRow, MAX_BATCH_NAMES, type ScannedRow } from '../../stores/index.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Roster } from '../durability/store/roster.js';
+import type { Placements } from '../distribution/placements.js';
+import { WakeQueue } from './wake-queue.js';
 
 /**
  * The store polling interval. A worker can wake early by up to this long, and then waits for its reminder's
  * exact due time.
  */
 const POLL_MS = 1_000;
-const MAX_WAKING = 64;
+/** How many rows at the end of the list each poll reads again, because their workers may have fallen asleep since. */
+const OVERLAP_ROWS = MAX_BATCH_NAMES / 2;
 /**
  * The initial delay before retrying a worker that failed to start. It doubles with each consecutive failure.
  */
@@ -37,6 +40,7 @@ export interface DueRemindersParts {
   readonly runtime: Runtime;
   readonly members: Members;
   readonly index: RegistryIndex;
+  readonly placements: Pick<Placements, 'eligible'>;
   readonly storeConnection: Pick<StoreConnection, 'due'>;
   readonly roster: Pick<Roster, 'isActive'> | undefined;
   readonly logger: KernelLogger;
@@ -51,25 +55,30 @@ interface Failure {
 }
 
 export class DueReminders {
-  private readonly queue = new Set<string>();
-  private readonly waking = new Set<string>();
+  private readonly queue: WakeQueue;
   /** Workers that failed to wake, by name. An entry is kept only while the worker has a reminder due. */
-  private failures = new Map<string, Failure>();
+  private readonly failures = new Map<string, Failure>();
   /** Worker types already reported as not provided by any node. */
   private readonly missingTypes = new Set<string>();
-  /** The length of the list at the last poll, or 0 if the next poll must read all of it. */
-  private length = 0;
-  /** The start of the page that the next poll reads in addition to the end of the list. */
-  private sweepAt = 0;
+  /** The row before the end of the list, or `undefined` if the next poll must read all of it. */
+  private tail: DueRow | undefined;
+  /** The row before the page that the next poll reads in addition to the end of the list. */
+  private sweep: DueRow | undefined;
+  /** True if workers had to queue since the whole list was last read. Some may not have fit. */
+  private hadBacklog = false;
   private readonly failureLogger: KernelLogger;
 
   constructor(private readonly parts: DueRemindersParts) {
     this.failureLogger = new LimitedLogger(parts.runtime, parts.logger, WARNINGS_PER_MINUTE, 'due reminders');
+    this.queue = new WakeQueue(
+      (type) => parts.placements.eligible(type).length,
+      (name) => this.wake(name),
+    );
   }
 
   /** The number of workers that are waking or queued to wake. */
   get size(): number {
-    return this.queue.size + this.waking.size;
+    return this.queue.size;
   }
 
   /** True if this node polls for the cluster, and can tell which workers are asleep. */
@@ -89,69 +98,63 @@ export class DueReminders {
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
   async poll(): Promise<void> {
-    if (!this.isPoller || this.queue.size > 0) return;
-    const failed = new Map<string, Failure>();
-    // The overlap covers the entries that have left the list since the last poll.
-    let skip =
-      this.length > MAX_BATCH_NAMES && this.failures.size === 0 ? this.length - MAX_BATCH_NAMES / 2 : 0;
-    this.length = 0;
+    if (!this.isPoller) return this.queue.clear();
+    const { queue, failures } = this;
+    if (queue.queued === 0 && (this.hadBacklog || failures.size > 0)) this.tail = undefined;
     try {
-      if (this.sweepAt >= skip) this.sweepAt = 0;
-      if (skip > 0) {
-        const { hasSleepers } = await this.readPage(this.sweepAt, failed);
-        this.sweepAt += MAX_BATCH_NAMES;
-        if (hasSleepers) skip = 0;
-      }
-      for (let count = MAX_BATCH_NAMES; count >= MAX_BATCH_NAMES; skip += count) {
-        ({ count } = await this.readPage(skip, failed));
-        if (count > 0) this.length = skip + count;
-      }
-      // Workers that have just been woken will leave the list, and may have been most of it.
-      if (this.size > MAX_WAKING) this.length = 0;
-      this.failures = failed;
-      if (failed.size === 0 && this.size === 0) this.missingTypes.clear();
+      if (this.tail) await this.sweepOn();
+      await this.readTail();
+      if (failures.size === 0 && queue.size === 0) this.missingTypes.clear();
     } catch (error) {
       this.parts.logger.debug(`Failed to read due reminders from the store: ${messageOf(error)}`);
     }
   }
 
-  /** Starts waking the sleeping workers on one page of the list, and adds their earlier failures to `failed`. */
-  private async readPage(
-    skip: number,
-    failed: Map<string, Failure>,
-  ): Promise<{ count: number; hasSleepers: boolean }> {
-    const { storeConnection, index } = this.parts;
-    const names = await storeConnection.due(POLL_MS, skip);
-    const hasSleepers = names.some((name) => !index.get(name));
-    for (const name of names) {
-      const failure = this.failures.get(name);
-      if (failure) failed.set(name, failure);
-      this.wakeIfAsleep(name);
+  /** Reads the next page of the list, and continues for as long as it finds workers to wake. */
+  private async sweepOn(): Promise<void> {
+    for (let hasWoken = true; hasWoken;) {
+      const page = await this.readPage(this.sweep);
+      this.sweep = page.rows[MAX_BATCH_NAMES - 1];
+      hasWoken = page.hasWoken && this.sweep !== undefined;
     }
-    return { count: names.length, hasSleepers };
   }
 
-  /** Starts waking a worker, unless it's running or has just failed to start. */
-  wakeIfAsleep(name: string): void {
+  /** Reads from `tail` to the end of the list. */
+  private async readTail(): Promise<void> {
+    let after = this.tail;
+    const unlisted = new Set(after ? [] : this.failures.keys());
+    if (!after) this.hadBacklog = false;
+    let last: DueRow[] = [];
+    do {
+      const { rows } = await this.readPage(after);
+      for (const { name } of rows) unlisted.delete(name);
+      last = [...last, ...rows].slice(-MAX_BATCH_NAMES - 1);
+      // A list that fits on a page needs no tail. After an error, the next poll continues from here.
+      if (last.length > (this.tail ? OVERLAP_ROWS : MAX_BATCH_NAMES)) this.tail = last.at(-OVERLAP_ROWS - 1);
+      after = rows[MAX_BATCH_NAMES - 1];
+    } while (after);
+    if (last.length === 0) this.tail = undefined;
+    for (const name of unlisted) this.failures.delete(name);
+  }
+
+  /** Starts waking the sleeping workers on one page of the list. */
+  private async readPage(after: DueRow | undefined): Promise<{ rows: DueRow[]; hasWoken: boolean }> {
+    const rows = await this.parts.storeConnection.due(POLL_MS, after);
+    let hasWoken = false;
+    for (const row of rows) hasWoken = this.wakeIfAsleep(row) || hasWoken;
+    this.hadBacklog ||= this.queue.queued > 0;
+    return { rows, hasWoken };
+  }
+
+  /** Starts waking a worker, unless it's running or has just failed to start. Returns true if it did. */
+  wakeIfAsleep({ name, type }: ScannedRow): boolean {
     const { index, runtime } = this.parts;
-    const failure = this.failures.get(name);
-    if (index.get(name) || this.waking.has(name) || runtime.calendar.now() < (failure?.retryAt ?? -Infinity))
-      return;
-    this.queue.add(name);
-    this.wakeSome();
-  }
-
-  private wakeSome(): void {
-    for (const name of this.queue) {
-      if (this.waking.size >= MAX_WAKING) return;
-      this.queue.delete(name);
-      void this.wake(name);
-    }
+    const isBackingOff = runtime.calendar.now() < (this.failures.get(name)?.retryAt ?? -Infinity);
+    return !index.get(name) && !isBackingOff && this.queue.add(name, type);
   }
 
   private async wake(name: string): Promise<void> {
     const { runtime, wake } = this.parts;
-    this.waking.add(name);
     try {
       await wake(name);
       this.failures.delete(name);
@@ -160,9 +163,6 @@ export class DueReminders {
       const pauseMs = backoffMs(RETRY_MS, count, RETRY_MAX_MS);
       this.failures.set(name, { count: count + 1, retryAt: runtime.calendar.now() + pauseMs });
       this.report(name, error);
-    } finally {
-      this.waking.delete(name);
-      this.wakeSome();
     }
   }
 

@@ -2,7 +2,7 @@
 // reminders can't find those. Only a row's reminders tell, so this check reads them all, at a slow and constant pace.
 import { messageOf } from '../../common/errors/thrown.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
-import { MAX_BATCH_NAMES, remindersOfColumn, type SavedReminder } from '../../stores/index.js';
+import { type DueRow, MAX_BATCH_NAMES, remindersOfColumn, type SavedReminder } from '../../stores/index.js';
 import type { StoreConnection } from '../durability/store/store-connection.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
@@ -27,8 +27,8 @@ export interface MisdatedSleepersParts {
 export class MisdatedSleepers {
   /** The sleeping workers on the current page that haven't been checked, earliest first. */
   private unchecked: string[] = [];
-  /** The start of the next page. */
-  private skip = 0;
+  /** The row before the next page. */
+  private after: DueRow | undefined;
 
   constructor(private readonly parts: MisdatedSleepersParts) {}
 
@@ -45,8 +45,9 @@ export class MisdatedSleepers {
       // The latest are the likeliest to be wrong.
       const records = await storedWorkers.records(this.unchecked.splice(-BATCH_ROWS));
       const now = runtime.calendar.wallClock();
-      for (const { name, reminders } of records)
-        if (remindersOfColumn(reminders).some((one) => isMisdated(one, now))) dueReminders.wakeIfAsleep(name);
+      for (const { name, type, reminders } of records)
+        if (remindersOfColumn(reminders).some((one) => isMisdated(one, now)))
+          dueReminders.wakeIfAsleep({ name, type });
     } catch (error) {
       logger.debug(`Failed to check the reminders of sleeping workers: ${messageOf(error)}`);
     }
@@ -54,9 +55,9 @@ export class MisdatedSleepers {
 
   private async readPage(): Promise<void> {
     const { runtime, index, storeConnection } = this.parts;
-    const names = await storeConnection.due(LATEST_MS - runtime.calendar.wallClock(), this.skip);
-    this.skip = names.length < MAX_BATCH_NAMES ? 0 : this.skip + names.length;
-    this.unchecked = names.filter((name) => !index.get(name));
+    const rows = await storeConnection.due(LATEST_MS - runtime.calendar.wallClock(), this.after);
+    this.after = rows[MAX_BATCH_NAMES - 1];
+    this.unchecked = rows.map(({ name }) => name).filter((name) => !index.get(name));
   }
 }
 

@@ -89,6 +89,20 @@ export interface ScanPage {
 /** Roughly how many rows one statement of a scan examines. That many block Redis or SQLite for a few milliseconds. */
 export const MAX_SCANNED_ROWS = 1_000;
 
+/** A worker that has a reminder. */
+export interface DueRow extends ScannedRow {
+  /** The due time in the backend's own notation, at the database's full precision. */
+  readonly dueAt: string;
+}
+
+/** A request for a page of the workers that have a reminder due at or before `at`. */
+export interface DueRequest {
+  readonly at: Date;
+  /** The row that precedes the page. It needn't exist anymore. */
+  readonly after: DueRow | undefined;
+  readonly limit: number;
+}
+
 /** The columns that store a worker's state. */
 export interface StateColumns {
   readonly state: string;
@@ -213,8 +227,8 @@ export abstract class StoreBackend extends StateStore {
    */
   abstract entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined>;
   abstract find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>>;
-  /** Returns a page of the names that have a reminder due at or before `at`, earliest first. */
-  abstract due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]>;
+  /** Returns a page of the due workers, ordered by due time and then by name. Only the last page is short. */
+  abstract due(cluster: string, request: DueRequest): Promise<DueRow[]>;
   /** Returns a page of a scan. A complete scan includes every matching row that exists throughout it, at least once. */
   abstract scan(cluster: string, request: ScanRequest): Promise<ScanPage>;
   /** Reads rows without claiming them. */

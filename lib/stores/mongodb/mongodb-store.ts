@@ -29,6 +29,7 @@ import {
   isRowError,
   WriteError,
 } from './mongo-errors.js';
+import { duePageOf } from '../backend/due-page.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
 import { RejectedRowError } from '../backend/rejected-row.error.js';
 import { isLarge } from '../request-batches.js';
@@ -37,6 +38,8 @@ import {
   orderedPageOf,
   RowFormat,
   StoreBackend,
+  type DueRequest,
+  type DueRow,
   type EntryPage,
   type EntryPageRequest,
   type FullRow,
@@ -191,10 +194,29 @@ class MongoBackend extends StoreBackend {
     });
   }
 
-  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
-    const filter = { '_id.cluster': cluster, dueAt: { $lte: at } };
-    const options = { projection: { _id: 1 }, sort: { dueAt: 1, '_id.name': 1 }, skip, limit };
-    return (await this.run(() => this.commands.find(this.workers, filter, options))).map(nameOf);
+  async due(cluster: string, request: DueRequest): Promise<DueRow[]> {
+    const { at, after, limit } = request;
+    const read = async (filter: Document, count: number): Promise<DueRow[]> => {
+      const options = { projection: { type: 1, dueAt: 1 }, sort: { dueAt: 1, '_id.name': 1 }, limit: count };
+      const documents = await this.commands.find(
+        this.workers,
+        { '_id.cluster': cluster, ...filter },
+        options,
+      );
+      return documents.map((one) => ({
+        name: nameOf(one),
+        type: String(one['type']),
+        dueAt: String(Number(one['dueAt'])),
+      }));
+    };
+    const time = after && new Date(Number(after.dueAt));
+    return this.run(() =>
+      duePageOf(
+        request,
+        ({ name }) => read({ dueAt: { $eq: time, $lte: at }, '_id.name': { $gt: name } }, limit),
+        (count) => read({ dueAt: { ...(time && { $gt: time }), $lte: at } }, count),
+      ),
+    );
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { TextRow } from './mysql-sessions.js';
 import type { RowChange } from './mysql-changes.js';
-import type { FullRow, StoreEntry } from '../backend/store-backend.js';
+import type { DueRequest, FullRow, StoreEntry } from '../backend/store-backend.js';
 
 /** How much of a row to read: only the columns of `StoreRow`, also its reminders and call records, or also its state. */
 export type Detail = 'row' | 'records' | 'state';
@@ -89,9 +89,14 @@ ${where(cluster, [name])} and id > ${after} order by id limit ${limit}`;
     return `select ${SELECTED[detail]} from ${this.table} force index (primary) ${where(cluster, names)} ${lock}`;
   }
 
-  due(cluster: string, at: Date, skip: number, limit: number): string {
-    return `select name from ${this.table} where cluster = ${key(cluster)} and due_at <= ${literal(at)}
-order by due_at, name limit ${limit} offset ${skip}`;
+  /** InnoDB appends the primary key to the index, so it's ordered by name too. */
+  due(cluster: string, { at, after, limit }: DueRequest): string {
+    const time = after && `cast(${literal(after.dueAt)} as datetime(6))`;
+    const isAfter = after ? `and (due_at > ${time} or (due_at = ${time} and name > ${key(after.name)}))` : '';
+    // With `cluster = …`, MariaDB starts at the cluster's first index entry, however late the page is.
+    return `select name, type, due_at from ${this.table}
+where cluster >= ${key(cluster)} and cluster <= ${key(cluster)} and due_at <= ${literal(at)} ${isAfter}
+order by cluster, due_at, name limit ${limit}`;
   }
 
   /** Selects names and types in order. */

@@ -31,6 +31,8 @@ import type { StateStore } from '../backend/state-store.js';
 import {
   orderedPageOf,
   StoreBackend,
+  type DueRequest,
+  type DueRow,
   type EntryPage,
   type EntryPageRequest,
   type FullRow,
@@ -140,9 +142,10 @@ class MysqlBackend extends StoreBackend {
     return this.run((session) => this.prepare(session, 'entries'));
   }
 
-  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
-    const sql = this.statements.due(cluster, at, skip, limit);
-    return (await this.run((session) => session.query(sql).catch(blameTable))).map(([name]) => name!);
+  async due(cluster: string, request: DueRequest): Promise<DueRow[]> {
+    const sql = this.statements.due(cluster, request);
+    const rows = await this.run((session) => session.query(sql).catch(blameTable));
+    return rows.map(([name, type, dueAt]) => ({ name: name!, type: type!, dueAt: dueAt! }));
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {

@@ -49,8 +49,10 @@ export interface PostgresStatements {
   readonly find: BatchStatement;
   /** A variant of `find` for the single name in `$2`, which takes a third less time. */
   readonly findOne: string;
-  /** Lists names with a due reminder. The parameters are the cluster, time, offset, and limit. */
-  readonly due: string;
+  /** See `duePageOf`. The parameters are the cluster, the time, the previous row's due time if any, and the limit. */
+  readonly dueLater: string;
+  /** Has the previous row's name as a fifth parameter. */
+  readonly dueTies: string;
   /** Lists names and types in order. The parameters are the cluster, the previous name, a LIKE pattern, and the limit. */
   readonly scan: string;
   readonly read: BatchStatement;
@@ -201,6 +203,10 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
       more,
     );
 
+  // Unlike a cast to text, JSON doesn't depend on the session's DateStyle.
+  const due = `select name, type, to_json(due_at) #>> '{}' as "dueAt" from ${table}
+where cluster = $1::text and due_at <= $2::text::timestamptz`;
+
   const entrySaves: ChangeStatement[] = [];
 
   return {
@@ -226,7 +232,7 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
   answers json,
   primary key (name, cluster)
 )`,
-        `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at) where due_at is not null`,
+        `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at, name) where due_at is not null`,
       ],
     },
     tableSize: `select pg_relation_size(to_regclass('${table}'))::text as bytes`,
@@ -283,8 +289,9 @@ select ${COLUMNS} from request ${rowOf('request')}`,
     ),
     findOne: `select ${COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
     entryPage: entryPageText(entryTable, table),
-    due: `select name from ${table} where cluster = $1::text and due_at <= $2::text::timestamptz
-order by due_at, name offset $3::text::integer limit $4::text::integer`,
+    dueLater: `${due} and ($3::text is null or due_at > $3::text::timestamptz) order by due_at, name limit $4::text::integer`,
+    // Before 0.5, the index lacked the name. The planner can then read many ties through the primary key instead of sorting them.
+    dueTies: `${due} and due_at = $3::text::timestamptz and name > $5::text order by name limit $4::text::integer`,
     scan: `select name, type from ${table} where cluster = $1::text and name > $2::text and name like $3::text
 order by name limit $4::text::integer`,
     read: batch(

@@ -11,10 +11,13 @@ import {
   type PostgresStatements,
 } from './postgres-statements.js';
 import { PostgresTable } from './postgres-table.js';
+import { duePageOf } from '../backend/due-page.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
+  type DueRequest,
+  type DueRow,
   type EntryPage,
   type EntryPageRequest,
   StoreBackend,
@@ -156,12 +159,15 @@ class PostgresBackend extends StoreBackend {
     return names.map((name) => rows.get(name));
   }
 
-  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
-    const values = [cluster, at.toISOString(), skip, limit].map(String);
-    const rows = await this.table.use(() =>
-      this.queries.run<{ readonly name: string }>(this.statements.due, values),
+  async due(cluster: string, request: DueRequest): Promise<DueRow[]> {
+    const { at, after, limit } = request;
+    const read = (text: string, ...values: Array<string | null>): Promise<DueRow[]> =>
+      this.table.use(() => this.queries.run<DueRow>(text, [cluster, at.toISOString(), ...values]));
+    return duePageOf(
+      request,
+      ({ dueAt, name }) => read(this.statements.dueTies, dueAt, String(limit), name),
+      (count) => read(this.statements.dueLater, after?.dueAt ?? null, String(count)),
     );
-    return rows.map(({ name }) => name);
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {

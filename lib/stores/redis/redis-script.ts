@@ -197,20 +197,6 @@ end
 return results`);
 
 /**
- * Returns a page of the names with a due reminder. ARGV: the alternate keyspace, the time, the offset, and the limit. The alternate
- * keyspace's names follow the client's own, because merging them by time would read all earlier pages again.
- */
-export const dueScript = new RedisScript(`
-local alternate, at, skip, limit = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
-local names = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', at, 'LIMIT', skip, limit)
-if alternate == '' or #names == limit then return names end
-skip = math.max(0, skip - redis.call('ZCOUNT', KEYS[1], '-inf', at))
-for _, name in ipairs(redis.call('ZRANGEBYSCORE', alternate, '-inf', at, 'LIMIT', skip, limit - #names)) do
-  table.insert(names, name)
-end
-return names`);
-
-/**
  * Detects whether the client applies its `keyPrefix`. ARGV holds the sorted set's key without and with the
  * prefix. Returns the key that the client doesn't use, plus an error if scripts can't read it, for example
  * because of an ACL.

@@ -1,10 +1,10 @@
 import { messageOf } from '../../common/errors/thrown.js';
 import { withProperties } from '../../common/collections/with-properties.js';
 import { type RedisClient, type RoutingRedisClient, ScriptRunner } from './redis-client.js';
+import { dueScript } from './redis-due.js';
 import { entryLinesOf, entryPageOf, fieldOfId } from './redis-entries.js';
 import {
   alternateScript,
-  dueScript,
   entryCommandsScript,
   evictionScript,
   RETURNED_FIELDS,
@@ -16,6 +16,8 @@ import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
   type EntryChanges,
+  type DueRequest,
+  type DueRow,
   type EntryPage,
   type EntryPageRequest,
   StoreBackend,
@@ -147,9 +149,13 @@ class RedisBackend extends StoreBackend {
     return (await this.run('find', cluster, requests)).map(({ row }) => row);
   }
 
-  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
-    const args = [await this.readableAlternate(cluster), ...[at.getTime(), skip, limit].map(String)];
-    return (await this.scripts.run(dueScript, [this.keyOf(cluster)], args)) as string[];
+  async due(cluster: string, { at, after, limit }: DueRequest): Promise<DueRow[]> {
+    const args = [String(at.getTime()), String(limit), after?.dueAt ?? '', after?.name ?? ''];
+    const alternate = await this.readableAlternate(cluster);
+    const rows = (await this.scripts.run(dueScript, [this.keyOf(cluster)], [alternate, ...args])) as Array<
+      [string, string, string]
+    >;
+    return rows.map(([name, dueAt, type]) => ({ name, type, dueAt }));
   }
 
   async scan(cluster: string, request: ScanRequest): Promise<ScanPage> {

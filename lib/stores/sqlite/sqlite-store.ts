@@ -14,6 +14,8 @@ import { SqliteEntries } from './sqlite-entries.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
+  type DueRequest,
+  type DueRow,
   type EntryPage,
   type EntryPageRequest,
   StoreBackend,
@@ -173,9 +175,14 @@ class SqliteBackend extends StoreBackend {
     return names.map((name) => this.rowOf(cluster, name));
   }
 
-  async due(cluster: string, at: Date, skip: number, limit: number): Promise<string[]> {
-    const rows = this.prepared().due.all(cluster, at.toISOString(), limit, skip);
-    return (rows as Array<{ readonly name: string }>).map(({ name }) => name);
+  async due(cluster: string, { at, after, limit }: DueRequest): Promise<DueRow[]> {
+    return this.prepared().due.all(
+      cluster,
+      at.toISOString(),
+      after?.dueAt ?? '',
+      after?.name ?? '',
+      limit,
+    ) as DueRow[];
   }
 
   scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
@@ -297,7 +304,7 @@ class SqliteBackend extends StoreBackend {
   answers text,
   primary key (cluster, name)
 );
-create index if not exists ${table}_due_at on ${table} (cluster, due_at) where due_at is not null`);
+create index if not exists ${table}_due on ${table} (cluster, due_at, name) where due_at is not null`);
     const where = 'where cluster = ? and name = ?';
     const unlessKept = ['state', 'reminders', 'answers', 'groups'].map(
       (column) => `${column} = case when ? then ${column} else ? end`,
@@ -315,8 +322,8 @@ create index if not exists ${table}_due_at on ${table} (cluster, due_at) where d
       save: client.prepare(`update ${table} set revision = ?, format = ?, due_at = ?, ${unlessKept.join(', ')},
         saved_at = strftime('%Y-%m-%dT%H:%M:%fZ') ${where}`),
       remove: client.prepare(`delete from ${table} ${where}`),
-      due: client.prepare(`select name from ${table} where cluster = ? and due_at <= ? order by due_at, name
-        limit ? offset ?`),
+      due: client.prepare(`select name, type, due_at as dueAt from ${table}
+        where cluster = ? and due_at <= ? and (due_at, name) > (?, ?) order by due_at, name limit ?`),
       // SQLite seeks by only one lower bound, so pass it the higher one.
       scan: client.prepare(`select name, type from ${table} where cluster = ? and name >= max(?, ?) and name <> ?
         order by name limit ?`),

@@ -55,7 +55,7 @@ describe('the view of sleeping workers', () => {
     due.mockImplementation(async (at) => {
       if (at < Date.UTC(9999, 0)) return [];
       if (method === 'due') throw new Error('permission denied');
-      return ['item-0'];
+      return [{ name: 'item-0', type: 'Cart', dueAt: '0' }];
     });
     const read = vi.spyOn(WorkerStore.prototype, 'read').mockRejectedValue(new Error('permission denied'));
     onTestFinished(() => [due, read].forEach((spy) => spy.mockRestore()));

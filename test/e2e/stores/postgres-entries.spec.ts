@@ -9,6 +9,7 @@ import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { firstSave, stateWithReminder } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
+import { dueNames } from './support/node-store.js';
 
 const [workersSql, entriesSql] = codeBelow('docs/databases.md', '## PostgreSQL').map(({ code }) => code);
 
@@ -233,7 +234,7 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     const base = { revision: 1, digests: saved!.isDone ? saved!.digests : undefined };
     await save(2, { text, ...stateWithReminder(new Date(5)) }, base);
 
-    expect(await node.due(5, 0, TIMEOUT_MS)).toEqual(names);
+    expect(await dueNames(node, 5)).toEqual(names);
     expect(await chunks()).toEqual(before);
   });
 });

@@ -4,13 +4,14 @@ import { Redis as OldRedis } from 'ioredis-5.8';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
 import { redisStore } from '../../../lib/stores/redis/redis-store.js';
-import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
 import { releasedModule } from '../../released/released-build.js';
 import { encoded, type NodeStore, nodeStore, remindersOf, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { expectEntries } from './support/entry-contract.js';
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { scanned } from './support/scan-contract.js';
+import { dueNames } from './support/node-store.js';
+import type { DueRow, StoreBackend } from '../../../lib/stores/index.js';
 
 const released = await releasedModule<typeof import('../../support/all-stores.js')>('0.2.0', 'stores/index');
 
@@ -45,7 +46,7 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
     nodeStore(redisStore(clientOf(version, options)));
   const releasedNode = (version: Version) =>
     new released.WorkerStore(released.redisStore(clientOf(version)), 'shop', new NodeRuntime()) as NodeStore;
-  const due = (node: NodeStore, skip = 0) => node.due(Date.now(), skip, TIMEOUT_MS);
+  const due = (node: NodeStore) => dueNames(node, Date.now());
 
   async function takeOver(node: NodeStore, name: string, fence: number, state: unknown): Promise<void> {
     const claim = { name, fence, node: 'b' };
@@ -83,7 +84,10 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
       await takeOver(currentNode(after), 'cart', 2, state);
       const late = { name: 'cart', fence: 1, node: 'a', revision: 9, state: encoded('late') };
       expect(await old.save([late], TIMEOUT_MS)).toMatchObject([{ isDone: false }]);
-      expect([await stateOf(old, 'cart'), await due(old)]).toEqual([state, ['cart']]);
+      expect([await stateOf(old, 'cart'), await old.due(Date.now(), 0 as never, TIMEOUT_MS)]).toEqual([
+        state,
+        ['cart'],
+      ]);
       expect(await admin.dbsize()).toBe(2);
     });
   });
@@ -119,10 +123,14 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
   it('pages through the due names of both keyspaces', async () => {
     const names = ['a', 'b', 'c', 'd'];
     for (const [index, name] of names.entries())
-      await firstSave(releasedNode(index < 2 ? '5.11' : '5.8'), name, stateWithReminder(new Date(index)));
+      await firstSave(releasedNode(index % 2 ? '5.11' : '5.8'), name, stateWithReminder(new Date(index)));
     const store = redisStore(clientOf('5.11')) as StoreBackend;
-    for (let skip = 0; skip <= names.length; skip++)
-      expect(await store.due('shop', new Date(), skip, 2)).toEqual(names.slice(skip, skip + 2));
+    let after: DueRow | undefined;
+    for (let first = 0; first <= names.length; first++) {
+      const rows = await store.due('shop', { at: new Date(), after, limit: 2 });
+      expect(rows).toMatchObject(names.slice(first, first + 2).map((name) => ({ name, type: 'Cart' })));
+      [after] = rows;
+    }
   });
 
   it('isolates applications that use different prefixes', async () => {

@@ -15,6 +15,7 @@ import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { expectEntries } from './support/entry-contract.js';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectMarks, scanned } from './support/scan-contract.js';
+import { dueNames } from './support/node-store.js';
 
 const isSkipped = whyNoServer('redis') !== undefined;
 const SLOTS = 16_384;
@@ -62,7 +63,7 @@ async function expectWorking(store: StateStore, cluster: string): Promise<void> 
   const state = stateWithReminder(new Date(5));
   await firstSave(node, 'cart', state);
   expect(await stateOf(node, 'cart')).toEqual(state);
-  expect(await node.due(5, 0, TIMEOUT_MS)).toEqual(['cart']);
+  expect(await dueNames(node, 5)).toEqual(['cart']);
   expect(await remindersOf(node, ['cart'])).toMatchObject([[{ due: new Date(5) }]]);
   expect(await scanned(node, { prefix: 'cart' })).toContain('cart');
   await expectMarks(store, `${cluster}-${++markedClusters}`);

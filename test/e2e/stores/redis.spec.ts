@@ -7,7 +7,7 @@ import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } fr
 import { countThroughCrashes } from './support/crashes.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
-import { firstSave, isRowErrorOf, stateOf, warningsOf } from './support/requests.js';
+import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
 
@@ -195,6 +195,17 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
         node.save([entrySave('unlisted', 2, { replacesAll: true })], TIMEOUT_MS),
       ).rejects.toThrow();
       expect(await stateOf(node, 'unlisted')).toBe('first');
+    });
+
+    it('pages through due workers even if the user may not run ZRANGE', async () => {
+      const node = nodeStore(
+        redisStore(await restrictedClient('no-zrange', '~*', '+@all', '-zrange')),
+        'ranked',
+      );
+      for (const name of 'abc') await firstSave(node, name, stateWithReminder(new Date(5)));
+      const [first, ...rest] = await node.due(5, undefined, TIMEOUT_MS);
+      expect(rest).toMatchObject([{ name: 'b' }, { name: 'c' }]);
+      expect(await node.due(5, first, TIMEOUT_MS)).toEqual(rest);
     });
 
     it('deletes them even if the user may not run UNLINK', async () => {

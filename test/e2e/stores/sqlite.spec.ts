@@ -13,6 +13,7 @@ import { openSqlite } from './support/open-sqlite.mjs';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
+import { dueNames } from './support/node-store.js';
 
 const WRITER = fileURLToPath(new URL('./support/sqlite-writer.mjs', import.meta.url));
 /** The number of acknowledged changes that each writer makes before it's killed. */
@@ -263,7 +264,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     const database = await openSqlite(':memory:');
     const node = nodeStore(sqliteStore(database));
     await firstSave(node, 'cart', stateWithReminder(new Date(Date.UTC(10_000, 0))));
-    expect(await node.due(Date.now(), 0, TIMEOUT_MS)).toEqual([]);
+    expect(await dueNames(node, Date.now())).toEqual([]);
     database.close();
   });
 

@@ -118,6 +118,14 @@ type Decisions = typeof import('../../../lib/kernel/workers/api/handoff-decision
 
 const REFS: RefFactory = { describe: () => undefined, make: (name, type) => ({ name, type }) };
 
+/** Before 0.5.0, a store returned due names by their offset. */
+function dueByOffset(client: StoreBackend) {
+  return async (cluster: string, at: Date, skip: number, limit: number): Promise<string[]> => {
+    const rows = await client.due(cluster, { at, after: undefined, limit: skip + limit });
+    return rows.slice(skip).map(({ name }) => name);
+  };
+}
+
 /** Imports the classes from their own modules, because the release's index would load Nest. */
 async function releasedFieldClasses(release: SimulatedRelease): Promise<FieldClasses> {
   const modules = ['collections/swarm-list', 'collections/swarm-map', 'api/durable-task'].map((path) =>
@@ -173,7 +181,11 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     fieldClasses: isBefore040 ? undefined : await releasedFieldClasses(release),
     transport: (network) => new ReleasedTransport(network, codec, RELEASES[release].protocol),
     // The release accepts only instances of its own class.
-    store: (client) => new Proxy(client, { getPrototypeOf: () => stores.StoreBackend.prototype }),
+    store: (client) =>
+      new Proxy(client, {
+        getPrototypeOf: () => stores.StoreBackend.prototype,
+        get: (target, key) => (key === 'due' ? dueByOffset(target) : (Reflect.get(target, key) as unknown)),
+      }),
     definition: ({ begin, ...definition }) => ({
       ...definition,
       // The name of `isReplicated` before 0.4.0.

@@ -9,6 +9,7 @@ import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.inte
 import {
   type ClaimRequest,
   type ClaimResult,
+  type DueRow,
   entryBytesOf,
   type EntryPage,
   type EntryPageRequest,
@@ -274,13 +275,13 @@ export class StoreConnection implements StoreStatus {
   }
 
   /**
-   * Returns the names of running and sleeping workers with a reminder that is due within `withinMs`.
+   * Returns a page of the running and sleeping workers with a reminder that is due within `withinMs`.
    *
    * @throws StoreError
    */
-  due(withinMs: number, skip: number): Promise<string[]> {
+  due(withinMs: number, after: DueRow | undefined): Promise<DueRow[]> {
     const at = this.parts.runtime.calendar.wallClock() + withinMs;
-    return this.observed('find', this.store.due(at, skip, STATEMENT_TIMEOUT_MS));
+    return this.observed('find', this.store.due(at, after, STATEMENT_TIMEOUT_MS));
   }
 
   /**

@@ -86,8 +86,11 @@ export class StoredWorkers {
   }
 
   /** Returns the first page of the names with a reminder that is due by `at`, in milliseconds since the Unix epoch. */
-  due(at: number): Promise<string[]> {
-    return this.run(MONITORING_TIMEOUT_MS, (leftMs) => this.parts.store.due(at, 0, leftMs));
+  async due(at: number): Promise<string[]> {
+    const rows = await this.run(MONITORING_TIMEOUT_MS, (leftMs) =>
+      this.parts.store.due(at, undefined, leftMs),
+    );
+    return rows.map(({ name }) => name);
   }
 
   /** Returns the type in each name's row, or `undefined` if the name has no readable row. */

@@ -4,6 +4,7 @@ import { type SaveRequest, type StateStore, StoreError } from '../../../../lib/s
 import { encoded, firstClaim, type NodeStore, nodeStore, TIMEOUT_MS } from './contract.js';
 import { stateOf, stateWithReminder } from './requests.js';
 import { expectMarks, expectScans, insertAll, scanned } from './scan-contract.js';
+import { dueNames } from './node-store.js';
 
 export function saveOf(name: string, state: unknown, revision = 1): SaveRequest {
   return { name, fence: 1, node: 'a', revision, state: encoded(state) };
@@ -69,8 +70,8 @@ export async function expectDistantReminders(store: StateStore): Promise<void> {
   const times = { after2038: new Date('2040-01-01T00:00:00.001Z'), last: new Date(8.64e15) };
   await insertAll(node, Object.keys(times));
   await saveAll(node, { after2038: stateWithReminder(times.after2038), last: stateWithReminder(times.last) });
-  expect(await node.due(times.after2038.getTime() - 1, 0, TIMEOUT_MS)).toEqual([]);
-  expect(await node.due(times.after2038.getTime(), 0, TIMEOUT_MS)).toEqual(['after2038']);
+  expect(await dueNames(node, times.after2038.getTime() - 1)).toEqual([]);
+  expect(await dueNames(node, times.after2038.getTime())).toEqual(['after2038']);
   expect(await stateOf(node, 'last')).toEqual(stateWithReminder(times.last));
 }
 

@@ -8,6 +8,8 @@ import {
   type SaveRequest,
   type StoreClaim,
   StoreError,
+  type DueRow,
+  type StoreBackend,
 } from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 import { describeEntries } from './entry-contract.js';
@@ -21,6 +23,7 @@ import {
   registrationOf,
   remindersOf,
   TIMEOUT_MS,
+  dueNames,
 } from './node-store.js';
 
 export * from './node-store.js';
@@ -220,7 +223,7 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       await own.claim([firstClaim(name)], TIMEOUT_MS);
       const state = encoded({ [REMINDERS]: [reminder] });
       await own.save([{ name, fence: 1, node: 'a', revision: 1, state }], TIMEOUT_MS);
-      expect(await own.due(Date.now(), 0, TIMEOUT_MS)).toEqual([name]);
+      expect(await dueNames(own, Date.now())).toEqual([name]);
       expect(await remindersOf(own, [name])).toEqual([[reminder]]);
     });
 
@@ -241,13 +244,8 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
           TIMEOUT_MS,
         );
       await saveAll(1, { [late]: stateWith(at(9), at(5)), [early]: stateWith(at(1)), [none]: stateWith() });
-      const due = (ms: number, skip = 0) => own.due(at(ms).getTime(), skip, TIMEOUT_MS);
-      expect([await due(0), await due(1), await due(5), await due(5, 1)]).toEqual([
-        [],
-        [early],
-        [early, late],
-        [late],
-      ]);
+      const due = (ms: number) => dueNames(own, at(ms).getTime());
+      expect([await due(0), await due(1), await due(5)]).toEqual([[], [early], [early, late]]);
       expect(await remindersOf(own, [none, late, 'nobody'])).toEqual([
         [],
         [reminder(at(9)), reminder(at(5))],
@@ -259,6 +257,33 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       await saveAll(2, { [early]: stateWith() });
       await own.remove([{ name: late, fence: 2, node: 'a' }], TIMEOUT_MS);
       expect(await due(9)).toEqual([]);
+    });
+
+    it('pages through due workers by key, even if the previous row is gone', async () => {
+      const backend = database.open() as StoreBackend;
+      const own = nodeStore(backend, 'paged');
+      const times = { z: 0, B: 5, a: 5, 'a b': 5, ab: 5, é: 5, A: 6, later: 7 };
+      for (const [name, ms] of Object.entries(times)) {
+        const state = encoded({
+          [REMINDERS]: [{ pattern: 'close', key: '', due: new Date(ms), data: null, failures: 0 }],
+        });
+        await own.claim([firstClaim(name)], TIMEOUT_MS);
+        await own.save([{ name, fence: 1, node: 'a', revision: 1, state }], TIMEOUT_MS);
+      }
+      const page = (after: DueRow | undefined, limit = 3, ms = 6) =>
+        backend.due('paged', { at: new Date(ms), after, limit });
+      const all = await page(undefined, 100);
+      expect(all).toMatchObject(
+        Object.keys(times)
+          .slice(0, -1)
+          .map((name) => ({ name, type: 'Cart' })),
+      );
+      expect(await page(all[1], 3, 4)).toEqual([]);
+      for (const [index, row] of all.entries()) {
+        expect(await page(row)).toEqual(all.slice(index + 1, index + 4));
+        if (index % 2 === 0) await own.remove([{ name: row.name, fence: 1, node: 'a' }], TIMEOUT_MS);
+        expect(await page(row)).toEqual(all.slice(index + 1, index + 4));
+      }
     });
 
     it('isolates clusters from each other', async () => {

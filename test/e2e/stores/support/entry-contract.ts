@@ -18,6 +18,7 @@ import {
   type NodeStore,
   nodeStore,
   TIMEOUT_MS,
+  dueNames,
 } from './node-store.js';
 
 export function entryOf(id: number, value: unknown = id, key?: unknown): StoreEntry {
@@ -310,7 +311,7 @@ export function describeEntries(databaseOf: () => Database, newName: () => strin
       expect(sent.slice(0, 2)).toEqual([[], omitted]);
       for (const result of await store.claim(claims, TIMEOUT_MS))
         expect(result.isDone && decoded(result.state)).toEqual(changed);
-      expect(await store.due(5, 0, TIMEOUT_MS)).toHaveLength(count);
+      expect(await dueNames(store, 5)).toHaveLength(count);
     });
   });
 }

@@ -54,6 +54,11 @@ export function registrationOf(name: string): StoredRegistration {
   return { registration: `r-${name}`, type: 'Cart', args: encoded({ of: name }), groups: [] };
 }
 
+/** Returns the names on the first page of the workers that are due by `at`. */
+export async function dueNames(store: NodeStore, at: number): Promise<string[]> {
+  return (await store.due(at, undefined, TIMEOUT_MS)).map(({ name }) => name);
+}
+
 /** Reads the stored reminders of each name. */
 export async function remindersOf(
   store: NodeStore,

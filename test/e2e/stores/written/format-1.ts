@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import { REMINDERS, type StateStore } from '../../../../lib/stores/index.js';
 import { decoded, nodeStore, TIMEOUT_MS } from '../support/contract.js';
+import { dueNames } from '../support/node-store.js';
 
 const FIRST_DUE = 1_850_000_000_000;
 const WORKERS = [
@@ -49,8 +50,8 @@ export function writtenFile(name: string): string {
 /** Checks that a store loaded from one of the dumps contains all the expected workers. */
 export async function expectWritten(store: StateStore): Promise<void> {
   const written = nodeStore(store, 'written');
-  expect(await written.due(FIRST_DUE - 1, 0, TIMEOUT_MS)).toEqual([]);
-  expect(await written.due(FIRST_DUE, 0, TIMEOUT_MS)).toEqual(['reminded']);
+  expect(await dueNames(written, FIRST_DUE - 1)).toEqual([]);
+  expect(await dueNames(written, FIRST_DUE)).toEqual(['reminded']);
   const claims = WORKERS.map(({ name }) => ({ name, fence: 2 ** 52, node: 'b', registration: `r-${name}` }));
   const results = await written.claim(claims, TIMEOUT_MS);
   const found = results.map((result) => {

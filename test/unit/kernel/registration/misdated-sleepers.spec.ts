@@ -6,7 +6,7 @@ import {
   type MisdatedSleepersParts,
 } from '../../../../lib/kernel/registration/misdated-sleepers.js';
 import { changed, newTask } from '../../../../lib/kernel/workers/tasks/saved-task.js';
-import { MAX_BATCH_NAMES } from '../../../../lib/stores/index.js';
+import { type DueRow, MAX_BATCH_NAMES } from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 
 const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
@@ -31,9 +31,15 @@ it('wakes only the misdated workers, on any page, and reads 100 rows at a time',
   new MisdatedSleepers({
     runtime,
     index: new Map(),
-    storeConnection: { due: async (_: number, skip: number) => names.slice(skip, skip + MAX_BATCH_NAMES) },
+    storeConnection: {
+      due: async (_: number, after: DueRow | undefined) =>
+        names
+          .slice(after ? names.indexOf(after.name) + 1 : 0)
+          .slice(0, MAX_BATCH_NAMES)
+          .map((name) => ({ name })),
+    },
     storedWorkers: { records },
-    dueReminders: { isPoller: true, wakeIfAsleep: (name: string) => woken.add(name) },
+    dueReminders: { isPoller: true, wakeIfAsleep: ({ name }: DueRow) => woken.add(name) },
   } as unknown as MisdatedSleepersParts).start();
   await scheduler.advance(15_000);
   expect(rowsRead).toBe(100);

@@ -6,22 +6,39 @@ import {
 } from '../../../../../lib/kernel/registration/due-reminders.js';
 import { VirtualRuntime, VirtualScheduler } from '../../../../../lib/common/runtime/virtual-runtime.js';
 import { QuietLogger } from '../../../../support/quiet.logger.js';
-import { MAX_BATCH_NAMES } from '../../../../../lib/stores/index.js';
+import { type DueRow, MAX_BATCH_NAMES } from '../../../../../lib/stores/index.js';
+
+const placementsOn = (hosts: number) =>
+  ({ eligible: () => Array.from({ length: hosts }) }) as unknown as DueRemindersParts['placements'];
+
+/** Returns rows that are due at the times from `first` on. */
+function rowsOf(type: string, length: number, first = 0): DueRow[] {
+  return Array.from({ length }, (_, index) => ({
+    name: `${type}-${index}`,
+    type,
+    dueAt: String(first + index),
+  }));
+}
+
+function pageOf(rows: readonly DueRow[], after: DueRow | undefined): DueRow[] {
+  return rows.filter(({ dueAt }) => Number(dueAt) > Number(after?.dueAt ?? -1)).slice(0, MAX_BATCH_NAMES);
+}
 
 /** Returns what is logged in 50 seconds if 200 workers have due reminders and fail to start. */
 async function linesFor(errorOf: (index: number) => Error): Promise<string[]> {
   const scheduler = new VirtualScheduler(() => 0.5);
   const logger = new QuietLogger();
-  const names = Array.from({ length: 200 }, (_, index) => `${index}`);
+  const rows = rowsOf('', 200);
   new DueReminders({
     roster: undefined,
     runtime: new VirtualRuntime(scheduler),
     members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: () => undefined } as unknown as DueRemindersParts['index'],
-    storeConnection: { due: async (_, skip) => names.slice(skip) },
+    storeConnection: { due: async (_, after) => pageOf(rows, after) },
+    placements: placementsOn(1),
     logger,
     completeness: { isComplete: true },
-    wake: (name) => Promise.reject(errorOf(Number(name))),
+    wake: (name) => Promise.reject(errorOf(-Number(name))),
   }).start();
   await scheduler.advance(50_000);
   return logger.lines;
@@ -41,18 +58,19 @@ it('limits the warnings about workers that fail to wake for a reminder', async (
 /** Polls a store whose list of due workers starts with 5,000 that are running tasks. */
 async function pollerBesideTasks() {
   const scheduler = new VirtualScheduler(() => 0.5);
-  const due = Array.from({ length: 5_000 }, (_, index) => `task-${index}`);
-  const awake = new Set(due);
+  const due = rowsOf('task', 5_000);
+  const awake = new Set(due.map(({ name }) => name));
   const seen = { pages: 0, woken: [] as string[] };
   new DueReminders({
     roster: undefined,
     runtime: new VirtualRuntime(scheduler),
     members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: (name: string) => awake.has(name) } as unknown as DueRemindersParts['index'],
+    placements: placementsOn(1),
     storeConnection: {
-      async due(_, skip = 0) {
+      async due(_, after) {
         seen.pages++;
-        return due.slice(skip, skip + MAX_BATCH_NAMES);
+        return pageOf(due, after);
       },
     },
     logger: new QuietLogger(),
@@ -73,18 +91,14 @@ it('reads two pages per poll while thousands of tasks are running', async () => 
   expect(seen).toEqual({ pages: 60, woken: [] });
 });
 
-it.each([
-  { finished: 0, polls: 1 },
-  { finished: 200, polls: 1 },
-  { finished: 3_000, polls: 2 },
-])(
-  'wakes a worker behind running tasks in $polls polls if $finished have finished',
-  async ({ finished, polls }) => {
+it.each([0, 3_000, 5_000])(
+  'wakes a worker behind running tasks in one poll if %i have finished',
+  async (finished) => {
     const { due, seen, advance } = await pollerBesideTasks();
     due.splice(0, finished);
-    due.push('alarm');
-    await advance(polls * 1_000);
-    expect(seen.woken).toEqual(['alarm']);
+    due.push(...rowsOf('alarm', 1, 5_000));
+    await advance(1_000);
+    expect(seen.woken).toEqual(['alarm-0']);
   },
 );
 
@@ -95,4 +109,36 @@ it('finds workers that have stopped with a running task, anywhere in the list', 
     await advance(10_000);
     expect(seen.woken.splice(0)).toEqual([name]);
   }
+});
+
+it('wakes each of more workers than its queue holds once, without reading the list in every poll', async () => {
+  const scheduler = new VirtualScheduler(() => 0.5);
+  const runtime = new VirtualRuntime(scheduler);
+  const due = rowsOf('lamp', 25_000);
+  const woken = new Set<string>();
+  const seen = { pages: 0, wakes: 0 };
+  new DueReminders({
+    roster: undefined,
+    runtime,
+    members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
+    index: { get: (name: string) => woken.has(name) } as unknown as DueRemindersParts['index'],
+    placements: placementsOn(10),
+    storeConnection: {
+      async due(_, after) {
+        seen.pages++;
+        const first = Number(after?.dueAt ?? -1) + 1;
+        return due.slice(first, first + MAX_BATCH_NAMES);
+      },
+    },
+    logger: new QuietLogger(),
+    completeness: { isComplete: true },
+    async wake(name) {
+      seen.wakes++;
+      await new Promise<void>((resolve) => void runtime.after(500, resolve));
+      woken.add(name);
+    },
+  }).start();
+  await scheduler.advance(23_000);
+  expect([woken.size, seen.wakes]).toEqual([due.length, due.length]);
+  expect(seen.pages).toBeLessThan(4 * (due.length / MAX_BATCH_NAMES));
 });
