@@ -6,7 +6,7 @@ import { node, sentenceOf, withNodes } from './sentences.js';
 import type { SwarmPicture } from './swarm-picture.js';
 import type { NameHit, NameView, ReminderView, Sentence, TaskView } from './swarm-view.interface.js';
 import { nodeName } from './text/words.js';
-import { SHOWN_TASKS } from '../kernel/workers/tasks/task-summary.js';
+import { shownTasks } from '../kernel/workers/tasks/task-summary.js';
 
 const SHOWN_REMINDERS = 20;
 
@@ -59,7 +59,7 @@ export function sleepingName(
     history: [],
     reminders: reminders.slice(0, SHOWN_REMINDERS),
     reminderCount: reminders.length,
-    tasks: tasks.slice(0, SHOWN_TASKS),
+    tasks: shownTasks(tasks),
     taskCount: tasks.length,
     mayRunOn: owner === undefined ? [] : [{ node: owner, what: 'owner' }],
     moreNodes: 0,

@@ -16,7 +16,7 @@ const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Faul
   ['linearizable, Redis', ['partition with resets', 'kill']],
   ['linearizable, MySQL with collections', ['partition', 'database crash']],
   ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
-  ['endings, ring', ['pause', 'kill']],
+  ['endings, ring', ['pause', 'kill during a drain']],
   ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
   ['endings, linearizable, Redis', ['pause', 'kill']],
   ['unfit nodes, ring', ['clock jump', 'wrong clock at start']],

@@ -1,7 +1,15 @@
 import { SwarmError } from './swarm.error.js';
 
+/** What is saved of the error of a step's last attempt, besides its message. */
+export interface StepFailure {
+  readonly name?: string;
+  readonly code?: string | number;
+  /** The error's `status`, `statusCode`, or `response.status`. */
+  readonly status?: number;
+}
+
 /**
- * Thrown into a task by `task.step()` once the step has used up its `attempts`. The failure is recorded, so every run
+ * Thrown into a task by `task.step()` once the step is no longer retried. The failure is recorded, so every run
  * of the task gets the same error. Catch it to compensate. Otherwise, the task is deleted.
  */
 export class StepFailedError extends SwarmError {
@@ -12,6 +20,8 @@ export class StepFailedError extends SwarmError {
     readonly step: string,
     /** The message of the last attempt's error. */
     readonly reason: string,
+    /** Describes the last attempt's error. Empty if release 0.4 recorded the failure. */
+    readonly failure: StepFailure = {},
   ) {
     super(`the step "${step}" failed: ${reason}`, 500);
   }

@@ -254,8 +254,10 @@ export type SwarmEventContent =
       /** The number of consecutive failed attempts, starting at 1. */
       readonly attempt: number;
       readonly reason: string;
-      /** True if the step has used up its `attempts`, so the task gets a `StepFailedError`. */
+      /** True if the step is no longer retried, so the task gets a `StepFailedError`. */
       readonly isFinal: boolean;
+      /** True if only new code or an operator can help. The event is repeated whenever the task is replayed. */
+      readonly isStuck?: boolean;
     }
   | {
       /** This node can't reach the store, or can't write to it. `reason` contains the database's error. */

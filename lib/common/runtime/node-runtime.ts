@@ -76,6 +76,11 @@ export class NodeRuntime implements Runtime {
     else inMicrotask(task);
   }
 
+  afterPromises(task: () => void): void {
+    // A tick that a microtask has queued runs after all microtasks, and before any I/O.
+    void SETTLED.then(() => (isFake(nextTick) ? this.defer(task) : nextTick(task)));
+  }
+
   defer(task: () => void): void {
     this.deferredNextTick += 1;
     setImmediate(this.run, task);

@@ -48,6 +48,8 @@ export interface Runtime {
   deferSlice(task: () => void): void;
   /** Runs `task` as soon as the caller returns, before any deferred tasks. */
   soon(task: () => void): void;
+  /** Runs `task` once no promise callback is left to run, including those that the pending ones add. */
+  afterPromises(task: () => void): void;
   /**
    * Runs `work` synchronously as the handler of an external event, such as data from a peer. Tasks that it
    * passes to `soon` or `deferLast` may run as soon as it returns, which is cheaper than scheduling them.

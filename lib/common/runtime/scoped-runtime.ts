@@ -67,6 +67,10 @@ export class ScopedRuntime implements Runtime {
     this.inner.soon(task);
   }
 
+  afterPromises(task: () => void): void {
+    this.inner.afterPromises(task);
+  }
+
   event(work: () => void): void {
     this.inner.event(work);
   }

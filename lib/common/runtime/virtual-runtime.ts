@@ -180,6 +180,10 @@ export class VirtualRuntime implements Runtime {
     queueMicrotask(task);
   }
 
+  afterPromises(task: () => void): void {
+    this.defer(task);
+  }
+
   event(work: () => void): void {
     work();
   }

@@ -103,7 +103,13 @@ export function buildHandoff(below: RegistrationLayer, node: FinishedNode): Hand
     conflicts,
     incomingMoves: new IncomingMoves(parts, failover, earlySleep),
     replicaOffers: new ReplicaOffers(parts, conflicts.rivalStates, isContested),
-    rebalancer: new Rebalancer(parts, outgoingMoves, quorumSupervisor, earlySleep),
+    rebalancer: new Rebalancer(
+      parts,
+      outgoingMoves,
+      quorumSupervisor,
+      earlySleep,
+      below.options.drain.timeoutMs / 2,
+    ),
     remainingWorkers: new RemainingWorkers({
       ...parts,
       hasQueuedWork: () => node().router.waiting + starts.size > 0,

@@ -12,6 +12,7 @@ import type { Conflicts } from './conflicts/conflicts.js';
 import type { DrainReport } from './drain-report.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { LastCallers } from './last-callers.js';
+import { LastSteps } from './last-steps.js';
 import type { OutgoingMoves } from './outgoing-moves.js';
 import type { Rebalancer } from './rebalancer.js';
 import type { RemainingWorkers, StateFate } from './remaining-workers.js';
@@ -74,13 +75,15 @@ export class Drain {
     const began = runtime.now();
     const end = began + timeoutMs;
     const deadline = end - Math.min(timeoutMs * STOP_PART, STOP_MS);
+    const steps = new LastSteps(this.parts, began + timeoutMs / 2, (type) => remainingWorkers.survives(type));
     // Finish messages before leaving the ring, because a running handler may need to wake or register another
     // worker.
     const isLastHost = (): boolean => remainingWorkers.isLastHost;
-    if (isLastHost()) await remainingWorkers.finishMessages(callers, deadline, isLastHost);
+    if (isLastHost()) await remainingWorkers.finishMessages(callers, steps, deadline, isLastHost);
+    steps.close();
     listener.leaving();
     rebalancer.handOffAll(deadline);
-    const isIdle = (): boolean => !this.isMoving();
+    const isIdle = (): boolean => !this.isMoving() && !steps.areRunning;
     await idleWaiters.waitFor(deadline, isIdle);
     // While requests are still expected, workers with nowhere to go keep running here. They move if a
     // suitable node joins.
@@ -92,7 +95,7 @@ export class Drain {
       // The other hosts may not provide a class, or may have been shutting down at the same time.
       const lacksHosts = [...this.remaining()].every(({ type }) => !remainingWorkers.hasOtherHost(type));
       if (!remainingWorkers.isFinishing && lacksHosts)
-        await remainingWorkers.finishMessages(callers, deadline, () => true);
+        await remainingWorkers.finishMessages(callers, steps, deadline, () => true);
       await remainingWorkers.save([...this.remaining()], deadline);
     }
     const left = [...this.remaining()].map((row) => this.explain(row));

@@ -120,6 +120,8 @@ export class Rebalancer {
    * the membership change that follows.
    */
   private readonly awaitingOwner = new Set<string>();
+  /** Workers that move once their running steps have finished. They take no place in the queue or the window. */
+  private readonly awaitingSteps = new Set<string>();
   /** The workers that this leaving node couldn't hand off, each mapped to the reason. */
   readonly leftBehind = new Map<string, string>();
   /** The workers in `leftBehind` that had no eligible host. A node that joins later can still take them. */
@@ -152,6 +154,8 @@ export class Rebalancer {
     private readonly moves: OutgoingMoves,
     private readonly quorumSupervisor: QuorumSupervisor,
     private readonly earlySleep: Pick<EarlySleep, 'sleep'>,
+    /** See `WorkerHost.holdSteps`. */
+    private readonly stepGraceMs: number,
   ) {
     this.window = new MoveWindow(parts.handoff.concurrency);
     this.retries = new NameTimers(parts.runtime);
@@ -221,6 +225,31 @@ export class Rebalancer {
 
   /** Checks a local worker's placement, and moves, restarts, or suspends it as needed. */
   checkPlacement(row: Row): void {
+    this.awaitingSteps.delete(row.name);
+    this.place(row);
+    this.releaseSteps(row.name);
+  }
+
+  /** Lets a worker start steps again, unless it's about to move. */
+  private releaseSteps(name: string): void {
+    if (!this.queue.has(name) && !this.largeQueue.has(name) && !this.moves.has(name))
+      this.parts.host.releaseSteps(name);
+  }
+
+  /** Keeps a worker from starting steps. Returns true if its move has to wait for those that are running. */
+  private awaitsSteps(row: Row): boolean {
+    const { host, runtime } = this.parts;
+    const { name } = row;
+    const recheck = (): void => void (this.awaitingSteps.delete(name) && this.recheck(name));
+    // The last step ends in the middle of a turn, or of the worker's stop.
+    const mustWait = host.holdSteps(name, this.stepGraceMs, () => runtime.defer(recheck));
+    // Without the store, their results would be lost anyway.
+    if (!mustWait || this.lacksStore(row)) return false;
+    this.awaitingSteps.add(name);
+    return true;
+  }
+
+  private place(row: Row): void {
     const { rows, self, placements, supervisor, crashes, membership, completeness } = this.parts;
     if (!rows.has(row) || row.isPinned || this.leftBehind.has(row.name)) return;
     const isSuspended = row.status === RowStatus.suspended;
@@ -349,6 +378,7 @@ export class Rebalancer {
     // Resolve the conflict first. The winner's placement is rechecked afterward.
     if (this.isContested(row) || this.parts.mayBeReplaced(row)) return this.retryLater(name);
     if (!membership.members.get(to)?.linked) return this.retryLater(name);
+    if (this.awaitsSteps(row)) return this.parts.idleWaiters.recheck();
     const attempt: Attempt = {
       name,
       destination,
@@ -437,6 +467,7 @@ export class Rebalancer {
     if (outcome.kind === 'large')
       this.largeQueue.set(name, { destination: attempt.destination, bytes: attempt.bytes });
     else this.handleOutcome(attempt, outcome);
+    if (outcome.kind !== 'moved') this.releaseSteps(name);
     this.startMovesLater();
     this.parts.idleWaiters.recheck();
   }
@@ -575,6 +606,7 @@ export class Rebalancer {
     const { runtime } = this.parts;
     const attempt = this.retryCounts.get(name) ?? 0;
     this.retryCounts.set(name, attempt + 1);
+    this.releaseSteps(name);
     const pauseMs = backoffMs(RETRY_MS, attempt, RETRY_MAX_MS) * (0.5 + runtime.random());
     this.retries.set(name, Math.min(pauseMs, until - runtime.now()), () => this.recheck(name));
   }

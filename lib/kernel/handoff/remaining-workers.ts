@@ -6,6 +6,7 @@ import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { Row } from '../tracker/row.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { LastCallers } from './last-callers.js';
+import type { LastSteps } from './last-steps.js';
 
 /**
  * How often to check whether the node is idle. Polling is needed because work passes through the router,
@@ -59,16 +60,28 @@ export class RemainingWorkers {
       .some((member) => member !== members.self && member.info.hosting && member.info.types.includes(type));
   }
 
+  /** True if a worker of this type can continue after this node is gone. */
+  survives(type: string): boolean {
+    return this.parts.isStored(type) || this.hasOtherHost(type);
+  }
+
   /**
-   * Keeps serving callers while new requests are expected, and then waits until every accepted message has
-   * been handled. During that wait, which uses at most half of the remaining time, only workers can send
+   * Keeps serving callers while new requests are expected, lets the running steps finish, and then waits until every
+   * accepted message has been handled. During that wait, which uses at most half of the remaining time, only workers can send
    * messages.
    *
    * @param isNeeded returns false once a node has joined that can take the workers
    */
-  async finishMessages(callers: LastCallers, deadline: number, isNeeded: () => boolean): Promise<void> {
+  async finishMessages(
+    callers: LastCallers,
+    steps: LastSteps,
+    deadline: number,
+    isNeeded: () => boolean,
+  ): Promise<void> {
     const { runtime, idleWaiters, host, hasQueuedWork } = this.parts;
     await idleWaiters.waitFor(deadline, () => !callers.areExpected || !isNeeded());
+    steps.close();
+    await idleWaiters.waitFor(deadline, () => !steps.areRunning || !isNeeded());
     const until = (runtime.now() + deadline) / 2;
     // Tasks keep sending messages, so the node would never become idle.
     if (isNeeded()) host.interruptTasks();

@@ -108,7 +108,7 @@ export interface WorkerVitals {
   /** The next few reminders, earliest first. */
   readonly reminders: readonly ListedReminder[];
   readonly reminderCount: number;
-  /** The first few tasks, earliest first. Older releases don't report tasks. */
+  /** The first few tasks, starting with those that are failing. Older releases don't report tasks. */
   readonly tasks?: readonly TaskSummary[];
   readonly taskCount?: number;
 }

@@ -14,7 +14,7 @@ import type {
   UnfitVitals,
   WorkerVitals,
 } from './vitals.interface.js';
-import { SHOWN_TASKS } from '../workers/tasks/task-summary.js';
+import { shownTasks } from '../workers/tasks/task-summary.js';
 
 /** The number of workers sampled to estimate state sizes. It's small enough to sample every second. */
 const SAMPLED_WORKERS = 1_000;
@@ -68,7 +68,7 @@ export function workerVitalsOf({ host, runtime }: MonitoredNode, name: string): 
       lastSavedAt === undefined ? null : Math.floor(runtime.wallClock() - (runtime.now() - lastSavedAt)),
     reminders: earliest(reminders),
     reminderCount: reminders.length,
-    tasks: tasks.slice(0, SHOWN_TASKS),
+    tasks: shownTasks(tasks),
     taskCount: tasks.length,
   };
 }

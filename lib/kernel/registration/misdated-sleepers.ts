@@ -8,7 +8,8 @@ import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import { correctedReminder } from '../workers/reminders/misdated-reminder.js';
 import { LATEST_MS } from '../workers/reminders/reminder-time.js';
-import { correctedTask, isSavedTask } from '../workers/tasks/saved-task.js';
+import { isSavedTask } from '../workers/tasks/saved-task.js';
+import { correctedTask } from '../workers/tasks/task-progress.js';
 import type { DueReminders } from './due-reminders.js';
 
 const INTERVAL_MS = 10_000;

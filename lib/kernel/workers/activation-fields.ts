@@ -174,6 +174,15 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     return this.serializer.encodeFields(this.ownReminders?.kept);
   }
 
+  isSerializable(): boolean {
+    try {
+      this.encodeFields();
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
   restoreFields(bytes: Uint8Array): void {
     this.records?.rollBack();
     this.collections?.rollBack();

@@ -9,6 +9,7 @@ import { MessageContext } from './handlers/message-context.js';
 import type { Message } from './mailbox/message.js';
 import { END_OF_ITEMS } from './readers/outgoing-stream.js';
 import { attemptRefusal } from './retries/attempt-refusal.js';
+import { applyAction, TASK_ACTION, type TaskAction } from './tasks/task-actions.js';
 
 /** Implements `MailboxOwner.handle`. */
 export function handleMessage(
@@ -18,7 +19,7 @@ export function handleMessage(
 ): Promise<void> | void {
   if (activation.fields?.isPlaceholder(message)) return activation.fields.runTurn(message);
   const { definition } = activation.hosted;
-  const handler = definition.handler(message.pattern);
+  const handler = definition.handler(message.pattern) ?? builtInHandler(activation, message.pattern);
   if (!activation.instance || !handler || (message.kind === 'call' && handler.accepts === 'event')) {
     const hint = handler
       ? "it's an event handler, which can't reply to a call; use cast() instead"
@@ -33,6 +34,14 @@ export function handleMessage(
   const request = streamRequestOf(message.envelope);
   const toRun = request ? activation.ensureReaders().openStream(message, request.channel) : message;
   return toRun && runHandler(activation, activation.instance, handler, toRun, now);
+}
+
+function builtInHandler({ fields }: ActivationInternals, pattern: string): HandlerEntry | undefined {
+  if (pattern !== TASK_ACTION) return undefined;
+  return {
+    accepts: 'message',
+    invoke: (_, action) => fields !== undefined && applyAction(fields, action as TaskAction),
+  };
 }
 
 function runHandler(

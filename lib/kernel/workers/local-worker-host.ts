@@ -49,8 +49,11 @@ import { LastMessages } from './state/last-messages.js';
 import type { Lineage } from './state/lineage.js';
 import { LargeStarts } from './handlers/large-starts.js';
 import type { CollectionSize } from './collections/worker-collections.js';
-import type { TaskSummary } from './tasks/task-summary.js';
+import { type GatedStep, NodeSteps } from './tasks/step-gate.js';
+import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
 
+/** The number of different warnings that `warnOnce` logs. */
+const MAX_WARNINGS = 1_000;
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
 const SAVE_TIMEOUT_MS = 5_000;
@@ -95,6 +98,7 @@ export class LocalWorkerHost implements WorkerHost {
   private shared: ActivationParts | undefined;
   private mayStream = true;
   private mayRunTasks = true;
+  private readonly steps = new NodeSteps();
   private readonly taskRuns = new Map<RunningTask, string>();
 
   constructor(private readonly parts: LocalWorkerHostParts) {
@@ -113,6 +117,7 @@ export class LocalWorkerHost implements WorkerHost {
       failures.log(`${type} "${name}" threw in "${pattern}"`, error);
     const newContext = (): NodeAsyncContext => (wrapper ? emptyAsyncContext() : new NodeAsyncContext());
     let lastNumber = 0;
+    const warned = new Set<string>();
     const parts: ActivationParts = {
       ...{ runtime, codec, logger, services, observer, handlerFailed },
       ...{ mailboxLimit, maxPayloadBytes, saveTimeoutMs, debug },
@@ -120,6 +125,12 @@ export class LocalWorkerHost implements WorkerHost {
       mayStream: () => this.mayStream,
       mayRunTasks: () => this.mayRunTasks,
       runningTasks: this.taskRuns,
+      steps: this.steps,
+      warnOnce(key, text) {
+        if (warned.has(key) || warned.size >= MAX_WARNINGS) return;
+        warned.add(key);
+        logger.warn(text);
+      },
       context: new IsolatedContexts(newContext()),
       wrapper,
       onError,
@@ -331,12 +342,28 @@ export class LocalWorkerHost implements WorkerHost {
     for (const { name } of this.taskRuns.keys()) this.activations.get(name)?.fields?.tasks?.interrupt();
   }
 
+  holdSteps(name: string, graceMs: number, mayMove: () => void): boolean {
+    return this.activations.get(name)?.fields?.tasks?.gate.holdSteps(graceMs, mayMove) ?? false;
+  }
+
+  releaseSteps(name: string): void {
+    this.activations.get(name)?.fields?.tasks?.releaseSteps();
+  }
+
+  closeSteps(stepFinished: () => void): void {
+    this.steps.whenLeaving = stepFinished;
+  }
+
+  awaitedSteps(): ReadonlySet<GatedStep> {
+    return this.steps.awaited;
+  }
+
   runningTasks(): ReadonlyMap<RunningTask, string> {
     return this.taskRuns;
   }
 
   tasksOf(name: string): readonly TaskSummary[] {
-    return this.activations.get(name)?.fields?.tasks?.summaries ?? [];
+    return this.activations.get(name)?.fields?.tasks?.summaries ?? summariesOf(this.remindersOf(name));
   }
 
   runsHandler(name: string): boolean {

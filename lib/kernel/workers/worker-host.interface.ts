@@ -10,6 +10,7 @@ import type { WorkerServices } from './handlers/worker-services.interface.js';
 import type { EntryLog } from '../../common/entries/index.js';
 import type { CollectionSize } from './collections/worker-collections.js';
 import type { RunningTask } from './handlers/hosted-type.js';
+import type { GatedStep } from './tasks/step-gate.js';
 import type { TaskSummary } from './tasks/task-summary.js';
 
 /** Describes an activation to start. */
@@ -253,6 +254,16 @@ export interface WorkerHost {
    * a drain, once the remaining workers are unlikely to move.
    */
   interruptTasks(): void;
+  /**
+   * Keeps a worker from starting steps, until it has moved or `releaseSteps` is called. Returns true if the move should
+   * wait. `mayMove` is then called once the running steps have finished, or another step has waited for `graceMs`.
+   */
+  holdSteps(name: string, graceMs: number, mayMove: () => void): boolean;
+  releaseSteps(name: string): void;
+  /** Keeps all workers from starting steps, because the node is leaving. */
+  closeSteps(stepFinished: () => void): void;
+  /** Returns the running steps that a move waits for. */
+  awaitedSteps(): ReadonlySet<GatedStep>;
   /** Returns the tasks that are running on this node, mapped to their workers' types. */
   runningTasks(): ReadonlyMap<RunningTask, string>;
   /** Returns a worker's pending tasks, earliest first. */

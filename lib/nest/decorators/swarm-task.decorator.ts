@@ -8,6 +8,13 @@ export interface SwarmTaskOptions {
    * @default the field's name
    */
   readonly name?: string | undefined;
+  /**
+   * A positive integer. Raise it when you insert, remove, or rename an operation, and guard the change with
+   * `task.version`. A node doesn't run a task that a higher version has started.
+   *
+   * @default 1
+   */
+  readonly version?: number | undefined;
 }
 
 /**

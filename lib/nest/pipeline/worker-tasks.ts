@@ -23,7 +23,10 @@ export function tasksOf(
       const { key, options } = field;
       const problem = taskProblem(prototype, field, stateFields);
       if (problem !== undefined) problems.push(`${placeOf(cls, key)}: ${problem}`);
-      else byKey.set(key!, { key: key!, name: (options as SwarmTaskOptions).name ?? (key as string) });
+      else {
+        const { name, version } = options as SwarmTaskOptions;
+        byKey.set(key!, { key: key!, name: name ?? (key as string), version });
+      }
     }
   }
   const tasks = [...byKey.values()];
@@ -53,8 +56,14 @@ function taskProblem(
   if (isParameter || key === undefined || Object.hasOwn(prototype, key))
     return '@SwarmTask() can only be used on an instance field';
   if (stateFields.some((field) => field.key === key)) return 'tasks are always saved; remove @SwarmState()';
-  if (typeof options !== 'object' || options === null || Object.keys(options).some((one) => one !== 'name'))
-    return "@SwarmTask() has only one option, such as { name: 'award' }";
+  if (
+    typeof options !== 'object' ||
+    options === null ||
+    Object.keys(options).some((one) => one !== 'name' && one !== 'version')
+  )
+    return "@SwarmTask() takes only a name and a version, such as { name: 'award' }";
+  const { version = 1 } = options as SwarmTaskOptions;
+  if (!Number.isSafeInteger(version) || version < 1) return "a task's version must be a positive integer";
   const problem = nameProblem((options as SwarmTaskOptions).name ?? key);
   return problem && `a task's name ${problem}`;
 }

@@ -28,6 +28,7 @@ const PARTITIONS: readonly Fault[] = [
   'partition during a drain',
 ];
 const CLOCK_FAULTS: readonly Fault[] = ['clock jump', 'wrong clock at start'];
+const DRAIN_FAULTS: readonly Fault[] = ['kill during a drain', 'pause during a drain'];
 const QUORUM_FAULTS: readonly Fault[] = [...CRASHES, ...PAUSES, ...PARTITIONS];
 const STORE_FAULTS: readonly Fault[] = [
   ...QUORUM_FAULTS,
@@ -127,6 +128,14 @@ export const CONFIGURATIONS = {
     hasEndings,
     guarantee,
     faults: ALL_FAULTS,
+  },
+  'endings, interrupted drains, ring': { worker, hasEndings, guarantee, faults: times(2, ...DRAIN_FAULTS) },
+  'endings, interrupted drains, linearizable, PostgreSQL': {
+    worker: linearizable,
+    store: 'postgres',
+    hasEndings,
+    guarantee,
+    faults: times(2, ...DRAIN_FAULTS),
   },
   'unfit nodes, ring': { worker, guarantee, failsNoCall: true, faults: times(2, ...CLOCK_FAULTS) },
   'unfit nodes, linearizable, PostgreSQL': {

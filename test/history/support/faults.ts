@@ -202,6 +202,16 @@ export const FAULTS = {
     await cluster.start(successor!);
   },
 
+  /** A node crashes while its drain is waiting for steps. */
+  'kill during a drain': (stage) => interruptDrain(stage, ({ app }) => app.end('SIGKILL')),
+
+  'pause during a drain': (stage) =>
+    interruptDrain(stage, async (node) => {
+      node.app.signal('SIGSTOP');
+      await failover(stage, [node]);
+      node.app.signal('SIGCONT');
+    }),
+
   /** A node crashes while its network is down, and its supervisor restarts it immediately. */
   async 'restart during a partition'(stage) {
     const { cluster, choices } = stage;
@@ -310,6 +320,17 @@ function successorsOf({ cluster, choices }: Stage, nodes: readonly ClusterNode[]
   return Promise.all(
     nodes.map(({ machine, address }) => cluster.load(machine, keepsIds ? address.port : undefined)),
   );
+}
+
+/** Calls `interrupt` while a node shuts down gracefully, and then starts its successor. */
+async function interruptDrain(stage: Stage, interrupt: (node: ClusterNode) => Promise<void>): Promise<void> {
+  const { cluster, choices } = stage;
+  const node = choices.anyOf(cluster.nodes);
+  const [successor] = await successorsOf(stage, [node]);
+  await cluster.withdraw(node);
+  await Promise.all([cluster.stop(node), lasts(choices.between(50, 500)).then(() => interrupt(node))]);
+  await cluster.untilWhole();
+  await cluster.start(successor!);
 }
 
 async function pause(

@@ -1,6 +1,6 @@
-// Workers with tasks, and the oracles for the four parts of guarantee P14. A _journey_ is one task, which combines the
+// Workers with tasks, and the oracles for the parts of guarantee P14. A _journey_ is one task, which combines the
 // documented uses: it streams into the state from a step, waits for a notification, and calls another worker with its
-// steps' keys. Every handler and update appends a line to the worker's log.
+// steps' keys. Some run their operations in parallel, and some get stuck. Every handler and update appends a line to the worker's log.
 import type { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import type { StepContext, TaskContext } from '../../../lib/kernel/workers/api/task-context.interface.js';
 import type {
@@ -12,7 +12,7 @@ import type { SimulatedApp, SimulatedSwarm } from './simulated-swarm.js';
 
 export const BANK = 'bank';
 export const WAIT_MS = 150;
-const LONGEST_STEP_MS = 40;
+export const LONGEST_STEP_MS = 40;
 const FAILURE_SHARE = 0.03;
 const STEPS = ['stream', 'pay', 'pay'];
 
@@ -25,8 +25,18 @@ interface Traveler {
 /** What the oracles know about one step of one journey. */
 interface StepHistory {
   readonly key: string;
-  /** The result that a run has continued with. Each attempt has another. */
+  /** The result that a run has started another step or update after. Each attempt has another. */
   result?: number;
+  /** True if the last attempt has thrown. */
+  hasFailed?: boolean;
+}
+
+/** What the journeys of a run can expect. */
+export interface Conditions {
+  /** True if some nodes run a release that has neither parallel operations nor stuck tasks. */
+  readonly isUpgrading: boolean;
+  /** True if no node fails, so no step may be interrupted. */
+  readonly isGraceful: boolean;
 }
 
 export class TaskJourneys {
@@ -38,9 +48,17 @@ export class TaskJourneys {
   /** The journeys that have run, by worker. */
   private readonly begun = new Map<string, Set<number>>();
   private readonly steps = new Map<string, StepHistory>();
+  /** The journeys whose unsavable step has run, and those that have been replayed since. */
+  private readonly posted = new Set<number>();
+  private readonly recovered = new Set<number>();
   private attempts = 0;
+  /** Set once every task has had the time to be saved as stuck. */
+  areStuckSaved = false;
 
-  constructor(private readonly swarm: () => SimulatedSwarm) {}
+  constructor(
+    private readonly swarm: () => SimulatedSwarm,
+    private readonly conditions: Conditions,
+  ) {}
 
   /** Returns a node's worker types, with `options` added to each. */
   definitions(app: SimulatedApp, options: Partial<WorkerDefinition>): Map<string, WorkerDefinition> {
@@ -106,57 +124,99 @@ export class TaskJourneys {
   ): Promise<void> {
     const { name } = task.worker;
     const write = (line: string): void => void traveler.log.push(`${id} ${line}`);
-    const step = (
-      index: number,
-      effect: (step: StepContext, attempt: number) => Promise<unknown>,
-    ): Promise<void> => this.watchStep(task, `${id}/${index}`, STEPS[index]!, effect);
+    const isParallel = !this.conditions.isUpgrading && id % 2 === 1;
+    const each = async <T>(...branches: Array<() => Promise<T>>): Promise<T[]> => {
+      if (isParallel) return Promise.all(branches.map((branch) => branch()));
+      const results = [];
+      for (const branch of branches) results.push(await branch());
+      return results;
+    };
+    /** The steps' results that this run has been given. */
+    const seen = new Map<string, number>();
+    /** Returns an operation's function, which checks that the results before the operation are final. */
+    const afterResults = <A extends unknown[], R>(work: (...args: A) => R) => {
+      const before = [...seen];
+      return (...args: A): R => {
+        for (const [label, result] of before) this.resultUsed(label, result);
+        return work(...args);
+      };
+    };
+    const update = (line: string): Promise<void> =>
+      task.update(
+        line,
+        afterResults(() => write(line)),
+      );
+    const step = async (index: number, effect: (step: StepContext, attempt: number) => Promise<unknown>) => {
+      const label = `${id}/${index}`;
+      const watched = afterResults((context: StepContext) => this.watchAttempt(label, context, effect));
+      seen.set(label, await task.step(STEPS[index]!, watched));
+    };
+    // This step ignores its signal.
+    const stream = () =>
+      step(0, async ({ withState, signal }, attempt) => {
+        for (const token of ['a', 'b']) {
+          await new Promise<void>(
+            (resolve) => void app.runtime.after(LONGEST_STEP_MS * app.runtime.random(), resolve),
+          );
+          await withState(() => {
+            if (signal.aborted) this.violate(4, `an ended run of task ${id} has accessed the state`);
+            write(`token-${attempt}${token}`);
+          });
+        }
+        if (app.runtime.random() < FAILURE_SHARE) throw new Error('the model is overloaded');
+      });
+    const pay = (index: number) => () =>
+      step(index, ({ idempotencyKey }) => {
+        const { kernel } = this.swarm().nodes.find(({ runtime }) => runtime === app.runtime)!;
+        const call = { pattern: 'pay', data: `${id} ${index}`, timeoutMs: undefined, chain: [] };
+        return kernel.call(BANK, { ...call, idempotencyKey });
+      });
     this.begun.set(name, (this.begun.get(name) ?? new Set<number>()).add(id));
 
-    await task.update('open', () => write('open'));
-    // This step ignores its signal.
-    await step(0, async ({ withState, signal }, attempt) => {
-      for (const token of ['a', 'b']) {
-        await new Promise<void>(
-          (resolve) => void app.runtime.after(LONGEST_STEP_MS * app.runtime.random(), resolve),
-        );
-        await withState(() => {
-          if (signal.aborted) this.violate(4, `an ended run of task ${id} has accessed the state`);
-          write(`token-${attempt}${token}`);
-        });
-      }
-      if (app.runtime.random() < FAILURE_SHARE) throw new Error('the model is overloaded');
-    });
-    const decision = await task.wait('decision', { timeoutMs: WAIT_MS });
-    for (const index of [1, 2])
-      await step(index, ({ idempotencyKey }) => {
-        const { kernel } = this.swarm().nodes.find(({ runtime }) => runtime === app.runtime)!;
-        return kernel.call(BANK, {
-          pattern: 'pay',
-          data: `${id} ${index}`,
-          timeoutMs: undefined,
-          chain: [],
-          idempotencyKey,
-        });
-      });
-    await task.update('close', () => write(decision ?? 'expired'));
+    await update('open');
+    const [, decision] = await each<string | void>(stream, () =>
+      task.wait('decision', { timeoutMs: WAIT_MS }),
+    );
+    await each(() => pay(1)().then(() => update('paid')), pay(2));
+    if (!this.conditions.isUpgrading && id % 8 < 2) await this.getStuck(task, id);
+    await update(decision ?? 'expired');
   }
 
-  private async watchStep(
-    task: TaskContext,
+  /** Runs a step whose result can't be saved. The task continues with `recover` when it's next replayed. */
+  private getStuck(task: TaskContext, id: number): Promise<unknown> {
+    const effect = (): unknown => {
+      if (this.areStuckSaved || this.recovered.has(id) || (this.conditions.isGraceful && this.posted.has(id)))
+        this.violate(6, `the stuck task ${id} has repeated its step`);
+      this.posted.add(id);
+      return Symbol('unsavable');
+    };
+    return task.step('post', effect, { recover: () => void this.recovered.add(id) });
+  }
+
+  private async watchAttempt(
     label: string,
-    name: string,
+    step: StepContext,
     effect: (step: StepContext, attempt: number) => Promise<unknown>,
-  ): Promise<void> {
-    const result = await task.step(name, async (step) => {
-      const attempt = ++this.attempts;
-      const earlier = this.steps.get(label);
-      if (earlier) this.repeats++;
-      else this.steps.set(label, { key: step.idempotencyKey });
-      if (earlier?.result !== undefined) this.violate(2, `step ${label} ran after its task had continued`);
-      if (earlier && earlier.key !== step.idempotencyKey) this.violate(2, `step ${label} got another key`);
-      await effect(step, attempt);
-      return attempt;
+  ): Promise<number> {
+    const attempt = ++this.attempts;
+    const earlier = this.steps.get(label);
+    const history = earlier ?? { key: step.idempotencyKey };
+    this.steps.set(label, history);
+    if (earlier && !earlier.hasFailed) {
+      this.repeats++;
+      if (this.conditions.isGraceful) this.violate(5, `a move has repeated step ${label}`);
+    }
+    if (history.result !== undefined) this.violate(2, `step ${label} ran after its task had continued`);
+    if (history.key !== step.idempotencyKey) this.violate(2, `step ${label} got another key`);
+    history.hasFailed = false;
+    await effect(step, attempt).catch((error: unknown) => {
+      history.hasFailed = !step.signal.aborted;
+      throw error;
     });
+    return attempt;
+  }
+
+  private resultUsed(label: string, result: number): void {
     const history = this.steps.get(label)!;
     history.result ??= result;
     if (history.result !== result) this.violate(1, `a run continued with an unsaved result of step ${label}`);
@@ -189,6 +249,7 @@ function handlersOf(): Readonly<Record<string, HandlerEntry>> {
       traveler.journey.start(-id);
       traveler.broken = Symbol('broken');
     }),
+    retry: handler(({ journey }) => void journey.retry?.()),
     pay: handler(({ log }, line: string) => void log.push(line)),
     read: handler(({ log }) => log),
   };

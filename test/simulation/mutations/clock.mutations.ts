@@ -4,6 +4,7 @@ import * as misdated from '../../../lib/kernel/workers/reminders/misdated-remind
 import { Reminders } from '../../../lib/kernel/workers/reminders/reminders.js';
 import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';
 import * as savedTask from '../../../lib/kernel/workers/tasks/saved-task.js';
+import * as progress from '../../../lib/kernel/workers/tasks/task-progress.js';
 import type { TaskTurn } from '../../../lib/kernel/workers/tasks/task-turn.js';
 import { Tasks } from '../../../lib/kernel/workers/tasks/tasks.js';
 import type { SavedReminder } from '../../../lib/stores/index.js';
@@ -69,7 +70,7 @@ export const clockMutations: readonly Mutation[] = [
     withinSeeds: 3,
     plant() {
       dateTasks();
-      replaceFunction(savedTask, savedTask.correctedTask, (_, task) => task);
+      replaceFunction(progress, progress.correctedTask, (_, task) => task);
     },
   },
   {

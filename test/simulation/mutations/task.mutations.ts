@@ -1,10 +1,17 @@
 // Mutations in tasks, at least one for each part of guarantee P14.
+import * as failures from '../../../lib/kernel/workers/tasks/task-failure.js';
+import { StepGate } from '../../../lib/kernel/workers/tasks/step-gate.js';
 import type { TaskRun } from '../../../lib/kernel/workers/tasks/task-run.js';
 import { TaskTurn } from '../../../lib/kernel/workers/tasks/task-turn.js';
 import { Tasks } from '../../../lib/kernel/workers/tasks/tasks.js';
 import * as merge from '../../../lib/kernel/workers/tasks/task-merge.js';
-import { changed, type JournalEntry, type SavedTask } from '../../../lib/kernel/workers/tasks/saved-task.js';
-import { tasks } from '../runs/tasks.run.js';
+import {
+  changed,
+  type JournalEntry,
+  lengthOf,
+  type SavedTask,
+} from '../../../lib/kernel/workers/tasks/saved-task.js';
+import { GRACEFUL, tasks } from '../runs/tasks.run.js';
 import type { SimulatedHistory } from './histories.js';
 import { type Mutation, replaceFunction, replaceMethod } from './mutation.interface.js';
 
@@ -29,7 +36,7 @@ function forgetLast(kind: JournalEntry['kind']): void {
 
 export const taskMutations: readonly Mutation[] = [
   {
-    name: 'continues a task before its last operation is saved',
+    name: 'starts a step before the last result is saved',
     promise: /^P14\.1: .* unsaved result/,
     history: crashes,
     withinSeeds: 20,
@@ -38,8 +45,8 @@ export const taskMutations: readonly Mutation[] = [
         TaskTurn,
         TaskTurn.prototype['save'],
         (_, save, run, task, next) => {
-          save(run, task);
-          next?.();
+          save(run, task, next);
+          run.confirm(lengthOf(task));
         },
       ),
   },
@@ -85,7 +92,25 @@ export const taskMutations: readonly Mutation[] = [
       replaceMethod<Tasks, [TaskRun], SavedTask | undefined>(
         Tasks,
         Tasks.prototype['taskOf'],
-        (_, taskOf, run) => taskOf(run) ?? (run.step === 'stream' ? run.task : undefined),
+        (_, taskOf, run) =>
+          taskOf(run) ?? (run.operations('active')[0]?.name === 'stream' ? run.task : undefined),
+      ),
+  },
+  {
+    name: 'moves a worker without waiting for its steps',
+    promise: /^P14\.5: /,
+    history: { name: 'tasks and graceful moves', run: (seed) => tasks(seed, 'replicas', GRACEFUL) },
+    withinSeeds: 2,
+    plant: () => replaceMethod(StepGate, StepGate.prototype.enter, () => true),
+  },
+  {
+    name: 'forgets that a stuck step has run',
+    promise: /^P14\.6: /,
+    history: crashes,
+    withinSeeds: 2,
+    plant: () =>
+      replaceFunction(failures, failures.afterFailure, (original, owner, task, failure, now) =>
+        original(owner, task, { ...failure, hasRun: false }, now),
       ),
   },
 ];

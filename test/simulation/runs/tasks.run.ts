@@ -4,7 +4,7 @@ import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { isUp, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
-import { BANK, TaskJourneys, WAIT_MS } from '../harness/task-journeys.js';
+import { BANK, LONGEST_STEP_MS, TaskJourneys, WAIT_MS } from '../harness/task-journeys.js';
 import { type Outcome, outcomeOf } from './outcome.js';
 
 const NODES = 3;
@@ -19,7 +19,19 @@ const RECOVERY_MS = 6_000;
 /** Longer than the backoff that a run's failures can add up to. */
 const REST_MS = 30_000;
 
-type Disruption = 'join' | 'drain' | 'crash' | 'pause' | 'partition' | 'crashAll' | 'loseDatabase';
+type Disruption =
+  | 'join'
+  | 'drain'
+  | 'crash'
+  | 'pause'
+  | 'partition'
+  | 'crashAll'
+  | 'loseDatabase'
+  | 'crashInDrain'
+  | 'pauseInDrain';
+
+export const GRACEFUL: readonly Disruption[] = ['join', 'drain', 'drain'];
+export const FAILING_DRAINS: readonly Disruption[] = ['crashInDrain', 'pauseInDrain'];
 
 interface Setup {
   readonly options: Partial<WorkerDefinition>;
@@ -86,7 +98,8 @@ export async function tasks(
   disruptions: readonly Disruption[] = SETUPS[setup].disruptions,
 ): Promise<Outcome & Pick<TaskJourneys, 'repeats'>> {
   const { options, isUpgrading = false, followUps = FOLLOW_UPS }: Setup = SETUPS[setup];
-  const journeys: TaskJourneys = new TaskJourneys(() => swarm);
+  const isGraceful = !isUpgrading && disruptions.every((one) => GRACEFUL.includes(one));
+  const journeys: TaskJourneys = new TaskJourneys(() => swarm, { isUpgrading, isGraceful });
   const swarm = new SimulatedSwarm({
     seed,
     creeps: true,
@@ -133,6 +146,9 @@ class TaskHistory {
     const logOf = (name: string) => swarm.settle(this.call(name, 'read')) as Promise<string[]>;
     // Read the bank first, so that tasks must finish without a message that wakes their worker.
     const payments = await logOf(BANK);
+    this.journeys.areStuckSaved = true;
+    for (const name of NAMES) await swarm.settle(this.call(name, 'retry'));
+    await swarm.advance(RECOVERY_MS);
     for (const name of NAMES) this.journeys.checkAtRest(name, await logOf(name), payments);
   }
 
@@ -144,6 +160,31 @@ class TaskHistory {
     const node = this.anyHost();
     await this.swarm.settle(this.swarm.stop(node));
     await this.replace(node);
+  }
+
+  /** A node crashes while its drain is waiting for steps. */
+  async crashInDrain(): Promise<void> {
+    const node = await this.startDrain();
+    if (this.swarm.alive.includes(node.host)) this.swarm.crash(node.host, this.swarm.random() < 0.5);
+    await this.swarm.advance(RECOVERY_MS);
+    await this.replace(node.host);
+  }
+
+  async pauseInDrain(): Promise<void> {
+    const { swarm } = this;
+    const { host, stopped } = await this.startDrain();
+    swarm.pause(host);
+    await swarm.advance(LONGEST_OUTAGE_MS * (0.3 + 0.7 * swarm.random()));
+    swarm.resume(host);
+    await swarm.settle(stopped);
+    await this.replace(host);
+  }
+
+  private async startDrain(): Promise<{ host: SimulatedNode; stopped: Promise<unknown> }> {
+    const host = this.anyHost();
+    const stopped = this.swarm.stop(host);
+    await this.swarm.advance(LONGEST_STEP_MS * this.swarm.random());
+    return { host, stopped };
   }
 
   async crash(): Promise<void> {

@@ -1,6 +1,6 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
-import { TASK_SETUPS, tasks } from '../runs/tasks.run.js';
+import { FAILING_DRAINS, GRACEFUL, TASK_SETUPS, tasks } from '../runs/tasks.run.js';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
@@ -15,44 +15,63 @@ it.each(TASK_SETUPS)('finishes every task, and applies its updates once, with %s
   expect(repeats).toBeGreaterThan(0);
 });
 
-it.each([1, 2])('drains %i nodes quickly, five times during one step, and counts no crash', async (nodes) => {
-  let attempts = 0;
-  const create = () => {
-    const worker = {
-      tokens: 0,
-      job: new DurableTask(async (task) => {
-        await task.step('endless', async ({ withState }) => {
-          // The worker is never idle, because each save is followed by another.
-          for (attempts++; ;) await withState(() => worker.tokens++);
-        });
-      }),
-    };
-    return worker;
-  };
-  const streamer = workerType('Streamer', {
-    ...{
-      create,
-      isStored: true,
-      fields: [{ key: 'tokens', name: 'tokens' }],
-      tasks: [{ key: 'job', name: 'job' }],
-    },
-    start: (worker) => (worker as ReturnType<typeof create>).job.start(undefined, { key: 'only' }),
+describe.each(['replicas', 'a quorum', 'a store'] as const)('with %s', (setup) => {
+  it.each([
+    ['repeats no step in graceful moves', GRACEFUL],
+    ['keeps its guarantees if a node fails while it waits for steps', FAILING_DRAINS],
+  ])('%s', async (_, disruptions) => {
+    for (const seed of seeds(3)) {
+      const { violations, story } = await tasks(seed, setup, disruptions);
+      expect(violations, `seed ${seed}\n${story.join('\n')}`).toEqual([]);
+    }
   });
-  const swarm = new SimulatedSwarm({
-    seed: 1,
-    hasDatabase: true,
-    definitions: () => new Map([['Streamer', streamer]]),
-  });
-  await swarm.form(nodes);
-  await swarm.settle(swarm.nodes[0]!.kernel.register('streamer', 'Streamer', undefined, {}));
-  await swarm.advance(100);
-  for (let restarts = 0; restarts < 5; restarts++) {
-    const before = attempts;
-    const reports = await swarm.settle(Promise.all(swarm.alive.map((node) => swarm.stop(node))));
-    expect(Math.max(...reports.map(({ tookMs }) => tookMs))).toBeLessThan(500);
-    await swarm.form(nodes);
-    // A second crash would delay the task by more than this.
-    await swarm.advance(2_000);
-    expect(attempts).toBeGreaterThan(before);
-  }
 });
+
+it.each([1, 2])(
+  'drains %i nodes quickly, five times during an interruptible step, and counts no crash',
+  async (nodes) => {
+    let attempts = 0;
+    const create = () => {
+      const worker = {
+        tokens: 0,
+        job: new DurableTask(async (task) => {
+          await task.step(
+            'endless',
+            async ({ withState }) => {
+              // The worker is never idle, because each save is followed by another.
+              for (attempts++; ;) await withState(() => worker.tokens++);
+            },
+            { interruptible: true },
+          );
+        }),
+      };
+      return worker;
+    };
+    const streamer = workerType('Streamer', {
+      ...{
+        create,
+        isStored: true,
+        fields: [{ key: 'tokens', name: 'tokens' }],
+        tasks: [{ key: 'job', name: 'job' }],
+      },
+      start: (worker) => (worker as ReturnType<typeof create>).job.start(undefined, { key: 'only' }),
+    });
+    const swarm = new SimulatedSwarm({
+      seed: 1,
+      hasDatabase: true,
+      definitions: () => new Map([['Streamer', streamer]]),
+    });
+    await swarm.form(nodes);
+    await swarm.settle(swarm.nodes[0]!.kernel.register('streamer', 'Streamer', undefined, {}));
+    await swarm.advance(100);
+    for (let restarts = 0; restarts < 5; restarts++) {
+      const before = attempts;
+      const reports = await swarm.settle(Promise.all(swarm.alive.map((node) => swarm.stop(node))));
+      expect(Math.max(...reports.map(({ tookMs }) => tookMs))).toBeLessThan(500);
+      await swarm.form(nodes);
+      // A second crash would delay the task by more than this.
+      await swarm.advance(2_000);
+      expect(attempts).toBeGreaterThan(before);
+    }
+  },
+);

@@ -1,3 +1,4 @@
+import type { PendingTask } from '../tasks/task-summary.js';
 import { assertOptions } from './assert-options.js';
 import { assertName } from './name-rules.js';
 import type { TaskContext } from './task-context.interface.js';
@@ -8,6 +9,8 @@ export type TaskFunction = (task: TaskContext, data: unknown) => unknown;
 export interface TaskControl {
   start(data: unknown, key: string | undefined): boolean;
   has(key: string | undefined): boolean;
+  pending(key: string | undefined): PendingTask[];
+  retry(key: string | undefined, repeat: boolean): boolean;
   cancel(key: string | undefined): boolean;
   notify(name: string, value: unknown, key: string | undefined): boolean;
 }
@@ -15,8 +18,8 @@ export interface TaskControl {
 /**
  * Durable work that a worker runs outside its mailbox. Assign it to a field that has `@SwarmTask()`.
  *
- * Tasks are part of the worker's state, so they survive whatever its state fields survive. `start()`, `cancel()`, and
- * `notify()` are saved and rolled back with the calling handler's changes. In a task, call them inside `task.update()`.
+ * Tasks are part of the worker's state, so they survive whatever its state fields survive. `start()`, `cancel()`,
+ * `retry()`, and `notify()` are saved and rolled back with the calling handler's changes. In a task, call them inside `task.update()`.
  * They return false once this activation has stopped.
  *
  * To address all of the field's tasks, omit the key. A key that is passed but `undefined` throws `InvalidNameError`.
@@ -59,6 +62,21 @@ export class DurableTask<D = void, N = unknown> {
   /** True if the task with this key is pending. Without a key, true if any of this field's tasks is. */
   has(key?: string): boolean {
     return this.tasks.has(keyIf(arguments.length > 0, key));
+  }
+
+  /** Describes the task with this key, or all of this field's tasks, earliest first. It also works in live queries. */
+  pending(key?: string): PendingTask[] {
+    return this.tasks.pending(keyIf(arguments.length > 0, key));
+  }
+
+  /**
+   * Runs the failing task with this key now, or all of this field's failing tasks. Returns false if there are none.
+   *
+   * @param options with `repeat`, a step also runs again if it has taken effect, but its result couldn't be saved
+   */
+  retry(key?: string, options?: { readonly repeat?: boolean | undefined }): boolean {
+    assertOptions('retry()', ['repeat'], options);
+    return this.tasks.retry(keyIf(arguments.length > 0, key), options?.repeat === true);
   }
 
   /**

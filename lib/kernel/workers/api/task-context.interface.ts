@@ -3,8 +3,19 @@ import type { WorkerContext } from './worker-context.js';
 /** Rejects an async function at compile time. */
 type Synchronous<T> = T extends PromiseLike<unknown> ? never : T;
 
-/** Options for `TaskContext.step()`. */
-export interface StepOptions {
+/** See `StepOptions.limit`. */
+export interface StepLimit {
+  /** Names the limit. Steps of any worker and class share a limit if they have the same key. */
+  readonly key: string;
+  readonly max: number;
+}
+
+/**
+ * Options for `TaskContext.step()`.
+ *
+ * @typeParam T the type of the step's result
+ */
+export interface StepOptions<T = never> {
   /**
    * The number of failed attempts after which the step throws `StepFailedError`. Don't limit a step whose outcome you
    * must know, because a failed attempt may have taken effect.
@@ -18,13 +29,37 @@ export interface StepOptions {
    * @default 600000
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Decides what follows a failed attempt. Return `false` to throw `StepFailedError` now, or the milliseconds until the
+   * next attempt. That delay gets up to 25% of jitter, and is at most an hour. Any other value, including `NaN`, means
+   * the usual backoff. `attempts` still applies.
+   */
+  readonly retry?: ((error: unknown, attempt: number) => number | boolean | undefined) | undefined;
+  /**
+   * Provides the result if the task is stuck because this step has run, but has no saved result. It can run many times,
+   * whatever `attempts` says, so it should only look the result up, or return a constant.
+   */
+  readonly recover?: ((step: StepContext) => T | PromiseLike<T>) | undefined;
+  /**
+   * True if moves and shutdowns abort the step instead of waiting for it. Set it for a step that doesn't end by itself.
+   *
+   * @default false
+   */
+  readonly interruptible?: boolean | undefined;
+  /** Runs at most `max` steps with this key at once on each node. The wait doesn't count toward `timeoutMs`. */
+  readonly limit?: StepLimit | undefined;
 }
 
 /** The context of one attempt of a step. */
 export interface StepContext {
   /** Identifies the step. It's the same in every attempt, so pass it to the service that the step calls. */
   readonly idempotencyKey: string;
-  /** Aborted when the attempt times out, the task is canceled, or the activation stops. */
+  /** The number of this attempt, starting at 1. Like `attempts`, it doesn't count crashes or moves. */
+  readonly attempt: number;
+  /**
+   * Aborted when the attempt times out, with an `OperationTimeoutError` as its `reason`, or when the run ends. See
+   * `TaskContext.signal`.
+   */
   readonly signal: AbortSignal;
   /**
    * Runs a synchronous function in the worker's mailbox, where it can read and change the state. Resolves to a copy of
@@ -37,8 +72,9 @@ export interface StepContext {
 }
 
 /**
- * The operations of a task. Await one at a time. Each is recorded in the task's journal, and returns its recorded result
- * when the task runs again. If an operation ends the run, its promise never settles.
+ * The operations of a task. Each is recorded in the task's journal, and returns its recorded result when the task runs
+ * again. You can combine them with `Promise.all()`, `allSettled()`, `race()`, and `any()`. If the run ends while an
+ * operation is open, its promise never settles.
  *
  * @typeParam N the type of the values that `DurableTask.notify()` sends
  */
@@ -47,16 +83,27 @@ export interface TaskContext<N = unknown> {
   readonly key: string;
   /** The context of the task's worker. */
   readonly worker: WorkerContext;
+  /** The `version` that the task's field had when the task was started. It never changes. */
+  readonly version: number;
+  /**
+   * Aborted when this run ends. Use it to release what the run holds outside a step. Its `reason` is an `AbortError`,
+   * whose `cause` is `'canceled'`, `'finished'`, or, if another run will continue the task, `'interrupted'`.
+   */
+  readonly signal: AbortSignal;
   /**
    * Runs a side effect until its result is saved, and resolves to a copy of that result. If the function throws, the
-   * run ends, and the task is retried with exponential backoff.
+   * step is retried with exponential backoff.
    *
-   * @throws StepFailedError if the step has used up its `attempts`
+   * @throws StepFailedError if the step has used up its `attempts`, or its `retry` function has returned `false`
    */
-  step<T>(name: string, effect: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
+  step<T>(
+    name: string,
+    effect: (step: StepContext) => T | PromiseLike<T>,
+    options?: StepOptions<[T][T extends unknown ? 0 : never]>,
+  ): Promise<T>;
   /**
    * Runs a synchronous function in the worker's mailbox, and changes the state exactly once. Resolves to a copy of its
-   * result. If the function throws, its changes are rolled back, and the task is retried.
+   * result. If the function throws, its changes are rolled back, and the update is retried.
    */
   update<T>(name: string, change: () => Synchronous<T>): Promise<T>;
   /**

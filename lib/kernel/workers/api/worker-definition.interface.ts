@@ -134,6 +134,8 @@ export interface TaskDefinition {
   readonly key: string | symbol;
   /** The name under which its tasks are saved. Unique within the class. */
   readonly name: string;
+  /** See `SwarmTaskOptions.version`. */
+  readonly version?: number | undefined;
 }
 
 /** Controls whether and how often a worker restarts after a failure. */

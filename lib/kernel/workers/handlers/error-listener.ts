@@ -23,7 +23,8 @@ export function errorListenerOf(
 ): ErrorListener {
   const failed = (failure: unknown): void => logger.error(`onError threw: ${stackOf(failure)}`);
   const notify = async (error: unknown, source: ErrorSource): Promise<void> => {
-    if (!isClientsMistake(error)) await onError(error, source);
+    // A task has no client to blame.
+    if (source.kind === 'task' || !isClientsMistake(error)) await onError(error, source);
   };
   // Outside the worker's scope, its casts are neither delayed nor rolled back.
   return (thrown, source) => void scopeStorage.run(undefined, notify, thrown, source).catch(failed);

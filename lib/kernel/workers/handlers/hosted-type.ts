@@ -13,6 +13,7 @@ import type { RefusalReason } from '../mailbox/overload.js';
 import type { WorkerDefinition } from '../api/worker-definition.interface.js';
 import type { WorkerServices } from './worker-services.interface.js';
 import type { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
+import type { NodeSteps } from '../tasks/step-gate.js';
 import type { LargeStarts } from './large-starts.js';
 
 /** A task that has a run. */
@@ -66,6 +67,9 @@ export interface ActivationParts {
   mayRunTasks(): boolean;
   /** Maps the running tasks to their workers' types. */
   readonly runningTasks: Map<RunningTask, string>;
+  readonly steps: NodeSteps;
+  /** Logs a warning, unless this node has already logged one with this key. */
+  warnOnce(this: void, key: string, text: string): void;
   /** Logs a worker error that has no caller to receive it. */
   handlerFailed(type: string, name: string, pattern: string, error: unknown): void;
 }
@@ -94,6 +98,8 @@ export interface DispatchObserver {
   handlerEnded?(type: string, message: Message, startedAt: number, error: Error | undefined): void;
   /** Called when this node refuses work for a worker, because the worker or the node is overloaded. */
   refused?(type: string, name: string, reason: RefusalReason): void;
+  /** Called when a task has failed, except when a stuck task is replayed. */
+  taskFailed?(type: string, name: string, pattern: string, error: unknown): void;
   /** Called when a worker has evicted idempotency keys, or their replies, before they expired. */
   keysEvicted?(type: string, evictions: Evictions): void;
 }

@@ -2,7 +2,7 @@
 // 1`, the failed attempt's state changes, reminders, and unsent casts are first rolled back to the start of
 // the attempt, or to its last `save()`. So is an attempt that a drain interrupts.
 import { UnknownPatternError } from '../../../common/errors/index.js';
-import type { SavedReminder } from '../../../stores/index.js';
+import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-scope.js';
 import { Cancellation, type Message } from '../mailbox/message.js';
 import type { Snapshot } from '../fields/field-serializer.js';
@@ -144,7 +144,11 @@ export class ReminderAttempt implements ActingWorker {
     const { definition, parts } = owner.hosted;
     const handler = definition.handler(reminder.pattern);
     const instance = owner.liveInstance;
-    if (!handler || !instance) throw new UnknownPatternError(definition.type, reminder.pattern);
+    if (!handler || !instance) {
+      const isTask = reminder.pattern.startsWith(TASK_PREFIX);
+      const hint = isTask ? "it's a pending task; restore its @SwarmTask() field, or cancel it" : undefined;
+      throw new UnknownPatternError(definition.type, reminder.pattern, hint);
+    }
     parts.observer?.dispatching(owner.name, definition.type, owner.fence, now);
     const rules = { root: 'data', instances: 'flatten', maxBytes: parts.maxPayloadBytes } as const;
     const payload = parts.codec.copy(reminder.data, rules);

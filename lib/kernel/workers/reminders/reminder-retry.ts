@@ -19,13 +19,23 @@ const CRASH_RETRY_MS = 5_000;
  * `QUARANTINE_MS`.
  */
 export const MAX_CRASHES = 3;
-const QUARANTINE_MS = 60 * 60_000;
+export const QUARANTINE_MS = 60 * 60_000;
 /** Maximum length of an error's message in an event. */
 export const MAX_REASON_CHARS = 300;
 
-/** @param earlierAttempts the number of unsuccessful attempts before the one that has just failed */
-export function failureBackoffMs(earlierAttempts: number): number {
-  return backoffMs(RETRY_MS, earlierAttempts, RETRY_MAX_MS);
+/**
+ * The jitter only shortens the backoff, so that a test knows by when a retry has run.
+ *
+ * @param earlierAttempts the number of unsuccessful attempts before the one that has just failed
+ * @param random a number from 0 to 1
+ */
+export function failureBackoffMs(earlierAttempts: number, random: number): number {
+  return backoffMs(RETRY_MS, earlierAttempts, RETRY_MAX_MS) * (1 - random / 2);
+}
+
+/** Returns the time until a stuck task is replayed. */
+export function stuckBackoffMs(random: number): number {
+  return RETRY_MAX_MS * (1 - random / 2);
 }
 
 /** @param random a number from 0 to 1, used for jitter */
@@ -36,7 +46,7 @@ export function crashBackoffMs(crashes: number, random: number): number {
 /** Returns the longest backoff that can follow these unsuccessful attempts. */
 export function longestBackoffMs(failures: number, crashes: number): number {
   return Math.max(
-    failures > 0 ? failureBackoffMs(failures - 1) : 0,
+    failures > 0 ? failureBackoffMs(failures - 1, 0) : 0,
     crashes > 0 ? crashBackoffMs(crashes, 1) : 0,
   );
 }
@@ -55,10 +65,10 @@ export function isQuarantined({ crashes = 0 }: SavedReminder): boolean {
 }
 
 /** Returns the reminder rescheduled with backoff after its handler threw. */
-export function afterFailure(reminder: SavedReminder, now: number): SavedReminder {
+export function afterFailure(reminder: SavedReminder, now: number, random: number): SavedReminder {
   const { crashes: _, crashedIn: __, ...rest } = reminder;
   const attempts = attemptsOf(reminder);
-  return postponed({ ...rest, failures: attempts + 1 }, now + failureBackoffMs(attempts));
+  return postponed({ ...rest, failures: attempts + 1 }, now + failureBackoffMs(attempts, random));
 }
 
 /**

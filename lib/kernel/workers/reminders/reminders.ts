@@ -305,7 +305,7 @@ export class Reminders {
    */
   failed(reminder: SavedReminder, error: unknown, isRetried: boolean): void {
     const { name, hosted } = this.owner;
-    const retry = afterFailure(reminder, this.clock.wallClock());
+    const retry = afterFailure(reminder, this.clock.wallClock(), hosted.parts.runtime.random());
     if (isRetried) this.put(retry);
     hosted.parts.handlerFailed(hosted.definition.type, name, reminder.pattern, error);
     this.report(retry, truncate(messageOf(error), MAX_REASON_CHARS));

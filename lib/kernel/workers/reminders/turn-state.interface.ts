@@ -14,6 +14,8 @@ export interface TurnState {
   readonly records: CallRecords | undefined;
   readonly checkpoint: Checkpoint | undefined;
   now(): number;
+  /** True if the state, with its reminders, can be saved as it is now. */
+  isSerializable(): boolean;
   /** Makes sure that a reminder that worker code has set or canceled gets saved. */
   reminderChanged(pattern: string, key: string): void;
   /** Makes it possible to roll back the handler that runs in `scope`, until `closeCheckpoint()`. */

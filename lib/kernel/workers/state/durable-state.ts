@@ -292,6 +292,11 @@ export class DurableState implements SavedStateSource {
     return captureNow ? this.captureIfDue() : undefined;
   }
 
+  /** Makes reads wait for the running handler's changes, as if it had finished. It must call `handlerEnded` later. */
+  expectCapture(): void {
+    this.isCapturePending = true;
+  }
+
   /** Schedules a state capture for changes that no message is waiting for, such as a timer's changes. */
   captureSoon(rolledBack: (error: unknown) => void): void {
     if (!this.isCapturePending) this.handlerEnded({ send() {}, fail() {}, rolledBack }, false);

@@ -1,10 +1,16 @@
-// The saved form of a task, and how it changes. A task is a reminder, so it's saved, moved, merged, and rolled back
-// like one. Everything is in its `data`, because older releases rewrite the other properties.
+// The saved form of a task. A task is a reminder, so it's saved, moved, merged, and rolled back like one. Everything is
+// in its `data`, because older releases rewrite the other properties.
+//
+// A task's progress is its journal and its open operations. It's saved in the _plain_ form of release 0.4 if that
+// release can run the task correctly, and in the _extended_ form otherwise. Use `progressOf` and `withProgress`, which
+// hide the difference.
+import type { StepFailure } from '../../../common/errors/step-failed.error.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
-import { type CrashCount, type Marker, MAX_CRASHED } from '../reminders/crash-count.js';
-import { crashBackoffMs, failureBackoffMs, longestBackoffMs } from '../reminders/reminder-retry.js';
+import type { Marker } from '../reminders/crash-count.js';
+import { longestBackoffMs } from '../reminders/reminder-retry.js';
 import type { Change } from '../state/lineage.js';
+import type { LostGetters } from './lost-getters.js';
 
 export const MAX_TASKS = 1_000;
 export const MAX_OPERATIONS = 1_000;
@@ -13,19 +19,54 @@ const MAX_TASK_BYTES = 256 * 1024;
 /** The due time of a task that waits for nothing. Unlike the current time, it's in the past on every clock. */
 export const ALWAYS_DUE = 0;
 
-export const NO_CRASHES: Partial<TaskData> = { crashes: 0, crashedIn: [] };
-
-/** Identifies an operation in a journal. A sleep's name is empty. */
+/** Identifies an operation. A sleep's name is empty. */
 export interface Operation {
-  readonly kind: 'step' | 'update' | 'wait' | 'sleep';
+  /** `run` stands for the task's function, when that has failed. */
+  readonly kind: 'step' | 'update' | 'wait' | 'sleep' | 'run';
   readonly name: string;
+  /** How many operations with this kind and name had started before. It's saved only if several can be open. */
+  readonly n?: number;
 }
+
+export const RUN: Operation = { kind: 'run', name: '' };
 
 /** A finished operation. */
 export interface JournalEntry extends Operation {
   readonly value?: unknown;
-  /** Set if a step has used up its attempts. */
+  /** The getters that `value` has lost. */
+  readonly lost?: LostGetters;
+  /** The last error's message, if a step has failed for good. */
   readonly failure?: string;
+  /** Set with `failure`, except by release 0.4. */
+  readonly details?: StepFailure;
+}
+
+/** Why an operation has failed, and what follows. */
+export interface SavedFailure {
+  /** The number of consecutive failed attempts. Being stuck isn't one. */
+  readonly attempts: number;
+  readonly reason: string;
+  /** The length of the backoff. It exposes an `until` from a wrong clock. */
+  readonly delayMs: number;
+  /** How often in a row the operation has failed again for the same reason. */
+  readonly repeats?: number;
+  /** True if only new code or an operator can help. */
+  readonly isStuck?: true;
+  /** Set if the step has run, and must not run again. It says why the step has no result. */
+  readonly unsaved?: string;
+}
+
+/** An operation that waits: a wait, a sleep, or one that has failed. */
+export interface OpenOperation extends Operation {
+  /** The deadline or the next attempt, in milliseconds since the Unix epoch. */
+  readonly until: number;
+  readonly failure?: SavedFailure;
+}
+
+export interface Progress {
+  /** The finished operations, in the order in which they finished. */
+  readonly journal: readonly JournalEntry[];
+  readonly open: readonly OpenOperation[];
 }
 
 export interface TaskData {
@@ -35,16 +76,25 @@ export interface TaskData {
   /** The change that started the task, if the state is replicated. See task-merge.ts. */
   readonly origin?: Change | undefined;
   readonly input: unknown;
-  /** The journal. */
+  /** The `version` of the field that started the task, if it's above 1. */
+  readonly codeVersion?: number;
+  /** True once two of the task's operations have been open at the same time. */
+  readonly isParallel?: true;
+  /** The journal. In the extended form, it starts with `GUARD`. */
   readonly steps: readonly JournalEntry[];
   /** The notifications that no wait has taken yet. */
   readonly inbox: ReadonlyArray<{ readonly name: string; readonly value: unknown }>;
-  /** The wait or sleep that ended the last run. `until` is in milliseconds since the Unix epoch. */
-  readonly waiting: (Operation & { readonly until: number }) | null;
+  /** The open operations. Set only in the extended form, which uses none of the next four properties. */
+  readonly open?: readonly OpenOperation[];
+  /** The wait or sleep that ended the last run. */
+  readonly waiting: OpenOperation | null;
   /** The number of consecutive failures. */
   readonly attempts: number;
-  /** The operation that those failures belong to, if any. */
+  /** The name of the operation that those failures belong to, if any. */
   readonly failed?: string;
+  /** Describes those failures. Release 0.4 doesn't maintain it, so it counts only while the journal has `at` entries. */
+  readonly error?: Omit<SavedFailure, 'attempts'> &
+    Pick<OpenOperation, 'kind' | 'until'> & { readonly at: number };
   /** The number of crashes since the last finished operation, graceful move, or run that has lasted a while. */
   readonly crashes: number;
   /**
@@ -61,6 +111,12 @@ export interface SavedTask extends SavedReminder {
   readonly data: TaskData;
 }
 
+/**
+ * No operation matches this entry, so release 0.4 postpones the task before it has any effect. Unlike a new `version`,
+ * it lets that release keep the task's notifications.
+ */
+const GUARD = { kind: 'format', name: 'of a later nestjs-swarm' } as unknown as JournalEntry;
+
 /** True if a reminder is a task in a form that this release understands. */
 export function isSavedTask(reminder: SavedReminder): reminder is SavedTask {
   if (!reminder.pattern.startsWith(TASK_PREFIX)) return false;
@@ -73,26 +129,23 @@ export function nameOf({ pattern }: Pick<SavedReminder, 'pattern'>): string {
   return pattern.slice(TASK_PREFIX.length);
 }
 
+export function isTimed({ kind }: Operation): boolean {
+  return kind === 'wait' || kind === 'sleep';
+}
+
+export function isSame(one: Operation, other: Operation): boolean {
+  return one.kind === other.kind && one.name === other.name && (one.n ?? other.n) === (other.n ?? one.n);
+}
+
 export function newTask(
   pattern: string,
   key: string,
-  start: Pick<TaskData, 'id' | 'origin' | 'input'>,
+  start: Pick<TaskData, 'id' | 'origin' | 'input' | 'codeVersion'>,
 ): SavedTask {
-  const progress = {
-    steps: [],
-    inbox: [],
-    waiting: null,
-    attempts: 0,
-    crashes: 0,
-    isRunning: false as const,
-  };
-  return {
-    pattern,
-    key,
-    due: new Date(ALWAYS_DUE),
-    data: { version: 1, ...start, ...progress },
-    failures: 0,
-  };
+  const progress = { steps: [], inbox: [], waiting: null, attempts: 0, crashes: 0 };
+  const data: TaskData = { version: 1, ...start, ...progress, isRunning: false };
+  const task = { pattern, key, due: new Date(ALWAYS_DUE), data, failures: 0 };
+  return start.codeVersion ? withProgress(task, { journal: [], open: [] }) : task;
 }
 
 /** Returns a changed copy of a task. It leaves out what an older release has added while postponing the task. */
@@ -102,51 +155,46 @@ export function changed(task: SavedTask, changes: Partial<TaskData>, dueAt?: num
   return { pattern, key, due, data: { ...task.data, ...changes }, failures: 0 };
 }
 
-/** Returns the task with an earlier due time if it's further away than it can be. Otherwise, returns it as it is. */
-export function correctedTask(task: SavedTask, now: number): SavedTask {
-  const { waiting, inbox, attempts, crashes, isRunning } = task.data;
-  // The first crash has no backoff.
-  const backoffMs = isRunning ? 0 : longestBackoffMs(attempts, crashes > 1 ? crashes : 0);
-  if (task.due.getTime() <= Math.ceil(now + backoffMs)) return task;
-  if (backoffMs > 0 && !waiting) return changed(task, {}, now + backoffMs);
-  return waiting && !inbox.some(({ name }) => name === waiting.name) ? task : changed(task, {}, ALWAYS_DUE);
+/** Returns the length of the journal. */
+export function lengthOf({ data }: SavedTask): number {
+  return data.steps.length - (data.open ? 1 : 0);
 }
 
-export function withEntry(task: SavedTask, entry: JournalEntry): SavedTask {
-  return changed(task, { steps: [...task.data.steps, entry], waiting: null, attempts: 0, ...NO_CRASHES });
+export function journalOf({ data }: SavedTask): readonly JournalEntry[] {
+  return data.open ? data.steps.slice(1) : data.steps;
 }
 
-/** Records the result of a wait or sleep. Returns `undefined` if it has none yet. */
-export function afterWait(task: SavedTask, now: number): SavedTask | undefined {
-  const { waiting, inbox } = task.data;
-  if (!waiting) return task;
-  const { kind, name, until } = waiting;
-  const notification = inbox.find((one) => one.name === name);
-  if (!notification) return until <= now ? withEntry(task, { kind, name }) : undefined;
-  const taken = changed(task, { inbox: inbox.filter((one) => one !== notification) });
-  return withEntry(taken, { kind, ...notification });
+export function openOf({ data, due, occurrence = due }: SavedTask): readonly OpenOperation[] {
+  if (data.open) return data.open;
+  if (data.waiting) return [data.waiting];
+  const { attempts, failed: name = '', error } = data;
+  if (error?.at === data.steps.length) {
+    const { kind, until, at: _, ...failure } = error;
+    return [{ kind, name, until, failure: { ...failure, attempts } }];
+  }
+  if (attempts === 0) return [];
+  const reason = "it failed on a node with an older release, which didn't save the reason";
+  const failure = { attempts, reason, delayMs: longestBackoffMs(attempts, 0) };
+  return [{ kind: name ? 'step' : 'run', name, until: occurrence.getTime(), failure }];
 }
 
-/** Returns the number of the attempt that has just failed in the named operation, or outside of any. */
-export function attemptOf({ data }: SavedTask, operation = ''): number {
-  return data.failed === operation ? data.attempts + 1 : 1;
+export function progressOf(task: SavedTask): Progress {
+  return { journal: journalOf(task), open: openOf(task) };
 }
 
-export function afterFailure(task: SavedTask, operation: string | undefined, now: number): SavedTask {
-  const attempts = attemptOf(task, operation);
-  const changes = { attempts, failed: operation ?? '', ...NO_CRASHES, isRunning: false as const };
-  return changed(task, changes, now + failureBackoffMs(attempts - 1));
-}
-
-/** @param random a number from 0 to 1, used for jitter */
-export function afterCrash(task: SavedTask, count: CrashCount, now: number, random: number): SavedTask {
-  const { crashedIn } = count;
-  const crashes = crashedIn.length < MAX_CRASHED ? count.crashes : Math.max(count.crashes, MAX_CRASHED);
-  return changed(
-    task,
-    { crashes, crashedIn, isRunning: false },
-    crashes > 1 ? now + crashBackoffMs(crashes, random) : ALWAYS_DUE,
-  );
+/** Returns a changed copy of a task, in the form that fits. The plain form keeps only the last open operation. */
+export function withProgress(task: SavedTask, { journal, open }: Progress, dueAt?: number): SavedTask {
+  const { open: _, error: __, failed: ___, ...data } = task.data;
+  const save = (changes: Partial<TaskData>): SavedTask =>
+    changed({ ...task, data }, { steps: journal, waiting: null, attempts: 0, ...changes }, dueAt);
+  if (data.codeVersion || data.isParallel || open.some(({ failure }) => failure?.unsaved))
+    return save({ steps: [GUARD, ...journal], open });
+  const last = open.at(-1);
+  if (!last) return save({});
+  const { kind, name, until, failure } = last;
+  if (!failure) return save({ waiting: { kind, name, until } });
+  const { attempts, ...error } = failure;
+  return save({ attempts, failed: name, error: { ...error, kind, until, at: journal.length } });
 }
 
 /** Records that a task's run has ended gracefully. Returns any other reminder as it is. */

@@ -2,9 +2,7 @@
 import { OperationTimeoutError } from '../../../common/errors/index.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { StepContext } from '../api/task-context.interface.js';
-import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import type { TaskRequest } from './task-request.js';
-import type { TaskActor } from './task-scope.js';
+import type { OperationRun, StartedOperation } from './started-operation.js';
 
 export class StepAttempt {
   private readonly controller = new AbortController();
@@ -14,34 +12,40 @@ export class StepAttempt {
   private isOver = false;
 
   constructor(
-    private readonly owner: OwningActivation,
-    private readonly actor: TaskActor,
-    private readonly name: string,
-    private readonly request: (request: TaskRequest) => void,
+    private readonly taskRun: OperationRun,
+    private readonly step: StartedOperation,
   ) {}
 
   /** Runs the step's function. Rejects with its error, or with `OperationTimeoutError`. */
-  run(effect: (step: StepContext) => unknown, idempotencyKey: string, timeoutMs: number): Promise<unknown> {
+  run(
+    effect: (step: StepContext) => unknown,
+    identity: Pick<StepContext, 'idempotencyKey' | 'attempt'>,
+    timeoutMs: number,
+  ): Promise<unknown> {
+    const { owner, actor } = this.taskRun;
     const { signal } = this.controller;
     const withState = ((access) => this.withState(access)) as StepContext['withState'];
     return new Promise((resolve, reject) => {
-      this.timer = this.owner.hosted.parts.runtime.after(timeoutMs, () => {
+      this.timer = owner.hosted.parts.runtime.after(timeoutMs, () => {
         const error = new OperationTimeoutError(this.place, timeoutMs);
         reject(error);
         this.abort(error);
       });
-      Promise.resolve(effect({ idempotencyKey, signal, withState })).then(resolve, reject);
+      actor.runStep(this.step, () => {
+        Promise.resolve(effect({ ...identity, signal, withState })).then(resolve, reject);
+      });
     }).finally(() => this.finish());
   }
 
   abort(reason?: Error): void {
+    const { actor } = this.taskRun;
     this.finish();
-    this.actor.runOutside(() => this.controller.abort(reason));
+    actor.runOutside(() => actor.runStep(this.step, () => this.controller.abort(reason)));
     for (const reject of this.accesses) reject(this.controller.signal.reason);
   }
 
   private get place(): string {
-    return `the step "${this.name}" of the task "${this.actor.task}" of "${this.owner.name}"`;
+    return `the step "${this.step.name}" of ${this.taskRun.actor.place}`;
   }
 
   private finish(): void {
@@ -59,7 +63,8 @@ export class StepAttempt {
         settle(outcome);
       };
       this.accesses.add(reject);
-      this.request({ kind: 'access', access, signal, resolve: settling(resolve), reject: settling(reject) });
+      const settlers = { resolve: settling(resolve), reject: settling(reject) };
+      this.taskRun.request({ kind: 'access', operation: this.step, access, signal, ...settlers });
     });
     // A listener may not await it, and an ordinary move must not cause an unhandled rejection there.
     accessed.catch(() => undefined);

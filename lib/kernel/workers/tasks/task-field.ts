@@ -19,20 +19,33 @@ import {
   newTask,
   type SavedTask,
 } from './saved-task.js';
+import { cancelTask, retryTask } from './task-actions.js';
+import { waitsFor } from './task-progress.js';
 import { assertStateAccess } from './task-scope.js';
+import { type PendingTask, pendingTaskOf, type TaskSummary } from './task-summary.js';
+
+/** What a field needs from the worker's `Tasks`. */
+export interface FieldRuns {
+  /** True if the task has nothing left to do, and the next turn deletes it. */
+  isOver(task: SavedReminder): boolean;
+  summarize(tasks: readonly SavedReminder[]): TaskSummary[];
+}
 
 export class TaskField implements TaskControl {
   readonly pattern: string;
   readonly run: TaskFunction;
+  readonly version: number;
   private readonly place: string;
 
   /** @throws SwarmConfigurationError if the field has no `DurableTask` of its own */
   constructor(
     private readonly owner: OwningActivation,
     private readonly state: TurnState,
+    private readonly runs: FieldRuns,
     instance: object,
-    { key, name }: TaskDefinition,
+    { key, name, version = 1 }: TaskDefinition,
   ) {
+    this.version = version;
     this.pattern = TASK_PREFIX + name;
     this.place = `${owner.hosted.definition.type}.${String(key)}`;
     const value: unknown = Reflect.get(instance, key);
@@ -53,13 +66,18 @@ export class TaskField implements TaskControl {
     const { codec, services } = owner.hosted.parts;
     if (!this.mayChange('start')) return false;
     if (key !== undefined) assertName("the task's key", key);
-    if (key !== undefined && state.reminders.get({ pattern, key })) return false;
+    if (key !== undefined && this.matching(key).length > 0) return false;
     if (state.reminders.size >= MAX_TASKS && state.reminders.all.filter(isSavedTask).length >= MAX_TASKS)
       throw new MailboxFullError(owner.name, MAX_TASKS, `"${owner.name}" already has ${MAX_TASKS} tasks`);
     const id = hashOf('task', owner.name, services.node, uniqueIdOf(owner));
     const input = copyOf(codec, data, 'data');
     const origin = state.durable?.lineage?.changeIn(state.durable.revision + 1);
-    const start = { id, ...(origin && { origin }), input };
+    const start = {
+      id,
+      ...(origin && { origin }),
+      input,
+      ...(this.version > 1 && { codeVersion: this.version }),
+    };
     this.put(checked(codec, newTask(pattern, key ?? id, start)));
     return true;
   }
@@ -69,12 +87,19 @@ export class TaskField implements TaskControl {
     return this.matching(key).length > 0;
   }
 
+  pending(key: string | undefined): PendingTask[] {
+    assertStateAccess(this.owner, `${this.place}.pending()`);
+    return this.runs.summarize(this.matching(key)).map(pendingTaskOf);
+  }
+
+  retry(key: string | undefined, repeat: boolean): boolean {
+    const tasks = this.mayChange('retry') ? this.matching(key) : [];
+    return tasks.filter((task) => retryTask(this.state, task, repeat)).length > 0;
+  }
+
   cancel(key: string | undefined): boolean {
     const tasks = this.mayChange('cancel') ? this.matching(key) : [];
-    for (const task of tasks) {
-      this.state.reminders.remove(task);
-      this.state.reminderChanged(task.pattern, task.key);
-    }
+    for (const task of tasks) cancelTask(this.state, task);
     return tasks.length > 0;
   }
 
@@ -89,9 +114,8 @@ export class TaskField implements TaskControl {
       .filter(({ data }) => !data.inbox.some((one) => one.name === name))
       .filter(({ data }) => !data.steps.some((one) => one.kind === 'wait' && one.name === name))
       .map((task) => {
-        const { inbox, waiting } = task.data;
-        const all = [...inbox, notification];
-        if (waiting?.name !== name) return checked(codec, changed(task, { inbox: all }), all);
+        const all = [...task.data.inbox, notification];
+        if (!waitsFor(task, name)) return checked(codec, changed(task, { inbox: all }), all);
         return checked(codec, changed(task, { inbox: all }, ALWAYS_DUE), [notification]);
       });
     for (const task of notified) this.put(task);
@@ -99,10 +123,11 @@ export class TaskField implements TaskControl {
   }
 
   private matching(key: string | undefined): readonly SavedReminder[] {
-    const { pattern, state } = this;
-    if (key === undefined) return state.reminders.all.filter((one) => one.pattern === pattern);
+    const { pattern, state, runs } = this;
+    if (key === undefined)
+      return state.reminders.all.filter((one) => one.pattern === pattern && !runs.isOver(one));
     const task = state.reminders.get({ pattern, key });
-    return task ? [task] : [];
+    return task && !runs.isOver(task) ? [task] : [];
   }
 
   private put(task: SavedTask): void {

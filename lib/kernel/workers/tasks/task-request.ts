@@ -1,28 +1,42 @@
-import type { Operation, TaskData } from './saved-task.js';
+import type { JournalEntry, TaskData } from './saved-task.js';
+import type { StartedOperation } from './started-operation.js';
 
-/** Why a run has failed. */
+/** Why a run, or one of its operations, has failed. */
 export interface RunFailure {
   readonly error: unknown;
-  /** The name of the operation that failed, if any. */
-  readonly operation: string | undefined;
-  /** The step's `attempts` option, if the step's own function has failed. */
-  readonly maxAttempts?: number | undefined;
+  /** Set if only this operation has failed, and the others continue. */
+  readonly operation?: StartedOperation;
+  /** True if the step throws `StepFailedError` now. */
+  readonly isFinal?: boolean;
+  /** The time until the next attempt, if the step's `retry` function has chosen one. */
+  readonly delayMs?: number | undefined;
+  /** True if the step may have taken effect, and its result is lost. */
+  readonly hasRun?: boolean;
+  /** True if the step wasn't attempted, because it had already run. */
+  readonly isReplay?: boolean;
 }
+
+export type StepResult = Pick<JournalEntry, 'value' | 'lost'>;
 
 /** What a run needs its worker's mailbox for. A `TaskTurn` applies it. */
 export type TaskRequest =
   /** Records a step's result. */
-  | { readonly kind: 'result'; readonly name: string; readonly value: unknown }
-  | { readonly kind: 'update'; readonly name: string; readonly change: () => unknown }
-  | { readonly kind: 'wait'; readonly operation: Operation; readonly ms: number }
+  | { readonly kind: 'result'; readonly operation: StartedOperation; readonly result: StepResult }
+  | { readonly kind: 'update'; readonly operation: StartedOperation; readonly change: () => unknown }
+  | { readonly kind: 'wait'; readonly operation: StartedOperation; readonly ms: number }
+  /** Begins an operation that has had to wait. */
+  | { readonly kind: 'resume'; readonly operation: StartedOperation }
   | ({ readonly kind: 'failure' } & RunFailure)
   /** Forgets crashes, because the run has lasted without one. */
   | { readonly kind: 'lasted'; readonly forgets: Partial<TaskData> }
+  /** Only asks for a turn, which looks at the parked operations. */
+  | { readonly kind: 'poll' }
   /** Deletes the task. */
   | { readonly kind: 'finish' }
   /** Implements `withState`. It's dropped once `signal` is aborted. */
   | {
       readonly kind: 'access';
+      readonly operation: StartedOperation;
       readonly access: () => unknown;
       readonly signal: AbortSignal;
       resolve(value: unknown): void;

@@ -1,268 +1,439 @@
-// One run of a task's function. It replays the journal, and then runs the next operation. A run never changes the saved
-// task itself. It sends a request to its worker's mailbox, and continues once the result is saved.
-import { describeValue } from '../../../common/errors/describe-value.js';
+// One run of a task's function. The run hands the journal's entries to the function one at a time, in their recorded
+// order, and lets the function come to rest after each. That's why `Promise.all()` and `race()` take the same course in
+// every run. Operations that have no entry begin once the whole journal has matched.
+//
+// A run never changes the saved task itself. It sends requests to its worker's mailbox.
 import { StepFailedError } from '../../../common/errors/index.js';
-import { stackOf } from '../../../common/errors/thrown.js';
-import { MAX_TIMER_MS, type Timer } from '../../../common/runtime/runtime.interface.js';
-import { assertOptions } from '../api/assert-options.js';
+import { messageOf, stackOf } from '../../../common/errors/thrown.js';
+import type { Timer } from '../../../common/runtime/runtime.interface.js';
+import type { TaskFunction } from '../api/durable-task.js';
 import { assertName } from '../api/name-rules.js';
-import type { StepContext, StepOptions, TaskContext } from '../api/task-context.interface.js';
-import { hashOf } from '../handlers/message-id.js';
+import type { TaskContext } from '../api/task-context.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { LATEST_MS } from '../reminders/reminder-time.js';
+import { guardLostGetters } from './lost-getters.js';
 import {
   copyOf,
+  isSame,
+  isTimed,
   type JournalEntry,
+  journalOf,
   MAX_OPERATIONS,
   nameOf,
-  NO_CRASHES,
+  openOf,
   type Operation,
+  RUN,
   type SavedTask,
 } from './saved-task.js';
-import { StepAttempt } from './step-attempt.js';
-import type { TaskFunction } from '../api/durable-task.js';
+import {
+  type OperationRun,
+  type OperationStart,
+  type StartedOperation,
+  StartedUpdate,
+  StartedWait,
+  textOf,
+} from './started-operation.js';
+import { StartedStep } from './started-step.js';
+import type { StepGate } from './step-gate.js';
+import { abortReasonOf, asLasting, type EndCause, failingForGood, isLasting } from './task-errors.js';
+import { findOpen, NO_CRASHES } from './task-progress.js';
 import type { RunFailure, TaskRequest } from './task-request.js';
 import { TaskActor } from './task-scope.js';
 
-const STEP_TIMEOUT_MS = 10 * 60_000;
 /** How long a run must last for its task's crashes to no longer count as consecutive. */
 const RECOVERED_AFTER_MS = 30_000;
 /** How long a run must last for its task's crashes to be forgotten entirely. */
 const FORGIVEN_AFTER_MS = 60 * 60_000;
+/** How long a run can be outside any operation before that's logged. */
+const STALLED_MS = 60_000;
 
-export class TaskRun {
+export class TaskRun implements OperationRun {
   readonly actor: TaskActor;
-  /** True once no more of the task's operations may start or take effect. */
-  isEnded = false;
-  /** True once the task's function has returned with no operation in progress. */
-  private hasReturned = false;
-  /** The index of the current or next operation. */
+  /** The operations that the function has started, and hasn't had a result for, oldest first. */
+  readonly open = new Set<StartedOperation>();
+  /** The journal, including the entries that aren't saved yet. */
+  journal: readonly JournalEntry[];
+  /** True once two operations have been open at the same time. */
+  isParallel = false;
+  /** Set once the function has returned, or has thrown an error from the journal. Its other branches continue. */
+  outcome: { readonly thrown?: unknown } | undefined;
+  /** True once the task has nothing left to do, and only waits to be deleted. */
+  isFinished = false;
+  /** Set once the run has failed. Its running steps still finish, but nothing else continues. */
+  private failure: { readonly error: unknown; isSent?: true } | undefined;
+  private endCause: EndCause | undefined;
+  private savedLength: number;
+  /** The number of entries that the function has been given. */
   private position = 0;
-  /** The operation that the task is awaiting. */
-  private current: Operation | undefined;
-  private attempt: StepAttempt | undefined;
-  /** Continues the task once `task` has an entry for the current operation. */
-  private recorded: (() => void) | undefined;
+  private startedCount = 0;
+  /** How often the function has started each kind and name. */
+  private readonly counts = new Map<string, number>();
+  /** True while the function has no promise callbacks left to run. */
+  private isAtRest = false;
+  private hasStarted = false;
+  private restWaiters: Array<() => void> = [];
   /** The errors that the journal has thrown into the task. */
   private readonly thrown = new Set<unknown>();
-  /** Set if the task had crashes when the run started. */
-  private crashTimers: readonly Timer[] | undefined;
+  private controller: AbortController | undefined;
+  private crashTimers: readonly Timer[] = [];
+  private stallTimer: Timer | undefined;
 
-  /** @param task the task with the journal that this run has been told of */
+  /** @param task the task as of the last turn that changed it */
   constructor(
-    private readonly owner: OwningActivation,
+    readonly owner: OwningActivation,
     public task: SavedTask,
+    private readonly gate: StepGate,
     private readonly send: (run: TaskRun, request: TaskRequest) => void,
   ) {
     this.actor = new TaskActor(owner, nameOf(task), task.key);
+    this.journal = journalOf(task);
+    this.savedLength = this.journal.length;
   }
 
-  /** The name of the current operation. */
-  get step(): string | undefined {
-    return this.current?.name;
+  /** True once no more of the task's operations may start or take effect. */
+  get isEnded(): boolean {
+    return this.endCause !== undefined;
   }
 
-  /** Starts the task's function after the caller has returned. */
-  start(run: TaskFunction): void {
-    const context: TaskContext = {
-      key: this.task.key,
-      worker: this.owner.context,
-      step: (name, effect, options) =>
-        this.perform({ kind: 'step', name }, () => this.runStep(name, effect, options)),
-      update: (name, change) =>
-        this.perform({ kind: 'update', name }, () => this.request({ kind: 'update', name, change })),
-      wait: (name, options) => this.perform({ kind: 'wait', name }, () => this.wait(options?.timeoutMs)),
-      sleep: (ms) => this.perform({ kind: 'sleep', name: '' }, () => this.wait(ms)),
-    };
+  /** True if only time or a notification can make the function continue. */
+  get isIdle(): boolean {
+    if (!this.isAtRest || this.failure || this.isFinished || this.position < this.journal.length)
+      return false;
+    return this.open.size > 0 && [...this.open].every(({ state }) => state === 'parked');
+  }
+
+  /** Returns the open operations that are in this state. */
+  operations(state: StartedOperation['state']): StartedOperation[] {
+    return [...this.open].filter((one) => one.state === state);
+  }
+
+  /**
+   * Starts the task's function after the caller has returned.
+   *
+   * @param latestVersion the `version` of the task's field on this node
+   */
+  start(run: TaskFunction, latestVersion: number): void {
     const { codec, runtime } = this.owner.hosted.parts;
-    if (this.task.data.crashes > 0 || this.task.data.crashedIn?.length)
+    const { codeVersion: version = 1, input, crashes, crashedIn = [] } = this.task.data;
+    this.hasStarted = true;
+    if (crashes > 0 || crashedIn.length > 0)
       this.crashTimers = [
         runtime.after(RECOVERED_AFTER_MS, () => this.request({ kind: 'lasted', forgets: { crashes: 0 } })),
         runtime.after(FORGIVEN_AFTER_MS, () => this.request({ kind: 'lasted', forgets: NO_CRASHES })),
       ];
+    if (version > latestVersion)
+      this.fail(
+        this.misuse(
+          `was started by version ${version} of its code, but this node has version ${latestVersion}`,
+          `it continues once version ${version} or later is deployed`,
+        ),
+      );
     this.actor.runOutside(() => {
-      void Promise.resolve()
-        .then(() => (this.isEnded ? undefined : run(context, copyOf(codec, this.task.data.input))))
+      Promise.resolve()
+        .then(() =>
+          this.isEnded || this.failure ? undefined : run(this.contextOf(version), copyOf(codec, input)),
+        )
         .then(
-          () => this.returned(),
-          (error: unknown) => this.threw(error),
+          () => this.settled({}),
+          (error: unknown) =>
+            this.isFromJournal(error) ? this.settled({ thrown: error }) : this.fail(error),
         );
+    });
+    this.awaitRest();
+  }
+
+  /** Called when a turn has changed the task. The function gets its new entries in `continue`. */
+  receive(task: SavedTask): void {
+    this.task = task;
+    this.journal = journalOf(task);
+  }
+
+  /** Lets the function continue with what it has received. Resolves once it has come to rest, or the run has ended. */
+  continue(): Promise<void> {
+    if (this.isEnded || !this.hasStarted) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.restWaiters.push(resolve);
+      if (this.isAtRest) this.proceed();
     });
   }
 
-  /** Called once the current operation's entry is saved. */
-  resume(task: SavedTask): void {
-    this.task = task;
-    this.recorded?.();
+  /** Called once this many entries are saved. */
+  confirm(length: number): void {
+    if (length <= this.savedLength) return;
+    this.savedLength = length;
+    if (this.isAtRest) this.proceed();
   }
 
-  end(): void {
-    if (this.isEnded) return;
-    this.isEnded = true;
-    for (const timer of this.crashTimers ?? []) timer.cancel();
-    this.attempt?.abort();
+  /** Begins an operation that has had to wait. Call it directly after a save. */
+  resume(operation: StartedOperation): void {
+    if (!this.failure) operation.begin();
   }
 
-  /** Ends the run, and has the task retried. */
-  fail(error: unknown): void {
+  end(cause: EndCause): void {
     if (this.isEnded) return;
-    this.failed({ error, operation: this.step });
-    this.end();
+    const { actor, controller } = this;
+    this.endCause = cause;
+    actor.isEnded = true;
+    for (const timer of [...this.crashTimers, this.stallTimer]) timer?.cancel();
+    const mayAbort = controller !== undefined || this.operations('active').length > 0;
+    const reason = mayAbort ? abortReasonOf(cause) : undefined;
+    for (const operation of this.open) operation.release(reason);
+    if (controller) actor.runOutside(() => controller.abort(reason));
+    this.notifyWaiters();
+  }
+
+  request(request: TaskRequest): void {
+    if (!this.isEnded) this.send(this, request);
+  }
+
+  failed(failure: RunFailure): void {
+    const { error, operation = RUN } = failure;
+    if (this.isEnded) return;
+    const known = findOpen(this.task, operation)?.failure;
+    // A stuck task is replayed regularly, which isn't news.
+    if (!known?.isStuck || !isLasting(error)) this.report(error);
+    this.request({ kind: 'failure', ...failure });
   }
 
   /** Passes an error to `onError`. */
   report(error: unknown): void {
     const { name, hosted } = this.owner;
-    hosted.parts.onError?.(error, {
-      name,
-      type: hosted.definition.type,
-      kind: 'task',
-      pattern: this.actor.task,
+    const source = { name, type: hosted.definition.type, kind: 'task', pattern: this.actor.task };
+    hosted.parts.onError?.(error, source);
+  }
+
+  private contextOf(version: number): TaskContext {
+    const signal = (): AbortSignal => {
+      this.controller ??= new AbortController();
+      if (this.endCause) this.controller.abort(abortReasonOf(this.endCause));
+      return this.controller.signal;
+    };
+    return {
+      key: this.task.key,
+      version,
+      worker: this.owner.context,
+      get signal() {
+        return signal();
+      },
+      step: (name, effect, options) =>
+        this.perform(
+          { kind: 'step', name },
+          (start) => new StartedStep(this, start, this.gate, effect, options),
+        ),
+      update: (name, change) =>
+        this.perform({ kind: 'update', name }, (start) => new StartedUpdate(this, start, change)),
+      wait: (name, options) =>
+        this.perform({ kind: 'wait', name }, (start) => new StartedWait(this, start, options?.timeoutMs)),
+      sleep: (ms) => this.perform({ kind: 'sleep', name: '' }, (start) => new StartedWait(this, start, ms)),
+    };
+  }
+
+  /** Notes an operation. `proceed` then finds its entry, or begins it. */
+  private perform<T>(operation: Operation, create: (start: OperationStart) => StartedOperation): Promise<T> {
+    if (!this.mayStart(operation)) return new Promise(() => undefined);
+    const { kind, name } = operation;
+    const id = `${kind}\n${name}`;
+    const n = this.counts.get(id) ?? 0;
+    this.counts.set(id, n + 1);
+    const result = new Promise<T>((resolve, reject) => {
+      const settle = (entry: JournalEntry): void =>
+        entry.failure === undefined ? resolve(this.resultOf(entry) as T) : reject(this.errorOf(entry));
+      this.open.add(create({ kind, name, n, index: this.startedCount++, position: this.position, settle }));
     });
+    // The function may be awaiting another operation when this one fails.
+    result.catch(() => undefined);
+    this.isParallel ||= this.open.size > 1;
+    if (this.isAtRest) this.awaitRest();
+    return result;
   }
 
-  private failed(failure: RunFailure): void {
-    this.report(failure.error);
-    this.request({ kind: 'failure', ...failure });
+  /** Returns false, and reports why, if starting the operation now is a mistake. */
+  private mayStart(operation: Operation): boolean {
+    const { kind, name } = operation;
+    const outer = this.actor.runningOperation;
+    const remedy =
+      "start operations only from the task's function, and put everything else that it awaits in a step";
+    const misplaced = (when: string): Error => this.misuse(`started ${textOf(operation)} ${when}`, remedy);
+    if (this.isFinished) this.refuse(misplaced('after it had returned'));
+    else if (this.isEnded || this.failure) return false;
+    else if (outer) this.misused(misplaced(`during ${textOf(outer)}`));
+    // The order of such operations could be different in the next run.
+    else if (this.isAtRest && this.open.size > 0)
+      this.fail(misplaced("after awaiting something that isn't an operation"));
+    // One more update may continue the loop in a new task. `TaskTurn` rolls back any other.
+    else if (this.startedCount >= MAX_OPERATIONS && kind !== 'update') this.fail(this.limitError());
+    else {
+      try {
+        if (kind !== 'sleep') failingForGood(() => assertName(`the ${kind}'s name`, name));
+        return true;
+      } catch (error) {
+        this.fail(error);
+      }
+    }
+    return false;
   }
 
-  private request(request: TaskRequest): void {
-    if (!this.isEnded) this.send(this, request);
-  }
-
-  /** Returns an operation's result from the journal. If it isn't there yet, calls `begin` and waits for it. */
-  private async perform<T>(operation: Operation, begin: () => void): Promise<T> {
-    if (this.hasReturned) return this.refuse(operation);
-    if (this.current) this.fail(this.misuse(`started ${textOf(operation)} during ${textOf(this.current)}`));
-    else this.current = operation;
-    // Let the caller start a parallel operation first, so that neither takes effect.
-    await Promise.resolve();
-    const entry = this.isEnded ? undefined : await this.entryOf(operation, begin);
-    if (!entry || this.isEnded) return new Promise(() => undefined);
-    this.position++;
-    this.current = this.attempt = this.recorded = undefined;
-    if (entry.failure === undefined) return copyOf(this.owner.hosted.parts.codec, entry.value) as T;
-    const error = new StepFailedError(entry.name, entry.failure);
-    this.thrown.add(error);
-    throw error;
+  limitError(): Error {
+    return asLasting(
+      new RangeError(
+        `${this.actor.place} has reached the limit of ${MAX_OPERATIONS} operations; continue a long loop in a new task`,
+      ),
+    );
   }
 
   /** Reports an operation that nothing was awaiting. The task is finished, so there is nothing to retry. */
-  private refuse(operation: Operation): Promise<never> {
-    const error = this.misuse(`started ${textOf(operation)} after it had returned`);
+  private refuse(error: Error): void {
     this.report(error);
     this.owner.hosted.parts.logger.error(stackOf(error));
-    return new Promise(() => undefined);
   }
 
-  private async entryOf(operation: Operation, begin: () => void): Promise<JournalEntry | undefined> {
-    try {
-      const entry = this.task.data.steps[this.position];
-      if (entry && (entry.kind !== operation.kind || entry.name !== operation.name))
-        throw this.mismatch(`started ${textOf(operation)}`, entry);
-      if (entry) return entry;
-      this.assertMayBegin(operation);
-      await new Promise<void>((resolve) => {
-        this.recorded = resolve;
-        begin();
+  /** Makes the calling code's step or update stuck, or else the whole run. */
+  private misused(error: Error): void {
+    const operation = this.actor.runningOperation;
+    if (!operation) return this.fail(error);
+    // The error rolls an update or a `withState` back.
+    if (this.actor.isInMailbox) throw error;
+    return operation.misused(error);
+  }
+
+  private resultOf({ name, value, lost }: JournalEntry): unknown {
+    const result = copyOf(this.owner.hosted.parts.codec, value);
+    if (lost)
+      guardLostGetters(result as object, lost, (getter) => {
+        if (this.isEnded) return;
+        const error = this.misuse(
+          `read "${getter}" from the result of the step "${name}", but that's a getter of ${lost.type}, which isn't saved`,
+          'return the values that you need from the step',
+        );
+        this.misused(error);
+        throw error;
       });
-      return this.task.data.steps[this.position];
-    } catch (error) {
-      return void this.fail(error);
+    return result;
+  }
+
+  private errorOf({ name, failure, details }: JournalEntry): Error {
+    const error = new StepFailedError(name, failure!, { ...details });
+    this.thrown.add(error);
+    return error;
+  }
+
+  /** True for a `StepFailedError` of this run, and for the error of a `Promise.any()` that has only those. */
+  private isFromJournal(error: unknown): boolean {
+    const errors: unknown[] = error instanceof AggregateError ? error.errors : [error];
+    return errors.length > 0 && errors.every((one) => this.isOwnOrNested(one));
+  }
+
+  private isOwnOrNested(error: unknown): boolean {
+    return this.thrown.has(error) || (error instanceof AggregateError && this.isFromJournal(error));
+  }
+
+  private settled(outcome: NonNullable<TaskRun['outcome']>): void {
+    this.outcome = outcome;
+    if (this.isAtRest) this.awaitRest();
+  }
+
+  /** Has the task retried, or makes it stuck, once its running steps have finished. */
+  private fail(error: unknown): void {
+    this.failure ??= { error };
+    for (const operation of this.operations('queued')) operation.release();
+    if (this.isAtRest) this.awaitRest();
+  }
+
+  private awaitRest(): void {
+    this.isAtRest = false;
+    this.stallTimer?.cancel();
+    this.owner.hosted.parts.runtime.afterPromises(() => this.proceed());
+  }
+
+  /** Takes the run's next move. Called while the function is at rest. */
+  private proceed(): void {
+    this.isAtRest = true;
+    if (this.isEnded || this.isFinished) return this.notifyWaiters();
+    const entry = this.journal[this.position];
+    if (!this.failure && entry) this.deliver(entry);
+    else if (!this.failure) this.beginNew();
+    if (!this.isAtRest) return undefined;
+    this.conclude();
+    return this.notifyWaiters();
+  }
+
+  private deliver(entry: JournalEntry): void {
+    const open = [...this.open];
+    const started = open.find((one) => isSame(one, entry));
+    if (!started) return this.mismatch(`its journal has ${textOf(entry)} at position ${this.position + 1}`);
+    this.open.delete(started);
+    this.position++;
+    started.start.settle(entry);
+    return this.awaitRest();
+  }
+
+  private beginNew(): void {
+    const { task, savedLength } = this;
+    const saved = openOf(task);
+    const open = [...this.open];
+    const skipped = saved.find((one) => one.failure?.unsaved && !open.some((other) => isSame(one, other)));
+    if (skipped) return this.mismatch(`${textOf(skipped)} has already run`);
+    let hasParked = false;
+    for (const operation of this.operations('new')) {
+      const earlier = saved.find((one) => isSame(one, operation));
+      const isDue = earlier?.failure && earlier.until <= this.owner.hosted.parts.clockBounds.read().earliest;
+      if (this.failure) break;
+      if (earlier && !isDue) [operation.state, hasParked] = ['parked', true];
+      // A wait has no effect, so it can be saved together with the entries before it.
+      else if (isTimed(operation) || operation.start.position <= savedLength) operation.begin();
     }
+    return hasParked || this.isIdle ? this.request({ kind: 'poll' }) : undefined;
   }
 
-  private assertMayBegin(operation: Operation): void {
-    const { kind, name } = operation;
-    if (kind !== 'sleep') assertName(`the ${kind}'s name`, name);
-    if (this.position >= MAX_OPERATIONS)
-      throw new RangeError(
-        `${this.place} has reached the limit of ${MAX_OPERATIONS} operations; continue a long loop in a new task`,
-      );
-    if (kind === 'wait' && this.countOf(operation) > 0)
-      throw new TypeError(`${this.place} has already waited for "${name}"; give each wait its own name`);
+  /** Fails the run, unless the function may still get to the saved operation. */
+  private mismatch(saved: string): void {
+    const { outcome } = this;
+    const last = [...this.open].at(-1);
+    if (!outcome && !last) return;
+    // An earlier version of the code has caught the error.
+    const ending = outcome?.thrown ? `didn't catch the error "${messageOf(outcome.thrown)}"` : 'returned';
+    this.fail(
+      this.misuse(
+        `${last && !outcome?.thrown ? `started ${textOf(last)}` : ending}, but ${saved}`,
+        'keep the code that pending tasks have run, guard changes with task.version, and put I/O, time, and randomness in steps',
+      ),
+    );
   }
 
-  private countOf({ kind, name }: Operation): number {
-    return this.task.data.steps.filter((entry) => entry.kind === kind && entry.name === name).length;
-  }
-
-  private runStep(name: string, effect: (step: StepContext) => unknown, options: StepOptions = {}): void {
-    assertOptions(`${this.place}: step()`, ['attempts', 'timeoutMs'], options);
-    const { attempts, timeoutMs = STEP_TIMEOUT_MS } = options;
-    if (attempts !== undefined && !(Number.isInteger(attempts) && attempts >= 1))
-      throw new RangeError(
-        `${this.place}: attempts must be a positive integer, not ${describeValue(attempts)}`,
-      );
-    if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= MAX_TIMER_MS))
-      throw new RangeError(
-        `${this.place}: timeoutMs must be above 0 and at most ${MAX_TIMER_MS}, not ${describeValue(timeoutMs)}`,
-      );
-    const key = hashOf('step', this.task.data.id, name, this.countOf({ kind: 'step', name }));
-    this.attempt = new StepAttempt(this.owner, this.actor, name, (request) => this.request(request));
-    this.attempt
-      .run(effect, key, timeoutMs)
-      .then(
-        (result) => {
-          const value = copyOf(this.owner.hosted.parts.codec, result, `the result of the step "${name}"`);
-          this.request({ kind: 'result', name, value });
-        },
-        (error: unknown) => {
-          if (!this.isEnded) this.failed({ error, operation: name, maxAttempts: attempts });
-        },
-      )
-      // The step has taken effect, so a result that can't be saved must not lead to a compensation.
-      .catch((error: unknown) => this.fail(error));
-  }
-
-  private wait(ms: unknown): void {
-    const now = this.owner.hosted.parts.runtime.calendar.wallClock();
-    if (typeof ms !== 'number' || !(now + ms <= LATEST_MS))
-      throw new RangeError(
-        `${this.place}: ${textOf(this.current!)} needs a number of milliseconds that ends before the year 10000, not ${describeValue(ms)}`,
-      );
-    // A deadline can pass during an outage, and no retry would change that.
-    this.request({ kind: 'wait', operation: this.current!, ms: Math.max(0, ms) });
-  }
-
-  private returned(): void {
-    const skipped = this.task.data.steps[this.position];
-    if (this.current) this.fail(this.misuse(`returned during ${textOf(this.current)}`));
-    else if (skipped) this.fail(this.mismatch('returned', skipped));
-    else {
-      this.hasReturned = true;
+  /** Fails or finishes the task once its steps and updates allow it. */
+  private conclude(): void {
+    const { failure, outcome, open, actor } = this;
+    const { logger } = this.owner.hosted.parts;
+    if (failure) {
+      if (failure.isSent || this.operations('active').length > 0) return;
+      failure.isSent = true;
+      this.failed({ error: failure.error });
+    } else if (outcome && [...open].every(isTimed)) {
+      if (outcome.thrown) {
+        this.report(outcome.thrown);
+        logger.error(`${actor.place} is deleted, because it didn't catch ${stackOf(outcome.thrown)}`);
+      }
+      this.isFinished = true;
       this.request({ kind: 'finish' });
-    }
+    } else if (open.size === 0) this.watchStall();
   }
 
-  private threw(error: unknown): void {
-    // If the journal continues, an earlier version of the code has caught the error.
-    const isFinal = this.thrown.has(error) && !this.current && this.position === this.task.data.steps.length;
-    if (!isFinal || this.isEnded) return this.fail(error);
-    this.report(error);
-    this.owner.hosted.parts.logger.error(
-      `${this.place} is deleted, because it didn't catch ${stackOf(error)}`,
-    );
-    return this.request({ kind: 'finish' });
-  }
-
-  private get place(): string {
-    return `the task "${this.actor.task}" of "${this.owner.name}"`;
-  }
-
-  private misuse(what: string): TypeError {
-    return new TypeError(
-      `${this.place} ${what}; await one operation at a time, and use Promise.all() only inside a step`,
+  /** Logs a run that awaits something other than an operation for long, such as a limiter whose slots have leaked. */
+  private watchStall(): void {
+    const { definition, parts } = this.owner.hosted;
+    this.stallTimer?.cancel();
+    this.stallTimer = parts.runtime.after(STALLED_MS, () =>
+      parts.warnOnce(
+        `${definition.type}\n${this.actor.task}`,
+        `${this.actor.place} has spent a minute outside any operation. A limiter, lock, or transaction around task.step() isn't released when a run ends: move it into the step, use the step's limit option, or release it on task.signal`,
+      ),
     );
   }
 
-  private mismatch(what: string, entry: JournalEntry): TypeError {
-    return new TypeError(
-      `${this.place} ${what}, but its journal has ${textOf(entry)} at position ${this.position + 1}; restore the code that pending tasks have run, and put I/O, time, and randomness in steps`,
-    );
+  private notifyWaiters(): void {
+    if (this.restWaiters.length > 0) for (const resolve of this.restWaiters.splice(0)) resolve();
   }
-}
 
-function textOf({ kind, name }: Operation): string {
-  return kind === 'sleep' ? 'a sleep' : `the ${kind} "${name}"`;
+  private misuse(what: string, remedy: string): Error {
+    return asLasting(new TypeError(`${this.actor.place} ${what}; ${remedy}`));
+  }
 }

@@ -1,22 +1,37 @@
-// Describes tasks for the dashboard and the test kit, without their data or results.
+// Describes tasks for applications, operators, and the test kit, without their data or results.
 import type { SavedReminder } from '../../../stores/index.js';
-import { MAX_CRASHES } from '../reminders/reminder-retry.js';
-import { isSavedTask, nameOf, type SavedTask } from './saved-task.js';
+import { MAX_CRASHES, quarantineReason } from '../reminders/reminder-retry.js';
+import {
+  isSame,
+  isSavedTask,
+  nameOf,
+  type OpenOperation,
+  openOf,
+  type Operation,
+  type SavedTask,
+} from './saved-task.js';
 
 /** The number of tasks that the dashboard lists for one worker. */
-export const SHOWN_TASKS = 20;
+const SHOWN_TASKS = 20;
 
-/** A task that hasn't finished, as returned by `TestWorker.tasks()`. */
+/** A task that hasn't finished. */
 export interface PendingTask {
   /** The name of the task's field. */
   readonly task: string;
   readonly key: string;
-  /** `running` includes a task that is about to run. `quarantined` follows three crashes in a row. */
-  readonly status: 'running' | 'waiting' | 'sleeping' | 'retrying' | 'quarantined';
-  /** The name of the operation that is running, is waiting, or has failed. */
+  /**
+   * `running` includes a task that is about to run. `quarantined` follows three crashes in a row. A `stuck` task needs
+   * new code or an operator.
+   */
+  readonly status: 'running' | 'waiting' | 'sleeping' | 'retrying' | 'quarantined' | 'stuck';
+  /** The name of the operation that is running, is waiting, or has failed. Of several, it's the one in most trouble. */
   readonly step: string | undefined;
   /** The number of consecutive failed attempts, including those that a crash interrupted. */
   readonly attempts: number;
+  /** Why the task is failing. Absent if it isn't. */
+  readonly reason?: string;
+  /** The `version` that the task was started with. Absent if it's 1. */
+  readonly version?: number;
   /** When the next run starts, unless a notification arrives first. For a running task, it's in the past. */
   readonly at: Date;
 }
@@ -27,25 +42,78 @@ export type TaskSummary = Omit<PendingTask, 'at'> & { readonly due: number };
 /**
  * Lists the tasks among a worker's reminders, earliest first.
  *
- * @param runOf returns a task's run, if it has one
+ * @param activeOf returns the operations that a task's run is attempting, or `undefined` if the task has no run
  */
 export function summariesOf(
   reminders: readonly SavedReminder[],
-  runOf?: (task: SavedTask) => { readonly step: string | undefined } | undefined,
+  activeOf?: (task: SavedTask) => readonly Operation[] | undefined,
 ): TaskSummary[] {
-  const summaries = reminders.filter(isSavedTask).map((task) => {
-    const { waiting, attempts, crashes, failed } = task.data;
-    const run = runOf?.(task);
-    const step = (run ? run.step : (waiting?.name ?? (attempts > 0 ? failed : undefined))) || undefined;
-    const status = run ? 'running' : statusOf(task);
-    const due = task.due.getTime();
-    return { task: nameOf(task), key: task.key, status, step, attempts: attempts + crashes, due };
-  });
-  return summaries.sort((one, other) => one.due - other.due);
+  return reminders
+    .filter(isSavedTask)
+    .map((task) => summaryOf(task, activeOf?.(task)))
+    .sort((one, other) => one.due - other.due);
 }
 
-function statusOf({ data: { waiting, attempts, crashes } }: SavedTask): PendingTask['status'] {
-  if (waiting) return waiting.kind === 'wait' ? 'waiting' : 'sleeping';
-  if (crashes >= MAX_CRASHES) return 'quarantined';
-  return attempts > 0 || crashes > 1 ? 'retrying' : 'running';
+/** True if the task is unlikely to continue without an operator. */
+export function isBlocked({ status }: Pick<PendingTask, 'status'>): boolean {
+  return status === 'stuck' || status === 'quarantined';
+}
+
+/** Returns the tasks that the dashboard lists for a worker. The failing ones come first. */
+export function shownTasks<T extends { readonly reason?: string | undefined }>(tasks: readonly T[]): T[] {
+  const rankOf = ({ reason }: T): number => (reason === undefined ? 1 : 0);
+  return tasks.toSorted((one, other) => rankOf(one) - rankOf(other)).slice(0, SHOWN_TASKS);
+}
+
+export function pendingTaskOf<T extends TaskSummary>({ due, ...task }: T): Omit<T, 'due'> & { at: Date } {
+  return Object.assign(task, { at: new Date(due) });
+}
+
+/** Returns the warning about the tasks that a worker's permanent stop has canceled. */
+export function cancellationWarning(type: string, name: string, canceled: readonly TaskSummary[]): string {
+  const names = [...new Set(canceled.map(({ task }) => task))].join(', ');
+  return `${type} "${name}" has stopped permanently, which canceled ${canceled.length} of its tasks (${names})`;
+}
+
+function summaryOf(task: SavedTask, active: readonly Operation[] | undefined): TaskSummary {
+  const { crashes, codeVersion: version } = task.data;
+  // An operation that is being attempted again isn't stuck, and neither is the function that has got to it.
+  const isOutdated = (one: OpenOperation): boolean =>
+    one.kind === 'run'
+      ? Boolean(active?.length)
+      : one.failure?.isStuck === true && active?.some((other) => isSame(one, other)) === true;
+  const [worst] = openOf(task)
+    .filter((one) => !isOutdated(one))
+    .sort((one, other) => troubleOf(other) - troubleOf(one));
+  const failure = worst?.failure;
+  const [status, reason] = statusOf(task, worst, active !== undefined);
+  const step = (failure || !active ? worst : active[0])?.name || undefined;
+  const attempts = (failure?.attempts ?? 0) + crashes;
+  return {
+    ...{ task: nameOf(task), key: task.key, status, step, attempts, due: task.due.getTime() },
+    ...(reason !== undefined && { reason }),
+    ...(version !== undefined && { version }),
+  };
+}
+
+function troubleOf({ kind, failure }: OpenOperation): number {
+  if (failure) return failure.isStuck ? Number.MAX_SAFE_INTEGER : 1 + failure.attempts;
+  return kind === 'wait' ? 1 : 0;
+}
+
+function statusOf(
+  task: SavedTask,
+  worst: OpenOperation | undefined,
+  hasRun: boolean,
+): readonly [PendingTask['status'], (string | undefined)?] {
+  const { crashes } = task.data;
+  const failure = worst?.failure;
+  // Only a class without the field postpones a task like a reminder.
+  if (task.failures > 0) return ['stuck', `the worker's class has no task field "${nameOf(task)}"`];
+  if (failure?.isStuck) return ['stuck', failure.reason];
+  if (crashes >= MAX_CRASHES) return [hasRun ? 'running' : 'quarantined', quarantineReason(crashes)];
+  const reason = crashes > 1 ? `it was interrupted by ${crashes} crashes in a row` : failure?.reason;
+  if (hasRun || (!worst && reason === undefined)) return ['running', reason];
+  if (reason !== undefined) return ['retrying', reason];
+  return [worst?.kind === 'wait' ? 'waiting' : 'sleeping'];
 }

@@ -1,28 +1,41 @@
-// Applies the requests of a worker's runs, and then starts and aborts runs to match its saved tasks. A turn is
-// synchronous, takes the place of one message in the mailbox, and is saved as one revision. Its runs continue only
-// once that revision is saved (guarantee P14).
+// Changes a worker's saved tasks for its runs. A turn takes the place of one message in the mailbox, and is saved as one
+// revision. Its runs begin their next steps and updates only once that revision is saved (guarantee P14).
 import { messageOf } from '../../../common/errors/thrown.js';
-import { truncate } from '../../../common/errors/truncate.js';
 import { isThenable } from '../api/is-thenable.js';
+import { SwarmMap } from '../collections/swarm-map.js';
 import { CallScope } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { MAX_REASON_CHARS } from '../reminders/reminder-retry.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
 import type { Outgoing } from '../state/outgoing.interface.js';
 import {
-  afterFailure,
-  afterWait,
   ALWAYS_DUE,
-  attemptOf,
   changed,
   checked,
   copyOf,
-  type JournalEntry,
-  NO_CRASHES,
+  isSame,
+  isTimed,
+  lengthOf,
+  MAX_OPERATIONS,
+  openOf,
+  type Operation,
+  progressOf,
   type SavedTask,
-  withEntry,
+  withProgress,
 } from './saved-task.js';
-import type { RunFailure, TaskRequest } from './task-request.js';
+import { type StartedOperation, textOf } from './started-operation.js';
+import { asLasting, type EndCause, failingForGood } from './task-errors.js';
+import { afterFailure } from './task-failure.js';
+import {
+  afterWaits,
+  findOpen,
+  idOf,
+  NO_CRASHES,
+  suspended,
+  withEntry,
+  withOpen,
+  withOpenIf,
+} from './task-progress.js';
+import type { RunFailure, StepResult, TaskRequest } from './task-request.js';
 import type { TaskRun } from './task-run.js';
 
 /** What a turn needs from the worker's `Tasks`. */
@@ -30,17 +43,23 @@ export interface TurnRuns {
   /** Returns the saved task of a run, or `undefined` if it was canceled. */
   taskOf(run: TaskRun): SavedTask | undefined;
   /** Ends a run, and lets its task have another. */
-  remove(run: TaskRun): void;
+  remove(run: TaskRun, cause: EndCause): void;
   /** Passes a saved turn's runs on to the next turn, because the worker may not run code now. */
   hold(turn: TaskTurn): void;
 }
 
 export class TaskTurn implements Outgoing {
+  /** True if the turn's runs must wait for a new revision, even if the state hasn't changed. */
+  needsRevision = false;
   private readonly now: number;
   /** Like `now`, but it doesn't follow a jump ahead until that has lasted. */
   private readonly earliest: number;
   /** The runs that the turn has changed something for, each with its next move. */
   private readonly continuations: Array<readonly [TaskRun, (() => void)?]> = [];
+  /** The runs whose functions haven't seen the turn's changes yet. */
+  private readonly behind = new Set<TaskRun>();
+  /** The steps' results. Unlike an update, a step can't be rolled back. */
+  private readonly results: Array<readonly [TaskRun, StartedOperation, StepResult]> = [];
   private isRolledBack = false;
 
   constructor(
@@ -58,45 +77,74 @@ export class TaskTurn implements Outgoing {
     return this.continuations.length > 0;
   }
 
+  /** True if `continueRuns` has something to do. */
+  get hasNews(): boolean {
+    return this.behind.size > 0;
+  }
+
   apply(run: TaskRun, request: TaskRequest): void {
-    const task = this.runs.taskOf(run);
-    if (task && request.kind === 'failure') return this.recordFailure(run, task, request);
-    if (run.isEnded) return undefined;
-    if (task && request.kind === 'lasted') return this.save(run, changed(task, request.forgets));
-    // After a rollback, the saved journal can be behind the run.
-    if (task?.data.steps.length !== run.task.data.steps.length) return this.endRun(run);
+    const task = this.taskOf(run);
+    if (!task) return undefined;
     try {
       return this.applyTo(task, run, request);
     } catch (error) {
       if (request.kind === 'access') return request.reject(error);
-      return run.fail(error);
+      if (request.kind !== 'result' && request.kind !== 'update') throw error;
+      return run.failed({ error, operation: request.operation, hasRun: request.kind === 'result' });
     }
+  }
+
+  /** Ends a run's waits that are over, and resumes its failed operations that are due. Ends it if it was canceled. */
+  poll(run: TaskRun): void {
+    const found = this.taskOf(run);
+    const parked = run.operations('parked');
+    if (!found || parked.length === 0) return;
+    // Once the function has ended, nothing is waiting for its waits.
+    const isWanted = (one: Operation): boolean => !(run.outcome && isTimed(one));
+    const task = afterWaits(withOpenIf(found, isWanted), this.earliest);
+    if (task !== found) this.save(run, task);
+    for (const operation of parked.filter(isWanted)) {
+      const saved = findOpen(task, operation);
+      if (saved && saved.until > this.earliest) this.state.reminders.findDueAt(saved.until);
+      else if (saved ? saved.failure : !isTimed(operation)) this.resume(run, task, operation);
+    }
+  }
+
+  /** Lets the functions continue with the turn's changes. Resolves once all have come to rest. */
+  continueRuns(): Promise<unknown> {
+    const runs = [...this.behind];
+    this.behind.clear();
+    return runs.length === 1 ? runs[0]!.continue() : Promise.all(runs.map((run) => run.continue()));
+  }
+
+  /** Ends a run that has nothing to do but wait, so that it takes no memory, and its worker can sleep. */
+  suspendIfIdle(run: TaskRun): void {
+    const task = run.isIdle ? this.taskOf(run) : undefined;
+    if (!task) return;
+    const open = openOf(task).filter((one) => [...run.open].some((started) => isSame(one, started)));
+    this.runs.remove(run, 'interrupted');
+    this.save(run, suspended(task, open));
   }
 
   /** Returns a due task in the form in which it can run, or `undefined` if it isn't due. */
   takeIfDue(task: SavedTask): SavedTask | undefined {
     if (task.due.getTime() > this.earliest) return undefined;
-    return changed(
-      afterWait(task, Infinity)!,
-      { isRunning: this.owner.hosted.parts.services.process },
-      ALWAYS_DUE,
-    );
+    const isRunning = this.owner.hosted.parts.services.process;
+    return changed(afterWaits(task, this.earliest), { isRunning }, ALWAYS_DUE);
   }
 
   /** Saves a task, and calls `next` once that's done, unless the run has ended by then. */
-  save(run: TaskRun, task: SavedTask, next?: () => void): void {
+  save(run: TaskRun, task: SavedTask, next = (): void => run.confirm(lengthOf(task))): void {
     this.state.reminders.put(task);
+    run.receive(task);
+    if (!run.isEnded) this.behind.add(run);
     this.continuations.push([run, next]);
-  }
-
-  /** Ends a run that has no task to continue. The turn is then saved, because the signal's listeners may have sent casts. */
-  endRun(run: TaskRun): void {
-    this.runs.remove(run);
-    this.continuations.push([run]);
   }
 
   /** Continues the runs of an earlier turn together with this one's. */
   takeOver(held: TaskTurn): void {
+    // Another activation may have run in the meantime.
+    this.needsRevision = true;
     this.continuations.push(...held.continuations.filter(([run]) => !run.isEnded));
   }
 
@@ -109,78 +157,168 @@ export class TaskTurn implements Outgoing {
   /** Does nothing, because the activation has ended its runs. */
   fail(): void {}
 
-  /** Postpones the turn's tasks, which would otherwise fail in a tight loop. */
+  /** Records the steps' results again, and postpones the turn's tasks, which would otherwise fail in a tight loop. */
   rolledBack(error: unknown): void {
+    const { owner, state, now } = this;
     this.isRolledBack = true;
-    this.owner.hosted.hasUnserializableFields = true;
+    owner.hosted.hasUnserializableFields = true;
     for (const run of new Set(this.continuations.map(([one]) => one))) {
-      const task = this.runs.taskOf(run);
+      let task = this.savedTaskOf(run);
+      this.runs.remove(run, task ? 'interrupted' : 'canceled');
+      if (!task) continue;
+      let hasLostResult = false;
+      for (const [, operation, result] of this.results.filter(([one]) => one === run)) {
+        const recorded: SavedTask = withEntry(task, { ...idOf(operation), ...result });
+        state.reminders.put(recorded);
+        const isLost = !state.isSerializable();
+        const lost = { error: asLasting(new TypeError(messageOf(error))), operation, hasRun: true };
+        task = isLost ? afterFailure(owner, task, lost, now) : recorded;
+        hasLostResult ||= isLost;
+      }
       run.report(error);
-      if (task) this.recordFailure(run, task, { error, operation: run.step });
-      else this.runs.remove(run);
+      // The task's other branches continue right away.
+      if (hasLostResult) task = changed(task, { isRunning: false }, ALWAYS_DUE);
+      else task = this.failedRun(task, { error });
+      state.reminders.put(task);
+      if (state.isSerializable()) state.reminderChanged(task.pattern, task.key);
     }
+  }
+
+  /** Returns a run's task. If the task was canceled, or a rollback has changed its journal, ends the run instead. */
+  private taskOf(run: TaskRun): SavedTask | undefined {
+    if (run.isEnded) return undefined;
+    const task = this.savedTaskOf(run);
+    if (task && lengthOf(task) === run.journal.length) return task;
+    return void this.endRun(run, task ? 'interrupted' : 'canceled');
+  }
+
+  private savedTaskOf(run: TaskRun): SavedTask | undefined {
+    const task = this.runs.taskOf(run);
+    if (!task || !run.isParallel || task.data.isParallel) return task;
+    return withProgress(changed(task, { isParallel: true }), progressOf(task));
+  }
+
+  /** The turn is saved even if nothing else has changed, because the signals' listeners may have sent casts. */
+  private endRun(run: TaskRun, cause: EndCause): void {
+    this.runs.remove(run, cause);
+    this.continuations.push([run]);
   }
 
   private applyTo(task: SavedTask, run: TaskRun, request: TaskRequest): void {
     switch (request.kind) {
       case 'result':
-        return this.record(run, task, { kind: 'step', name: request.name, value: request.value });
+        this.record(run, task, request.operation, request.result);
+        return void this.results.push([run, request.operation, request.result]);
       case 'update':
-        return this.update(run, `the update "${request.name}"`, request.change, (value) => {
+        return this.update(run, request.operation, textOf(request.operation), request.change, (value) => {
           // The function may have notified or canceled its own task.
-          const current = this.runs.taskOf(run);
-          if (current) this.record(run, current, { kind: 'update', name: request.name, value });
-          else this.continuations.push([run]);
+          const current = this.savedTaskOf(run);
+          if (!current) return void this.continuations.push([run]);
+          if (request.operation.start.index >= MAX_OPERATIONS) throw run.limitError();
+          return this.record(run, current, request.operation, { value });
         });
       case 'access':
         if (request.signal.aborted) return undefined;
-        return this.update(run, 'withState()', request.access, (value) =>
+        return this.update(run, request.operation, 'withState()', request.access, (value) =>
           this.continuations.push([run, () => request.resolve(value)]),
         );
-      case 'wait': {
-        const waiting = { ...request.operation, until: Math.ceil(this.now + request.ms) };
-        const over = afterWait(changed(task, { waiting }), this.now);
-        if (over) return this.save(run, over, () => run.resume(over));
-        this.runs.remove(run);
+      case 'wait':
+        request.operation.state = 'parked';
         return this.save(
           run,
-          changed(task, { waiting, attempts: 0, ...NO_CRASHES, isRunning: false }, waiting.until),
+          withOpen(task, { ...idOf(request.operation), until: Math.ceil(this.now + request.ms) }),
         );
-      }
-      default:
+      case 'resume':
+        return this.resume(run, task, request.operation);
+      case 'failure':
+        return this.recordFailure(run, task, request);
+      case 'lasted':
+        return this.save(run, changed(task, request.forgets));
+      case 'finish':
         this.state.reminders.remove(task);
-        return this.endRun(run);
+        return this.endRun(run, 'finished');
+      default:
+        return undefined;
     }
   }
 
+  /** Another activation may have run in the meantime, so an operation that has waited begins only after a new save. */
+  private resume(run: TaskRun, task: SavedTask, operation: StartedOperation): void {
+    operation.state = 'queued';
+    run.receive(task);
+    this.needsRevision = true;
+    this.continuations.push([run, () => run.resume(operation)]);
+  }
+
   /** @throws PayloadTooLargeError */
-  private record(run: TaskRun, task: SavedTask, entry: JournalEntry): void {
-    const next = checked(this.owner.hosted.parts.codec, withEntry(task, entry));
-    this.save(run, next, () => run.resume(next));
+  private record(run: TaskRun, task: SavedTask, operation: StartedOperation, result: StepResult): void {
+    const next = withEntry(task, { ...idOf(operation), ...result });
+    failingForGood(() => checked(this.owner.hosted.parts.codec, next));
+    this.attemptEnded(run, next, operation, 'recorded');
+  }
+
+  private recordFailure(run: TaskRun, task: SavedTask, failure: RunFailure): void {
+    const { operation, isFinal, isReplay } = failure;
+    // The message that woke the worker for this replay may have been a retry with `repeat`.
+    if (operation && isReplay && !findOpen(task, operation)?.failure?.unsaved)
+      return this.resume(run, task, operation);
+    if (operation) {
+      const next = afterFailure(this.owner, task, failure, this.now);
+      return this.attemptEnded(run, next, operation, isFinal ? 'recorded' : 'parked');
+    }
+    this.runs.remove(run, 'interrupted');
+    return this.save(run, this.failedRun(task, failure));
+  }
+
+  private failedRun(task: SavedTask, failure: RunFailure): SavedTask {
+    return suspended(afterFailure(this.owner, task, failure, this.now));
+  }
+
+  private attemptEnded(
+    run: TaskRun,
+    task: SavedTask,
+    operation: StartedOperation,
+    state: 'recorded' | 'parked',
+  ): void {
+    operation.state = state;
+    // A step that is still running may be the one that crashes its processes.
+    this.save(run, run.operations('active').length > 0 ? task : changed(task, NO_CRASHES));
+    operation.release();
   }
 
   /**
    * Runs a function that may change the state, and passes a copy of its result to `done`. If either throws, or the
    * state can't be serialized, rolls the changes back and rethrows.
    */
-  private update(run: TaskRun, what: string, change: () => unknown, done: (value: unknown) => void): void {
+  private update(
+    { actor }: TaskRun,
+    operation: StartedOperation,
+    what: string,
+    change: () => unknown,
+    done: (value: unknown) => void,
+  ): void {
     const { owner, state } = this;
-    const scope = new CallScope([], run.actor);
+    const scope = new CallScope([], actor);
     state.openCheckpoint(scope, state.serializer.snapshot());
     owner.enterHandler();
     try {
-      const result = run.actor.runIn(scope, change);
+      const result = actor.runInMailbox(scope, operation, change);
       if (isThenable(result)) {
+        actor.forbidState(scope);
         // The rest of the function will fail as soon as it uses the state, which the error below already explains.
         Promise.resolve(result).catch(() => undefined);
-        throw new TypeError(
-          `${what} of the task "${run.actor.task}" of "${owner.name}" returned a promise, but must be synchronous; do asynchronous work in a step`,
+        throw asLasting(
+          new TypeError(
+            `${what} of ${actor.place} returned a promise, but must be synchronous; do asynchronous work in a step`,
+          ),
         );
       }
       // Serialize now, so that an unserializable value fails only this task.
       state.serializer.snapshot();
       state.serializer.collections?.assertUnmodified();
-      done(copyOf(owner.hosted.parts.codec, result, `the result of ${what}`));
+      // `SwarmMap.set()` returns its map.
+      const value = result instanceof SwarmMap ? undefined : result;
+      done(failingForGood(() => copyOf(owner.hosted.parts.codec, value, `the result of ${what}`)));
       state.closeCheckpoint();
       state.reminders.commit();
     } catch (error) {
@@ -190,35 +328,5 @@ export class TaskTurn implements Outgoing {
       scope.end();
       owner.leaveHandler();
     }
-  }
-
-  private recordFailure(run: TaskRun, task: SavedTask, failure: RunFailure): void {
-    const { name, hosted } = this.owner;
-    const { error, operation, maxAttempts = Infinity } = failure;
-    const attempt = attemptOf(task, operation);
-    const isFinal = attempt >= maxAttempts && !run.isEnded;
-    const reason = truncate(messageOf(error), MAX_REASON_CHARS);
-    hosted.parts.handlerFailed(
-      hosted.definition.type,
-      name,
-      operation ? `${task.pattern}/${operation}` : task.pattern,
-      error,
-    );
-    const step = operation || undefined;
-    hosted.parts.services.taskFailed({
-      name,
-      task: run.actor.task,
-      key: task.key,
-      step,
-      attempt,
-      reason,
-      isFinal,
-    });
-    if (isFinal) {
-      const next = withEntry(task, { kind: 'step', name: operation!, failure: reason });
-      return this.save(run, next, () => run.resume(next));
-    }
-    this.runs.remove(run);
-    return this.save(run, afterFailure(task, operation, this.now));
   }
 }

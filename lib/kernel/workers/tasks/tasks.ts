@@ -1,6 +1,6 @@
 // One worker's tasks. The saved tasks, which are reminders, are the truth, and the runs follow them: whenever a task
-// changes or is due, a placeholder in the mailbox gets a `TaskTurn`. Runs don't occupy the mailbox, so nothing waits for
-// them, not even a move.
+// changes or is due, a placeholder in the mailbox gets a `TaskTurn`. Runs don't occupy the mailbox, so no message waits
+// for them. A move waits for their steps, through the `StepGate`.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { SavedReminder } from '../../../stores/index.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
@@ -9,20 +9,15 @@ import { countCrashes } from '../reminders/crash-count.js';
 import { MAX_CRASHES, quarantineReason } from '../reminders/reminder-retry.js';
 import type { TaskListener } from '../reminders/task-listener.interface.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
-import {
-  afterCrash,
-  changed,
-  correctedTask,
-  isSavedTask,
-  nameOf,
-  type SavedTask,
-  withoutMarker,
-} from './saved-task.js';
-import { TaskField } from './task-field.js';
+import { changed, isSavedTask, nameOf, type SavedTask, withoutMarker } from './saved-task.js';
+import { StepGate } from './step-gate.js';
+import type { EndCause } from './task-errors.js';
+import { type FieldRuns, TaskField } from './task-field.js';
+import { afterCrash, afterStart, correctedTask } from './task-progress.js';
 import type { TaskRequest } from './task-request.js';
 import { TaskRun } from './task-run.js';
 import { TaskActor } from './task-scope.js';
-import { summariesOf, type TaskSummary } from './task-summary.js';
+import { cancellationWarning, summariesOf, type TaskSummary } from './task-summary.js';
 import { TaskTurn, type TurnRuns } from './task-turn.js';
 import type { Lineage } from '../state/lineage.js';
 import { mergedTasks } from './task-merge.js';
@@ -31,17 +26,20 @@ import { mergedTasks } from './task-merge.js';
 const MAX_TURN_MS = 5;
 /** The maximum size of `HostedType.failedTasks`. */
 const MAX_FAILED_TASKS = 10_000;
+/** The requests that run no application code, so they can join the turn whose changes have caused them. */
+const JOINING: ReadonlySet<TaskRequest['kind']> = new Set(['finish', 'wait', 'failure', 'poll']);
 
-export class Tasks implements TaskListener, TurnRuns {
+export class Tasks implements TaskListener, TurnRuns, FieldRuns {
   /** The message that holds the next turn's place in the mailbox. Set only while it's queued or running. */
   placeholder: Message | undefined;
   /** The class's task fields, by pattern. */
   private readonly fields = new Map<string, TaskField>();
   /** The runs by task ID. A run that has failed stays until its failure is recorded. */
   private readonly runs = new Map<string, TaskRun>();
-  private readonly requests: Array<readonly [TaskRun, TaskRequest]> = [];
+  private requests: Array<readonly [TaskRun, TaskRequest]> = [];
   /** The turns that were saved while the worker couldn't run code, for example because it had no lease. */
   private readonly held: TaskTurn[] = [];
+  private ownGate: StepGate | undefined;
 
   /**
    * @param isMove true if the previous activation handed the worker over, so its runs didn't crash
@@ -54,7 +52,7 @@ export class Tasks implements TaskListener, TurnRuns {
     private readonly isMove: boolean,
   ) {
     for (const definition of owner.hosted.definition.tasks ?? []) {
-      const field = new TaskField(owner, state, instance, definition);
+      const field = new TaskField(owner, state, this, instance, definition);
       this.fields.set(field.pattern, field);
     }
   }
@@ -63,8 +61,29 @@ export class Tasks implements TaskListener, TurnRuns {
     return this.runs.size > 0;
   }
 
+  get gate(): StepGate {
+    const { steps, runtime } = this.owner.hosted.parts;
+    return (this.ownGate ??= new StepGate(steps, runtime));
+  }
+
+  /** See `WorkerHost.releaseSteps`. */
+  releaseSteps(): void {
+    this.ownGate?.releaseSteps();
+  }
+
   get summaries(): TaskSummary[] {
-    return summariesOf(this.state.reminders.all, ({ data }) => this.runs.get(data.id));
+    return this.summarize(this.state.reminders.all);
+  }
+
+  summarize(tasks: readonly SavedReminder[]): TaskSummary[] {
+    return summariesOf(tasks, ({ data }) => {
+      const run = this.runs.get(data.id);
+      return run && [...run.operations('active'), ...run.operations('queued')];
+    });
+  }
+
+  isOver(task: SavedReminder): boolean {
+    return isSavedTask(task) && this.runs.get(task.data.id)?.isFinished === true;
   }
 
   owns(reminder: SavedReminder): reminder is SavedTask {
@@ -72,6 +91,11 @@ export class Tasks implements TaskListener, TurnRuns {
   }
 
   adopt(found: SavedTask): SavedTask {
+    return afterStart(this.withCrashes(found));
+  }
+
+  /** Counts the crash that has interrupted a task's last run, if one has. */
+  private withCrashes(found: SavedTask): SavedTask {
     const { id, isRunning } = found.data;
     if (isRunning && this.isMove) return changed(found, { crashes: 0, isRunning: false });
     const { name, hosted } = this.owner;
@@ -113,26 +137,49 @@ export class Tasks implements TaskListener, TurnRuns {
   }
 
   /** Called when the mailbox dispatches the placeholder. */
-  runTurn(): void {
+  runTurn(): Promise<void> | void {
     const { owner, state, requests } = this;
     // Earlier handlers are saved or rolled back on their own.
     state.durable?.captureIfDue();
     const turn = new TaskTurn(owner, state, this);
     const until = state.now() + MAX_TURN_MS;
-    // Another activation may have run in the meantime, so the held runs wait for a new save.
-    if (this.held.length > 0) state.durable?.renew();
     for (const held of this.held.splice(0)) turn.takeOver(held);
-    for (let next = requests.shift(); next; next = state.now() < until ? requests.shift() : undefined) {
-      const [run, request] = next;
-      if (this.runs.get(run.task.data.id) === run) turn.apply(run, request);
-    }
+    for (let next = requests.shift(); next; next = state.now() < until ? requests.shift() : undefined)
+      turn.apply(...next);
+    for (const run of this.runs.values()) turn.poll(run);
+    return turn.hasNews && !owner.isEnded ? this.continueRuns(turn, until) : this.endTurn(turn);
+  }
+
+  /**
+   * Lets the functions continue before the turn is saved, so that a task is deleted in the revision of its last
+   * operation. Otherwise, a handler could see that operation's changes, and still be refused by `start()`.
+   */
+  private async continueRuns(turn: TaskTurn, until: number): Promise<void> {
+    const { owner, state } = this;
+    state.durable?.expectCapture();
+    owner.enterHandler();
+    do {
+      await turn.continueRuns();
+      const joining = this.requests.filter(([, { kind }]) => JOINING.has(kind));
+      this.requests = this.requests.filter(([, { kind }]) => !JOINING.has(kind));
+      for (const request of joining) turn.apply(...request);
+      for (const run of this.runs.values()) turn.poll(run);
+    } while (turn.hasNews && !owner.isEnded && state.now() < until);
+    owner.leaveHandler();
+    void turn.continueRuns();
+    this.endTurn(turn);
+  }
+
+  private endTurn(turn: TaskTurn): void {
+    const { owner, state } = this;
     if (!owner.isEnded && owner.hosted.parts.mayRunTasks()) this.matchRuns(turn);
     this.placeholder = undefined;
     if (turn.hasChanges && !owner.isEnded) {
+      if (turn.needsRevision) state.durable?.renew();
       state.durable?.handlerEnded(turn, true);
       owner.readers?.stateSettled();
     }
-    if (requests.length > 0) this.requestTurn();
+    if (this.requests.length > 0) this.requestTurn();
   }
 
   taskOf({ task }: TaskRun): SavedTask | undefined {
@@ -140,10 +187,10 @@ export class Tasks implements TaskListener, TurnRuns {
     return saved && this.owns(saved) && saved.data.id === task.data.id ? saved : undefined;
   }
 
-  remove(run: TaskRun): void {
+  remove(run: TaskRun, cause: EndCause): void {
     if (this.runs.get(run.task.data.id) === run) this.runs.delete(run.task.data.id);
     this.owner.hosted.parts.runningTasks.delete(run.actor);
-    run.end();
+    run.end(cause);
   }
 
   hold(turn: TaskTurn): void {
@@ -177,8 +224,8 @@ export class Tasks implements TaskListener, TurnRuns {
   }
 
   /** Ends all runs. The next turn starts new ones from the saved tasks. */
-  private endRuns(): void {
-    for (const run of this.runs.values()) this.remove(run);
+  private endRuns(cause: EndCause = 'interrupted'): void {
+    for (const run of this.runs.values()) this.remove(run, cause);
   }
 
   /** See `WorkerHost.interruptTasks`. */
@@ -193,24 +240,21 @@ export class Tasks implements TaskListener, TurnRuns {
   /** Called when the activation stops. */
   end(endsRegistration: boolean): void {
     const { owner } = this;
-    this.endRuns();
+    this.endRuns(endsRegistration ? 'canceled' : 'interrupted');
     if (!endsRegistration) return;
     // A task that stops its own worker knows that it won't continue.
     const stopper = TaskActor.current(owner);
     const canceled = this.summaries.filter(({ task, key }) => task !== stopper?.task || key !== stopper.key);
     const { type } = owner.hosted.definition;
     const { logger, runtime, rollbackWarnings } = owner.hosted.parts;
-    if (canceled.length === 0 || !rollbackWarnings.allows(`${type}\n`, runtime.now())) return;
-    const names = [...new Set(canceled.map(({ task }) => task))].join(', ');
-    logger.warn(
-      `${type} "${owner.name}" has stopped permanently, which canceled ${canceled.length} of its tasks (${names})`,
-    );
+    if (canceled.length > 0 && rollbackWarnings.allows(`${type}\n`, runtime.now()))
+      logger.warn(cancellationWarning(type, owner.name, canceled));
   }
 
-  /** Ends the runs of canceled tasks, and gives each other task a run or a timer. */
+  /** Suspends the runs that only wait, and gives each task without a run a run or a timer. */
   private matchRuns(turn: TaskTurn): void {
     const { owner, runs } = this;
-    for (const run of runs.values()) if (!this.taskOf(run)) turn.endRun(run);
+    for (const run of runs.values()) turn.suspendIfIdle(run);
     for (const saved of this.state.reminders.all) {
       if (!this.owns(saved) || runs.has(saved.data.id)) continue;
       const task = turn.takeIfDue(saved);
@@ -219,10 +263,11 @@ export class Tasks implements TaskListener, TurnRuns {
         this.state.reminders.findDueAt(saved.due.getTime());
         continue;
       }
-      const run = new TaskRun(owner, task, this.queue);
+      const run = new TaskRun(owner, task, this.gate, this.queue);
       runs.set(task.data.id, run);
       owner.hosted.parts.runningTasks.set(run.actor, owner.hosted.definition.type);
-      turn.save(run, task, () => run.start(this.fields.get(task.pattern)!.run));
+      const field = this.fields.get(task.pattern)!;
+      turn.save(run, task, () => run.start(field.run, field.version));
     }
   }
 

@@ -17,6 +17,7 @@ import { counterStore } from '../network/counter-store.js';
 import { workerOptions } from './worker-options.js';
 
 const LONGEST_DELAY_MS = 600;
+const LONG_STEP_MS = 1_500;
 
 /** Asynchronous handlers change the state last, because a read-only call may see what they haven't saved. */
 @SwarmWorker(workerOptions)
@@ -27,7 +28,8 @@ export class EndingList {
   private worker!: WorkerContext;
 
   @SwarmTask() private readonly followUp = new DurableTask(async (task: TaskContext, item: number) => {
-    await task.step('work', () => passed(20));
+    // A drain has to wait for the long steps.
+    await task.step('work', () => passed(item % 5 === 0 ? LONG_STEP_MS : 20));
     await task.sleep(item % LONGEST_DELAY_MS);
     await task.update('append', () => void this.append(-item));
   });

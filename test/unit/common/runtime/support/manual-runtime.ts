@@ -55,6 +55,10 @@ export class ManualRuntime implements Runtime {
     this.defer(run);
   }
 
+  afterPromises(run: () => void): void {
+    this.defer(run);
+  }
+
   soon(run: () => void): void {
     queueMicrotask(run);
   }

@@ -87,6 +87,7 @@ export async function durableAccount(
     cast: (data: unknown) => sendWhenSaved((refusal) => (refusal ? droppedCasts : casts).push(data)),
     context: () => context,
     revisions: () => revisions.map(decode),
+    revisionCount: () => revisions.length,
     revisionBytes: () => revisions.reduce((sum, { length }) => sum + length, 0),
     saved: () => decode(saved!.fields),
     /** Discards everything that isn't saved. Doesn't wait for the running handler, which must never finish. */

@@ -1,6 +1,10 @@
 import { describe, expect, it, vi } from 'vitest';
 import { StepFailedError } from '../../../../../lib/common/errors/index.js';
-import type { StepContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
+import type { SavedTask } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
+import type {
+  StepContext,
+  TaskContext,
+} from '../../../../../lib/kernel/workers/api/task-context.interface.js';
 import { SAVE_MS } from '../support/durable-worker.js';
 import { gate, never } from '../support/host.js';
 import { type Clerk, clerkWith, SETTLE_MS } from '../support/task-worker.js';
@@ -74,12 +78,12 @@ describe('starting', () => {
 });
 
 describe('steps', () => {
-  it("doesn't block messages, and continues only once the result is saved", async () => {
+  it("doesn't block messages, and starts the next step only once the result is saved", async () => {
     const slow = gate();
     const journals: unknown[] = [];
     const worker = await clerkWith(async (task) => {
       const result = await task.step('slow', () => slow.wait);
-      journals.push(result, worker.savedTasks()[0]!.data.steps);
+      await task.step('next', () => void journals.push(result, worker.savedTasks()[0]!.data.steps));
     });
     await worker.begin();
     expect(await worker.run(() => 'free')).toEqual({ value: 'free' });
@@ -151,7 +155,7 @@ describe('steps', () => {
     });
     await worker.begin();
     await worker.advance(10_000);
-    expect(errors).toEqual([new StepFailedError('pay', 'down'), new StepFailedError('pay', 'down')]);
+    expect(errors).toEqual(Array(2).fill(new StepFailedError('pay', 'down', { name: 'Error' })));
     expect(worker.taskFailures.map(({ isFinal }) => isFinal)).toEqual([false, true]);
     expect([effect.mock.calls.length, worker.savedTasks()]).toEqual([2, []]);
   });
@@ -342,6 +346,79 @@ describe('waits', () => {
     slow.open();
     await worker.advance(5_000);
     expect(worker.host.has('lamp')).toBe(false);
+  });
+});
+
+describe('finishing', () => {
+  it.each<[string, (task: TaskContext, last: () => void) => Promise<unknown>]>([
+    ['an update', (task, last) => task.update('last', last)],
+    ['a step', (task, last) => task.step('last', last)],
+    ['a wait that is over', (task, last) => task.update('last', last).then(() => task.sleep(0))],
+  ])('deletes a task in the revision of its last operation, %s', async (_, end) => {
+    let seen: { value?: unknown } | undefined;
+    const worker = await clerkWith(async (task, _clerk, isFirst) => {
+      if (!isFirst) return;
+      const look = ({ job }: Clerk) => [job.has(), job.cancel(), job.start(false, { key: 'k' })];
+      await end(task, () => void worker.runtime.after(SAVE_MS / 2, () => (seen = worker.post(look))));
+    });
+    await worker.begin(true);
+    expect(seen).toEqual({ value: [false, false, true] });
+    const journals = worker.revisions().flatMap((one) => (one['@reminders'] ?? []) as SavedTask[]);
+    expect(journals.flatMap(({ data }) => data.steps)).toEqual([]);
+  });
+
+  it("counts a task as over once its function has returned, even if it isn't deleted yet", async () => {
+    const [last, handler] = [gate(), gate()];
+    const worker = await clerkWith(async (_task, _clerk, isFirst) => (isFirst ? last.wait : never()));
+    await worker.begin(true);
+    const outcome = worker.post(async ({ job }) => {
+      await handler.wait;
+      return [job.has(), job.notify('go', 1), job.cancel(), job.start(false, { key: 'k' })];
+    });
+    last.open();
+    await worker.advance(SETTLE_MS);
+    handler.open();
+    await worker.advance(SETTLE_MS);
+    expect([outcome.value, worker.savedTasks()]).toMatchObject([
+      [false, false, false, true],
+      [{ data: { input: false } }],
+    ]);
+  });
+
+  it.each<[string, string, (worker: Awaited<ReturnType<typeof clerkWith>>) => unknown]>([
+    ['canceled', 'its cancellation', (worker) => worker.run(({ job }) => job.cancel())],
+    ['canceled', 'a permanent stop', ({ host }) => host.stop('lamp', 'stopped', true)],
+    ['interrupted', 'a move', ({ host }) => host.stop('lamp', 'moved')],
+    ['interrupted', 'a shutdown', ({ host }) => host.interruptTasks()],
+  ])('aborts its signals with the cause "%s" after %s', async (cause, _, end) => {
+    const signals: AbortSignal[] = [];
+    const worker = await clerkWith((task) =>
+      task.step('hang', ({ signal }) => signals.push(signal, task.signal) && never()),
+    );
+    await worker.begin();
+    await end(worker);
+    expect(signals.map(({ reason }) => [reason.name, reason.cause])).toEqual(
+      Array(2).fill(['AbortError', cause]),
+    );
+  });
+
+  it("aborts the task's signal at the end of every run", async () => {
+    const causes: unknown[] = [];
+    const worker = await clerkWith((task) => {
+      task.signal.addEventListener('abort', () => causes.push(task.signal.reason.cause));
+      return task.sleep(10);
+    });
+    await worker.begin();
+    expect(causes).toEqual(['interrupted', 'finished']);
+  });
+
+  it('warns once about runs that spend a minute outside any operation', async () => {
+    const worker = await clerkWith((task) => task.step('slow', () => worker.wait(90_000)).then(never));
+    await worker.run(({ job }) => [job.start(0), job.start(1)]);
+    await worker.advance(140_000);
+    expect(worker.logger.lines).toEqual([]);
+    await worker.advance(20_000);
+    expect(worker.logger.lines).toEqual([expect.stringMatching(/WARN .* a minute outside any operation/)]);
   });
 });
 

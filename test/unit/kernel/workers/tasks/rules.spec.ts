@@ -3,14 +3,13 @@ import { DurableTask } from '../../../../../lib/kernel/workers/api/durable-task.
 import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
 import { scopeStorage } from '../../../../../lib/kernel/workers/handlers/call-scope.js';
 import { never } from '../support/host.js';
-import { type Clerk, clerkWith, type Job } from '../support/task-worker.js';
+import { type Clerk, clerkWith, type Job, SETTLE_MS } from '../support/task-worker.js';
 
 const LARGE = 'x'.repeat(256 * 1024);
 
 describe('state access', () => {
   describe.each<[string, (task: TaskContext, use: () => unknown) => Promise<unknown>]>([
     ["the task's function", async (_, use) => use()],
-    ['a step', (task, use) => task.step('use', use)],
     [
       'code that an update has left behind',
       async (task, use) => {
@@ -37,13 +36,33 @@ describe('state access', () => {
     });
   });
 
+  it.each<[string, (task: TaskContext, use: () => unknown, later: Promise<unknown>) => Promise<unknown>]>([
+    ['a step', (task, use) => task.step('use', use)],
+    ['a finished run', async (_, use, later) => void later.then(use)],
+  ])('only warns, once, in the async context of %s', async (_, place) => {
+    const worker = await clerkWith((task, clerk) => place(task, () => clerk.savings++, worker.wait(50)));
+    await worker.run(({ job }) => [job.start(0), job.start(1)]);
+    expect([await worker.run(({ savings }) => savings), worker.reasons()]).toEqual([{ value: 2 }, []]);
+    expect(worker.logger.lines).toEqual([expect.stringMatching(/WARN .* used Device.savings outside/)]);
+  });
+
+  it('keeps the rest of an asynchronous update from changing the state, even after its run', async () => {
+    const worker = await clerkWith((task, clerk) =>
+      task.update('late', (() => worker.wait(50).then(() => clerk.savings++)) as () => never),
+    );
+    await worker.begin();
+    expect(await worker.run(({ savings }) => savings)).toEqual({ value: 0 });
+  });
+
   it("doesn't let an update save half of itself", async () => {
     const errors: unknown[] = [];
     const worker = await clerkWith((task, clerk) =>
-      task.update('pay', () => {
-        clerk.savings++;
-        task.worker.save().catch((error: unknown) => errors.push(error));
-      }),
+      task
+        .update('pay', () => {
+          clerk.savings++;
+          task.worker.save().catch((error: unknown) => errors.push(error));
+        })
+        .then(never),
     );
     await worker.begin();
     expect(errors).toEqual([expect.any(TypeError)]);
@@ -72,12 +91,22 @@ describe('misuse', () => {
   const effect = vi.fn();
 
   it.each<[string, Job]>([
-    [
-      'started the step "b" during the step "a"',
-      (task) => Promise.all([task.step('a', effect), task.step('b', effect)]),
-    ],
     ['started the update "b" during the step "a"', (task) => task.step('a', () => task.update('b', effect))],
-    ['returned during the step "a"', async (task) => void task.step('a', never)],
+    [
+      'started the step "b" after awaiting something that isn\'t an operation',
+      (task) =>
+        new Promise((begun) => {
+          void task.step('a', () => (begun(0), Promise.resolve()));
+        }).then(() => task.step('b', effect)),
+    ],
+    [
+      'started the step "b" during the update "a"',
+      (task) => task.update('a', () => void task.step('b', effect)),
+    ],
+    ['retry must be a function, not 3', (task) => task.step('a', effect, { retry: 3 as never })],
+    ['interruptible must be true or false', (task) => task.step('a', effect, { interruptible: 1 as never })],
+    ["the limit's max must be a positive", (task) => task.step('a', effect, { limit: { key: 'k', max: 0 } })],
+    ['limit needs its options in an object', (task) => task.step('a', effect, { limit: 5 as never })],
     [
       'has already waited for "go"',
       (task) => task.wait('go', { timeoutMs: 0 }).then(() => task.wait('go', { timeoutMs: 0 })),
@@ -90,11 +119,16 @@ describe('misuse', () => {
     ['the wait "go" needs a number', (task) => task.wait('go', undefined as never)],
     ['the result of the step "a"', (task) => task.step('a', () => effect, { attempts: 1 })],
     ['the limit is 262144', (task) => task.step('a', () => LARGE, { attempts: 1 })],
-  ])('keeps the task, and reports: %s', async (reason, job) => {
+  ])('makes the task stuck, and reports: %s', async (reason, job) => {
     const worker = await clerkWith((task, clerk, data) => job(task, clerk, data).catch(effect));
     await worker.begin();
-    expect(worker.taskFailures).toMatchObject([{ reason: expect.stringContaining(reason), isFinal: false }]);
-    expect([worker.tasks(), effect.mock.calls]).toMatchObject([[{ status: 'retrying' }], []]);
+    expect(worker.taskFailures).toMatchObject([
+      { reason: expect.stringContaining(reason), isFinal: false, isStuck: true },
+    ]);
+    expect([worker.tasks(), effect.mock.calls]).toMatchObject([
+      [{ status: 'stuck', reason: expect.stringContaining(reason) }],
+      [],
+    ]);
   });
 
   it.each<[string, Job]>([
@@ -117,7 +151,8 @@ describe('misuse', () => {
     await worker.advance(1_000);
     expect(worker.reasons()).toEqual([expect.stringContaining(reason)]);
     worker.code.job = job;
-    await worker.advance(1_000);
+    await worker.crash();
+    await worker.advance(SETTLE_MS);
     expect([worker.saved().log, pay.mock.calls.length, effect.mock.calls]).toEqual([['paid'], 1, []]);
   });
 
@@ -171,6 +206,22 @@ describe('limits', () => {
     await worker.advance(2_500);
     expect(worker.reasons()).toEqual([expect.stringContaining('the limit of 1000 operations')]);
     expect(effect).toHaveBeenCalledTimes(1_000);
+  });
+
+  it('allows one more update if it continues the loop in a new task', async () => {
+    const worker = await clerkWith(async (task, clerk, restarts) => {
+      if (restarts === undefined) return;
+      await Promise.all(Array.from({ length: 1_000 }, () => task.sleep(0)));
+      await task.update('next', () => {
+        clerk.log.push(restarts);
+        if (restarts && clerk.job.cancel(task.key)) clerk.job.start(undefined, { key: task.key });
+      });
+    });
+    await worker.run(({ job }) => [job.start(true), job.start(false)]);
+    expect(worker.saved().log).toEqual([true]);
+    expect(worker.tasks()).toMatchObject([
+      { status: 'stuck', reason: expect.stringContaining('1000 operations') },
+    ]);
   });
 
   it('finishes a task that is full of notifications that it never waits for', async () => {

@@ -1,0 +1,173 @@
+// A step that a run's function has started: its options, its way through the `StepGate`, and its attempts' outcomes.
+import { describeValue } from '../../../common/errors/describe-value.js';
+import { NoNodeAvailableError, ShuttingDownError } from '../../../common/errors/index.js';
+import { stackOf } from '../../../common/errors/thrown.js';
+import { NodeAsyncContext } from '../../../common/runtime/node-async-context.js';
+import { MAX_TIMER_MS } from '../../../common/runtime/runtime.interface.js';
+import { assertOptions } from '../api/assert-options.js';
+import type { StepContext, StepLimit, StepOptions } from '../api/task-context.interface.js';
+import { hashOf } from '../handlers/message-id.js';
+import { firstLossIn, lostGettersOf } from './lost-getters.js';
+import { copyOf } from './saved-task.js';
+import { type OperationRun, type OperationStart, StartedOperation } from './started-operation.js';
+import { StepAttempt } from './step-attempt.js';
+import type { GatedStep, StepGate } from './step-gate.js';
+import { abortReasonOf, asLasting, isLasting } from './task-errors.js';
+import { findOpen } from './task-progress.js';
+
+const STEP_TIMEOUT_MS = 10 * 60_000;
+const OPTIONS = ['attempts', 'timeoutMs', 'retry', 'recover', 'interruptible', 'limit'];
+const SHOWN_GETTERS = 5;
+
+type Effect = (step: StepContext) => unknown;
+
+export class StartedStep extends StartedOperation implements GatedStep {
+  limit: StepLimit | undefined;
+  /** Has the `AsyncLocalStorage` values of the code that started the step. */
+  private readonly context = new NodeAsyncContext();
+  private running: StepAttempt | undefined;
+
+  constructor(
+    run: OperationRun,
+    start: OperationStart,
+    private readonly gate: StepGate,
+    private readonly effect: Effect,
+    private readonly options: StepOptions<unknown> = {},
+  ) {
+    super(run, start);
+  }
+
+  get type(): string {
+    return this.run.owner.hosted.definition.type;
+  }
+
+  get label(): string {
+    return `"${this.name}" of "${this.run.owner.name}"`;
+  }
+
+  get isAwaited(): boolean {
+    return this.options.interruptible !== true;
+  }
+
+  admitted(): void {
+    this.run.request({ kind: 'resume', operation: this });
+  }
+
+  override misused(error: unknown): void {
+    if (!this.running) return super.misused(error);
+    this.abort(abortReasonOf('interrupted'));
+    return this.run.failed({ error: asLasting(error), operation: this, hasRun: true });
+  }
+
+  override release(reason?: Error): void {
+    this.abort(reason);
+    this.gate.leave(this);
+  }
+
+  protected attempt(): void {
+    const { run, options } = this;
+    const { owner, actor, task } = run;
+    assertStepOptions(actor.place, options);
+    const { attempts = 0, unsaved } = findOpen(task, this)?.failure ?? {};
+    const effect = unsaved === undefined ? this.effect : options.recover;
+    if (!effect && unsaved !== undefined)
+      return run.failed({ error: asLasting(new TypeError(unsaved)), operation: this, isReplay: true });
+    this.limit ??= options.limit && { ...options.limit };
+    this.state = 'queued';
+    if (!this.gate.enter(this)) return undefined;
+    // The lease may have expired since the last save.
+    if (!owner.mayDispatch(owner.hosted.parts.runtime.now())) return this.admitted();
+    this.state = 'active';
+    const attempt = (this.running = new StepAttempt(run, this));
+    const idempotencyKey = hashOf('step', task.data.id, this.name, this.n);
+    const ended = (handle: (outcome: unknown) => void) => (outcome: unknown) => {
+      if (this.running !== attempt) return;
+      this.running = undefined;
+      handle(outcome);
+    };
+    return this.context.runInAsyncScope(() => {
+      attempt
+        .run(effect!, { idempotencyKey, attempt: attempts + 1 }, options.timeoutMs ?? STEP_TIMEOUT_MS)
+        .then(
+          ended((result) => this.returned(result)),
+          // A step that has taken effect must not lead to a compensation, so `recover` is retried without limit.
+          ended((error) => this.threw(error, attempts + 1, unsaved === undefined ? options : {})),
+        );
+    });
+  }
+
+  private abort(reason: Error | undefined): void {
+    const { running } = this;
+    this.running = undefined;
+    running?.abort(reason);
+  }
+
+  private returned(result: unknown): void {
+    const { run, name } = this;
+    const { codec, warnOnce } = run.owner.hosted.parts;
+    try {
+      const value = copyOf(codec, result, `the result of the step "${name}"`);
+      const loss = firstLossIn(result, value);
+      const lost = loss && lostGettersOf(result, value);
+      if (loss)
+        warnOnce(
+          `${this.type}\n${run.actor.task}\n${loss.type}`,
+          `${run.actor.place}: the result of the step "${name}" contains an instance of ${loss.type}, which is saved without its methods and its getters (${loss.names.slice(0, SHOWN_GETTERS).join(', ')}); return plain values`,
+        );
+      run.request({ kind: 'result', operation: this, result: lost ? { value, lost } : { value } });
+    } catch (error) {
+      run.failed({ error: asLasting(error), operation: this, hasRun: true });
+    }
+  }
+
+  private threw(error: unknown, attempt: number, { attempts = Infinity, retry }: StepOptions<unknown>): void {
+    const { run } = this;
+    const { steps, logger } = run.owner.hosted.parts;
+    if (isLasting(error)) return run.failed({ error, operation: this, hasRun: true });
+    if (steps.whenLeaving && (error instanceof ShuttingDownError || error instanceof NoNodeAvailableError)) {
+      // The shutdown has caused the failure, so it counts as little as an abort. The next activation retries the step.
+      this.state = 'queued';
+      return this.release();
+    }
+    let decision: unknown;
+    try {
+      decision = retry?.(error, attempt);
+    } catch (failure) {
+      logger.error(`${run.actor.place}: retry() of the step "${this.name}" threw ${stackOf(failure)}`);
+    }
+    const delayMs = typeof decision === 'number' && decision >= 0 ? decision : undefined;
+    return run.failed({
+      error,
+      operation: this,
+      isFinal: decision === false || attempt >= attempts,
+      delayMs,
+    });
+  }
+}
+
+/** @throws RangeError */
+function assertStepOptions(place: string, options: StepOptions<unknown>): void {
+  assertOptions(`${place}: step()`, OPTIONS, options);
+  const { attempts = 1, timeoutMs = 1, interruptible = false, limit } = options;
+  const check = (isValid: boolean, rule: string, value: unknown): void => {
+    if (!isValid) throw new RangeError(`${place}: ${rule}, not ${describeValue(value)}`);
+  };
+  check(isCount(attempts), 'attempts must be a positive integer', attempts);
+  const isTime = typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= MAX_TIMER_MS;
+  check(isTime, `timeoutMs must be above 0 and at most ${MAX_TIMER_MS}`, timeoutMs);
+  check(typeof interruptible === 'boolean', 'interruptible must be true or false', interruptible);
+  for (const name of ['retry', 'recover'] as const)
+    check(
+      ['undefined', 'function'].includes(typeof options[name]),
+      `${name} must be a function`,
+      options[name],
+    );
+  if (limit === undefined) return;
+  assertOptions(`${place}: limit`, ['key', 'max'], limit);
+  check(typeof limit.key === 'string', "the limit's key must be a string", limit.key);
+  check(isCount(limit.max), "the limit's max must be a positive integer", limit.max);
+}
+
+function isCount(value: number): boolean {
+  return Number.isInteger(value) && value >= 1;
+}

@@ -1,0 +1,151 @@
+// Decides when a step may start, and tells a move when its worker's running steps have finished. A step that waits here
+// hasn't started, so its timeout isn't running, and a move repeats nothing.
+import type { Runtime, Timer } from '../../../common/runtime/runtime.interface.js';
+import type { StepLimit } from '../api/task-context.interface.js';
+
+export interface GatedStep {
+  /** The worker's type. */
+  readonly type: string;
+  /** Names the step in the log. */
+  readonly label: string;
+  readonly limit: StepLimit | undefined;
+  /** True if a move waits for the step. */
+  readonly isAwaited: boolean;
+  /** Called once a step that had to wait counts as running. */
+  admitted(): void;
+}
+
+/** The steps of one node that have the same limit key. */
+interface Slots {
+  used: number;
+  /** In the order of their arrival. */
+  readonly waiting: Map<GatedStep, StepGate>;
+}
+
+/** What the gates of one node share. */
+export class NodeSteps {
+  /** The running steps that a move waits for. */
+  readonly awaited = new Set<GatedStep>();
+  /** The limits that are in use, by key. */
+  readonly slots = new Map<string, Slots>();
+  /** Set once the node is leaving, and starts no more steps. Called when an awaited step has finished. */
+  whenLeaving: (() => void) | undefined;
+}
+
+/** Keeps a worker that should move from starting steps. */
+interface Hold {
+  readonly graceMs: number;
+  /** Set while the move is waiting. */
+  mayMove?: (() => void) | undefined;
+  timer?: Timer;
+  isOverdue?: true;
+}
+
+/** One worker's gate. */
+export class StepGate {
+  private readonly waiting = new Set<GatedStep>();
+  private readonly running = new Set<GatedStep>();
+  private hold: Hold | undefined;
+
+  constructor(
+    private readonly node: NodeSteps,
+    private readonly runtime: Runtime,
+  ) {}
+
+  /** Returns true if the step counts as running. Either way, the caller must call `leave` later. */
+  enter(step: GatedStep): boolean {
+    if (this.running.has(step) || this.admit(step)) return true;
+    this.waiting.add(step);
+    this.startGrace();
+    return false;
+  }
+
+  /** Does nothing if the step hasn't entered. */
+  leave(step: GatedStep): void {
+    const { node, hold } = this;
+    const hasRun = this.running.delete(step);
+    this.waiting.delete(step);
+    if (step.limit) this.freeSlot(step, step.limit.key, hasRun);
+    if (!node.awaited.delete(step)) return;
+    if (hold && !this.hasAwaited) this.letMove(hold);
+    node.whenLeaving?.();
+  }
+
+  /** See `WorkerHost.holdSteps`. */
+  holdSteps(graceMs: number, mayMove: () => void): boolean {
+    const hold = (this.hold ??= { graceMs });
+    if (hold.isOverdue || !this.hasAwaited) return false;
+    hold.mayMove = mayMove;
+    this.startGrace();
+    return true;
+  }
+
+  /** See `WorkerHost.releaseSteps`. */
+  releaseSteps(): void {
+    if (!this.hold) return;
+    this.hold.timer?.cancel();
+    this.hold = undefined;
+    for (const step of this.waiting) this.readmit(step);
+  }
+
+  private get hasAwaited(): boolean {
+    for (const step of this.running) if (step.isAwaited) return true;
+    return false;
+  }
+
+  private admit(step: GatedStep): boolean {
+    const { node } = this;
+    const { limit } = step;
+    if (this.hold || node.whenLeaving) return false;
+    if (limit) {
+      const slots = node.slots.get(limit.key) ?? { used: 0, waiting: new Map<GatedStep, StepGate>() };
+      node.slots.set(limit.key, slots);
+      if (slots.used >= limit.max) {
+        slots.waiting.set(step, this);
+        return false;
+      }
+      slots.waiting.delete(step);
+      slots.used++;
+    }
+    this.running.add(step);
+    if (step.isAwaited) node.awaited.add(step);
+    return true;
+  }
+
+  private readmit(step: GatedStep): void {
+    if (!this.admit(step)) return;
+    this.waiting.delete(step);
+    step.admitted();
+  }
+
+  private freeSlot(step: GatedStep, key: string, hasRun: boolean): void {
+    const slots = this.node.slots.get(key);
+    if (!slots) return;
+    if (hasRun) slots.used--;
+    slots.waiting.delete(step);
+    for (const [next, gate] of slots.waiting) {
+      if (slots.used >= next.limit!.max) break;
+      // If its worker is about to move, the step gives up its place.
+      slots.waiting.delete(next);
+      gate.readmit(next);
+    }
+    if (slots.used === 0) this.node.slots.delete(key);
+  }
+
+  /** A running step may delay a move until its own timeout, but the worker's other steps only for `graceMs`. */
+  private startGrace(): void {
+    const { hold } = this;
+    if (!hold?.mayMove || this.waiting.size === 0) return;
+    hold.timer ??= this.runtime.after(hold.graceMs, () => {
+      hold.isOverdue = true;
+      this.letMove(hold);
+    });
+  }
+
+  private letMove(hold: Hold): void {
+    const { mayMove } = hold;
+    hold.timer?.cancel();
+    hold.mayMove = undefined;
+    mayMove?.();
+  }
+}

@@ -1,0 +1,41 @@
+// An operator's actions on a task. They're messages, so they wake the worker, wait for their turn, and are saved before
+// they're confirmed. They run no application code, and don't need the task's field, which may have been removed.
+import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
+import type { TurnState } from '../reminders/turn-state.interface.js';
+import { isSavedTask } from './saved-task.js';
+import { retried } from './task-progress.js';
+import { summariesOf } from './task-summary.js';
+
+/** The pattern of a message with a `TaskAction`. An application can't send it, because it has a control character. */
+export const TASK_ACTION = '\u0001task';
+
+export const TASK_ACTIONS = ['retry', 'repeat', 'cancel'] as const;
+
+export interface TaskAction {
+  /** `repeat` is a retry that may run a step again. */
+  readonly action: (typeof TASK_ACTIONS)[number];
+  /** The name of the task's field. */
+  readonly task: string;
+  readonly key: string;
+}
+
+/** Returns false if there is no such task, or it's retried but isn't failing. */
+export function applyAction(state: TurnState, { action, task, key }: TaskAction): boolean {
+  const saved = state.reminders.get({ pattern: TASK_PREFIX + task, key });
+  if (!saved) return false;
+  return action === 'cancel' ? cancelTask(state, saved) : retryTask(state, saved, action === 'repeat');
+}
+
+export function cancelTask(state: TurnState, task: SavedReminder): true {
+  state.reminders.remove(task);
+  state.reminderChanged(task.pattern, task.key);
+  return true;
+}
+
+/** Returns false if the task isn't failing. */
+export function retryTask(state: TurnState, task: SavedReminder, repeat: boolean): boolean {
+  if (!isSavedTask(task) || summariesOf([task])[0]!.reason === undefined) return false;
+  state.reminders.put(retried(task, repeat));
+  state.reminderChanged(task.pattern, task.key);
+  return true;
+}

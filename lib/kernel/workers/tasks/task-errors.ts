@@ -1,0 +1,61 @@
+// Classifies and describes the errors of a task's code.
+import { RemoteError } from '../../../common/errors/index.js';
+import type { StepFailure } from '../../../common/errors/step-failed.error.js';
+import { errorNameOf } from '../../../common/errors/thrown.js';
+import { truncate } from '../../../common/errors/truncate.js';
+
+const MAX_CODE_CHARS = 64;
+
+/** Why a run has ended. It's the `cause` of the reason with which the run's signals are aborted. */
+export type EndCause = keyof typeof ENDS;
+
+const ENDS = {
+  canceled: 'the task was canceled',
+  interrupted: "the task's run has ended, and another will continue it",
+  finished: 'the task has finished',
+};
+
+const lasting = new WeakSet<object>();
+
+/** Marks an error that no retry can fix. It makes the task stuck, even if it passes through the task's code. */
+export function asLasting<T>(error: T): T {
+  if (typeof error === 'object' && error !== null) lasting.add(error);
+  return error;
+}
+
+export function isLasting(error: unknown): boolean {
+  return typeof error === 'object' && error !== null && lasting.has(error);
+}
+
+/** Runs `work`, and marks its error with `asLasting`. */
+export function failingForGood<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw asLasting(error);
+  }
+}
+
+/** Returns the reason for a signal. It's an `AbortError`, like the default reason. */
+export function abortReasonOf(cause: EndCause): Error {
+  return Object.assign(new DOMException(ENDS[cause], 'AbortError'), { cause });
+}
+
+/** Returns the properties of a step's error that are saved. */
+export function detailsOf(error: unknown): StepFailure {
+  if (typeof error !== 'object' || error === null) return {};
+  try {
+    const own: object = error instanceof RemoteError ? error.remote : error;
+    const { code, status, statusCode, response } = own as Record<string, { status?: unknown } | undefined>;
+    const number: unknown = [status, statusCode, response?.status].find((one) => typeof one === 'number');
+    return {
+      name: truncate(error instanceof RemoteError ? error.remote.name : errorNameOf(error), MAX_CODE_CHARS),
+      ...(typeof code === 'string' && { code: truncate(code, MAX_CODE_CHARS) }),
+      ...(typeof code === 'number' && { code }),
+      ...(typeof number === 'number' && { status: number }),
+    };
+  } catch {
+    // A getter of the error threw. The message still describes the failure.
+    return {};
+  }
+}

@@ -1,0 +1,65 @@
+// Decides what follows a failure, and tells the operator about it.
+import { messageOf } from '../../../common/errors/thrown.js';
+import { truncate } from '../../../common/errors/truncate.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import {
+  failureBackoffMs,
+  MAX_REASON_CHARS,
+  QUARANTINE_MS,
+  stuckBackoffMs,
+} from '../reminders/reminder-retry.js';
+import { nameOf, RUN, type SavedFailure, type SavedTask } from './saved-task.js';
+import { detailsOf, isLasting } from './task-errors.js';
+import { findOpen, idOf, withEntry, withOpen } from './task-progress.js';
+import type { RunFailure } from './task-request.js';
+
+/** The jitter of a delay from `retry`. It only adds, so that a service's `Retry-After` is honored. */
+const DELAY_JITTER = 0.25;
+
+/** Reports a failure, and returns the task with it. A failure that isn't final leaves its operation open. */
+export function afterFailure(
+  owner: OwningActivation,
+  task: SavedTask,
+  failure: RunFailure,
+  now: number,
+): SavedTask {
+  const { error, operation = RUN, isFinal = false } = failure;
+  const earlier = findOpen(task, operation)?.failure;
+  const saved = savedFailureOf(failure, earlier, owner.hosted.parts.runtime.random());
+  const { reason, isStuck = false, repeats } = saved;
+  const { definition, parts } = owner.hosted;
+  const step = operation.name || undefined;
+  const pattern = step ? `${task.pattern}/${step}` : task.pattern;
+  // A stuck task is replayed regularly, which isn't news.
+  if (!isStuck || !repeats) {
+    const logged = saved.unsaved === reason ? new TypeError(reason, { cause: error }) : error;
+    parts.handlerFailed(definition.type, owner.name, pattern, logged);
+    parts.observer?.taskFailed?.(definition.type, owner.name, pattern, logged);
+  }
+  const attempt = saved.attempts + (isStuck ? 1 : 0);
+  const address = { name: owner.name, task: nameOf(task), key: task.key };
+  parts.services.taskFailed({ ...address, step, attempt, reason, isFinal, ...(isStuck && { isStuck }) });
+  if (isFinal) return withEntry(task, { ...idOf(operation), failure: reason, details: detailsOf(error) });
+  return withOpen(task, { ...idOf(operation), until: Math.ceil(now + saved.delayMs), failure: saved });
+}
+
+function savedFailureOf(
+  { error, operation, hasRun, delayMs: chosenMs }: RunFailure,
+  earlier: SavedFailure | undefined,
+  random: number,
+): SavedFailure {
+  const prefix = hasRun ? `the step "${operation!.name}" has run, but has no saved result: ` : '';
+  const reason = truncate(prefix + messageOf(error), MAX_REASON_CHARS);
+  const unsaved = hasRun ? reason : earlier?.unsaved;
+  const repeats = earlier?.reason === reason ? (earlier.repeats ?? 0) + 1 : 0;
+  const common = { reason, ...(repeats > 0 && { repeats }), ...(unsaved !== undefined && { unsaved }) };
+  const attempts = earlier?.attempts ?? 0;
+  if (isLasting(error))
+    return { ...common, attempts, delayMs: Math.ceil(stuckBackoffMs(random)), isStuck: true };
+  // Every failing task is due within an hour, which is how `FailingTasks` finds it in the store.
+  const delayMs =
+    chosenMs === undefined
+      ? failureBackoffMs(attempts, random)
+      : Math.min(chosenMs * (1 + DELAY_JITTER * random), QUARANTINE_MS);
+  return { ...common, attempts: attempts + 1, delayMs: Math.ceil(delayMs) };
+}

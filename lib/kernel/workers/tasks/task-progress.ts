@@ -1,0 +1,152 @@
+// How a saved task changes when an operation finishes, waits, or fails, and when the task is due next.
+import { type CrashCount, MAX_CRASHED } from '../reminders/crash-count.js';
+import { crashBackoffMs, longestBackoffMs } from '../reminders/reminder-retry.js';
+import {
+  ALWAYS_DUE,
+  changed,
+  isSame,
+  type JournalEntry,
+  journalOf,
+  type OpenOperation,
+  openOf,
+  type Operation,
+  progressOf,
+  type SavedTask,
+  type TaskData,
+  withProgress,
+} from './saved-task.js';
+
+export const NO_CRASHES: Partial<TaskData> = { crashes: 0, crashedIn: [] };
+
+export function findOpen(task: SavedTask, operation: Operation): OpenOperation | undefined {
+  return openOf(task).find((one) => isSame(one, operation));
+}
+
+/** True if the task is waiting for this notification. */
+export function waitsFor(task: SavedTask, name: string): boolean {
+  return openOf(task).some((one) => one.kind === 'wait' && one.name === name && !one.failure);
+}
+
+export function withEntry(task: SavedTask, numbered: JournalEntry): SavedTask {
+  const { n: _, ...plain } = numbered;
+  const { journal, open } = progressOf(task);
+  const entry = task.data.isParallel ? numbered : plain;
+  return withProgress(task, {
+    journal: [...journal, entry],
+    open: open.filter((one) => one.kind !== 'run' && !isSame(one, numbered)),
+  });
+}
+
+/** Adds an open operation, or replaces it. */
+export function withOpen(task: SavedTask, operation: OpenOperation): SavedTask {
+  const { journal, open } = progressOf(task);
+  return withProgress(task, { journal, open: [...open.filter((one) => !isSame(one, operation)), operation] });
+}
+
+/** Keeps only the open operations that pass the test. Returns the task as it is if all do. */
+export function withOpenIf(task: SavedTask, test: (operation: OpenOperation) => boolean): SavedTask {
+  const open = openOf(task);
+  return open.every(test) ? task : withProgress(task, { journal: journalOf(task), open: open.filter(test) });
+}
+
+/**
+ * Records the results of the waits and sleeps that are over. Notifications come first, in the order of their arrival,
+ * and then deadlines. Returns the task as it is if none is over.
+ */
+export function afterWaits(task: SavedTask, now: number): SavedTask {
+  const waits = openOf(task).filter(({ failure }) => !failure);
+  let next = task;
+  if (waits.length === 0) return next;
+  for (const notification of task.data.inbox) {
+    const wait = waits.find(({ kind, name }) => kind === 'wait' && name === notification.name);
+    if (!wait) continue;
+    const inbox = next.data.inbox.filter((one) => one !== notification);
+    next = withEntry(changed(next, { inbox }), { ...idOf(wait), value: notification.value });
+  }
+  const overdue = openOf(next).filter(({ failure, until }) => !failure && until <= now);
+  for (const wait of overdue.sort((one, other) => one.until - other.until))
+    next = withEntry(next, idOf(wait));
+  return next;
+}
+
+/** Returns the task without a run, due when the first of its open operations can continue. */
+export function suspended(task: SavedTask, open = openOf(task)): SavedTask {
+  const stopped = changed(task, { ...NO_CRASHES, isRunning: false });
+  return withProgress(stopped, { journal: journalOf(task), open }, dueOf(task, open));
+}
+
+/** @param random a number from 0 to 1, used for jitter */
+export function afterCrash(task: SavedTask, count: CrashCount, now: number, random: number): SavedTask {
+  const { crashedIn } = count;
+  const crashes = crashedIn.length < MAX_CRASHED ? count.crashes : Math.max(count.crashes, MAX_CRASHED);
+  return changed(
+    task,
+    { crashes, crashedIn, isRunning: false },
+    crashes > 1 ? now + crashBackoffMs(crashes, random) : ALWAYS_DUE,
+  );
+}
+
+/** Makes the stuck operations due, because this activation may have new code. */
+export function afterStart(task: SavedTask): SavedTask {
+  const isStuck = ({ failure }: OpenOperation): boolean => failure?.isStuck === true;
+  if (task.data.crashes > 1 || !openOf(task).some(isStuck)) return task;
+  const { journal, open } = progressOf(task);
+  return withProgress(
+    task,
+    { journal, open: open.map((one) => (isStuck(one) ? dueNow(one) : one)) },
+    ALWAYS_DUE,
+  );
+}
+
+/**
+ * Ends a task's backoffs and its quarantine.
+ *
+ * @param repeat true to also forget the steps that have run, but whose results are missing or incomplete
+ */
+export function retried(task: SavedTask, repeat: boolean): SavedTask {
+  let { journal, open } = progressOf(task);
+  if (repeat) {
+    // Removing an earlier entry would change the course that the later ones depend on.
+    const isStuck = open.some(({ failure }) => failure?.isStuck && !failure.unsaved);
+    if (isStuck && journal.at(-1)?.lost) [journal, open] = [journal.slice(0, -1), []];
+    open = open.filter(({ failure }) => !failure?.unsaved);
+  }
+  const progress = { journal, open: open.map((one) => (one.failure ? dueNow(one) : one)) };
+  return withProgress(changed(task, NO_CRASHES), progress, ALWAYS_DUE);
+}
+
+/** Returns the task with earlier times if they're further away than they can be. Otherwise, returns it as it is. */
+export function correctedTask(task: SavedTask, now: number): SavedTask {
+  const { attempts, crashes, isRunning } = task.data;
+  const found = openOf(task);
+  const isMisdated = ({ until, failure }: OpenOperation): boolean =>
+    failure !== undefined && until > Math.ceil(now + failure.delayMs);
+  const open = found.map((one) =>
+    isMisdated(one) ? Object.assign({}, one, { until: Math.ceil(now + one.failure!.delayMs) }) : one,
+  );
+  // Only release 0.4 counts attempts in the extended form, when it postpones a task that it can't run.
+  const isPostponed = task.data.open !== undefined && attempts > 0;
+  let latest = isRunning || isPostponed ? ALWAYS_DUE : dueOf(task, open);
+  // The first crash has no backoff.
+  if (crashes > 1 && !isRunning) latest = Math.ceil(now + longestBackoffMs(0, crashes));
+  const dueAt = task.due.getTime() > Math.max(latest, Math.ceil(now)) ? latest : undefined;
+  if (dueAt === undefined && !(task.data.open && found.some(isMisdated))) return task;
+  return withProgress(task, { journal: journalOf(task), open }, dueAt);
+}
+
+function dueOf({ data: { inbox } }: SavedTask, open: readonly OpenOperation[]): number {
+  const isNotified = ({ kind, name, failure }: OpenOperation): boolean =>
+    kind === 'wait' && !failure && inbox.some((one) => one.name === name);
+  if (open.length === 0 || open.some(isNotified)) return ALWAYS_DUE;
+  // Nothing continues while the function itself keeps failing.
+  return open.find(({ kind }) => kind === 'run')?.until ?? Math.min(...open.map(({ until }) => until));
+}
+
+function dueNow(operation: OpenOperation): OpenOperation {
+  return { ...operation, until: ALWAYS_DUE };
+}
+
+/** Returns only what identifies an operation. */
+export function idOf({ kind, name, n }: Operation): Operation {
+  return n === undefined ? { kind, name } : { kind, name, n };
+}
