@@ -128,4 +128,12 @@ export type {
 } from './kernel/workers/api/reminder-time.interface.js';
 export { DieReason } from './kernel/workers/api/worker-definition.interface.js';
 export { DurableTask } from './kernel/workers/api/durable-task.js';
-export type { StepContext, StepOptions, TaskContext } from './kernel/workers/api/task-context.interface.js';
+export type {
+  StepContext,
+  StepLimit,
+  StepOptions,
+  TaskContext,
+} from './kernel/workers/api/task-context.interface.js';
+export type { PendingTask } from './kernel/workers/tasks/task-summary.js';
+export type { StepFailure } from './common/errors/step-failed.error.js';
+export type { FailingTask, TaskAddress } from './nest/services/task-address.interface.js';

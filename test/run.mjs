@@ -21,7 +21,7 @@ const SLOW = [
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
   'test/released/api.spec.ts',
-  'test/released/tasks.spec.ts',
+  'test/released/task',
 ];
 const QUICK = [
   'test/e2e/deployment/boot.spec.ts',

@@ -154,10 +154,25 @@ export interface TaskView {
   /** The name of the task's field. */
   readonly task: string;
   readonly key: string;
-  readonly status: 'running' | 'waiting' | 'sleeping' | 'retrying' | 'quarantined';
+  readonly status: 'running' | 'waiting' | 'sleeping' | 'retrying' | 'quarantined' | 'stuck';
   readonly step?: string | undefined;
   readonly attempts: number;
+  /** Why the task is failing. Absent if it isn't. */
+  readonly reason?: string | undefined;
+  /** The version that the task was started with. Absent if it's 1. */
+  readonly version?: number | undefined;
   readonly due: number;
+}
+
+export interface FailingTasksView {
+  readonly tasks: ReadonlyArray<TaskView & { readonly name: string; readonly type: string }>;
+  /** False if the search stopped at a limit, or a node didn't reply. */
+  readonly isComplete: boolean;
+}
+
+/** An action on one of a worker's tasks. `repeat` is a retry that may run a step again. */
+export interface TaskActionView extends Pick<TaskView, 'task' | 'key'> {
+  readonly action: 'retry' | 'repeat' | 'cancel';
 }
 
 export interface OverviewView {
@@ -287,6 +302,9 @@ export interface SwarmView {
     readonly kind?: EventKind | undefined;
     readonly limit?: number | undefined;
   }): Promise<readonly EventView[]>;
+  failingTasks(): Promise<FailingTasksView>;
+  /** Resolves to false if there is no such task, or it's retried but isn't failing. */
+  actOnTask(name: string, action: TaskActionView): Promise<boolean>;
   /** Asks a node to drain. Resolves when the drain has started. */
   drain(id: string): Promise<void>;
   /** Unregisters a worker. Resolves to false if the name isn't registered. */

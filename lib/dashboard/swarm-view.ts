@@ -2,7 +2,7 @@
 import { NotFoundException } from '@nestjs/common';
 import { WorkerNotFoundError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
-import { LIBRARY_VERSION, Topic, type WorkerReport } from '../nest/monitoring/index.js';
+import { LIBRARY_VERSION, sendTaskAction, Topic, type WorkerReport } from '../nest/monitoring/index.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
 import { timeOfStamp } from '../common/runtime/hybrid-logical-clock.js';
 import { NodeRuntime } from '../common/runtime/node-runtime.js';
@@ -19,8 +19,10 @@ import { type SleepingOf, SleepingWorkers } from './sleeping-workers.js';
 import { sumOf, SwarmPicture } from './swarm-picture.js';
 import { SwarmReminders } from './swarm-reminders.js';
 import { SwarmReports } from './swarm-reports.js';
+import { SwarmTasks } from './swarm-tasks.js';
 import type {
   EventView,
+  FailingTasksView,
   JobsView,
   NameHit,
   NamesView,
@@ -29,6 +31,7 @@ import type {
   OverviewView,
   StateContent,
   SwarmView,
+  TaskActionView,
   TypeView,
   UnknownNameView,
 } from './swarm-view.interface.js';
@@ -70,6 +73,7 @@ export class LiveSwarmView implements SwarmView {
   private readonly sleeping: SleepingWorkers;
   private readonly reports: SwarmReports;
   private readonly reminders: SwarmReminders;
+  private readonly tasks: SwarmTasks;
 
   constructor(
     private readonly holder: Pick<KernelHolder, 'kernel'>,
@@ -79,13 +83,14 @@ export class LiveSwarmView implements SwarmView {
     this.sleeping = new SleepingWorkers(() => holder.kernel, runtime);
     this.reports = new SwarmReports(() => holder.kernel, this.feed, runtime);
     this.reminders = new SwarmReminders(() => holder.kernel, runtime);
+    this.tasks = new SwarmTasks(() => holder.kernel, this.feed, runtime);
   }
 
   async overview(): Promise<Omit<OverviewView, 'actions'>> {
-    const [jobs = [], sleepingOf] = await Promise.all([
+    const [jobs = [], sleepingOf, tasks] = await Promise.all([
       this.options.jobs?.()?.show(),
       this.sleeping.count(),
-      this.reports.refresh(),
+      this.reports.refresh().then(() => this.tasks.recent()),
     ]);
     const picture = this.pictureNow();
     const { vitals, now, nodes, workers } = picture;
@@ -103,7 +108,7 @@ export class LiveSwarmView implements SwarmView {
       cluster: vitals.cluster,
       self: vitals.self.id,
       library: LIBRARY_VERSION,
-      findings: findingsOf({ picture, feed: this.feed, reports, jobs, isSuspended }),
+      findings: findingsOf({ picture, feed: this.feed, reports, jobs, tasks, isSuspended }),
       workers,
       ...sleepingOf(),
       messagesPerSecond: Math.round(sumOf(all.map(({ messagesPerSecond }) => messagesPerSecond ?? 0))),
@@ -213,6 +218,14 @@ export class LiveSwarmView implements SwarmView {
   async unregister(name: string): Promise<boolean> {
     assertName('the name', name);
     return this.kernel.unregister(name).finally(() => this.sleeping.forget());
+  }
+
+  failingTasks(): Promise<FailingTasksView> {
+    return this.tasks.search();
+  }
+
+  actOnTask(name: string, action: TaskActionView): Promise<boolean> {
+    return sendTaskAction(this.kernel, name, action).finally(() => this.tasks.forget());
   }
 
   async run(job: string): Promise<boolean> {

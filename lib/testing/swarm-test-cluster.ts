@@ -3,6 +3,9 @@ import { performance } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 
 import type { DynamicModule, INestApplicationContext, LoggerService, LogLevel, Type } from '@nestjs/common';
+import type { FoundTask } from '../kernel/monitoring/task-search.js';
+import { LATEST_MS } from '../kernel/workers/reminders/reminder-time.js';
+import { type PendingTask, pendingTaskOf } from '../kernel/workers/tasks/task-summary.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
 import type { SwarmModuleOptions } from '../nest/options/swarm-options.js';
 import { pendingWorkIn } from './pending-work.js';
@@ -136,6 +139,17 @@ export class SwarmTestCluster {
     return this.time.advance(ms, options);
   }
 
+  /** Returns the pending tasks of all workers, earliest first, without waking any. */
+  async tasks(): Promise<ReadonlyArray<PendingTask & { readonly name: string; readonly type: string }>> {
+    const nodes = this.running().map(({ parts }) => parts);
+    const stored: FoundTask[] = [];
+    for await (const page of nodes[0]?.kernel.monitor.taskSearch().inStore(LATEST_MS) ?? [])
+      stored.push(...page);
+    const asleep = stored.filter(({ name }) => !nodes.some(({ host }) => host.has(name)));
+    const awake = nodes.flatMap(({ kernel }) => kernel.monitor.taskSearch().ofNode());
+    return [...asleep, ...awake].sort((one, other) => one.due - other.due).map(pendingTaskOf);
+  }
+
   /** Silently drops all traffic between two nodes, in both directions, to simulate a network partition. */
   cut(a: number, b: number): void {
     this.assertIndex(a);
@@ -180,6 +194,8 @@ export class SwarmTestCluster {
   async close(): Promise<void> {
     const running = this.running();
     this.nodes.fill(undefined);
+    // A mock's promise may never settle.
+    for (const { parts } of running) parts.host.interruptTasks();
     await Promise.all(running.map(({ app }) => app.close()));
   }
 

@@ -20,7 +20,7 @@ import { pendingWorkIn } from './pending-work.js';
 import { TestNode, type TestNodeSettings } from './test-node.js';
 import { TestWorld } from './test-world.js';
 import { type AdvanceOptions, TimeTravel } from './time-travel.js';
-import { type PendingTask, summariesOf } from '../kernel/workers/tasks/task-summary.js';
+import { type PendingTask, pendingTaskOf, summariesOf } from '../kernel/workers/tasks/task-summary.js';
 import type { SavedReminder } from '../stores/index.js';
 
 /** A worker under test, as returned by `createTestWorker`. */
@@ -170,7 +170,7 @@ class RunningTestWorker<W> implements TestWorker<W> {
     const saved = await this.savedReminders();
     const { host } = this.node.parts;
     const tasks = host.has(this.name) ? host.tasksOf(this.name) : summariesOf(saved);
-    return tasks.map(({ due, ...task }) => Object.assign(task, { at: new Date(due) }));
+    return tasks.map(pendingTaskOf);
   }
 
   advance(ms: number, options?: AdvanceOptions): Promise<void> {
@@ -185,7 +185,11 @@ class RunningTestWorker<W> implements TestWorker<W> {
   }
 
   close(): Promise<void> {
-    this.closing ??= this.restarting.then(() => this.node.app.close());
+    this.closing ??= this.restarting.then(() => {
+      // A mock's promise may never settle.
+      this.node.parts.host.interruptTasks();
+      return this.node.app.close();
+    });
     return this.closing;
   }
 

@@ -44,7 +44,8 @@ export const REMEDIES: Readonly<Record<SwarmEvent['type'], string>> = {
     'Check the `reason` field. If the previous run was still in progress, shorten the job. If the run was too late, increase `lateMs`. If it was interrupted, set `rerun: true`',
   'run-failed': 'Fix the error given in the `reason` field',
   'reminder-failed': 'Fix the error given in the `reason` field, or cancel the reminder',
-  'task-failed': 'Fix the error given in the `reason` field, or cancel the task',
+  'task-failed':
+    'Fix the error given in the `reason` field, or cancel the task. `nestjs-swarm tasks` lists the failing tasks',
   'store-unavailable': 'Check the `reason` field, the database, and its connection settings',
   'store-recovered': '',
   'node-unfit':

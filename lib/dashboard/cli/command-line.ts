@@ -1,12 +1,22 @@
 // Parses the CLI's arguments.
 import { parseArgs } from 'node:util';
+import type { TaskActionView } from '../swarm-view.interface.js';
 import { CommandError, EXIT } from './exit-code.js';
 
 /** The dashboard's URL in a Nest application with default settings. */
 const DEFAULT_URL = 'http://localhost:3000/swarm';
 
 /** The positional argument that each command takes, if any. */
-const COMMANDS = { status: undefined, where: 'NAME', why: 'NAME', drain: 'NODE', top: undefined } as const;
+const COMMANDS = {
+  status: undefined,
+  where: 'NAME',
+  why: 'NAME',
+  drain: 'NODE',
+  top: undefined,
+  tasks: undefined,
+  retry: 'NAME',
+  cancel: 'NAME',
+} as const;
 export type CommandName = keyof typeof COMMANDS;
 
 export const HELP = `Inspects a running cluster through its SwarmDashboardModule.
@@ -16,16 +26,22 @@ export const HELP = `Inspects a running cluster through its SwarmDashboardModule
   nestjs-swarm why NAME      Explain a worker's placement and show its history
   nestjs-swarm drain NODE    Move all workers off a node and remove it from the cluster
   nestjs-swarm top           Show each node's load, updated every second
+  nestjs-swarm tasks         List the failing tasks
+  nestjs-swarm retry NAME    Run a worker's failing task now. Needs --task and --key
+  nestjs-swarm cancel NAME   Delete a worker's task. Needs --task and --key
 
   --url URL      The dashboard's URL. Default: $SWARM_URL or ${DEFAULT_URL}
   --token TOKEN  Sent to the guards as "Authorization: Bearer TOKEN". Default: $SWARM_TOKEN
   --json         Print the result as JSON
   --yes          Drain without asking for confirmation
+  --task TASK    The name of the task's field
+  --key KEY      The task's key
+  --repeat       Retry even a step that has run, but has no saved result
   --help         Show this help
 
 If a name starts with "-", put "--" before it.
 
-Exit codes: 0 healthy, 1 unhealthy, 2 invalid usage, 3 name or node not found,
+Exit codes: 0 healthy, 1 unhealthy, 2 invalid usage, 3 name, node, or task not found,
 4 dashboard unreachable or unable to answer, 5 request rejected.
 `;
 
@@ -37,6 +53,8 @@ export interface CommandLine {
   readonly token: string | undefined;
   readonly isJson: boolean;
   readonly isSure: boolean;
+  /** Set for `retry` and `cancel`. */
+  readonly taskAction?: TaskActionView;
 }
 
 /**
@@ -62,8 +80,14 @@ export function parseCommandLine(
     throw wrong(
       `${command} takes ${wanted === undefined ? 'no arguments' : `one ${wanted.toLowerCase()}; quote it if it contains spaces`}`,
     );
+  const { task, key, repeat } = values;
+  const isAction = command === 'retry' || command === 'cancel';
+  if (isAction && !(task && key)) throw wrong(`${command} requires --task and --key`);
+  if (!isAction && (task ?? key) !== undefined) throw wrong('only retry and cancel take --task and --key');
+  if (repeat && command !== 'retry') throw wrong('only retry takes --repeat');
   return {
     command,
+    ...(isAction && { taskAction: { action: repeat ? 'repeat' : command, task: task!, key: key! } }),
     subject: subject ?? '',
     // Treat empty variables as unset.
     url: values.url ?? (environment['SWARM_URL'] || DEFAULT_URL),
@@ -83,6 +107,9 @@ function parsed(args: readonly string[]) {
         token: { type: 'string' },
         json: { type: 'boolean' },
         yes: { type: 'boolean' },
+        task: { type: 'string' },
+        key: { type: 'string' },
+        repeat: { type: 'boolean' },
         help: { type: 'boolean', short: 'h' },
       },
     });

@@ -8,13 +8,23 @@ import type { CommandLine, CommandName } from './command-line.js';
 import type { DashboardClient } from './dashboard-client.js';
 import { CommandError, EXIT, type ExitCode } from './exit-code.js';
 import { statusLines } from './swarm-report.js';
+import { actOnTask, tasks } from './task-commands.js';
 import { json, sentence } from './terminal-text.js';
 import type { Terminal } from './terminal.interface.js';
 import { top } from './top.js';
 
 export type Command = (client: DashboardClient, line: CommandLine, terminal: Terminal) => Promise<ExitCode>;
 
-export const COMMANDS: Readonly<Record<CommandName, Command>> = { status, where, why, drain, top };
+export const COMMANDS: Readonly<Record<CommandName, Command>> = {
+  status,
+  where,
+  why,
+  drain,
+  top,
+  tasks,
+  retry: actOnTask,
+  cancel: actOnTask,
+};
 
 async function status(
   client: DashboardClient,

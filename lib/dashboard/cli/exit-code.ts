@@ -4,7 +4,7 @@ export const EXIT = {
   /** The cluster has a problem that needs attention, or the worker is neither running nor asleep. */
   unhealthy: 1,
   wrongUsage: 2,
-  /** The name isn't registered, or the node wasn't found. */
+  /** The name isn't registered, or the node or task wasn't found. */
   unknown: 3,
   /** The URL is unreachable or isn't a dashboard, or the dashboard can't answer right now. */
   noConnection: 4,

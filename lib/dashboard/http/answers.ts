@@ -1,7 +1,8 @@
 // The handlers of the JSON routes. Live streams send the same responses.
 import { BadRequestException } from '@nestjs/common';
+import { TASK_ACTIONS } from '../../kernel/workers/tasks/task-actions.js';
 import type { ActivityView } from '../activity-view.interface.js';
-import type { EventKind, NamesView, SwarmView, TypeView } from '../swarm-view.interface.js';
+import type { EventKind, NamesView, SwarmView, TaskActionView, TypeView } from '../swarm-view.interface.js';
 
 const EVENT_KINDS = new Set<string>([
   'node',
@@ -45,6 +46,7 @@ export const ANSWERS: ReadonlyMap<string, Answer> = new Map<string, Answer>([
   ['name', (view, query) => view.name(needed(query, 'name'))],
   ['node', async (view, query) => (await view.node(needed(query, 'node'))) ?? null],
   ['jobs', (view) => view.jobs()],
+  ['tasks', (view) => view.failingTasks()],
   [
     'events',
     (view, query) => {
@@ -71,6 +73,13 @@ export function needed(query: URLSearchParams, key: string): string {
   if (value === null || value === '')
     throw new BadRequestException(`the query parameter "${key}" is required`);
   return value;
+}
+
+/** @throws BadRequestException if a parameter is missing or invalid */
+export function taskActionOf(query: URLSearchParams): TaskActionView {
+  const action = TASK_ACTIONS.find((one) => one === query.get('action'));
+  if (!action) throw new BadRequestException(`action must be one of ${TASK_ACTIONS.join(', ')}`);
+  return { action, task: needed(query, 'task'), key: needed(query, 'key') };
 }
 
 function limitOf(query: URLSearchParams, most: number): number | undefined {

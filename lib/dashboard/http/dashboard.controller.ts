@@ -16,7 +16,7 @@ import {
   VERSION_NEUTRAL,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { ANSWERS, needed } from './answers.js';
+import { ANSWERS, needed, taskActionOf } from './answers.js';
 import type { HttpRequest, HttpResponse } from './http.interface.js';
 import type { LiveMessage } from './live-message.interface.js';
 import { LiveStreams } from './live-streams.js';
@@ -118,6 +118,14 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
     async unregister(@Req() request: HttpRequest, @Res() response: HttpResponse): Promise<void> {
       const name = needed(actionQuery(request), 'name');
       this.sendJson(response, { done: await this.view.unregister(name) });
+    }
+
+    @Post('api/task')
+    async task(@Req() request: HttpRequest, @Res() response: HttpResponse): Promise<void> {
+      const query = actionQuery(request);
+      this.sendJson(response, {
+        done: await this.view.actOnTask(needed(query, 'name'), taskActionOf(query)),
+      });
     }
 
     @Post('api/run')

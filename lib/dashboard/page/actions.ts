@@ -1,4 +1,4 @@
-// Runs the drain, unregister, and run actions after a confirmation dialog. An unavailable action stays visible and
+// Runs an action, such as a drain, after a confirmation dialog. An unavailable action stays visible and
 // explains why it's disabled.
 import { type Content, byId, h, nodesOf } from './dom.js';
 import { view } from './redraw.js';

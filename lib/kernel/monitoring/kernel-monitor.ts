@@ -4,6 +4,7 @@ import type { FoundNames, NameQuery } from '../tracker/name-search.js';
 import type { MailboxLength } from '../workers/worker-host.interface.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
 import { PendingReminders } from './pending-reminders.js';
+import { TaskSearch } from './task-search.js';
 import type { QueryHandler } from './queries.js';
 import { type StateText, stateTextOf } from './state-text.js';
 import type { SwarmVitals, WorkerVitals } from './vitals.interface.js';
@@ -63,6 +64,11 @@ export class KernelMonitor {
   /** Returns an object that lists upcoming reminders. */
   pendingReminders(): PendingReminders {
     return new PendingReminders(this.node());
+  }
+
+  /** Returns an object that finds tasks. */
+  taskSearch(): TaskSearch {
+    return new TaskSearch(this.node());
   }
 
   /** Returns an object that reads the store without waking workers, or `undefined` without a store. */

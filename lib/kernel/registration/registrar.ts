@@ -23,7 +23,7 @@ import {
 } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
-import type { StoredWorker } from '../../stores/index.js';
+import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
 import type { RowAcks } from './row-acks.js';
 import type { EndResult, WorkerStops } from './worker-stops.js';
@@ -35,6 +35,7 @@ import {
   sendRequest,
   sendResponse,
 } from './requests.js';
+import { cancellationWarning, summariesOf, type TaskSummary } from '../workers/tasks/task-summary.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { Replacement, type ReplacementParts } from './replacement.js';
 import type { TombstoneQuery } from './tombstone-query.js';
@@ -94,6 +95,8 @@ type RegistrarParts = ReplacementParts &
     | 'host'
     | 'durability'
     | 'storedNames'
+    | 'storedWorkers'
+    | 'typeLogger'
     | 'roster'
     | 'isStored'
     | 'codec'
@@ -318,10 +321,22 @@ export class Registrar {
     if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
       return false;
     this.assertNotStandingBy(asleep);
+    const tasks = await this.tasksOf(asleep);
     if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
+    if (tasks.length > 0)
+      this.parts.typeLogger.warn(asleep.type, cancellationWarning(asleep.type, name, tasks));
     // Broadcast a tombstone, because another node may be about to wake the worker.
     this.stops.endEverywhere(asleep);
     return true;
+  }
+
+  /** Reads a sleeping worker's tasks for a warning, which isn't worth failing its deletion for. */
+  private async tasksOf({ name, type }: StoredWorker): Promise<TaskSummary[]> {
+    const { host, storedWorkers } = this.parts;
+    const definition = host.definition(type);
+    if (definition && !definition.tasks) return [];
+    const [record] = (await storedWorkers?.records([name]).catch(() => undefined)) ?? [];
+    return summariesOf(remindersOfColumn(record?.reminders));
   }
 
   /**

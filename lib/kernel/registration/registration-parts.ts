@@ -4,6 +4,7 @@ import type { HostedReplicas } from '../durability/replicas/hosted-replicas.js';
 import type { DurabilityRouter } from '../durability/durability-router.js';
 import type { ClaimChecks } from '../durability/store/claim-checks.js';
 import type { StoredNames } from '../durability/store/stored-names.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { Placements } from '../distribution/placements.js';
 import type { PendingRequests } from '../messaging/pending-requests.js';
 import type { PlacementHistory, SwarmEventContent } from '../../common/events/index.js';
@@ -50,6 +51,7 @@ export interface RegistrationParts {
   readonly durability: DurabilityRouter;
   /** The persisted registrations, or `undefined` without a store. */
   readonly storedNames: StoredNames | undefined;
+  readonly storedWorkers: Pick<StoredWorkers, 'records'> | undefined;
   readonly claimChecks: Pick<ClaimChecks, 'isNeeded'> | undefined;
   /** Decides whether this node stands by, or `undefined` without a store. */
   readonly roster: Pick<Roster, 'standby' | 'standsByFor' | 'isActive'> | undefined;

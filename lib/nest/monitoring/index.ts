@@ -12,3 +12,4 @@ export {
   type WorkerReport,
 } from './node-report.js';
 export type { JobLoad } from './metrics.js';
+export { failingTasksOf, sendTaskAction } from './failing-tasks.js';

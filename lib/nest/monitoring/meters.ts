@@ -4,6 +4,7 @@
 // A call is counted by its caller's node, which is the only one that sees every outcome. A cast or reminder has no
 // caller, so it's counted by the node that handles or drops it.
 import { RemoteError } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { StatementKind, StoreObserver } from '../../kernel/durability/store/store-connection.js';
 import type { CallObserver } from '../../kernel/messaging/call-observer.interface.js';
@@ -63,6 +64,14 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
     const weight = meter.runSampler.weightAt(startedAt);
     if (weight > 0 || error) this.timeRun(meter, type, message, startedAt, weight, error);
     if (message.kind !== 'call') this.callEnded(type, name, pattern, message.since || startedAt, error);
+  }
+
+  taskFailed(type: string, name: string, pattern: string, thrown: unknown): void {
+    const error = thrown instanceof Error ? thrown : new Error(messageOf(thrown));
+    this.errors.add(
+      { at: Math.floor(this.runtime.wallClock()), name, type, pattern, code: codeOf(error) },
+      error,
+    );
   }
 
   callEnded(

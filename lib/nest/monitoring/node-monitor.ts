@@ -140,6 +140,8 @@ export class NodeMonitor {
         return kernel.monitor.workerState(String(data));
       case Topic.reminders:
         return kernel.monitor.pendingReminders().ofNode();
+      case Topic.tasks:
+        return kernel.monitor.taskSearch().failingOfNode();
       case Topic.drain:
         this.drain(kernel);
         return true;

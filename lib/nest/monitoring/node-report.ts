@@ -14,6 +14,8 @@ export const Topic = {
   state: 'state',
   /** Requests the node's `PendingReminderList`, which excludes reminders in the store. */
   reminders: 'reminders',
+  /** Requests the node's failing tasks as `FoundTasks`, which exclude those in the store. */
+  tasks: 'tasks',
   /** Drains the node, which replies as soon as the drain has started. */
   drain: 'drain',
 } as const;

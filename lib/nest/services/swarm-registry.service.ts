@@ -7,6 +7,10 @@ import type { RefContent } from '../../common/payload/payload.interface.js';
 import { assertMayAct } from '../../kernel/workers/handlers/call-scope.js';
 import { assertName } from '../../kernel/workers/api/name-rules.js';
 import type { WorkerPage } from '../../kernel/assembly/worker-list.js';
+import { assertOptions } from '../../kernel/workers/api/assert-options.js';
+import type { TaskAction } from '../../kernel/workers/tasks/task-actions.js';
+import { pendingTaskOf } from '../../kernel/workers/tasks/task-summary.js';
+import { failingTasksOf, sendTaskAction } from '../monitoring/index.js';
 import { workerTypeOf } from '../pipeline/index.js';
 import { KernelHolder } from './kernel-holder.js';
 import { listQueryOf } from './list-options.js';
@@ -23,6 +27,7 @@ import { validatedOptions, nameOfTarget, sendCall, sendCast } from './send-messa
 import { type RegistryFilter, rowFilterOf, typeNameOf } from './registry-filter.js';
 import { watchRows } from './watch-rows.js';
 import { inSubscriberContext } from './subscriber-context.js';
+import type { FailingTask, TaskAddress } from './task-address.interface.js';
 import { WorkerRefs } from './worker-ref.js';
 import type { OwnRef, WorkerRef } from './worker-ref.interface.js';
 
@@ -282,6 +287,44 @@ export class SwarmRegistry {
       assertName('the name', name);
       const row = await kernel.locate(name, validatedOptions(options));
       return row && this.refs.of<W>(row);
+    });
+  }
+
+  /**
+   * Lists the cluster's failing tasks, including those of sleeping workers, without waking any. Stuck and quarantined
+   * tasks come first. `isComplete` is false if the search stopped at 1,000 tasks or 10,000 stored workers, or a node
+   * didn't reply.
+   *
+   * @throws NoNodeAvailableError if the store is unavailable
+   */
+  failingTasks(): Promise<{ readonly tasks: readonly FailingTask[]; readonly isComplete: boolean }> {
+    return this.holder.run(async (kernel) => {
+      const { tasks, isComplete } = await failingTasksOf(kernel);
+      return { tasks: tasks.map(pendingTaskOf), isComplete };
+    });
+  }
+
+  /**
+   * Like `DurableTask.retry()`, from outside the worker. Resolves once that's saved, or to false if there is no such
+   * task, or it isn't failing. Guards don't apply.
+   */
+  async retryTask(task: TaskAddress, options?: { readonly repeat?: boolean | undefined }): Promise<boolean> {
+    assertOptions('retryTask()', ['repeat'], options);
+    return this.actOnTask(task, options?.repeat === true ? 'repeat' : 'retry');
+  }
+
+  /**
+   * Like `DurableTask.cancel()`, from outside the worker. Resolves once that's saved, or to false if there is no such
+   * task. Guards don't apply, and none of the worker's code learns of it.
+   */
+  async cancelTask(task: TaskAddress): Promise<boolean> {
+    return this.actOnTask(task, 'cancel');
+  }
+
+  private actOnTask({ name, task, key }: TaskAddress, action: TaskAction['action']): Promise<boolean> {
+    return this.holder.run((kernel) => {
+      assertMayAct('change');
+      return sendTaskAction(kernel, name, { action, task, key });
     });
   }
 

@@ -18,7 +18,7 @@ import {
   SwarmWorker,
   type TaskContext,
 } from '../../../lib/index.js';
-import { createTestWorker, SwarmTestCluster } from '../../../lib/testing/index.js';
+import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
 
 const DAY = 24 * 60 * 60_000;
@@ -108,6 +108,48 @@ async function clusterWith(carrier: Carrier, nodes: number, onError?: (...args: 
 }
 
 describe('a task', () => {
+  it('is canceled with a warning if its sleeping worker is unregistered', async () => {
+    const warnings: string[] = [];
+    const logger = { log() {}, error() {}, warn: (line: string) => void warnings.push(line) };
+    const providers = [{ provide: 'carrier', useValue: () => undefined }];
+    const parcel = await createTestWorker(SleepyParcel, { providers, logger });
+    onTestFinished(() => parcel.close());
+    await parcel.ref.call('ship', 'anna');
+    await parcel.advance(DAY / 2);
+    expect([parcel.instance, await parcel.registry.unregister(parcel.ref.name)]).toEqual([undefined, true]);
+    expect(warnings).toEqual([
+      expect.stringContaining('has stopped permanently, which canceled 1 of its tasks (ship)'),
+    ]);
+  });
+
+  it('is listed by a test cluster, whether its worker is asleep or not', async () => {
+    const store = memoryStore();
+    const providers = [
+      Parcel,
+      SleepyParcel,
+      { provide: 'carrier', useValue: () => Promise.reject(new Error('lost')) },
+    ];
+    const cluster = await SwarmTestCluster.create({
+      nodes: 2,
+      module: (options) => ({
+        module: class {},
+        imports: [SwarmModule.forRoot({ ...options, store })],
+        providers,
+      }),
+    });
+    onTestFinished(() => cluster.close());
+    const swarm = cluster.app(0).get(SwarmRegistry);
+    await swarm.ref('awake', Parcel).call('ship', 'anna');
+    await swarm.ref('asleep', SleepyParcel).call('ship', 'ben');
+    await cluster.advance(600_000);
+    while (swarm.whereis('asleep')) await cluster.advance(1_000);
+    const common = { task: 'ship', status: 'retrying', step: 'carry', reason: 'lost' };
+    expect((await cluster.tasks()).toSorted((one, other) => one.key.localeCompare(other.key))).toMatchObject([
+      { ...common, name: 'awake', type: 'Parcel', key: 'anna' },
+      { ...common, name: 'asleep', type: 'SleepyParcel', key: 'ben' },
+    ]);
+  });
+
   it('wakes its sleeping worker for a timeout, keeps it from expiring, and may call it', async () => {
     const parcel = await parcelWith(() => undefined, SleepyParcel);
     await parcel.advance(DAY / 2);
@@ -210,7 +252,7 @@ it('guards a collection, and rolls it back with a failed update', async () => {
   const diary = await createTestWorker(Diary, { logger: false });
   onTestFinished(() => diary.close());
   await diary.ref.call('write');
-  await diary.advance(60_000);
+  await diary.advance(6 * 60_000);
   await diary.restart();
   expect([[...diary.instance!.lines], mistakes, await diary.tasks()]).toEqual([['first', 'none'], [], []]);
 });
@@ -229,7 +271,7 @@ it('reports each invalid use of @SwarmTask() at startup', async () => {
   const faults = [
     'Broken.shared: @SwarmTask() can only be used on an instance field',
     'Broken.saved: tasks are always saved',
-    'Broken.misspelled: @SwarmTask() has only one option',
+    'Broken.misspelled: @SwarmTask() takes only a name and a version',
     "Broken.empty: a task's name must not be empty",
     'Broken.run: @SwarmTask() can only be used on an instance field',
     'Broken.first and Broken.second are both saved as "first"',

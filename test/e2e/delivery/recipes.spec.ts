@@ -1,5 +1,6 @@
 // Runs the code of docs/delivery.md and docs/tasks.md in a test cluster, which can skip ahead in time and lose a step's result.
 import { rm } from 'node:fs/promises';
+import { setTimeout as passed } from 'node:timers/promises';
 import { Test } from '@nestjs/testing';
 import { SwarmModule, SwarmRegistry } from 'nestjs-swarm';
 import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
@@ -239,4 +240,64 @@ it('applies a repeated webhook or HTTP request once', async () => {
   expect(await post('anna/check-ins', {})).toBe(25);
   expect(await post('anna/check-ins', {}, key)).toBe(15);
   expect(await post('anna/check-ins', {}, { 'idempotency-key': 'k'.repeat(2_000) })).toBe('status 400');
+});
+
+it('runs the searches of a report at the same time', async () => {
+  const queries: string[] = [];
+  const find = async (query: string) => {
+    queries.push(query);
+    await vi.waitUntil(() => queries.length === 2, PATIENCE_MS);
+    return query.toUpperCase();
+  };
+  const report = await createTestWorker(recipes.Report, {
+    providers: [{ provide: recipes.Search, useValue: { find } }],
+  });
+  onTestFinished(() => report.close());
+  await report.ref.call('write', ['tea', 'cup']);
+  await report.advance(0, { timeoutMs: PATIENCE_MS });
+  expect(report.instance).toMatchObject({ facts: ['TEA', 'CUP'] });
+});
+
+it('retries only the HTTP errors that can pass', () => {
+  const errors = [
+    { status: 429, headers: new Headers({ 'retry-after': '3' }) },
+    { status: 429, headers: new Headers() },
+    { status: 400 },
+    { status: 503 },
+    new TypeError('fetch failed'),
+  ];
+  expect(errors.map((error) => recipes.retryHttp(error))).toEqual([3_000, NaN, false, true, true]);
+});
+
+it("limits each tenant's renders across the cluster, and through a deploy", async () => {
+  const running = { acme: 0, zeta: 0 };
+  const peaks = { ...running };
+  const rendered: string[] = [];
+  const render = async (video: string) => {
+    const tenant = video.slice(0, 4) as keyof typeof running;
+    peaks[tenant] = Math.max(peaks[tenant], ++running[tenant]);
+    rendered.push(video);
+    await passed(100);
+    running[tenant]--;
+    return `https://example.com/${video}`;
+  };
+  const providers = [recipes.RenderQueue, { provide: recipes.Renderer, useValue: { render } }];
+  const cluster = await SwarmTestCluster.create({
+    nodes: 3,
+    module: (options) => ({ module: class {}, imports: [SwarmModule.forRoot(options)], providers }),
+  });
+  onTestFinished(() => cluster.close());
+  const videos = Object.keys(running).flatMap((tenant) =>
+    Array.from({ length: 12 }, (_, index) => `${tenant}-${index}`),
+  );
+  const queueOf = (video: string, node: number) =>
+    cluster
+      .app(node)
+      .get(SwarmRegistry)
+      .ref(`renders:${video.slice(0, 4)}`, 'RenderQueue');
+  await Promise.all(videos.map((video, index) => queueOf(video, index % 3).call('add', video)));
+  for (const node of [0, 1]) await cluster.stop(node);
+  await cluster.advance(0, { timeoutMs: PATIENCE_MS });
+  expect([peaks, rendered.toSorted()]).toEqual([{ acme: 3, zeta: 3 }, videos.toSorted()]);
+  expect(await queueOf('zeta-11', 2).call('urlOf', 'zeta-11')).toBe('https://example.com/zeta-11');
 });

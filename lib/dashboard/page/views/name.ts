@@ -5,12 +5,13 @@ import { DURABILITY_LABELS } from '../../text/words.js';
 import { action, type Question, tell } from '../actions.js';
 import { type Content, h } from '../dom.js';
 import { sign } from '../levels.js';
-import { due, feed, none, pairs, reminderRow, section } from '../parts.js';
+import { feed, none, pairs, reminderRow, section } from '../parts.js';
 import { view } from '../redraw.js';
 import type { Situation } from '../situation.interface.js';
 import { table } from '../table.js';
 import { nameLink, nodeLink, own, say, seen, short, typeLink, unbroken } from '../users-text.js';
 import { errorsTable } from './activity.js';
+import { tasksTable } from './tasks-table.js';
 import type { View } from './view.interface.js';
 
 /**
@@ -106,7 +107,7 @@ function known(one: NameView, situation: Situation): Content {
         section('Candidate nodes', places(one)),
       ),
     ),
-    one.taskCount > 0 && h('div', { class: 'unfolded' }, section('Tasks', tasks(one, situation))),
+    one.taskCount > 0 && h('div', { class: 'unfolded' }, section('Tasks', tasksTable(one, situation))),
     one.errors?.length
       ? h('div', { class: 'unfolded' }, section('Latest errors', errorsTable(one.errors, situation, false)))
       : undefined,
@@ -213,25 +214,6 @@ function reminders({ reminders: next, reminderCount }: NameView, situation: Situ
     table('remind', 'Reminders', [{ title: 'Pattern' }, { title: 'Due' }], rows, 'keep'),
     more > 0 && none(`${count(more)} more not shown.`),
   ];
-}
-
-function tasks({ tasks: first, taskCount }: NameView, situation: Situation): Content {
-  const columns = ['Task', 'Key', 'Status', 'Step', 'Failed attempts', 'Next run'].map((title) => ({
-    title,
-  }));
-  const rows = first.map(({ task, key, status, step, attempts, due: at }) => ({
-    key: `${task} ${key}`,
-    cells: [
-      h('code', { class: 'split' }, task),
-      h('code', { class: 'split' }, key),
-      status,
-      step === undefined ? '' : h('code', { class: 'split' }, step),
-      count(attempts),
-      status === 'running' ? '' : due(at, situation),
-    ],
-  }));
-  const more = taskCount - first.length;
-  return [table('tasks', 'Tasks', columns, rows, 'keep'), more > 0 && none(`${count(more)} more not shown.`)];
 }
 
 function places({ mayRunOn, moreNodes }: NameView): Content {

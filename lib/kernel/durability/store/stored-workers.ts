@@ -6,6 +6,7 @@ import { PromiseQueue } from '../../../common/runtime/promise-queue.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
 import { withTimeout } from '../../../common/runtime/with-timeout.js';
 import {
+  type DueRow,
   extraMsFor,
   type MarkRequest,
   MAX_SCANNED_ROWS,
@@ -87,10 +88,12 @@ export class StoredWorkers {
 
   /** Returns the first page of the names with a reminder that is due by `at`, in milliseconds since the Unix epoch. */
   async due(at: number): Promise<string[]> {
-    const rows = await this.run(MONITORING_TIMEOUT_MS, (leftMs) =>
-      this.parts.store.due(at, undefined, leftMs),
-    );
-    return rows.map(({ name }) => name);
+    return (await this.duePage(at, undefined)).map(({ name }) => name);
+  }
+
+  /** See `WorkerStore.due`. */
+  duePage(at: number, after: DueRow | undefined): Promise<DueRow[]> {
+    return this.run(MONITORING_TIMEOUT_MS, (leftMs) => this.parts.store.due(at, after, leftMs));
   }
 
   /** Returns the type in each name's row, or `undefined` if the name has no readable row. */

@@ -10,7 +10,7 @@ export interface TransferOrder {
   readonly cents: number;
 }
 
-/** The classes that the pages export. */
+/** What the pages export. */
 export interface Recipes {
   readonly Loyalty: Type<unknown>;
   readonly LoyaltyController: Type<unknown>;
@@ -19,6 +19,11 @@ export interface Recipes {
   readonly Payouts: Type<unknown>;
   readonly Seat: Type<unknown>;
   readonly TicketMailer: Type<unknown>;
+  readonly Report: Type<unknown>;
+  readonly Search: Type<unknown>;
+  readonly RenderQueue: Type<unknown>;
+  readonly Renderer: Type<unknown>;
+  retryHttp(error: unknown): number | boolean;
   readonly Conversation: Type<unknown>;
   readonly ChatModel: Type<unknown>;
   readonly Account: Type<unknown>;

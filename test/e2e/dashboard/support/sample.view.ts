@@ -400,7 +400,15 @@ export class SampleView implements SwarmView {
       reminderCount: 2,
       tasks: [
         { task: 'answer', key: 'q7', status: 'running', step: 'model', attempts: 0, due: 0 },
-        { task: 'award', key: 'order-41', status: 'retrying', step: 'send', attempts: 3, due: 0 },
+        {
+          task: 'award',
+          key: 'order-41',
+          status: 'retrying',
+          step: 'send',
+          attempts: 3,
+          reason: MARKUP,
+          due: 0,
+        },
       ],
       taskCount: 2,
       mayRunOn: [
@@ -449,6 +457,15 @@ export class SampleView implements SwarmView {
     if (this.fault) throw this.fault;
     this.done.push(`unregister ${name}`);
     return NAMES.includes(name);
+  }
+
+  async failingTasks() {
+    return { tasks: [], isComplete: true };
+  }
+
+  async actOnTask(name: string, { action }: { readonly action: string }): Promise<boolean> {
+    this.done.push(`${action} ${name}`);
+    return true;
   }
 
   async run(job: string): Promise<boolean> {

@@ -1,0 +1,40 @@
+// Findings about tasks that keep failing.
+import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
+import { listed, sentenceOf, worker } from '../sentences.js';
+import type { FailingTasksView, Finding } from '../swarm-view.interface.js';
+import { counted } from '../text/quantities.js';
+import type { FindingsSource } from './findings-source.interface.js';
+
+/** The number of failed attempts from which a task is reported. */
+const OFTEN = 3;
+
+export function failingTasks({ tasks: found }: FindingsSource): Finding[] {
+  if (!found) return [];
+  const blocked = found.tasks.filter(isBlocked);
+  const retried = found.tasks.filter((task) => !isBlocked(task) && task.attempts >= OFTEN);
+  const all = ' `nestjs-swarm tasks` lists them all.';
+  return [
+    ...findingOf({ ...found, tasks: blocked }, 'stuck or quarantined', {
+      level: 'act',
+      remedy: [`Deploy a fix, or open the worker to retry or cancel its task.${all}`],
+    }),
+    ...findingOf({ ...found, tasks: retried }, 'failing repeatedly', {
+      level: 'watch',
+      remedy: [`Fix the cause. The tasks are retried automatically.${all}`],
+    }),
+  ];
+}
+
+function findingOf(
+  { tasks, isComplete }: FailingTasksView,
+  condition: string,
+  advice: Pick<Finding, 'level' | 'remedy'>,
+): Finding[] {
+  const [first] = tasks;
+  if (!first) return [];
+  const others = [...new Set(tasks.map(({ name }) => name))].slice(1);
+  const title = `${isComplete ? '' : 'At least '}${counted(tasks.length, 'task')} ${tasks.length === 1 ? 'is' : 'are'} ${condition}`;
+  const text = [`The “${first.task}” task of `, worker(first.name), `: ${sentenceOf(first.reason ?? '')}`];
+  const more = others.length > 0 ? [' See also ', ...listed(others.map(worker)), '.'] : [];
+  return [{ ...advice, title, text: [...text, ...more] }];
+}

@@ -1,0 +1,92 @@
+// A worker's tasks, with the reasons for their failures, and the actions on them.
+import type { NameView, TaskView } from '../../swarm-view.interface.js';
+import { count } from '../../text/quantities.js';
+import { action, type Question } from '../actions.js';
+import { type Content, h } from '../dom.js';
+import { sign } from '../levels.js';
+import { due, none } from '../parts.js';
+import type { Situation } from '../situation.interface.js';
+import { table } from '../table.js';
+import { own, short } from '../users-text.js';
+
+const ACTIONS = {
+  retry: {
+    label: 'Retry',
+    title: 'Retry this task now?',
+    effect: 'Steps that have run aren’t repeated.',
+    yes: 'Retry',
+    done: 'The task is being retried.',
+  },
+  repeat: {
+    label: 'Repeat',
+    title: 'Run the stuck step again?',
+    effect:
+      'If the step has already run, its effect happens again, unless its receiver remembers the idempotency key.',
+    yes: 'Repeat',
+    done: 'The task is being retried.',
+  },
+  cancel: {
+    label: 'Cancel',
+    title: 'Cancel this task?',
+    effect:
+      'The task is deleted, and none of its code runs. The worker’s state may still say that it’s pending.',
+    yes: 'Delete task',
+    done: 'The task was canceled.',
+  },
+};
+
+export function tasksTable({ name, tasks, taskCount }: NameView, situation: Situation): Content {
+  const { actions } = situation.head;
+  const titles = [
+    'Task',
+    'Key',
+    'Status',
+    'Step',
+    'Failed attempts',
+    'Next run',
+    ...(actions ? ['Actions'] : []),
+  ];
+  const columns = titles.map((title) => ({ title, isTight: title === 'Actions' }));
+  const rows = tasks.map((one) => {
+    const { task, key, status, step, attempts, reason, version } = one;
+    return {
+      key: `${task} ${key}`,
+      cells: [
+        h(
+          'div',
+          {},
+          h('code', { class: 'split' }, own(task)),
+          version !== undefined && ` version ${version}`,
+        ),
+        h('code', { class: 'split' }, own(key)),
+        h('div', {}, status, reason !== undefined && h('div', { class: 'dim split' }, own(reason))),
+        step === undefined ? '' : h('code', { class: 'split' }, own(step)),
+        count(attempts),
+        status === 'running' ? '' : due(one.due, situation),
+        actions && h('div', { class: 'acts' }, buttons(name, one, situation)),
+      ],
+    };
+  });
+  const more = taskCount - tasks.length;
+  return [table('tasks', 'Tasks', columns, rows), more > 0 && none(`${count(more)} more not shown.`)];
+}
+
+function buttons(name: string, { task, key, status, reason }: TaskView, situation: Situation): Content {
+  const button = (kind: keyof typeof ACTIONS): Content => {
+    const { label, title, effect, yes, done } = ACTIONS[kind];
+    const ask = (): Question => ({
+      title,
+      lines: [short(`${task} ${key}`), [kind !== 'retry' && sign('act'), effect]],
+      yes,
+      request: `task?${new URLSearchParams({ action: kind, name, task, key })}`,
+      said: {
+        begun: 'Sending the request…',
+        done,
+        failed: 'The request failed.',
+        refused: kind === 'cancel' ? 'The task is gone.' : 'The task is no longer failing.',
+      },
+    });
+    return action(`${label}…`, situation, ask);
+  };
+  return [reason !== undefined && button('retry'), status === 'stuck' && button('repeat'), button('cancel')];
+}

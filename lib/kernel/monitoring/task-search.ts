@@ -1,0 +1,117 @@
+// Finds tasks without waking their workers. Those of stored workers come from the store, and all others from their hosts.
+import type { Runtime } from '../../common/runtime/runtime.interface.js';
+import { runSliced } from '../../common/runtime/slices.js';
+import { type DueRow, MAX_BATCH_NAMES, remindersOfColumn } from '../../stores/index.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
+import type { OwnRows } from '../tracker/own-rows.js';
+import { QUARANTINE_MS } from '../workers/reminders/reminder-retry.js';
+import { summariesOf, type TaskSummary } from '../workers/tasks/task-summary.js';
+import type { WorkerHost } from '../workers/worker-host.interface.js';
+
+/** The limits of one search. */
+const MAX_LISTED_TASKS = 1_000;
+const MAX_ROWS = 10_000;
+/** Every failing task is due within this time. It includes a minute for the clocks of other nodes. */
+const FAILING_WITHIN_MS = QUARANTINE_MS + 60_000;
+
+/** A task with its worker's name and type. */
+export type FoundTask = TaskSummary & { readonly name: string; readonly type: string };
+
+export interface FoundTasks {
+  readonly tasks: readonly FoundTask[];
+  /** False if the search stopped at a limit, or a node didn't reply. */
+  readonly isComplete: boolean;
+}
+
+export interface TaskSearchParts {
+  readonly runtime: Runtime;
+  readonly rows: OwnRows;
+  readonly host: WorkerHost;
+  /** Returns true if the type's state is persisted to a store. */
+  readonly isStored: (type: string) => boolean;
+  readonly storedWorkers: Pick<StoredWorkers, 'duePage' | 'records'> | undefined;
+}
+
+export class TaskSearch {
+  constructor(private readonly parts: TaskSearchParts) {}
+
+  /** Lists the tasks of all local workers in one go, for the test kit. */
+  ofNode(): FoundTask[] {
+    const { rows, host } = this.parts;
+    return [...rows.values()].flatMap((row) => foundIn(row, host.tasksOf(row.name)));
+  }
+
+  /** Lists the failing tasks of the local workers that don't use a store. */
+  failingOfNode(): Promise<FoundTasks> {
+    const { runtime, rows, host, isStored } = this.parts;
+    const tasks: FoundTask[] = [];
+    return new Promise((resolve) => {
+      runSliced(
+        runtime,
+        rows.values(),
+        (row) => {
+          if (!isStored(row.type) && tasks.length <= MAX_LISTED_TASKS)
+            tasks.push(...foundIn(row, host.tasksOf(row.name)).filter(isFailing));
+        },
+        () => resolve(limited(tasks, true)),
+      );
+    });
+  }
+
+  /**
+   * Lists the failing tasks in the store. It reads only the rows that are due soon, and none of their state.
+   *
+   * @throws NoNodeAvailableError if the store fails
+   */
+  async failingInStore(): Promise<FoundTasks> {
+    const until = this.parts.runtime.calendar.wallClock() + FAILING_WITHIN_MS;
+    const tasks: FoundTask[] = [];
+    let pages = 0;
+    for await (const page of this.inStore(until)) {
+      if (pages++ * MAX_BATCH_NAMES >= MAX_ROWS || tasks.length > MAX_LISTED_TASKS)
+        return limited(tasks, false);
+      for (const task of page) if (isFailing(task)) tasks.push(task);
+    }
+    return limited(tasks, true);
+  }
+
+  /**
+   * Yields the tasks of the stored workers that have anything due by `until`, a page at a time.
+   *
+   * @throws NoNodeAvailableError if the store fails
+   */
+  async *inStore(until: number): AsyncGenerator<readonly FoundTask[]> {
+    const { storedWorkers } = this.parts;
+    // A row whose due time changes can appear on two pages.
+    const seen = new Set<string>();
+    if (!storedWorkers) return;
+    let after: DueRow | undefined;
+    do {
+      const page = await storedWorkers.duePage(until, after);
+      const names = page.map(({ name }) => name).filter((name) => !seen.has(name) && seen.add(name));
+      const records = await storedWorkers.records(names);
+      if (page.length > 0)
+        yield records.flatMap((one) => foundIn(one, summariesOf(remindersOfColumn(one.reminders))));
+      after = page[MAX_BATCH_NAMES - 1];
+    } while (after);
+  }
+}
+
+function foundIn(
+  { name, type }: Pick<FoundTask, 'name' | 'type'>,
+  tasks: readonly TaskSummary[],
+): FoundTask[] {
+  return tasks.map((task) => Object.assign({ name, type }, task));
+}
+
+/** Cuts a list off at `MAX_LISTED_TASKS`. */
+export function limited(tasks: readonly FoundTask[], isComplete: boolean): FoundTasks {
+  return {
+    tasks: tasks.slice(0, MAX_LISTED_TASKS),
+    isComplete: isComplete && tasks.length <= MAX_LISTED_TASKS,
+  };
+}
+
+function isFailing({ reason }: TaskSummary): boolean {
+  return reason !== undefined;
+}

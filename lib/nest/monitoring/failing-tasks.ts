@@ -1,0 +1,55 @@
+// Finds failing tasks across the cluster, and sends an operator's actions to them.
+import { NodeUnavailableError, UnknownPatternError, WorkerNotFoundError } from '../../common/errors/index.js';
+import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
+import { type FoundTask, type FoundTasks, limited } from '../../kernel/monitoring/task-search.js';
+import { assertName } from '../../kernel/workers/api/name-rules.js';
+import { TASK_ACTION, type TaskAction } from '../../kernel/workers/tasks/task-actions.js';
+import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
+import { Topic } from './node-report.js';
+
+const TIMEOUT_MS = 2_000;
+const NO_REPLY: FoundTasks = { tasks: [], isComplete: false };
+
+/**
+ * Lists the cluster's failing tasks. Those that need an operator come first, and then those with the most attempts.
+ *
+ * @throws NoNodeAvailableError if the store fails
+ */
+export async function failingTasksOf({ monitor }: Kernel): Promise<FoundTasks> {
+  const ofNode = ({ id }: { readonly id: string }): Promise<FoundTasks> =>
+    (monitor.ask(id, Topic.tasks, undefined, TIMEOUT_MS) as Promise<FoundTasks>).catch(() => NO_REPLY);
+  const hosts = monitor.vitals().nodes.filter(({ hosting }) => hosting);
+  const lists = await Promise.all([monitor.taskSearch().failingInStore(), ...hosts.map(ofNode)]);
+  // A worker that is moving can be on two nodes.
+  const byAddress = new Map(lists.flatMap(({ tasks }) => tasks).map((task) => [addressOf(task), task]));
+  const tasks = [...byAddress.values()].sort(
+    (one, other) => Number(isBlocked(other)) - Number(isBlocked(one)) || other.attempts - one.attempts,
+  );
+  return limited(
+    tasks,
+    lists.every(({ isComplete }) => isComplete),
+  );
+}
+
+/** Resolves to false if there is no such task, or it's retried but isn't failing. */
+export async function sendTaskAction(kernel: Kernel, name: string, data: TaskAction): Promise<boolean> {
+  assertName('the name', name);
+  assertName("the task's name", data.task);
+  assertName("the task's key", data.key);
+  try {
+    return (
+      (await kernel.call(name, { pattern: TASK_ACTION, data, timeoutMs: undefined, chain: [] })) === true
+    );
+  } catch (error) {
+    if (error instanceof WorkerNotFoundError) return false;
+    if (!(error instanceof UnknownPatternError)) throw error;
+    throw new NodeUnavailableError(
+      kernel.lookup(name)?.node ?? 'its host',
+      `"${name}" is on a node with an older release, which can't retry or cancel tasks. Try again after the upgrade`,
+    );
+  }
+}
+
+function addressOf({ name, task, key }: FoundTask): string {
+  return `${name}\n${task}\n${key}`;
+}

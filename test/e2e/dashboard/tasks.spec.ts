@@ -1,0 +1,167 @@
+// Lists, retries, and cancels failing tasks through the API, the CLI, and the dashboard in Chromium, with each store.
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { MessagePattern } from '@nestjs/microservices';
+import { Test } from '@nestjs/testing';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
+import {
+  DurableTask,
+  type StateStore,
+  staticPeers,
+  SwarmCluster,
+  SwarmModule,
+  SwarmRegistry,
+  SwarmState,
+  SwarmTask,
+  SwarmWorker,
+} from '../../../lib/index.js';
+import * as stores from '../../support/all-stores.js';
+import { openDatabase } from '../stores/support/open-database.js';
+import { currentDatabaseKinds } from '../support/databases.js';
+import { PATIENT } from '../support/patience.js';
+import { Browser, hasBrowser } from './support/browser.js';
+
+const COMMAND = fileURLToPath(new URL('../../../dist/dashboard/cli/main.js', import.meta.url));
+const HOUR_MS = 3_600_000;
+const WAYS = ['api', 'cli', 'page'];
+const NAMES = WAYS.flatMap((way) => [`${way}-stuck`, `${way}-down`, `${way}-obsolete`]);
+
+/** Starts two nodes, whose tasks fail until `service.isFixed` is set. Returns the first. */
+async function startCluster(openStore: (() => StateStore) | undefined) {
+  const service = { isFixed: false, requests: [] as string[] };
+
+  @SwarmWorker({ idleMs: openStore && 50 })
+  class Invoice {
+    @SwarmState() private isSent = false;
+
+    @SwarmTask() private readonly mail = new DurableTask(async (task) => {
+      const { name } = task.worker;
+      const send = (): unknown => {
+        service.requests.push(name);
+        if (service.isFixed) return 'sent';
+        if (name.endsWith('stuck')) return () => 'unsavable';
+        throw new Error('the mail server is down');
+      };
+      await task.step('send', send, { retry: () => HOUR_MS });
+      await task.update('sent', () => (this.isSent = true));
+    });
+
+    @MessagePattern('issue')
+    issue() {
+      this.mail.start(undefined, { key: 'first' });
+    }
+
+    @MessagePattern('read')
+    read() {
+      return this.isSent ? 'sent' : this.mail.has() ? 'pending' : 'canceled';
+    }
+  }
+
+  const boot = async (peers: string[]) => {
+    const discovery = peers.length > 0 ? [staticPeers(peers)] : [];
+    const module = await Test.createTestingModule({
+      imports: [
+        SwarmModule.forRoot({ ...PATIENT, cluster: 'billing', discovery, store: openStore?.() }),
+        SwarmDashboardModule.forRoot({ guards: [{ canActivate: () => true }], actions: true }),
+      ],
+      providers: [Invoice],
+    }).compile();
+    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
+    onTestFinished(() => app.close());
+    await app.listen(0, '127.0.0.1');
+    return app;
+  };
+  const app = await boot([]);
+  const { host, port } = app.get(SwarmCluster).self;
+  const nodes = [app, await boot([`${host}:${port}`])];
+  await Promise.all(nodes.map((one) => one.get(SwarmCluster).ready({ nodes: 2 })));
+  return { service, url: `${await app.getUrl()}/swarm`, swarm: app.get(SwarmRegistry) };
+}
+
+function cli(url: string, ...args: string[]): Promise<{ code: number; stdout: string }> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [COMMAND, '--url', url, ...args], (error, stdout) =>
+      resolve({ code: Number(error?.code ?? 0), stdout }),
+    );
+  });
+}
+
+describe.skipIf(!hasBrowser())('failing tasks', () => {
+  let browser: Browser;
+  beforeAll(async () => void (browser = await Browser.start()));
+  afterAll(() => browser?.close());
+
+  it.each(['replicas', ...currentDatabaseKinds] as const)('can be operated with %s', async (kind) => {
+    const database = kind === 'replicas' ? undefined : await openDatabase(kind);
+    const { service, url, swarm } = await startCluster(database && (() => database.openStore(stores)));
+    const failing = async () => (await swarm.failingTasks()).tasks.map(({ name }) => name).sort();
+    for (const name of NAMES) await swarm.ref(name, 'Invoice').call('issue');
+    await expect.poll(failing).toEqual(NAMES.toSorted());
+    if (database) await expect.poll(() => [...swarm.registered()]).toEqual([]);
+
+    const { tasks, isComplete } = await swarm.failingTasks();
+    expect([isComplete, tasks.map(({ status }) => status).join(' ')]).toEqual([
+      true,
+      `${'stuck '.repeat(3)}${'retrying '.repeat(6).trim()}`,
+    ]);
+    const listed = await cli(url, 'tasks');
+    expect(listed).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining(
+        'cli-down\tmail\tfirst\tretrying\t1 attempt\tthe mail server is down\n',
+      ),
+    });
+    expect((await cli(url, 'status')).stdout).toContain('3 tasks are stuck or quarantined');
+    if (database) expect([...swarm.registered()], 'the workers that listing has woken').toEqual([]);
+    service.isFixed = true;
+
+    const address = (name: string) => ({ name, task: 'mail', key: 'first' });
+    expect([
+      await swarm.retryTask(address('api-stuck'), { repeat: true }),
+      await swarm.retryTask(address('api-down')),
+      await swarm.cancelTask(address('api-obsolete')),
+      await swarm.cancelTask(address('api-obsolete')),
+      await swarm.retryTask(address('unknown')),
+    ]).toEqual([true, true, true, false, false]);
+
+    const commands = [
+      ['retry', 'cli-stuck', '--repeat'],
+      ['retry', 'cli-down'],
+      ['cancel', 'cli-obsolete'],
+      ['cancel', 'unknown'],
+    ];
+    const results = await Promise.all(
+      commands.map((args) => cli(url, ...args, '--task', 'mail', '--key', 'first')),
+    );
+    expect(results.map(({ code }) => code)).toEqual([0, 0, 0, 3]);
+
+    const page = await browser.open();
+    const says = (text: string) => page.until(`document.body.innerText.includes(${JSON.stringify(text)})`);
+    const act = async (button: string, confirmation: string, done: string): Promise<void> => {
+      await page.click(button);
+      await page.click(confirmation);
+      await says(done);
+    };
+    await page.show(`${url}#/`);
+    await says('1 task is stuck or quarantined');
+    await page.click('page-stuck');
+    await says('has run, but has no saved result');
+    await act('Repeat…', 'Repeat', 'The task is being retried.');
+    await page.show(`${url}#/name/page-down`);
+    await says('the mail server is down');
+    await act('Retry…', 'Retry', 'The task is being retried.');
+    await page.show(`${url}#/name/page-obsolete`);
+    await act('Cancel…', 'Delete task', 'The task was canceled.');
+    await page.send('Page.close');
+
+    await expect
+      .poll(() => Promise.all(NAMES.map((name) => swarm.call(name, 'read'))))
+      .toEqual(WAYS.flatMap(() => ['sent', 'sent', 'canceled']));
+    expect([service.requests.length, await cli(url, 'tasks'), page.complaints]).toEqual([
+      15,
+      { code: 0, stdout: '' },
+      [],
+    ]);
+  });
+});
