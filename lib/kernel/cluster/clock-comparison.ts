@@ -43,6 +43,8 @@ export class ClockComparison {
   private jumpedAt = -Infinity;
   /** Monotonic time when the current disagreement makes this node unfit. */
   private verdictAt: number | undefined;
+  /** This node's clock when it was last found wrong. */
+  private wrong: MemberClock | undefined;
 
   constructor(private readonly parts: ClockComparisonParts) {
     this.startedAt = parts.runtime.now();
@@ -71,13 +73,26 @@ export class ClockComparison {
     const right = this.contradicting(own);
     if (!right) {
       this.verdictAt = undefined;
+      // Being alone doesn't make a clock right. It would outvote the next node that joins.
+      if (this.wrong && Math.abs(own.offsetMs - this.wrong.offsetMs) <= JUMP_MS && !this.isConfirmed(own))
+        return undefined;
+      this.wrong = undefined;
       return fitness.faultAbsent('clock');
     }
     this.verdictAt ??= this.jumpedAt + Math.max(FOLLOW_MS, READING_HEARTBEATS * heartbeatMs);
     if (own.readAt < this.verdictAt && !fitness.has('clock')) return undefined;
+    this.wrong = own;
     const aheadMs = own.offsetMs - right.offsetMs;
     const difference = `${Math.round(Math.abs(aheadMs) / 1_000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
     return fitness.faultFound('clock', `its clock is ${difference} the clock of ${right.member.info.id}`);
+  }
+
+  /** Returns true if a peer's clock agrees with this node's. */
+  private isConfirmed(own: MemberClock): boolean {
+    return [...this.parts.members.peers()].some((peer) => {
+      const clock = this.clocks.get(peer);
+      return clock !== undefined && agree(clock, own);
+    });
   }
 
   /** Returns a clock that proves this node's clock wrong, if there is one. */

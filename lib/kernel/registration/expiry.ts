@@ -36,7 +36,7 @@ const MAX_REST_MS = 10_000;
 
 export interface ExpiryParts {
   readonly runtime: Runtime;
-  readonly members: Pick<Members, 'hasRole'>;
+  readonly members: Pick<Members, 'hasRole' | 'self'>;
   readonly index: Pick<RegistryIndex, 'get'>;
   readonly rows: Pick<OwnRows, 'values' | 'get'>;
   readonly host: Pick<WorkerHost, 'types' | 'definition'>;
@@ -235,6 +235,8 @@ export class Expiry {
   private isSweeper(type: string): boolean {
     const { members, completeness, roster } = this.parts;
     if (!completeness.isComplete || roster?.isActive === false) return false;
+    // A deletion can't be undone, so it rather waits for a node with the right time.
+    if (members.self.faults.includes('clock')) return false;
     return members.hasRole(({ store }) => store?.types.includes(type) === true);
   }
 }

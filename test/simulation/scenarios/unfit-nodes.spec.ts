@@ -251,7 +251,7 @@ describe("if a node's clock is wrong", () => {
     expect(nodes.filter(faultsOf).map(({ index }) => index)).toEqual(unfit);
   });
 
-  it("it stays aside without a majority, although it's the oldest, until it's alone", async () => {
+  it("it stays aside without a majority, although it's the oldest, and hosts only while it's alone", async () => {
     const { cluster, swarm, nodes } = await clusterOf(3);
     nodes[0].clocks.wallAheadMs = HOUR_MS;
     await swarm.advance(STEP_ASIDE_MS);
@@ -260,8 +260,22 @@ describe("if a node's clock is wrong", () => {
     expect(cluster.hostedBy(nodes[2])).toEqual(NAMES);
     await swarm.settle(swarm.stop(nodes[2]));
     await swarm.advance(100);
-    expect(faultsOf(nodes[0])).toBe('');
     expect(cluster.hostedBy(nodes[0])).toEqual(NAMES);
+    await swarm.advance(STEP_ASIDE_MS);
+    const { node, started } = swarm.boot();
+    await swarm.settle(started);
+    await swarm.advance(3 * STEP_ASIDE_MS);
+    expect([faultsOf(nodes[0]), cluster.hostedBy(node)]).toEqual(['clock', NAMES]);
+  });
+
+  it('it recovers while it is alone if its clock is corrected', async () => {
+    const { swarm, nodes } = await clusterOf(3);
+    nodes[0].clocks.wallAheadMs = HOUR_MS;
+    await swarm.advance(STEP_ASIDE_MS);
+    for (const node of nodes.slice(1)) await swarm.settle(swarm.stop(node));
+    nodes[0].clocks.wallAheadMs = 0;
+    await swarm.advance(STEP_ASIDE_MS);
+    expect(faultsOf(nodes[0])).toBe('');
   });
 
   it("doesn't take a pause for a wrong clock", async () => {

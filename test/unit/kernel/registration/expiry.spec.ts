@@ -25,7 +25,10 @@ describe('Expiry', () => {
     await backend.claim('shop', [{ name: 'cart', fence: 1, node: 'b', insert }]);
   });
 
-  function startNode(id: string, { running = [] as string[], peers = [] as object[] } = {}) {
+  function startNode(
+    id: string,
+    { running = [] as string[], peers = [] as object[], faults = [] as string[] } = {},
+  ) {
     const runtime = new VirtualRuntime(scheduler);
     const rows = new Map(running.map((name) => [name, { name, type: 'Cart' }]));
     const store = new WorkerStore(backend, 'shop', runtime);
@@ -33,7 +36,7 @@ describe('Expiry', () => {
       ...{ runtime, rows, index: rows, completeness: { isComplete: true } },
       members: {
         hasRole: Members.prototype.hasRole,
-        self: { status: 'up', faults: [], info: { id, firstIncarnation: 2 } },
+        self: { status: 'up', faults, info: { id, firstIncarnation: 2 } },
         peersById: new Set(peers),
       },
       host: { types: ['Cart'], definition: () => ({ expireAfterMs: EXPIRE_AFTER_MS }) },
@@ -66,6 +69,12 @@ describe('Expiry', () => {
     await pass(HOUR);
     wallClock.mockRestore();
     await pass(2 * HOUR);
+    expect(expired).toEqual([]);
+  });
+
+  it('deletes nothing on a node whose clock is known to be wrong', async () => {
+    startNode('a', { faults: ['clock'] });
+    await pass(3 * EXPIRE_AFTER_MS);
     expect(expired).toEqual([]);
   });
 
