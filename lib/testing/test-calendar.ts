@@ -4,6 +4,10 @@ import { NodeAsyncContext } from '../common/runtime/node-async-context.js';
 import type { Clock, Timer } from '../common/runtime/runtime.interface.js';
 import { TaskHeap } from '../common/collections/task-heap.js';
 
+/** The number of identical failures after which `advance()` spaces the retries out, and how fast their backoff then grows. */
+const STRETCH_AFTER = 100;
+const STRETCH_FACTOR = 1.1;
+
 interface Task {
   /** The timer's callback, or `undefined` once the timer is canceled. */
   run: (() => void) | undefined;
@@ -19,6 +23,8 @@ export class TestCalendar implements Clock {
   private readonly context = new NodeAsyncContext();
   /** True once `skipTo` has been called, so the calendar may be ahead of real time. */
   hasSkipped = false;
+  /** The time at which the current or last `advance()` ends. */
+  advancesUntil = -Infinity;
   private order = 0;
   /** The calendar's time as of the last pause or resume, plus any skips since. */
   private time: number;
@@ -58,6 +64,12 @@ export class TestCalendar implements Clock {
         this.setAlarm();
       },
     };
+  }
+
+  /** Leaves room for one more retry before `advance()` ends, so that the test sees a recovery. */
+  stretch(backoffMs: number, repeats: number): number {
+    const stretchedMs = backoffMs * STRETCH_FACTOR ** (repeats - STRETCH_AFTER);
+    return Math.max(backoffMs, Math.min(stretchedMs, this.advancesUntil - this.now() - backoffMs));
   }
 
   /** The due time of the next timer, or `Infinity` if there is none. */

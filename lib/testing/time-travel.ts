@@ -62,6 +62,7 @@ export class TimeTravel {
     const start = calendar.now();
     const end = start + ms;
     this.nextExpiry = start;
+    calendar.advancesUntil = end;
     try {
       for (;;) {
         const deadline = performance.now() + timeoutMs;
@@ -76,6 +77,7 @@ export class TimeTravel {
         calendar.skipTo(next);
       }
     } finally {
+      calendar.advancesUntil = calendar.now();
       calendar.resume();
     }
   }

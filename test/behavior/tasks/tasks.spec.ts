@@ -122,6 +122,19 @@ describe('a task', () => {
     ]);
   });
 
+  it('is retried less often once it has failed identically for hours of test time', async () => {
+    const attempts: number[] = [];
+    const parcel = await parcelWith(({ attempt }) => {
+      attempts.push(attempt);
+      if (attempt < 150) throw new Error('lost');
+    }, SleepyParcel);
+    await parcel.advance(DAY);
+    expect(attempts.length).toBeLessThan(150);
+    expect((await parcel.tasks())[0]!.at.getTime()).toBeLessThan(Date.now() + DAY + 600_000);
+    await parcel.advance(30 * DAY);
+    expect([attempts.length, await parcel.tasks()]).toEqual([150, []]);
+  });
+
   it('is listed by a test cluster, whether its worker is asleep or not', async () => {
     const store = memoryStore();
     const providers = [

@@ -33,9 +33,9 @@ async function deployUnderSteps(setup: 'replicas' | 'a quorum' | 'PostgreSQL'): 
   await swarm.all('ready', HOSTS + 1);
   await callAll('begin');
 
-  let isDeploying = true;
+  const deployed = new AbortController();
   const keepCalling = async (): Promise<void> => {
-    for (; isDeploying; await passed(CALL_INTERVAL_MS)) await callAll('want', true);
+    for (; !deployed.signal.aborted; await passed(CALL_INTERVAL_MS)) await callAll('want', true);
   };
   const deploy = async (): Promise<void> => {
     for (const old of hosts) {
@@ -44,7 +44,7 @@ async function deployUnderSteps(setup: 'replicas' | 'a quorum' | 'PostgreSQL'): 
       await swarm.terminate(old);
     }
   };
-  await Promise.all([keepCalling(), deploy().finally(() => (isDeploying = false))]);
+  await Promise.all([keepCalling(), deploy().finally(() => deployed.abort())]);
 
   await callAll('want', false);
   const isRunning = async () => (await callAll<Reading>('read')).some((one) => one.isRunning);

@@ -12,7 +12,7 @@ const NAMES = ['a', 'b', 'c'];
 
 function found(more: Partial<FindingsSource>) {
   const source = { picture: pictureOf(NAMES), feed: new EventFeed(), reports: new Map(), jobs: [] };
-  return findingsOf({ ...source, isSuspended: () => true, ...more });
+  return findingsOf({ ...source, tasks: undefined, isSuspended: () => true, ...more });
 }
 
 function feedOf(...events: Array<readonly [agoMs: number, event: SwarmEventContent]>): EventFeed {

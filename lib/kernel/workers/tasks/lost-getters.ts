@@ -44,8 +44,9 @@ export function guardLostGetters(copy: object, { names }: LostGetters, read: (na
     Object.defineProperty(copy, name, {
       configurable: true,
       get: () => read(name),
-      set: (value: unknown) =>
-        Object.defineProperty(copy, name, { value, writable: true, enumerable: true, configurable: true }),
+      set(value: unknown) {
+        Object.defineProperty(copy, name, { value, writable: true, enumerable: true, configurable: true });
+      },
     });
 }
 

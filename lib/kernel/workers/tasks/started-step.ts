@@ -140,6 +140,7 @@ export class StartedStep extends StartedOperation implements GatedStep {
       error,
       operation: this,
       isFinal: decision === false || attempt >= attempts,
+      isCounted: attempts < Infinity || retry !== undefined,
       delayMs,
     });
   }

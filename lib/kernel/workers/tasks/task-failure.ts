@@ -40,7 +40,10 @@ export function afterFailure(
   const address = { name: owner.name, task: nameOf(task), key: task.key };
   parts.services.taskFailed({ ...address, step, attempt, reason, isFinal, ...(isStuck && { isStuck }) });
   if (isFinal) return withEntry(task, { ...idOf(operation), failure: reason, details: detailsOf(error) });
-  return withOpen(task, { ...idOf(operation), until: Math.ceil(now + saved.delayMs), failure: saved });
+  const stretchedMs =
+    repeats && !failure.isCounted ? parts.runtime.calendar.stretch?.(saved.delayMs, repeats) : undefined;
+  const delayMs = Math.ceil(stretchedMs ?? saved.delayMs);
+  return withOpen(task, { ...idOf(operation), until: now + delayMs, failure: { ...saved, delayMs } });
 }
 
 function savedFailureOf(

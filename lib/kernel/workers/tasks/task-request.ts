@@ -8,6 +8,8 @@ export interface RunFailure {
   readonly operation?: StartedOperation;
   /** True if the step throws `StepFailedError` now. */
   readonly isFinal?: boolean;
+  /** True if the step has `attempts` or `retry`, so the number of its attempts matters. */
+  readonly isCounted?: boolean;
   /** The time until the next attempt, if the step's `retry` function has chosen one. */
   readonly delayMs?: number | undefined;
   /** True if the step may have taken effect, and its result is lost. */

@@ -96,7 +96,7 @@ describe('retries', () => {
       await task.sleep(10);
     });
     await worker.begin();
-    expect(errors).toEqual(Array(2).fill(new StepFailedError('pay', 'down', failure)));
+    expect(errors).toEqual([1, 2].map(() => new StepFailedError('pay', 'down', failure)));
   });
 
   it('applies attempts whatever retry returns', async () => {
@@ -275,7 +275,7 @@ describe('operating', () => {
     );
     expect([retried.value, await pending()]).toMatchObject([
       [false, false, true],
-      Array(2).fill({ status: 'waiting' }),
+      [{ status: 'waiting' }, { status: 'waiting' }],
     ]);
   });
 

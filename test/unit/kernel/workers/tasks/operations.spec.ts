@@ -155,7 +155,7 @@ describe('steps', () => {
     });
     await worker.begin();
     await worker.advance(10_000);
-    expect(errors).toEqual(Array(2).fill(new StepFailedError('pay', 'down', { name: 'Error' })));
+    expect(errors).toEqual([1, 2].map(() => new StepFailedError('pay', 'down', { name: 'Error' })));
     expect(worker.taskFailures.map(({ isFinal }) => isFinal)).toEqual([false, true]);
     expect([effect.mock.calls.length, worker.savedTasks()]).toEqual([2, []]);
   });
@@ -398,7 +398,7 @@ describe('finishing', () => {
     await worker.begin();
     await end(worker);
     expect(signals.map(({ reason }) => [reason.name, reason.cause])).toEqual(
-      Array(2).fill(['AbortError', cause]),
+      [1, 2].map(() => ['AbortError', cause]),
     );
   });
 

@@ -49,7 +49,12 @@ it.each<[string, () => void]>([
       const { withEntry } = progress;
       vi.spyOn(progress, 'withEntry').mockImplementation((task, entry) => {
         const next = withEntry(task, entry);
-        const steps = next.data.steps.map(({ n: _, ...rest }) => rest);
+        const steps = next.data.steps.map(({ kind, name, value, failure }) => ({
+          kind,
+          name,
+          value,
+          failure,
+        }));
         return { ...next, data: { ...next.data, steps } };
       });
     },
