@@ -134,6 +134,6 @@ export type {
   StepOptions,
   TaskContext,
 } from './kernel/workers/api/task-context.interface.js';
-export type { PendingTask } from './kernel/workers/tasks/task-summary.js';
+export type { PendingTask } from './kernel/workers/api/pending-task.interface.js';
 export type { StepFailure } from './common/errors/step-failed.error.js';
 export type { FailingTask, TaskAddress } from './nest/services/task-address.interface.js';

@@ -1,4 +1,4 @@
-export type { PendingTask } from '../kernel/workers/tasks/task-summary.js';
+export type { PendingTask } from '../kernel/workers/api/pending-task.interface.js';
 export { memoryStore } from '../stores/memory-store.js';
 export { SwarmTestCluster, type SwarmTestClusterOptions } from './swarm-test-cluster.js';
 export { createTestWorker, type TestWorker, type TestWorkerOptions } from './test-worker.js';

@@ -20,7 +20,8 @@ import { pendingWorkIn } from './pending-work.js';
 import { TestNode, type TestNodeSettings } from './test-node.js';
 import { TestWorld } from './test-world.js';
 import { type AdvanceOptions, TimeTravel } from './time-travel.js';
-import { type PendingTask, pendingTaskOf, summariesOf } from '../kernel/workers/tasks/task-summary.js';
+import type { PendingTask } from '../kernel/workers/api/pending-task.interface.js';
+import { pendingTaskOf, summariesOf } from '../kernel/workers/tasks/task-summary.js';
 import type { SavedReminder } from '../stores/index.js';
 
 /** A worker under test, as returned by `createTestWorker`. */

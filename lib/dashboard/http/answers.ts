@@ -1,6 +1,5 @@
 // The handlers of the JSON routes. Live streams send the same responses.
 import { BadRequestException } from '@nestjs/common';
-import { TASK_ACTIONS } from '../../kernel/workers/tasks/task-actions.js';
 import type { ActivityView } from '../activity-view.interface.js';
 import type { EventKind, NamesView, SwarmView, TaskActionView, TypeView } from '../swarm-view.interface.js';
 
@@ -13,6 +12,7 @@ const EVENT_KINDS = new Set<string>([
   'message',
   'job',
 ] satisfies EventKind[]);
+const TASK_ACTIONS: ReadonlyArray<TaskActionView['action']> = ['retry', 'repeat', 'cancel'];
 const MAX_NAMES_LISTED = 50;
 const MAX_EVENTS_LISTED = 500;
 

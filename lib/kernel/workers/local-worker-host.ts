@@ -49,7 +49,7 @@ import { LastMessages } from './state/last-messages.js';
 import type { Lineage } from './state/lineage.js';
 import { LargeStarts } from './handlers/large-starts.js';
 import type { CollectionSize } from './collections/worker-collections.js';
-import { type GatedStep, NodeSteps } from './tasks/step-gate.js';
+import { type GatedStep, NodeSteps } from './handlers/step-gate.js';
 import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
 
 /** The number of different warnings that `warnOnce` logs. */

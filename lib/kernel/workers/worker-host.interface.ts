@@ -10,7 +10,7 @@ import type { WorkerServices } from './handlers/worker-services.interface.js';
 import type { EntryLog } from '../../common/entries/index.js';
 import type { CollectionSize } from './collections/worker-collections.js';
 import type { RunningTask } from './handlers/hosted-type.js';
-import type { GatedStep } from './tasks/step-gate.js';
+import type { GatedStep } from './handlers/step-gate.js';
 import type { TaskSummary } from './tasks/task-summary.js';
 
 /** Describes an activation to start. */

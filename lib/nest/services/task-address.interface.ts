@@ -1,4 +1,4 @@
-import type { PendingTask } from '../../kernel/workers/tasks/task-summary.js';
+import type { PendingTask } from '../../kernel/workers/api/pending-task.interface.js';
 
 /** Identifies a task in the cluster. */
 export interface TaskAddress {

@@ -1,6 +1,6 @@
 // Mutations in tasks, at least one for each part of guarantee P14.
 import * as failures from '../../../lib/kernel/workers/tasks/task-failure.js';
-import { StepGate } from '../../../lib/kernel/workers/tasks/step-gate.js';
+import { StepGate } from '../../../lib/kernel/workers/handlers/step-gate.js';
 import type { TaskRun } from '../../../lib/kernel/workers/tasks/task-run.js';
 import { TaskTurn } from '../../../lib/kernel/workers/tasks/task-turn.js';
 import { Tasks } from '../../../lib/kernel/workers/tasks/tasks.js';

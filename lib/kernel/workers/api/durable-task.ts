@@ -1,4 +1,4 @@
-import type { PendingTask } from '../tasks/task-summary.js';
+import type { PendingTask } from './pending-task.interface.js';
 import { assertOptions } from './assert-options.js';
 import { assertName } from './name-rules.js';
 import type { TaskContext } from './task-context.interface.js';

@@ -13,7 +13,7 @@ import type { RefusalReason } from '../mailbox/overload.js';
 import type { WorkerDefinition } from '../api/worker-definition.interface.js';
 import type { WorkerServices } from './worker-services.interface.js';
 import type { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
-import type { NodeSteps } from '../tasks/step-gate.js';
+import type { NodeSteps } from './step-gate.js';
 import type { LargeStarts } from './large-starts.js';
 
 /** A task that has a run. */

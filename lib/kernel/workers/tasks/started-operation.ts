@@ -2,7 +2,8 @@
 import { describeValue } from '../../../common/errors/describe-value.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { LATEST_MS } from '../reminders/reminder-time.js';
-import type { JournalEntry, Operation, SavedTask } from './saved-task.js';
+import type { Operation, SavedTask } from './saved-task.js';
+import type { OperationStart, StartedOperation } from './started-operation.interface.js';
 import { asLasting } from './task-errors.js';
 import type { RunFailure, TaskRequest } from './task-request.js';
 import type { TaskActor } from './task-scope.js';
@@ -17,27 +18,11 @@ export interface OperationRun {
   failed(failure: RunFailure): void;
 }
 
-/** Where an operation stands in its run, and how the function gets its result. */
-export interface OperationStart extends Required<Operation> {
-  /** How many operations the function had started before. */
-  readonly index: number;
-  /** How many entries the function had been given. The operation takes effect only once those are saved. */
-  readonly position: number;
-  readonly settle: (entry: JournalEntry) => void;
-}
-
-export abstract class StartedOperation implements Operation {
+export abstract class BaseOperation implements StartedOperation {
   readonly kind: Operation['kind'];
   readonly name: string;
   readonly n: number;
-  /**
-   * - `new`: it hasn't begun, for example because the run is replaying.
-   * - `queued`: it waits for the `StepGate`, or for a save.
-   * - `active`: it's running, or its outcome is on its way to a turn.
-   * - `parked`: it's saved as open, and waits for a time or a notification.
-   * - `recorded`: it has an entry, which the function hasn't been given yet.
-   */
-  state: 'new' | 'queued' | 'active' | 'parked' | 'recorded' = 'new';
+  state: StartedOperation['state'] = 'new';
 
   constructor(
     protected readonly run: OperationRun,
@@ -46,7 +31,6 @@ export abstract class StartedOperation implements Operation {
     ({ kind: this.kind, name: this.name, n: this.n } = start);
   }
 
-  /** Makes an attempt. If the arguments are invalid, the operation is stuck instead. */
   begin(): void {
     try {
       this.state = 'active';
@@ -56,19 +40,17 @@ export abstract class StartedOperation implements Operation {
     }
   }
 
-  /** Makes the operation stuck. */
   misused(error: unknown): void {
     this.state = 'active';
     this.run.failed({ error: asLasting(error), operation: this });
   }
 
-  /** Called once an attempt's outcome is in the worker's state, or the operation won't continue in this run. */
   release(_reason?: Error): void {}
 
   protected abstract attempt(): void;
 }
 
-export class StartedUpdate extends StartedOperation {
+export class StartedUpdate extends BaseOperation {
   constructor(
     run: OperationRun,
     start: OperationStart,
@@ -83,7 +65,7 @@ export class StartedUpdate extends StartedOperation {
 }
 
 /** A wait or a sleep. */
-export class StartedWait extends StartedOperation {
+export class StartedWait extends BaseOperation {
   constructor(
     run: OperationRun,
     start: OperationStart,

@@ -9,9 +9,10 @@ import type { StepContext, StepLimit, StepOptions } from '../api/task-context.in
 import { hashOf } from '../handlers/message-id.js';
 import { firstLossIn, lostGettersOf } from './lost-getters.js';
 import { copyOf } from './saved-task.js';
-import { type OperationRun, type OperationStart, StartedOperation } from './started-operation.js';
+import type { OperationStart } from './started-operation.interface.js';
+import { type OperationRun, BaseOperation } from './started-operation.js';
 import { StepAttempt } from './step-attempt.js';
-import type { GatedStep, StepGate } from './step-gate.js';
+import type { GatedStep, StepGate } from '../handlers/step-gate.js';
 import { abortReasonOf, asLasting, isLasting } from './task-errors.js';
 import { findOpen } from './task-progress.js';
 
@@ -21,7 +22,7 @@ const SHOWN_GETTERS = 5;
 
 type Effect = (step: StepContext) => unknown;
 
-export class StartedStep extends StartedOperation implements GatedStep {
+export class StartedStep extends BaseOperation implements GatedStep {
   limit: StepLimit | undefined;
   /** Has the `AsyncLocalStorage` values of the code that started the step. */
   private readonly context = new NodeAsyncContext();

@@ -2,7 +2,8 @@
 import { OperationTimeoutError } from '../../../common/errors/index.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { StepContext } from '../api/task-context.interface.js';
-import type { OperationRun, StartedOperation } from './started-operation.js';
+import type { StartedOperation } from './started-operation.interface.js';
+import type { OperationRun } from './started-operation.js';
 
 export class StepAttempt {
   private readonly controller = new AbortController();

@@ -9,11 +9,9 @@ import { summariesOf } from './task-summary.js';
 /** The pattern of a message with a `TaskAction`. An application can't send it, because it has a control character. */
 export const TASK_ACTION = '\u0001task';
 
-export const TASK_ACTIONS = ['retry', 'repeat', 'cancel'] as const;
-
 export interface TaskAction {
   /** `repeat` is a retry that may run a step again. */
-  readonly action: (typeof TASK_ACTIONS)[number];
+  readonly action: 'retry' | 'repeat' | 'cancel';
   /** The name of the task's field. */
   readonly task: string;
   readonly key: string;

@@ -22,7 +22,8 @@ import {
 import { cancelTask, retryTask } from './task-actions.js';
 import { waitsFor } from './task-progress.js';
 import { assertStateAccess } from './task-scope.js';
-import { type PendingTask, pendingTaskOf, type TaskSummary } from './task-summary.js';
+import type { PendingTask } from '../api/pending-task.interface.js';
+import { pendingTaskOf, type TaskSummary } from './task-summary.js';
 
 /** What a field needs from the worker's `Tasks`. */
 export interface FieldRuns {

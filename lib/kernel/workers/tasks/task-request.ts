@@ -1,5 +1,5 @@
 import type { JournalEntry, TaskData } from './saved-task.js';
-import type { StartedOperation } from './started-operation.js';
+import type { StartedOperation } from './started-operation.interface.js';
 
 /** Why a run, or one of its operations, has failed. */
 export interface RunFailure {

@@ -24,16 +24,10 @@ import {
   RUN,
   type SavedTask,
 } from './saved-task.js';
-import {
-  type OperationRun,
-  type OperationStart,
-  type StartedOperation,
-  StartedUpdate,
-  StartedWait,
-  textOf,
-} from './started-operation.js';
+import type { OperationStart, StartedOperation } from './started-operation.interface.js';
+import { type OperationRun, StartedUpdate, StartedWait, textOf } from './started-operation.js';
 import { StartedStep } from './started-step.js';
-import type { StepGate } from './step-gate.js';
+import type { StepGate } from '../handlers/step-gate.js';
 import { abortReasonOf, asLasting, type EndCause, failingForGood, isLasting } from './task-errors.js';
 import { findOpen, NO_CRASHES } from './task-progress.js';
 import type { RunFailure, TaskRequest } from './task-request.js';

@@ -6,7 +6,7 @@ import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-sco
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { Effect } from '../leases/stale-activation.js';
 import type { SendCast } from '../state/held-cast.js';
-import type { StartedOperation } from './started-operation.js';
+import type { StartedOperation } from './started-operation.interface.js';
 import { asLasting } from './task-errors.js';
 
 /** The step or update that a scope belongs to. The scope of the task's function has none. */

@@ -22,7 +22,8 @@ import {
   type SavedTask,
   withProgress,
 } from './saved-task.js';
-import { type StartedOperation, textOf } from './started-operation.js';
+import type { StartedOperation } from './started-operation.interface.js';
+import { textOf } from './started-operation.js';
 import { asLasting, type EndCause, failingForGood } from './task-errors.js';
 import { afterFailure } from './task-failure.js';
 import {

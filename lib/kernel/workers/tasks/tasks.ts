@@ -10,7 +10,7 @@ import { MAX_CRASHES, quarantineReason } from '../reminders/reminder-retry.js';
 import type { TaskListener } from '../reminders/task-listener.interface.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
 import { changed, isSavedTask, nameOf, type SavedTask, withoutMarker } from './saved-task.js';
-import { StepGate } from './step-gate.js';
+import { StepGate } from '../handlers/step-gate.js';
 import type { EndCause } from './task-errors.js';
 import { type FieldRuns, TaskField } from './task-field.js';
 import { afterCrash, afterStart, correctedTask } from './task-progress.js';

@@ -100,7 +100,7 @@ describe('a reminder whose handler throws', () => {
     worker.context().remind('ring', { inMs: 0 });
     worker.context().remind('slow', { inMs: HOUR, key: 'earlier' });
     await worker.advance(MINUTE);
-    expect(runs).toEqual([0, 1_000, 3_000]);
+    expect(runs).toEqual([0, 750, 2_250]);
     expect(worker.saved()).toMatchObject({
       checking: 90,
       '@reminders': [{ key: 'earlier' }, { key: 'set by 3' }],
@@ -157,7 +157,7 @@ describe('a reminder whose handler throws', () => {
     await start(bill, {}, { concurrency });
     worker.context().remind('ring', { inMs: 0 }, 'January');
     await worker.advance(MINUTE);
-    expect([months, pendingIn()]).toEqual([['January', 'January', 'January'], [HOUR + 3_000]]);
+    expect([months, pendingIn()]).toEqual([['January', 'January', 'January'], [HOUR + 2_250]]);
   });
 
   it('is not retried if a concurrent handler has canceled it', async () => {
@@ -187,7 +187,7 @@ describe('a reminder whose handler throws', () => {
     worker.context().remind('slow', { inMs: HOUR }, half);
     worker.context().remind('ring', { inMs: 0 });
     await worker.advance(5_000);
-    expect([runs, worker.saved().log]).toEqual([[0, 1_000, 3_000], []]);
+    expect([runs, worker.saved().log]).toEqual([[0, 750, 2_250], []]);
   });
 });
 
@@ -202,7 +202,7 @@ describe('a reminder whose handler calls fail()', () => {
       await worker.advance(100);
       if (!worker.host.has('lamp')) await worker.restart();
     }
-    expect([runs, worker.saved().checking]).toEqual([[0, 1_000, 3_000, 7_000], 100]);
+    expect([runs, worker.saved().checking]).toEqual([[0, 750, 2_250, 5_250], 100]);
     expect(worker.failures.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4]);
   });
 
@@ -354,7 +354,7 @@ describe('a repeating reminder', () => {
     });
     worker.context().remind('ring', { everyMs: 700 });
     await worker.advance(5_000);
-    expect(runs).toEqual([700, 1_700, 3_700, 4_200, 4_900]);
+    expect(runs).toEqual([700, 1_450, 2_950, 3_500, 4_200, 4_900]);
   });
 
   it('follows a cron expression in its time zone', async () => {
