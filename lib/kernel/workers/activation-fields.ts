@@ -56,7 +56,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   checkpoint: Checkpoint | undefined;
   /** The patterns of the unsaved reminders that other code has set or canceled during a handler. */
   private outsideReminders: Set<string> | undefined;
-  /** Stops the worker as failed. Set once a reminder's handler has called `fail()`. */
+  /** Stops the worker as failed. Set while a `fail()` from a reminder's handler or a task waits for a save. */
   private failWorker: (() => void) | undefined;
 
   /**
@@ -465,10 +465,14 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   /**
    * Handles `WorkerContext.fail()`. Inside a reminder's handler, the failed attempt is saved before the
-   * worker stops. Otherwise, the next activation would retry the reminder without any backoff.
+   * worker stops. Otherwise, the next activation would retry the reminder without any backoff. Likewise, a task's
+   * results are saved first, or its last step would run again.
    */
   fail(error: Error, failWorker: () => void): void {
-    this.tasks?.workerFails();
+    if (this.tasks?.workerFails() && this.durable) {
+      this.failWorker ??= failWorker;
+      return this.durable.afterFinishedHandlers({ send: failWorker, fail() {} });
+    }
     const attempt = ReminderAttempt.current(this.owner);
     if (!attempt || !this.durable) return failWorker();
     attempt.fail(error);

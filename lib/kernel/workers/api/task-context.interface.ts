@@ -57,8 +57,8 @@ export interface StepContext {
   /** The number of this attempt, starting at 1. Like `attempts`, it doesn't count crashes or moves. */
   readonly attempt: number;
   /**
-   * Aborted when the attempt times out, with an `OperationTimeoutError` as its `reason`, or when the run ends. See
-   * `TaskContext.signal`.
+   * Aborted when the attempt times out, with an `OperationTimeoutError` as its `reason`, when it fails and will be
+   * retried, or when the run ends. See `TaskContext.signal`.
    */
   readonly signal: AbortSignal;
   /**

@@ -54,6 +54,8 @@ export interface SavedFailure {
   readonly isStuck?: true;
   /** Set if the step has run, and must not run again. It says why the step has no result. */
   readonly unsaved?: string;
+  /** Set if the code has read a lost getter. It's the index of that result in the journal. */
+  readonly lostAt?: number;
 }
 
 /** An operation that waits: a wait, a sleep, or one that has failed. */
@@ -220,6 +222,8 @@ export function copyOf(codec: PayloadCodec, value: unknown, root = 'result'): un
  */
 export function checked(codec: PayloadCodec, task: SavedTask, inbox: TaskData['inbox'] = []): SavedTask {
   const root = `the task "${nameOf(task)}" with its data and results`;
-  codec.encode({ ...task.data, inbox }, { root, instances: 'flatten', maxBytes: MAX_TASK_BYTES });
+  // The failures of many parallel steps must not cost another step its result.
+  const { open: _, ...data } = task.data;
+  codec.encode({ ...data, inbox }, { root, instances: 'flatten', maxBytes: MAX_TASK_BYTES });
   return task;
 }

@@ -27,6 +27,8 @@ export class StartedStep extends BaseOperation implements GatedStep {
   /** Has the `AsyncLocalStorage` values of the code that started the step. */
   private readonly context = new NodeAsyncContext();
   private running: StepAttempt | undefined;
+  /** The attempt whose outcome is on its way to a turn. */
+  private ended: StepAttempt | undefined;
 
   constructor(
     run: OperationRun,
@@ -62,6 +64,9 @@ export class StartedStep extends BaseOperation implements GatedStep {
 
   override release(reason?: Error): void {
     this.abort(reason);
+    // A failed attempt may have left requests behind, which must not overlap with the retry.
+    if (this.state !== 'recorded') this.ended?.abort(reason ?? abortReasonOf('interrupted'));
+    this.ended = undefined;
     this.gate.leave(this);
   }
 
@@ -84,6 +89,7 @@ export class StartedStep extends BaseOperation implements GatedStep {
     const ended = (handle: (outcome: unknown) => void) => (outcome: unknown) => {
       if (this.running !== attempt) return;
       this.running = undefined;
+      this.ended = attempt;
       handle(outcome);
     };
     return this.context.runInAsyncScope(() => {

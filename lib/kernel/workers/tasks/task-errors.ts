@@ -36,6 +36,19 @@ export function failingForGood<T>(work: () => T): T {
   }
 }
 
+const lostReads = new WeakMap<object, number>();
+
+/** Marks the error for reading a lost getter of the journal's entry at this index. */
+export function asLostRead(error: Error, index: number): Error {
+  lostReads.set(error, index);
+  return error;
+}
+
+/** Returns the index that was passed to `asLostRead`, if any. */
+export function lostIndexOf(error: unknown): number | undefined {
+  return lostReads.get(error as object);
+}
+
 /** Returns the reason for a signal. It's an `AbortError`, like the default reason. */
 export function abortReasonOf(cause: EndCause): Error {
   return Object.assign(new DOMException(ENDS[cause], 'AbortError'), { cause });

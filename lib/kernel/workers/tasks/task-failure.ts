@@ -9,7 +9,7 @@ import {
   stuckBackoffMs,
 } from '../reminders/reminder-retry.js';
 import { nameOf, RUN, type SavedFailure, type SavedTask } from './saved-task.js';
-import { detailsOf, isLasting } from './task-errors.js';
+import { detailsOf, isLasting, lostIndexOf } from './task-errors.js';
 import { findOpen, idOf, withEntry, withOpen } from './task-progress.js';
 import type { RunFailure } from './task-request.js';
 
@@ -55,7 +55,14 @@ function savedFailureOf(
   const reason = truncate(prefix + messageOf(error), MAX_REASON_CHARS);
   const unsaved = hasRun ? reason : earlier?.unsaved;
   const repeats = earlier?.reason === reason ? (earlier.repeats ?? 0) + 1 : 0;
-  const common = { reason, ...(repeats > 0 && { repeats }), ...(unsaved !== undefined && { unsaved }) };
+  // The replay of a step that has run only repeats the error's text.
+  const lostAt = lostIndexOf(error) ?? (repeats > 0 ? earlier?.lostAt : undefined);
+  const common = {
+    reason,
+    ...(repeats > 0 && { repeats }),
+    ...(unsaved !== undefined && { unsaved }),
+    ...(lostAt !== undefined && { lostAt }),
+  };
   const attempts = earlier?.attempts ?? 0;
   if (isLasting(error))
     return { ...common, attempts, delayMs: Math.ceil(stuckBackoffMs(random)), isStuck: true };

@@ -30,9 +30,10 @@ export function waitsFor(task: SavedTask, name: string): boolean {
 export function withEntry(task: SavedTask, numbered: JournalEntry): SavedTask {
   const { n: _, ...plain } = numbered;
   const { journal, open } = progressOf(task);
-  const entry = task.data.isParallel ? numbered : plain;
+  // Nothing else is open in a sequential task, except for an operation that new code no longer starts.
+  if (!task.data.isParallel) return withProgress(task, { journal: [...journal, plain], open: [] });
   return withProgress(task, {
-    journal: [...journal, entry],
+    journal: [...journal, numbered],
     open: open.filter((one) => one.kind !== 'run' && !isSame(one, numbered)),
   });
 }
@@ -107,8 +108,8 @@ export function retried(task: SavedTask, repeat: boolean): SavedTask {
   let { journal, open } = progressOf(task);
   if (repeat) {
     // Removing an earlier entry would change the course that the later ones depend on.
-    const isStuck = open.some(({ failure }) => failure?.isStuck && !failure.unsaved);
-    if (isStuck && journal.at(-1)?.lost) [journal, open] = [journal.slice(0, -1), []];
+    const last = journal.length - 1;
+    if (open.some(({ failure }) => failure?.lostAt === last)) [journal, open] = [journal.slice(0, last), []];
     open = open.filter(({ failure }) => !failure?.unsaved);
   }
   const progress = { journal, open: open.map((one) => (one.failure ? dueNow(one) : one)) };

@@ -28,7 +28,14 @@ import type { OperationStart, StartedOperation } from './started-operation.inter
 import { type OperationRun, StartedUpdate, StartedWait, textOf } from './started-operation.js';
 import { StartedStep } from './started-step.js';
 import type { StepGate } from '../handlers/step-gate.js';
-import { abortReasonOf, asLasting, type EndCause, failingForGood, isLasting } from './task-errors.js';
+import {
+  abortReasonOf,
+  asLasting,
+  asLostRead,
+  type EndCause,
+  failingForGood,
+  isLasting,
+} from './task-errors.js';
 import { findOpen, NO_CRASHES } from './task-progress.js';
 import type { RunFailure, TaskRequest } from './task-request.js';
 import { TaskActor } from './task-scope.js';
@@ -93,6 +100,11 @@ export class TaskRun implements OperationRun {
     if (!this.isAtRest || this.failure || this.isFinished || this.position < this.journal.length)
       return false;
     return this.open.size > 0 && [...this.open].every(({ state }) => state === 'parked');
+  }
+
+  /** True if the function has been given a result that isn't saved yet. */
+  get isAheadOfSave(): boolean {
+    return this.position > this.savedLength;
   }
 
   /** Returns the open operations that are in this state. */
@@ -291,6 +303,7 @@ export class TaskRun implements OperationRun {
 
   private resultOf({ name, value, lost }: JournalEntry): unknown {
     const result = copyOf(this.owner.hosted.parts.codec, value);
+    const index = this.position - 1;
     if (lost)
       guardLostGetters(result as object, lost, (getter) => {
         if (this.isEnded) return;
@@ -298,7 +311,7 @@ export class TaskRun implements OperationRun {
           `read "${getter}" from the result of the step "${name}", but that's a getter of ${lost.type}, which isn't saved`,
           'return the values that you need from the step',
         );
-        this.misused(error);
+        this.misused(asLostRead(error, index));
         throw error;
       });
     return result;

@@ -177,8 +177,9 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
     if (turn.hasChanges && !owner.isEnded) {
       if (turn.needsRevision) state.durable?.renew();
       state.durable?.handlerEnded(turn, true);
-      owner.readers?.stateSettled();
     }
+    // If a task has stopped its worker, the live queries still get their last results.
+    if (turn.hasChanges) owner.readers?.stateSettled();
     if (this.requests.length > 0) this.requestTurn();
   }
 
@@ -213,14 +214,18 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
 
   /**
    * Called when the worker fails. If one of its tasks has called `fail()`, that counts as a crash of the task, which
-   * would otherwise use up the worker's restarts.
+   * would otherwise use up the worker's restarts. Returns true if the worker must first save that task's results.
    */
-  workerFails(): void {
+  workerFails(): boolean {
     const { owner } = this;
     const actor = TaskActor.current(owner);
-    for (const [id, run] of this.runs)
-      if (run.actor === actor)
-        keepLatest((owner.hosted.failedTasks ??= new Map()), id, true, MAX_FAILED_TASKS);
+    const run = [...this.runs.values()].find((one) => one.actor === actor);
+    if (!run) return false;
+    keepLatest((owner.hosted.failedTasks ??= new Map()), run.task.data.id, true, MAX_FAILED_TASKS);
+    if (!run.isAheadOfSave || run.actor.isInMailbox) return false;
+    // The run stays in `runs`, so that its task gets no other in this activation.
+    run.end('interrupted');
+    return true;
   }
 
   /** Ends all runs. The next turn starts new ones from the saved tasks. */

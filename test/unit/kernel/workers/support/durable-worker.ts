@@ -63,6 +63,7 @@ export async function durableAccount(
       isDurable: () => true,
       isStored: () => more.isStored ?? true,
       stateChanged: save,
+      openChannel: () => ({ room: Infinity, listener: undefined, send() {}, end() {} }),
       reminderFailed: ({ pattern, attempt, reason }) => void failures.push({ pattern, attempt, reason }),
       taskFailed: (failure) => void taskFailures.push(failure),
       failWorker: (name) => void made.host.stop(name, 'failed'),

@@ -99,6 +99,23 @@ describe('retries', () => {
     expect(errors).toEqual([1, 2].map(() => new StepFailedError('pay', 'down', failure)));
   });
 
+  it("aborts a failed attempt's signal, so that its other requests don't overlap with the retry", async () => {
+    const signals: AbortSignal[] = [];
+    const worker = await clerkWith((task) =>
+      task.step('call', ({ signal }) => signals.push(signal) && failing()()),
+    );
+    await worker.begin();
+    expect(signals.map(({ reason }) => reason?.cause)).toEqual(['interrupted']);
+  });
+
+  it('forgets the failure of a step that new code no longer starts', async () => {
+    const worker = await clerkWith((task) => task.step('old', failing()));
+    await worker.begin();
+    worker.code.job = (task) => task.step('new', () => 0).then(() => task.step('long', never));
+    await worker.advance(MINUTE);
+    expect(worker.tasks()).toMatchObject([{ status: 'running', step: 'long', attempts: 0 }]);
+  });
+
   it('applies attempts whatever retry returns', async () => {
     const effect = vi.fn(failing());
     const worker = await clerkWith((task) => task.step('pay', effect, { retry: () => 0, attempts: 3 }));
@@ -235,6 +252,30 @@ describe('a result with getters', () => {
     };
     await worker.run(({ job }) => job.retry('k', { repeat: true }));
     expect(worker.saved().log).toEqual(['Hello']);
+  });
+
+  it('repeats the step if the next step has read the getter', async () => {
+    const sent: unknown[] = [];
+    const sending =
+      (model: () => Pick<Completion, 'text'>): Job =>
+      async (task) => {
+        const result = await task.step('model', model);
+        await task.step('send', () => sent.push(result.text));
+      };
+    const worker = await clerkWith(sending(() => new Completion()));
+    await worker.begin();
+    await worker.advance(10 * MINUTE);
+    worker.code.job = sending(() => ({ text: new Completion().text }));
+    await worker.run(({ job }) => job.retry('k', { repeat: true }));
+    expect([sent, worker.savedTasks()]).toEqual([['Hello'], []]);
+  });
+
+  it("doesn't repeat the step if the task is stuck for another reason", async () => {
+    const effect = vi.fn(() => new Completion());
+    const worker = await clerkWith((task) => task.step('model', effect).then(() => task.sleep(NaN)));
+    await worker.begin();
+    await worker.run(({ job }) => job.retry('k', { repeat: true }));
+    expect([effect.mock.calls.length, worker.tasks()]).toMatchObject([1, [{ status: 'stuck' }]]);
   });
 
   it('warns once per class, also about a nested instance', async () => {

@@ -1,8 +1,11 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { StepContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
+import type { HandlerEntry } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { Envelope, Header } from '../../../../../lib/protocol/envelope.js';
+import { encodeStreamRequest } from '../../../../../lib/protocol/stream-request.js';
 import { SAVE_MS } from '../support/durable-worker.js';
 import { gate, never } from '../support/host.js';
-import { clerkWith, SETTLE_MS } from '../support/task-worker.js';
+import { type Clerk, clerkWith, SETTLE_MS } from '../support/task-worker.js';
 
 const HOUR = 60 * 60_000;
 
@@ -81,6 +84,42 @@ describe('crashes', () => {
     }
     expect(worker.tasks()).toMatchObject([{ status: 'sleeping', attempts: 0 }]);
   });
+});
+
+it("saves the results that a task's function has seen before its fail() stops the worker", async () => {
+  const [charge, ship] = [vi.fn(), vi.fn()];
+  let isBroken = true;
+  const worker = await clerkWith(async (task) => {
+    await task.step('charge', charge);
+    return isBroken ? task.worker.fail(new Error('broken')) : task.step('ship', ship);
+  });
+  await worker.begin();
+  expect(worker.host.instanceOf('lamp')).toBeUndefined();
+  isBroken = false;
+  await worker.restart();
+  await worker.advance(SETTLE_MS);
+  expect([charge.mock.calls.length, ship.mock.calls.length, worker.savedTasks()]).toEqual([1, 1, []]);
+});
+
+it('evaluates live queries for the last update of a task that then stops its worker', async () => {
+  const seen: unknown[] = [];
+  const handlers: Record<string, HandlerEntry> = {
+    run: { accepts: 'message', invoke: (clerk) => (clerk as Clerk).job.start(0) },
+    read: { accepts: 'message', isReadOnly: true, invoke: (clerk) => seen.push((clerk as Clerk).notes) },
+  };
+  const worker = await clerkWith(
+    async (task, clerk) => {
+      await task.update('finish', () => (clerk.notes = 'done'));
+      worker.host.stop('lamp', 'stopped', true);
+    },
+    { handler: (pattern) => handlers[pattern] },
+  );
+  const live = encodeStreamRequest({ channel: 1, mode: 'live', snapshot: 1, feed: '', hasHandler: true });
+  worker.send('read', { envelope: Envelope.with(undefined, Header.stream, live) });
+  await worker.advance(SETTLE_MS);
+  worker.send('run');
+  await worker.advance(SETTLE_MS);
+  expect(seen.at(-1)).toBe('done');
 });
 
 describe('moves and shutdowns', () => {

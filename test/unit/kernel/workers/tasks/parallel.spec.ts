@@ -49,6 +49,21 @@ describe('parallel operations', () => {
     expect(worker.tasks()).toMatchObject([{ status: 'stuck', step: 'post' }]);
   });
 
+  it("doesn't count the failures of other steps toward the size of the results", async () => {
+    const limited = ({ attempt }: { attempt: number }): void => {
+      if (attempt === 1) throw new Error('Too many requests. '.repeat(20));
+    };
+    const worker = await clerkWith((task) =>
+      Promise.all([
+        task.step('large', () => worker.wait(200).then(() => 'x'.repeat(240_000))),
+        ...Array.from({ length: 100 }, () => task.step('call', limited)),
+      ]),
+    );
+    await worker.begin();
+    await worker.advance(2_000);
+    expect(worker.tasks()).toEqual([]);
+  });
+
   it('saves the running steps before it retries a function that has thrown', async () => {
     const [slow, next] = [vi.fn(() => worker.wait(500)), vi.fn()];
     const worker = await clerkWith((task) =>
