@@ -343,7 +343,7 @@ export class LocalWorkerHost implements WorkerHost {
   }
 
   holdSteps(name: string, graceMs: number, mayMove: () => void): boolean {
-    return this.activations.get(name)?.fields?.tasks?.gate.holdSteps(graceMs, mayMove) ?? false;
+    return this.activations.get(name)?.fields?.tasks?.holdSteps(graceMs, mayMove) ?? false;
   }
 
   releaseSteps(name: string): void {
@@ -352,6 +352,7 @@ export class LocalWorkerHost implements WorkerHost {
 
   closeSteps(stepFinished: () => void): void {
     this.steps.whenLeaving = stepFinished;
+    for (const { name } of this.taskRuns.keys()) this.activations.get(name)?.fields?.tasks?.hurry();
   }
 
   awaitedSteps(): ReadonlySet<GatedStep> {

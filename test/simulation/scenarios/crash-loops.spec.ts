@@ -33,7 +33,9 @@ async function endless({ kind = 'task', hasDatabase = false, nodes = 3, attempt 
         );
       };
       const create = () => ({
-        job: new DurableTask((task) => task.step('render', ({ signal }) => work(task.worker, signal))),
+        job: new DurableTask((task) =>
+          task.step('render', ({ signal }) => work(task.worker, signal), { interruptible: true }),
+        ),
       });
       const type = workerType('Export', {
         ...{ create, isReplicated: true, isStored: hasDatabase, tasks: [{ key: 'job', name: 'job' }] },

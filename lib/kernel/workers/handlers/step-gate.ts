@@ -52,6 +52,11 @@ export class StepGate {
     private readonly runtime: Runtime,
   ) {}
 
+  /** True if a move or a shutdown is waiting for one of the worker's steps. */
+  get isWaitedFor(): boolean {
+    return (this.hold !== undefined || this.node.whenLeaving !== undefined) && this.hasAwaited;
+  }
+
   /** Returns true if the step counts as running. Either way, the caller must call `leave` later. */
   enter(step: GatedStep): boolean {
     if (this.running.has(step) || this.admit(step)) return true;

@@ -146,6 +146,15 @@ export class Mailbox implements Queue {
     return true;
   }
 
+  /** Makes a queued message the next one. Does nothing if it isn't queued. */
+  moveToFront(message: Message): void {
+    const { waiting, head } = this;
+    const at = waiting?.lastIndexOf(message) ?? -1;
+    if (at <= head) return;
+    waiting!.copyWithin(head + 1, head, at);
+    waiting![head] = message;
+  }
+
   /** Schedules queued messages to be handled after the caller has returned. */
   schedule(): void {
     if (this.isScheduled || !this.canHandleNext) return;

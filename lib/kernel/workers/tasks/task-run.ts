@@ -171,7 +171,9 @@ export class TaskRun implements OperationRun {
 
   /** Begins an operation that has had to wait. Call it directly after a save. */
   resume(operation: StartedOperation): void {
-    if (!this.failure) operation.begin();
+    if (!this.failure) return operation.begin();
+    // The failure may have been waiting for this operation.
+    return this.fail(this.failure.error);
   }
 
   end(cause: EndCause): void {

@@ -181,7 +181,9 @@ export class TaskTurn implements Outgoing {
       if (hasLostResult) task = changed(task, { isRunning: false }, ALWAYS_DUE);
       else task = this.failedRun(task, { error });
       state.reminders.put(task);
-      if (state.isSerializable()) state.reminderChanged(task.pattern, task.key);
+      const { pattern, key } = task;
+      // The failed capture is still running.
+      if (state.isSerializable()) owner.hosted.parts.runtime.defer(() => state.reminderChanged(pattern, key));
     }
   }
 

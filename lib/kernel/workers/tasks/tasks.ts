@@ -61,9 +61,16 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
     return this.runs.size > 0;
   }
 
-  get gate(): StepGate {
+  private get gate(): StepGate {
     const { steps, runtime } = this.owner.hosted.parts;
     return (this.ownGate ??= new StepGate(steps, runtime));
+  }
+
+  /** See `WorkerHost.holdSteps`. */
+  holdSteps(graceMs: number, mayMove: () => void): boolean {
+    const mustWait = this.gate.holdSteps(graceMs, mayMove);
+    this.hurry();
+    return mustWait;
   }
 
   /** See `WorkerHost.releaseSteps`. */
@@ -131,9 +138,14 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
 
   requestTurn(): void {
     const { owner } = this;
-    if (this.placeholder || owner.isEnded || !owner.hosted.parts.mayRunTasks()) return;
-    this.placeholder = this.state.reminders.messageFor('');
-    owner.mailbox.push(this.placeholder);
+    if (owner.isEnded || !owner.hosted.parts.mayRunTasks()) return;
+    if (!this.placeholder) owner.mailbox.push((this.placeholder = this.state.reminders.messageFor('')));
+    this.hurry();
+  }
+
+  /** Keeps a step's result from waiting behind a long queue while a move or a shutdown is waiting for it. */
+  hurry(): void {
+    if (this.placeholder && this.ownGate?.isWaitedFor) this.owner.mailbox.moveToFront(this.placeholder);
   }
 
   /** Called when the mailbox dispatches the placeholder. */

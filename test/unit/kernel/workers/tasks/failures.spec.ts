@@ -153,6 +153,7 @@ describe('a step that has run, but has no saved result', () => {
 
   it.each(Object.keys(effects))('neither repeats nor compensates a step whose result %s', async (kind) => {
     const worker = await stuck(kind);
+    expect(worker.savedTasks()[0]!.data.open).toMatchObject([{ failure: { isStuck: true } }]);
     await worker.crash();
     await worker.advance(HOUR);
     expect([worker.keys.length, worker.saved().log]).toEqual([1, []]);

@@ -11,17 +11,20 @@ async function stepping(options?: StepOptions) {
   const started: string[] = [];
   let running = 0;
   let peak = 0;
-  const worker = await clerkWith(async (task, _, lengths) => {
-    for (const [index, ms] of (lengths as number[]).entries()) {
-      const work = async (): Promise<void> => {
-        started.push(`${task.key}${index}`);
-        peak = Math.max(peak, ++running);
-        await worker.wait(ms);
-        running--;
-      };
-      await task.step('work', work, options);
-    }
-  });
+  const worker = await clerkWith(
+    async (task, _, lengths) => {
+      for (const [index, ms] of (lengths as number[]).entries()) {
+        const work = async (): Promise<void> => {
+          started.push(`${task.key}${index}`);
+          peak = Math.max(peak, ++running);
+          await worker.wait(ms);
+          running--;
+        };
+        await task.step('work', work, options);
+      }
+    },
+    { mailboxLimit: 1_000 },
+  );
   return { ...worker, started, peak: () => peak };
 }
 
@@ -81,6 +84,25 @@ describe('a move', () => {
     expect(mayMove).not.toHaveBeenCalled();
     await worker.advance(2_000);
     expect([mayMove.mock.calls.length, worker.host.holdSteps('lamp', GRACE_MS, mayMove)]).toEqual([1, false]);
+  });
+
+  it.each([
+    ['a move', 500],
+    ['a move', 2_000],
+    ['a shutdown', 500],
+    ['a shutdown', 2_000],
+  ])("records a step's result ahead of a long queue if %s starts after %i ms", async (kind, ms) => {
+    const worker = await stepping();
+    await worker.begin([1_000, 1_000]);
+    const outcomes = Array.from({ length: 100 }, () => worker.post(() => worker.wait(50)));
+    const finished = vi.fn();
+    await worker.advance(ms);
+    if (kind === 'a move') worker.host.holdSteps('lamp', GRACE_MS, finished);
+    else worker.host.closeSteps(finished);
+    await worker.advance(600);
+    expect([finished.mock.calls.length, worker.savedTasks()[0]!.data.steps.length]).toEqual([1, 1]);
+    await worker.advance(5_000);
+    expect(outcomes.filter((outcome) => 'value' in outcome)).toHaveLength(100);
   });
 
   it("doesn't wait for an interruptible step", async () => {
