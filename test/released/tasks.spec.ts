@@ -24,8 +24,11 @@ it.each(['0.2.0', '0.3.0'] as const)('keeps tasks and their journals on a %s nod
         await task.update('begin', () => this.log.push(`began ${task.key}`));
         const value = waits
           ? await task.wait('go', { timeoutMs: 3_600_000 })
-          : await task.step('slow', ({ idempotencyKey }) =>
-              keys.push(idempotencyKey) === 1 ? new Promise(() => undefined) : 'stepped',
+          : await task.step(
+              'slow',
+              ({ idempotencyKey }) =>
+                keys.push(idempotencyKey) === 1 ? new Promise(() => undefined) : 'stepped',
+              { interruptible: true },
             );
         await task.update('end', () => this.log.push(value));
       });
