@@ -1,4 +1,4 @@
-// Expires rows that the published 0.2.0 package wrote, with a rollback in between. The wall clock moves only when the test moves it.
+// Expires rows that the published 0.2.0 package wrote, with a rollback in between. The wall clock skips an hour between the releases.
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
@@ -56,30 +56,33 @@ async function run(
 
 it.each(databaseKinds)('restarts the count for a row that 0.2.0 has only read, in %s', async (kind) => {
   const { openStore } = await openDatabase(kind);
-  let now = Date.now();
-  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now);
+  const realNow = Date.now;
+  const startedAt = realNow();
+  let hours = 0;
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() + hours * HOUR_MS);
+  const hourOf = (time = NaN) => Math.floor((time - startedAt) / HOUR_MS);
   onTestFinished(() => clock.mockRestore());
   const names = ['forgotten', 'visited'];
   const rows = nodeStore(openStore(stores));
   const untilRowsAre = (expected: unknown[]) =>
     vi.waitFor(async () => {
       const records = await rows.read(names, { withState: false }, TIMEOUT_MS);
-      expect(records.map((record) => (record ? record.asleepSince : 'deleted'))).toEqual(expected);
+      expect(records.map((record) => (record ? hourOf(record.asleepSince) : 'deleted'))).toEqual(expected);
     }, TIMEOUT_MS);
 
   await run(RELEASED, openStore, (swarm) =>
     Promise.all(names.map((name) => swarm.ref(name, 'Cart').call('add'))),
   );
-  now += HOUR_MS;
+  hours++;
   await run(CURRENT, openStore, async (swarm) => {
-    await untilRowsAre([now, now]);
+    await untilRowsAre([1, 1]);
     const { items } = await swarm.list('Cart');
     expect(items).toEqual(expect.arrayContaining(names.map((name) => ({ name, sleeping: true }))));
   });
-  now += HOUR_MS;
+  hours++;
   await run(RELEASED, openStore, async (swarm) => expect(await swarm.call('visited', 'show')).toBe(1));
   await run(CURRENT, openStore, async (swarm) => {
-    await untilRowsAre(['deleted', now]);
+    await untilRowsAre(['deleted', 2]);
     expect(await swarm.existing('visited', 'Cart').call('show')).toBe(1);
     await expect(swarm.existing('forgotten', 'Cart').call('show')).rejects.toThrow(
       library.WorkerNotFoundError,

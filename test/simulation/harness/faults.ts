@@ -33,6 +33,8 @@ export class Faults implements Record<Fault, () => Repair | undefined> {
   /** The nodes that have been told to shut down. */
   private readonly leaving = new Set<SimulatedNode>();
   private target: SimulatedNode | undefined;
+  /** When the last fault that outlasts its repair ends. */
+  private lastsUntil = 0;
 
   constructor(
     private readonly swarm: SimulatedSwarm,
@@ -62,6 +64,11 @@ export class Faults implements Record<Fault, () => Repair | undefined> {
   /** Starts a node for each one that has crashed or left. */
   replaceNodes(): void {
     while (this.staying.length < this.size) this.boot();
+  }
+
+  /** Waits for the end of the faults that outlast their repair. */
+  async untilOver(): Promise<void> {
+    if (this.lastsUntil > this.swarm.now) await this.swarm.advance(this.lastsUntil - this.swarm.now);
   }
 
   crash(): undefined {
@@ -164,7 +171,10 @@ export class Faults implements Record<Fault, () => Repair | undefined> {
   databaseLoss(): Repair {
     this.target ??= this.someNodes()[0];
     const repair = this[this.anyOf(['databasePartition', 'slowStatements', 'slowResults'])]();
-    return () => void this.swarm.scheduler.schedule(this.swarm.now + STEP_ASIDE_MS, repair);
+    return () => {
+      this.lastsUntil = this.swarm.now + STEP_ASIDE_MS;
+      this.swarm.scheduler.schedule(this.lastsUntil, repair);
+    };
   }
 
   /** Picks up to half of the running nodes, unless the fault has a target. */

@@ -164,6 +164,7 @@ class EndingRun {
       this.faults.replaceNodes();
       await this.recover();
     }
+    await this.faults.untilOver();
     this.isLoaded = false;
     await advanceUntil(
       swarm,
