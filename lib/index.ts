@@ -5,6 +5,7 @@ export {
   ReadOnly,
   SwarmFeed,
   type SwarmFeedOptions,
+  SwarmOutput,
   SwarmState,
   type SwarmStateConversion,
   type SwarmStateOptions,
@@ -49,6 +50,7 @@ export {
   NoNodeAvailableError,
   NotStartedError,
   OperationTimeoutError,
+  OutputReplacedError,
   PayloadTooLargeError,
   RemoteError,
   type RemoteFailure,
@@ -89,6 +91,8 @@ export {
   type MemberOutcome,
   type MessageArgs,
   type MessageOptions,
+  type OutputItem,
+  type OutputsOf,
   type RegisterArgs,
   type RegistryFilter,
   type StartArgs,
@@ -119,6 +123,7 @@ export type { RestartPolicy } from './kernel/workers/api/restart-policy.js';
 export type { DeepReadonly } from './kernel/workers/collections/deep-readonly.js';
 export { SwarmList } from './kernel/workers/collections/swarm-list.js';
 export { SwarmMap } from './kernel/workers/collections/swarm-map.js';
+export { TaskOutput } from './kernel/workers/collections/task-output.js';
 export { SwarmContext } from './kernel/workers/api/swarm-context.js';
 export { WorkerContext } from './kernel/workers/api/worker-context.js';
 export type {

@@ -10,7 +10,7 @@ export interface StreamRequest {
   readonly mode: 'items' | 'live' | 'feed';
   /** The number that identifies the requested snapshot on the channel. Zero for a stream. */
   readonly snapshot: number;
-  /** The name of the feed's property. Empty in the other modes. */
+  /** The name of the feed's property, or the result of `feedOfOutput`. Empty in the other modes. */
   readonly feed: string;
   /** False for a feed without a snapshot handler. The call's pattern is then ignored. */
   readonly hasHandler: boolean;
@@ -19,6 +19,19 @@ export interface StreamRequest {
 const MODES = ['items', 'live', 'feed'] as const;
 /** The size of the fields before the feed's name: mode (1 byte), `hasHandler` (1), channel (6), and snapshot (6). */
 const FIXED_BYTES = 14;
+
+/** A feed's own name can't contain a control character. */
+const OUTPUT_PREFIX = '\0';
+
+/** Returns the name of the feed that carries an output's batches. Releases without outputs reject it as unknown. */
+export function feedOfOutput(property: string): string {
+  return OUTPUT_PREFIX + property;
+}
+
+/** Returns the property of the output that a feed carries, or `undefined` for any other feed. */
+export function outputOfFeed(feed: string | undefined): string | undefined {
+  return feed?.startsWith(OUTPUT_PREFIX) ? feed.slice(OUTPUT_PREFIX.length) : undefined;
+}
 
 export function encodeStreamRequest({
   channel,

@@ -31,6 +31,8 @@ export interface HolderRef {
     property: string,
     options?: SubscribeOptions & { readonly snapshot?: never },
   ): SwarmStream<FeedItem<unknown, Record<string, never>>>;
+  /** Emits the items of an output. See `WorkerRef.follow`. */
+  follow(property: string, options?: SubscribeOptions): SwarmStream<unknown>;
   toJSON(): { name: string; node: string | undefined; type: string; fence: number | undefined };
 }
 

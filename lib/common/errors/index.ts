@@ -8,6 +8,7 @@ export { NoNodeAvailableError } from './no-node-available.error.js';
 export { NodeUnavailableError } from './node-unavailable.error.js';
 export { NotStartedError } from './not-started.error.js';
 export { OperationTimeoutError } from './operation-timeout.error.js';
+export { OutputReplacedError } from './output-replaced.error.js';
 export { PayloadTooLargeError } from './payload-too-large.error.js';
 export { RemoteError, type RemoteFailure } from './remote.error.js';
 export { ShuttingDownError } from './shutting-down.error.js';

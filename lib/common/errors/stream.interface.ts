@@ -2,7 +2,7 @@
 import type { Observable } from 'rxjs';
 
 /**
- * The items of `ref.stream()`, `ref.live()`, or `ref.feed()`, as both an Observable and an async iterable.
+ * The items of `ref.stream()`, `ref.live()`, `ref.feed()`, or `ref.follow()`, as both an Observable and an async iterable.
  *
  * It's cold: each `subscribe()` or `for await` sends its own request. Unsubscribing, or leaving the loop, cancels
  * that request.
@@ -11,7 +11,7 @@ export interface SwarmStream<T> extends Observable<T> {
   [Symbol.asyncIterator](): AsyncIterableIterator<T>;
 }
 
-/** Options for `ref.live()` and `ref.feed()`. */
+/** Options for `ref.live()`, `ref.feed()`, and `ref.follow()`. */
 export interface SubscribeOptions {
   /** Cancels the request when aborted. The stream then fails with `signal.reason`. */
   readonly signal?: AbortSignal | undefined;

@@ -9,6 +9,7 @@ import {
   type StreamItemsFrame,
 } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
+import { outputOfFeed } from '../../protocol/stream-request.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import { type OutgoingCall, requiredTypeOf, type WorkerStarter } from '../messaging/outgoing-call.js';
 import { interruptedCallError } from '../messaging/reply-codec.js';
@@ -93,7 +94,10 @@ export class Streams {
     const closed = (): void => void this.subscriptions.delete(key);
     const subscription = this.subscriptions.get(key) ?? new Subscription(this.parts, name, feed, closed);
     this.subscriptions.set(key, subscription);
-    return subscription.add(source, starter, observer, this.reporter(name, pattern ?? feed ?? '', starter));
+    // An output isn't a pattern, so its followers don't count as calls.
+    const report: ReportOutcome =
+      outputOfFeed(feed) === undefined ? this.reporter(name, pattern ?? feed ?? '', starter) : () => {};
+    return subscription.add(source, starter, observer, report);
   }
 
   onFrame(from: NodeId, frame: StreamItemsFrame | StreamCreditFrame): void {

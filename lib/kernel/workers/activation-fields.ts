@@ -26,6 +26,7 @@ import type { TurnState } from './reminders/turn-state.interface.js';
 import { needsClaimCheck } from './handlers/hosted-type.js';
 import type { WorkerCollections } from './collections/worker-collections.js';
 import type { LoadedState } from './load-collections.js';
+import { bindOutputs } from './tasks/bind-outputs.js';
 import { guardStateFields } from './tasks/task-scope.js';
 import { Tasks } from './tasks/tasks.js';
 import { isSavedTask } from './tasks/saved-task.js';
@@ -75,6 +76,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     const { fields } = loaded ?? spec;
     const { definition, parts, isDurable, isStored } = owner.hosted;
     const split = fields && splitRecords(parts.codec, fields);
+    bindOutputs(owner, instance);
     if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.isMove === true);
     const values = this.tasks ? guardStateFields(owner, instance) : instance;
     this.serializer = new FieldSerializer(owner, values, loaded?.collections);

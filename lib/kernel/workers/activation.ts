@@ -453,7 +453,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
     const { durable } = this;
     durable?.capture(undefined, true);
     if (isConverted && durable && durable.revision === durable.foundRevision) durable.renew();
-    if (definition.feeds && this.instance) this.ensureReaders().topics.listen(this.instance);
+    const hasTopics = definition.feeds ?? definition.fields?.some(({ isOutput }) => isOutput);
+    if (hasTopics && this.instance) this.ensureReaders().topics.listen(this.instance);
     this.transition('started');
     if (isStored && definition.idleMs !== undefined) this.sleep = new Sleep(this, definition.idleMs);
     this.wake();

@@ -21,6 +21,8 @@ export interface DecoratedField {
   readonly isParameter: boolean;
   /** The decorator's options, not yet validated. */
   readonly options: unknown;
+  /** Set for `@SwarmOutput`, which declares a state field. */
+  readonly isOutput?: true;
 }
 
 /**

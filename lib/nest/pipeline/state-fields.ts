@@ -2,6 +2,7 @@
 // because some compiler settings omit fields that have no initializer.
 import type { Type } from '@nestjs/common';
 import { isForbiddenKey } from '../../common/payload/payload-tag.js';
+import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
@@ -32,6 +33,7 @@ export function stateFieldsOf(cls: Type<object>): {
     for (const field of decoratedOn(prototype)) {
       const { key } = field;
       const problem =
+        outputProblem(prototype, field) ??
         kindProblem(cls, field) ??
         (seen.has(key) ? 'has @SwarmState() twice; remove one' : optionProblem(field));
       seen.add(key);
@@ -61,9 +63,9 @@ function decoratedOn(target: object): readonly DecoratedField[] {
   return (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
 }
 
-function stateField(key: string | symbol, { options }: DecoratedField): StateField {
+function stateField(key: string | symbol, { options, isOutput }: DecoratedField): StateField {
   const { name = String(key), pack, unpack } = options as Partial<StateField>;
-  return { key, name: savedNameOf(name), pack, unpack };
+  return { key, name: savedNameOf(name), pack, unpack, ...(isOutput && { isOutput }) };
 }
 
 /** Returns the key that a field with this name has in a saved state. */
@@ -96,6 +98,17 @@ function kindProblem(cls: Type<object>, { key, isParameter }: DecoratedField): s
     if (typeof member?.value === 'function') return 'is a method; @SwarmState() can only be used on fields';
   }
   return undefined;
+}
+
+function outputProblem(prototype: object, field: DecoratedField): string | undefined {
+  const { key, isParameter, isOutput } = field;
+  if (!isOutput) return undefined;
+  if (isParameter || key === undefined || Object.hasOwn(prototype, key))
+    return 'has @SwarmOutput(), which can only be used on an instance field';
+  if (decoratedOn(prototype).some((other) => other !== field && other.key === key))
+    return 'is saved by @SwarmOutput(); remove its other decorator';
+  const problem = nameProblem(key);
+  return problem && `is an output, whose name ${problem}`;
 }
 
 function optionProblem({ key, options }: DecoratedField): string | undefined {

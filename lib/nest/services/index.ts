@@ -13,6 +13,8 @@ export type {
   FeedEvent,
   FeedItem,
   FeedsOf,
+  OutputItem,
+  OutputsOf,
   StreamItem,
   StreamOptions,
   SubscribeOptions,

@@ -1,11 +1,12 @@
-// Implements `ref.stream()`, `ref.live()`, and `ref.feed()`: validates their arguments, and ties each request to
-// its `signal`, and to the worker or streaming handler that made it.
+// Implements `ref.stream()`, `ref.live()`, `ref.feed()`, and `ref.follow()`: validates their arguments, and ties each
+// request to its `signal`, and to the worker or streaming handler that made it.
 import { becomeHttpException, httpResponseOf } from '../../common/errors/http-exception.js';
 import { NodeUnavailableError, ShuttingDownError } from '../../common/errors/index.js';
 import { NodeRuntime } from '../../common/runtime/node-runtime.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import type { WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
+import { OutputFollower } from '../../kernel/streams/output-follower.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
 import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
 import { assertName } from '../../kernel/workers/api/name-rules.js';
@@ -78,6 +79,19 @@ export function openFeed(
       assertName('the feed', feed);
       if (pattern !== undefined) assertName('the snapshot pattern', pattern);
       return kernel.subscribe(target.name, { feed, pattern, data, starter: target.starter() }, observer);
+    }),
+  );
+}
+
+export function openOutput(
+  target: StreamTarget,
+  output: string,
+  options: SubscribeOptions | undefined,
+): SwarmStream<unknown> {
+  return swarmStream(
+    opener(target, options, 'fail', (kernel, observer) => {
+      assertName('the output', output);
+      return new OutputFollower(target.name, output, observer).start(kernel, target.starter());
     }),
   );
 }

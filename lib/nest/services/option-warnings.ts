@@ -17,6 +17,7 @@ const OPTIONS = {
   stream: namesOf<StreamOptions>({ idleTimeoutMs: true, signal: true }),
   live: namesOf<SubscribeOptions>({ signal: true }),
   feed: namesOf<FeedOptions>({ snapshot: true, data: true, signal: true }),
+  follow: namesOf<SubscribeOptions>({ signal: true }),
 };
 
 /** A method that takes options. */

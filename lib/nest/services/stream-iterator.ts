@@ -7,10 +7,14 @@ interface PendingRead<T> {
   reject(error: Error): void;
 }
 
+type Queued<T> = readonly [value: T, weight: number];
+
 const DONE = { done: true, value: undefined } as const;
 
 export class StreamIterator<T> implements AsyncIterableIterator<T> {
-  private readonly queue: Array<readonly [value: T, weight: number]> = [];
+  /** The unread items are `oldest` in reverse, and then `queue`. `shift()` would be slow for a long output. */
+  private oldest: Array<Queued<T>> = [];
+  private queue: Array<Queued<T>> = [];
   /** The calls to `next()` that are waiting for an item. */
   private readonly reads: Array<PendingRead<T>> = [];
   private handle: StreamHandle | undefined;
@@ -32,7 +36,9 @@ export class StreamIterator<T> implements AsyncIterableIterator<T> {
   next(): Promise<IteratorResult<T, undefined>> {
     if (!this.handle && !this.isOver)
       this.handle = this.open(this.observer(), { aborted: () => this.dropQueue() });
-    const queued = this.queue.shift();
+    if (this.oldest.length === 0 && this.queue.length > 0)
+      [this.oldest, this.queue] = [this.queue.toReversed(), []];
+    const queued = this.oldest.pop();
     if (queued) {
       this.handle?.taken(queued[1]);
       return Promise.resolve({ done: false, value: queued[0] });
@@ -74,7 +80,7 @@ export class StreamIterator<T> implements AsyncIterableIterator<T> {
   }
 
   private dropQueue(): void {
-    this.queue.length = 0;
+    this.queue.length = this.oldest.length = 0;
   }
 
   private end(failure: { readonly error: Error } | undefined): void {

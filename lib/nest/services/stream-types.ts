@@ -1,4 +1,5 @@
 import type { Observable, Subject } from 'rxjs';
+import type { TaskOutput } from '../../kernel/workers/collections/task-output.js';
 import type { IsAny, IsUnknown, MessageArgs } from './message-types.js';
 import type { SubscribeOptions } from '../../common/errors/stream.interface.js';
 
@@ -43,6 +44,25 @@ export type FeedEvent<W, K> =
     ? unknown
     : K extends keyof W
       ? W[K] extends Observable<infer T>
+        ? T
+        : never
+      : never;
+
+/** The names of the public outputs of `W`. Any string is allowed if `W` is unknown. */
+export type OutputsOf<W> =
+  IsUnknown<W> extends true
+    ? string
+    : {
+        [K in keyof W]-?: IsAny<W[K]> extends true ? never : W[K] extends TaskOutput<unknown> ? K : never;
+      }[keyof W] &
+        string;
+
+/** The item type of output `K` of `W`. */
+export type OutputItem<W, K> =
+  IsUnknown<W> extends true
+    ? unknown
+    : K extends keyof W
+      ? W[K] extends TaskOutput<infer T>
         ? T
         : never
       : never;

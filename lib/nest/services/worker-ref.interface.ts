@@ -3,6 +3,8 @@ import type {
   FeedEvent,
   FeedItem,
   FeedsOf,
+  OutputItem,
+  OutputsOf,
   SnapshotData,
   StreamItem,
   StreamOptions,
@@ -129,6 +131,16 @@ export interface WorkerRef<W = unknown> {
     options?: SubscribeOptions & { readonly snapshot?: never },
   ): SwarmStream<FeedItem<FeedEvent<W, K>, Record<string, never>>>;
 
+  /**
+   * Emits the items of a `@SwarmOutput()` property since its last `open()`, and then each new one: once, in order, and
+   * only after it's saved. It survives moves, deploys, and crashes of the worker's node.
+   *
+   * It completes only at `close()`, or immediately if the output was never opened. It fails with `WorkerNotFoundError`
+   * if the worker ends before that, with `OutputReplacedError` if the rest of the items is gone, and with
+   * `ShuttingDownError` when this node shuts down.
+   */
+  follow<K extends OutputsOf<W>>(property: K, options?: SubscribeOptions): SwarmStream<OutputItem<W, K>>;
+
   /** Returns the ref's JSON representation, which is used when a controller returns a ref, for example. */
   toJSON(): { name: string; node: string | undefined; type: string; fence: number | undefined };
 }
@@ -137,4 +149,4 @@ export interface WorkerRef<W = unknown> {
  * A `WorkerRef` without the methods that send messages. It lets methods accept the ref returned by
  * `registerLocal(name, this)`, because TypeScript can't compare those methods for the polymorphic `this` type.
  */
-export type OwnRef = Omit<WorkerRef, 'call' | 'cast' | 'stream' | 'live' | 'feed'>;
+export type OwnRef = Omit<WorkerRef, 'call' | 'cast' | 'stream' | 'live' | 'feed' | 'follow'>;

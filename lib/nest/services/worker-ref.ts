@@ -5,7 +5,7 @@ import type { KernelHolder } from './kernel-holder.js';
 import { rowIfRunning, sendCall, sendCast } from './send-message.js';
 import type { MessageOptions } from './message-types.js';
 import type { WorkerRef } from './worker-ref.interface.js';
-import { openFeed, openLiveQuery, openStream, type StreamTarget } from './open-stream.js';
+import { openFeed, openLiveQuery, openOutput, openStream, type StreamTarget } from './open-stream.js';
 import type { StreamOptions, SubscribeOptions, SwarmStream } from './stream-types.js';
 import type { FeedOptions } from './stream-types.js';
 
@@ -75,6 +75,11 @@ class SwarmWorkerRef {
   feed(property: string, options?: FeedOptions): SwarmStream<unknown> {
     this.#holder.optionWarnings.check('feed', property, undefined, options);
     return openFeed(this.#target(), property, options);
+  }
+
+  follow(property: string, options?: SubscribeOptions): SwarmStream<unknown> {
+    this.#holder.optionWarnings.check('follow', property, undefined, options);
+    return openOutput(this.#target(), property, options);
   }
 
   #target(): StreamTarget {

@@ -807,6 +807,7 @@ describe('the error outcome table', () => {
     new errors.NodeUnavailableError('n'),
     new errors.NotStartedError(),
     new errors.OperationTimeoutError('o', 1),
+    new errors.OutputReplacedError('n', 'o'),
     new errors.PayloadTooLargeError('w', 2, 1),
     new errors.RemoteError({ name: 'n', message: 'm' }),
     new errors.ShuttingDownError(),

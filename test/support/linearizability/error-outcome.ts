@@ -28,6 +28,7 @@ export const OUTCOMES: Readonly<Record<string, Outcome | OutcomesByClass>> = {
   ERR_SWARM_IDEMPOTENCY: 'definite',
   ERR_SWARM_MAILBOX_FULL: 'definite',
   ERR_SWARM_UNKNOWN_PATTERN: 'definite',
+  ERR_SWARM_OUTPUT_REPLACED: 'definite',
   // The outcome is unknown.
   ERR_SWARM_CALL_TIMEOUT: 'indefinite',
   ERR_SWARM_OPERATION_TIMEOUT: 'indefinite',

@@ -97,6 +97,8 @@ export interface StateField {
   readonly pack?: ((value: unknown) => unknown) | undefined;
   /** Converts saved data to the value. Not called for `undefined` or `null`. */
   readonly unpack?: ((saved: unknown) => unknown) | undefined;
+  /** True if the field has `@SwarmOutput()` instead. */
+  readonly isOutput?: boolean | undefined;
 }
 
 /** Formats a field for error messages, such as `Counter.total` or `Counter[Symbol(total)]`. */

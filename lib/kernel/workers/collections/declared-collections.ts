@@ -3,6 +3,7 @@
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import type { HostedType } from '../handlers/hosted-type.js';
 import { type EntryTable, tableOf } from './entry-table.js';
+import { outputLogOf } from './output-log.js';
 
 /**
  * Returns an instance's collections, or `undefined` if it has none.
@@ -41,7 +42,7 @@ function assertDecorated(type: string, instance: object, fields: readonly StateF
       !fields.some((field) => field.key === key)
     )
       throw new TypeError(
-        `${placeOf(type, { key })} is a collection that wouldn't be saved; add @SwarmState() to it`,
+        `${placeOf(type, { key })} is a collection that wouldn't be saved; add ${outputLogOf(Reflect.get(instance, key)) ? '@SwarmOutput()' : '@SwarmState()'} to it`,
       );
 }
 

@@ -108,6 +108,15 @@ export class EntryTable<S extends Slots = Slots> {
     return slot.isBinary ? this.decode(slot.bytes!) : slot.value;
   }
 
+  /**
+   * Returns a mutable copy of a value.
+   *
+   * @throws UnserializableError, PayloadTooLargeError
+   */
+  copyOf(value: unknown): unknown {
+    return this.owner.codec.copy(value, this.rules);
+  }
+
   /** Adds or replaces one entry. `find` runs after the value's getters, which could have changed the collection. */
   put(key: MapKey | undefined, value: unknown, find: () => Slot | undefined): void {
     this.owner.assertWritable(this);
@@ -144,9 +153,7 @@ export class EntryTable<S extends Slots = Slots> {
       throw new TypeError(
         `${place}: update() can't modify ${describeValue(slot.value)}, which isn't an object; use set()`,
       );
-    const draft = slot.isBinary
-      ? owner.codec.decode(bytesOf(slot.bytes!))
-      : owner.codec.copy(slot.value, this.rules);
+    const draft = slot.isBinary ? owner.codec.decode(bytesOf(slot.bytes!)) : this.copyOf(slot.value);
     const result = change(draft as never);
     if (result !== undefined)
       throw new TypeError(

@@ -1,7 +1,7 @@
 // A second mailbox for read-only messages and requests to subscribe, so that they don't wait behind other handlers.
 // They can safely run twice, so one that is interrupted by a move or a rollback simply runs again.
 import type { SwarmError } from '../../../common/errors/index.js';
-import { type StreamRequest, streamRequestOf } from '../../../protocol/stream-request.js';
+import { outputOfFeed, type StreamRequest, streamRequestOf } from '../../../protocol/stream-request.js';
 import { copyOfReply } from '../fields/ended-message.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Body, Message } from '../mailbox/message.js';
@@ -103,6 +103,8 @@ export class ReadMailbox implements MailboxOwner {
   private subscribe(message: Message, request: StreamRequest, now: number): Promise<void> | void {
     const { owner, topics } = this.parts;
     const { services } = owner.hosted.parts;
+    const output = outputOfFeed(request.feed);
+    if (output !== undefined) return this.follow(message, request, output);
     let subscription: ReturnType<typeof resolveSubscription>;
     let channel: Channel;
     try {
@@ -139,6 +141,17 @@ export class ReadMailbox implements MailboxOwner {
         return reply(failure as SwarmError);
       }
     });
+  }
+
+  private follow(message: Message, { channel, snapshot }: StreamRequest, output: string): void {
+    const { owner, topics } = this.parts;
+    const { services } = owner.hosted.parts;
+    try {
+      topics.follow(output, snapshot, () => services.openChannel(message.from, channel, owner.name));
+    } catch (error) {
+      return message.reply(error as SwarmError);
+    }
+    return message.reply(undefined, { value: services.node });
   }
 
   /** Returns a function that replies to a dispatched message once the state that it has read is safe to expose. */

@@ -1,17 +1,24 @@
-// An activation's feeds and live queries. Decides when held events are committed.
-import type { SwarmError } from '../../../common/errors/index.js';
+// An activation's feeds, outputs, and live queries. Decides when held events are committed.
+import { type SwarmError, UnknownPatternError } from '../../../common/errors/index.js';
 import type { StreamEnd } from '../../../protocol/frame.js';
 import { scopeStorage } from '../handlers/call-scope.js';
 import type { FeedDefinition } from '../api/worker-definition.interface.js';
+import { type OutputLog, outputLogOf } from '../collections/output-log.js';
+import type { Channel } from '../handlers/channel.interface.js';
 import { FeedTopic } from './feed-topic.js';
 import { LiveQueries } from './live-queries.js';
+import { OutputTopic } from './output-topic.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import type { Topic } from './topic.js';
 
 export class Topics {
   readonly queries: LiveQueries;
-  /** The feeds that have subscribers, by property name. */
+  /** The feeds and outputs that have subscribers, by property name. */
   private readonly feeds = new Map<string, FeedTopic>();
+  /** The instance's outputs, by property name. */
+  private readonly outputs = new Map<string, OutputLog>();
+  /** The outputs that have been written since the last commit. */
+  private readonly uncommitted = new Set<OutputLog>();
   private stopListening: Array<() => void> = [];
   /** True if an event is waiting for a handler to finish or for a move to be abandoned. */
   private hasWaitingEvents = false;
@@ -29,15 +36,51 @@ export class Topics {
     return this.feeds.size + this.queries.size;
   }
 
-  /** Starts listening to the instance's feeds. */
+  /** Starts listening to the instance's feeds and outputs. */
   listen(instance: object): void {
     const { name, hosted } = this.parts.owner;
     for (const [property, feed] of hosted.definition.feeds ?? []) {
-      const emit = (value: unknown): void => this.emit(property, feed, value);
+      const emit = (value: unknown): void => this.emit(property, feed.isImmediate, value);
       const failed = (error: unknown): void =>
         hosted.parts.handlerFailed(hosted.definition.type, name, `${property}.error()`, error);
       this.stopListening.push(feed.listen(instance, emit, failed));
     }
+    for (const { key, isOutput } of hosted.definition.fields ?? [])
+      if (isOutput) this.listenToOutput(key as string, outputLogOf(Reflect.get(instance, key))!);
+  }
+
+  private listenToOutput(property: string, log: OutputLog): void {
+    this.outputs.set(property, log);
+    log.listener = (batch) => {
+      this.uncommitted.add(log);
+      this.emit(property, false, batch);
+    };
+    this.stopListening.push(() => (log.listener = undefined));
+  }
+
+  /**
+   * Subscribes a channel to an output, and sends it a snapshot.
+   *
+   * @throws UnknownPatternError, or the errors of `openChannel`
+   */
+  follow(property: string, snapshot: number, openChannel: () => Channel): void {
+    const { parts, outputs, feeds } = this;
+    const log = outputs.get(property);
+    if (!log) {
+      const known =
+        outputs.size > 0 ? `its outputs are ${[...outputs.keys()].join(', ')}` : 'it has no outputs';
+      const hint = `${known}; decorate a TaskOutput with @SwarmOutput()`;
+      throw new UnknownPatternError(parts.owner.hosted.definition.type, property, hint);
+    }
+    const channel = openChannel();
+    const closed = (): void => void feeds.delete(property);
+    const topic =
+      (feeds.get(property) as OutputTopic | undefined) ?? new OutputTopic(parts, closed, property, log);
+    feeds.set(property, topic);
+    topic.requestSnapshot(channel, snapshot);
+    // A write that was rolled back may be followed by no commit.
+    if (this.uncommitted.has(log)) this.saveEvents();
+    else topic.sendSnapshots();
   }
 
   feed(property: string, { isImmediate }: FeedDefinition): Topic {
@@ -50,6 +93,7 @@ export class Topics {
   /** Called when a handler has finished or has called `save()`. */
   commit(): void {
     this.hasWaitingEvents = false;
+    if (this.uncommitted.size > 0) this.uncommitted.clear();
     for (const topic of this.feeds.values()) topic.stateSettled();
     this.queries.stateSettled();
   }
@@ -81,7 +125,7 @@ export class Topics {
     this.stopListening = [];
   }
 
-  private emit(property: string, { isImmediate }: FeedDefinition, value: unknown): void {
+  private emit(property: string, isImmediate: boolean, value: unknown): void {
     this.feeds.get(property)?.emit(value);
     if (!isImmediate) this.saveEvents();
   }

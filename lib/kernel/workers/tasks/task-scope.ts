@@ -144,6 +144,8 @@ export function guardStateFields(owner: OwningActivation, instance: object): obj
     const place = placeOf(type, field);
     // A collection's field already has an accessor, which rejects assignments.
     Object.defineProperty(values, key, Object.getOwnPropertyDescriptor(instance, key) ?? { writable: true });
+    // A step needs an output's field for `pipe()`, so the output's other members do the check.
+    if (field.isOutput) continue;
     Object.defineProperty(instance, key, {
       configurable: true,
       enumerable: true,

@@ -65,6 +65,7 @@ describe('a swarm error sent to another node', () => {
     const local = new Set([
       'SwarmError',
       'StepFailedError',
+      'OutputReplacedError',
       'InvalidNameError',
       'NotStartedError',
       'SwarmConfigurationError',

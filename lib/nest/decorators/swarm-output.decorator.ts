@@ -1,0 +1,23 @@
+import { type DecoratedField, STATE_METADATA } from './worker-metadata.js';
+
+/**
+ * Marks a public field that holds a `TaskOutput`. The output is saved with the worker's state, and every node can read
+ * it with `ref.follow(property)`. No guard runs for a follower, so authorize the request before you call that.
+ *
+ * @example
+ * ```ts
+ * @SwarmOutput() readonly answer = new TaskOutput<string | null>();
+ * ```
+ */
+export function SwarmOutput(): PropertyDecorator {
+  return (target, key, parameter?: unknown) => {
+    const field: DecoratedField = {
+      key,
+      isParameter: typeof parameter === 'number',
+      options: {},
+      isOutput: true,
+    };
+    const others = (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
+    Reflect.defineMetadata(STATE_METADATA, [...others, field], target);
+  };
+}
