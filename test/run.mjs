@@ -27,6 +27,7 @@ const SLOW = [
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
   'test/released/api.spec.ts',
+  'test/released/outputs.spec.ts',
   'test/released/task',
 ];
 const QUICK = [

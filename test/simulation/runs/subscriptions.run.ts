@@ -2,6 +2,7 @@
 // break (guarantee P11). More subscribers arrive throughout, so that snapshots race with events.
 import { SwarmError } from '../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { FollowedOutputs, outputWorker } from '../harness/followed-outputs.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { listWorker, SubscribedLists, type ListSnapshot } from '../harness/subscribed-lists.js';
 import { outcomeOf, type Outcome } from './outcome.js';
@@ -38,18 +39,34 @@ export async function subscriptions(
   setup: SubscriptionSetup,
   disruptions: readonly SubscriptionDisruption[] = DISRUPTIONS[setup],
 ): Promise<Outcome & Pick<SubscribedLists, 'events' | 'laterSnapshots'>> {
+  const swarm = swarmOf(seed, setup, listWorker);
+  const lists = new SubscribedLists(swarm, setup === 'partitions under ring()');
+  const outcome = await outcomeOf(swarm, new SubscriptionHistory(swarm, lists, disruptions));
+  return { ...outcome, events: lists.events, laterSnapshots: lists.laterSnapshots };
+}
+
+/** Like `subscriptions`, but the lists are outputs. */
+export async function outputs(
+  seed: number,
+  setup: SubscriptionSetup,
+  disruptions: readonly SubscriptionDisruption[] = DISRUPTIONS[setup],
+): Promise<Outcome & Pick<FollowedOutputs, 'completions'>> {
+  const swarm = swarmOf(seed, setup, outputWorker);
+  const followed = new FollowedOutputs(swarm, setup === 'partitions under ring()');
+  const outcome = await outcomeOf(swarm, new SubscriptionHistory(swarm, followed, disruptions));
+  return { ...outcome, completions: followed.completions };
+}
+
+function swarmOf(seed: number, setup: SubscriptionSetup, worker: typeof listWorker): SimulatedSwarm {
   const hasDatabase = setup === 'a store under a quorum';
   const durability = hasDatabase
     ? { isStored: true, strategy: staticQuorumRing({ size: 2 }) }
     : { isReplicated: true };
-  const swarm = new SimulatedSwarm({
+  return new SimulatedSwarm({
     seed,
     hasDatabase,
-    definitions: (app) => new Map([['List', listWorker(app, durability)]]),
+    definitions: (app) => new Map([['List', worker(app, durability)]]),
   });
-  const lists = new SubscribedLists(swarm, setup === 'partitions under ring()');
-  const outcome = await outcomeOf(swarm, new SubscriptionHistory(swarm, lists, disruptions));
-  return { ...outcome, events: lists.events, laterSnapshots: lists.laterSnapshots };
 }
 
 class SubscriptionHistory {
@@ -58,7 +75,7 @@ class SubscriptionHistory {
 
   constructor(
     private readonly swarm: SimulatedSwarm,
-    private readonly lists: SubscribedLists,
+    private readonly lists: Pick<SubscribedLists, 'violations' | 'subscribe' | 'checkAtRest'>,
     private readonly disruptions: readonly SubscriptionDisruption[],
   ) {}
 
