@@ -5,6 +5,6 @@ await serve({
   sample: '06-agent-chat',
   title: 'a chat with an agent',
   subject: 'conversation',
-  path: '/users/guest/conversations/first',
+  path: '/cluster/hosts/first',
   activity: 'ask a question',
 });

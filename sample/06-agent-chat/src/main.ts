@@ -5,7 +5,8 @@ import type { NestExpressApplication } from '@nestjs/platform-express';
 import { AppModule } from './app.module.js';
 
 const app = await NestFactory.create<NestExpressApplication>(AppModule, { logger: ['error', 'warn', 'log'] });
-// The path is relative to the compiled file, which is in the repository's `build` folder.
+// The paths are relative to the compiled file, which is in the repository's `build` folder with the page's bundle.
+app.useStaticAssets(fileURLToPath(new URL('../public', import.meta.url)));
 app.useStaticAssets(fileURLToPath(new URL('../../../../sample/06-agent-chat/public', import.meta.url)));
 // On SIGTERM, the node hands off its workers and ends its subscriptions, so that browsers can reconnect.
 app.enableShutdownHooks();

@@ -1,9 +1,11 @@
-// Runs the code of docs/delivery.md and docs/tasks.md in a test cluster, which can skip ahead in time and lose a step's result.
+// Runs the code of docs/delivery.md, docs/tasks.md, and docs/agents.md in a test cluster, which can skip ahead in time and lose a step's result.
 import { rm } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { setTimeout as passed } from 'node:timers/promises';
 import { Test } from '@nestjs/testing';
 import { SwarmModule, SwarmRegistry } from 'nestjs-swarm';
-import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
+import { createTestWorker, SwarmTestCluster, type TestWorker } from 'nestjs-swarm/testing';
+import { lastValueFrom, map, take, toArray } from 'rxjs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { afterEachStep, loadRecipes, type Recipes } from '../apps/delivery/recipes.js';
 import { PATIENCE_MS } from '../support/patience.js';
@@ -189,28 +191,67 @@ describe('the examples of tasks', () => {
     expect(send).toHaveBeenCalledTimes(5);
     expect(await ref.call('book', 'ben')).toBe(true);
   });
+});
 
-  it('continues an answer from its draft after a crash, and stops the next one', async () => {
-    const { worker, ref, advance } = await start(recipes.Conversation, recipes.ChatModel, {
-      async *complete(_messages: string[], draft: string) {
-        yield* draft === '' ? ['one ', 'two '] : ['three'];
-        if (draft === '') await new Promise(() => undefined);
-      },
-    });
-    const hasDraft = () => expect.poll(() => ref.call('read')).toMatchObject({ draft: 'one two ' });
-    await ref.call('ask', 'count');
-    await hasDraft();
-    await expect(ref.call('ask', 'faster')).rejects.toThrow('Still answering');
+describe('the example of an agent', () => {
+  const ROUND = { type: 'round' };
+  const END = { type: 'end' };
+
+  /** Returns what the controller sends for the conversation, up to its end or a number of items. */
+  function follow({ ref }: TestWorker<unknown>, count = Infinity): Promise<unknown[]> {
+    const controller = new recipes.ConversationsController({ ref: () => ref });
+    const items = controller.answer('1').pipe(map(({ data }) => data.item));
+    return lastValueFrom(items.pipe(take(count), toArray()));
+  }
+
+  async function start(useValue: object): Promise<TestWorker<unknown>> {
+    const providers = [{ provide: recipes.Agent, useValue }];
+    const worker = await createTestWorker(recipes.Conversation, { providers, logger: false });
+    onTestFinished(() => worker.close());
+    return worker;
+  }
+
+  it('runs one tool while another waits for its approval', async () => {
+    const [email, search] = ['sendEmail', 'search'].map((tool) => ({ id: tool, tool, input: null }));
+    const generate = vi.fn(({ length }: unknown[]) => ({
+      tokens: Readable.from(['text']),
+      reply: async () => ({ text: 'text', calls: length === 1 ? [email, search] : [] }),
+    }));
+    const run = vi.fn(async ({ tool }: { tool: string }) => `ran ${tool}`);
+    const worker = await start({ generate, run });
+    const decide = (id: string) => worker.ref.call('decide', { id, isApproved: true });
+    await worker.ref.call('ask', 'mail it');
+    await worker.advance(MINUTE, { timeoutMs: PATIENCE_MS });
+    expect(run.mock.calls.map(([call]) => call)).toEqual([search]);
+
     await worker.restart();
-    await advance(0);
-    await ref.call('ask', 'again');
-    await hasDraft();
-    await ref.call('stop');
-    await advance(0);
-    expect(await ref.call('read')).toEqual({
-      messages: ['count', 'one two three', 'again', 'one two '],
-      draft: '',
+    expect([await decide('later'), await decide('sendEmail')]).toEqual([false, true]);
+    const approval = { type: 'approval', call: email };
+    expect(await follow(worker)).toEqual([ROUND, 'text', approval, ROUND, 'text', END]);
+    expect(run).toHaveBeenCalledTimes(2);
+    expect(generate.mock.lastCall?.[0].slice(2)).toEqual([
+      { role: 'tool', callId: 'sendEmail', text: 'ran sendEmail' },
+      { role: 'tool', callId: 'search', text: 'ran search' },
+    ]);
+  });
+
+  it('starts a model call over after a crash, and stops it', async () => {
+    const signals: AbortSignal[] = [];
+    async function* tokens(signal: AbortSignal) {
+      yield `attempt ${signals.push(signal)}`;
+      await new Promise(() => undefined);
+    }
+    const worker = await start({
+      generate: (_: unknown, signal: AbortSignal) => ({ tokens: tokens(signal) }),
     });
+    await worker.ref.call('ask', 'count');
+    await follow(worker, 2);
+    await expect(worker.ref.call('ask', 'faster')).rejects.toThrow('Still answering');
+    await worker.restart();
+    await follow(worker, 4);
+    await worker.ref.call('stop');
+    expect(await follow(worker)).toEqual([ROUND, 'attempt 1', { type: 'retry' }, 'attempt 2', END]);
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true]);
   });
 });
 

@@ -19,18 +19,18 @@ it('exits without waiting if no step is running', async () => {
   expect(app.output).not.toContain('The shutdown waits');
 });
 
-it("interrupts an endless step that ignores its signal, and continues the step's work", async () => {
+it('interrupts an endless step that ignores its signal, and keeps its output', async () => {
   const OPTIONS = JSON.stringify({ ...PATIENT, drain: { timeoutMs: 5_000 } });
   const { swarm } = await recipeSwarm({ OPTIONS, DATABASE: await startDatabase('sqlite') });
-  let length = 0;
+  let items: unknown[] = [];
   for (const round of [0, 1]) {
     const app = await swarm.add();
-    const call = <T>(pattern: string) => app.ask<T>('call', 'Conversation', 'chat', pattern, 'why?');
-    const draftLength = async () => (await call<{ draft: string }>('read')).draft.length;
-    if (round === 0) await call('ask');
-    else expect(await draftLength()).toBeGreaterThanOrEqual(length);
-    await expect.poll(draftLength).toBeGreaterThan(length + 20);
-    length = await draftLength();
+    if (round === 0) await app.ask('call', 'Conversation', 'chat', 'ask', 'why?');
+    const earlier = items;
+    const hasRestarted = () => JSON.stringify(items).includes('{"type":"retry"},"."');
+    do items = await app.ask<unknown[]>('answer', 'chat', items.length + 20);
+    while (earlier.length > 0 && !hasRestarted());
+    expect(items.slice(0, earlier.length)).toEqual(earlier);
     await swarm.terminate(app);
     expect(app.output).toContain('The shutdown interrupted 1 running step(s): "model" of "chat"');
   }

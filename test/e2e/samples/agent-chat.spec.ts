@@ -1,29 +1,27 @@
 // Runs `npm run demo:agent` as its README describes, with the sample's page in Chromium.
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Browser, hasBrowser, type Page } from '../dashboard/support/browser.js';
 import { Demo, type DemoNode, expectAccessible, post, shows } from '../support/demo.js';
 
 const STAND_IN = new URL('../../../sample/06-agent-chat/src/agent/stand-in-model.ts', import.meta.url);
-
-/** Page expressions. */
-const MESSAGES = "[...document.querySelectorAll('#messages p')].map(({ textContent }) => textContent)";
-const TITLES = "[...document.querySelectorAll('#conversations a')].map(({ textContent }) => textContent)";
-const DRAFT = "document.getElementById('draft').textContent";
-const IS_IDLE = "document.getElementById('stop').hidden";
-/** Runs before the page's own scripts, and records each snapshot's draft beside the one that it replaces. */
-const RECORDER = `window.snapshots = [];
-  window.EventSource = class extends EventSource {
-    constructor(url) {
-      super(url);
-      this.addEventListener('snapshot', ({ data }) => snapshots.push({ shown: ${DRAFT}, draft: JSON.parse(data).draft }));
-    }
-  };`;
-
 /** The stand-in's long answer. Importing it would need the sample's dependencies. */
 const [, ANSWER] = /EXPLANATION = `(.+?)`/s.exec(readFileSync(STAND_IN, 'utf8')) ?? [];
-const PROPOSAL = "Here's a draft. I'll send it once you approve.";
+const EMAIL = 'Email the team, and check the weather';
+const PROPOSAL = "I'll check the weather while you review this email.";
+const WEATHER = ['Sunny in Lisbon', 'Sunny in Oslo'];
+
+/** Page expressions. */
+const PARAGRAPHS = "[...document.querySelectorAll('#messages p')].map(({ textContent }) => textContent)";
+const TITLES = "[...document.querySelectorAll('#conversations a')].map(({ textContent }) => textContent)";
+const IS_LIVE = "document.querySelector('#connection.live')";
+const IS_IDLE = "document.querySelector('#send:enabled')";
+/** The email comes first, so the other tools can have finished only if they run in parallel with it. */
+const AWAITS_APPROVAL = `document.querySelector('.choices') && ${PARAGRAPHS}.slice(-2).join() === '${WEATHER.join()}'`;
 
 async function ask(page: Page, text: string): Promise<void> {
   await page.until(IS_IDLE);
@@ -32,33 +30,86 @@ async function ask(page: Page, text: string): Promise<void> {
   await page.press('Enter');
 }
 
-/** Waits until the page has this many messages and no answer is in progress, and returns the messages. */
-async function finished(page: Page, count: number): Promise<string[]> {
-  await page.until(`${MESSAGES}.length >= ${count} && ${IS_IDLE}`);
-  return page.evaluate(MESSAGES);
+/** Waits until the page has this many finished answers, and returns its paragraphs. */
+async function finished(page: Page, answers: number): Promise<string[]> {
+  await page.until(`document.querySelectorAll('.assistant:not(.open)').length === ${answers} && ${IS_IDLE}`);
+  return page.evaluate(PARAGRAPHS);
+}
+
+/** Reads an answer's stream, and returns its number of model calls. Calls `interrupt` once a few words have arrived. */
+async function modelCalls(answer: Response, interrupt: () => void): Promise<number> {
+  let events = '';
+  const count = (type: string) => events.split(`"type":"${type}"`).length - 1;
+  for await (const text of answer.body!.pipeThrough(new TextDecoderStream())) {
+    const wasEarly = count('text-delta') < 5;
+    events += text;
+    if (wasEarly && count('text-delta') >= 5) interrupt();
+  }
+  expect(events).toContain('"ending":"done"');
+  return count('text-start'); // Each call of the stand-in starts one text.
+}
+
+/** Stands in for a load balancer. Returns the URL of a proxy that sends each new connection to `target()`. */
+async function balance(target: () => DemoNode): Promise<string> {
+  const server = createServer((client) => {
+    const node = connect(Number(new URL(target().url).port), '127.0.0.1');
+    // If either side fails, this destroys both, which is all that a proxy has to do.
+    pipeline(client, node, client, () => undefined);
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 describe.skipIf(!hasBrowser())('the agent chat demo', () => {
   let demo: Demo;
   let browser: Browser;
-  let host: DemoNode;
   let first: DemoNode;
   let second: DemoNode;
 
   async function visit(url: string): Promise<Page> {
     const page = await browser.open();
     onTestFinished(() => page.send('Page.close').then(() => undefined));
-    await page.send('Page.addScriptToEvaluateOnNewDocument', { source: RECORDER });
-    await page.show(url, "document.getElementById('model').innerText === 'stand-in'");
+    await page.show(url, IS_LIVE);
     return page;
+  }
+
+  /**
+   * Opens two tabs, one of which the conversation's host serves. During an answer, signals that host and reloads the
+   * other tab. Returns the number of model calls.
+   */
+  async function interrupt(signal: NodeJS.Signals, nodes: number, expected: unknown[]): Promise<number> {
+    const { host, others } = await demo.nodes(nodes);
+    const survivor = others[0]!;
+    let target = host;
+    const [one, two] = await Promise.all([
+      visit(`${survivor.url}/`),
+      visit(`${await balance(() => target)}/`),
+    ]);
+    await shows(two, 'host', host.name);
+    // The test asks and signals by itself, because a slow browser could let the answer end first.
+    let reloaded: Promise<void> | undefined;
+    const calls = await modelCalls(await post(`${survivor.url}/api/chats/first`, { text: signal }), () => {
+      target = survivor;
+      process.kill(host.pid, signal);
+      reloaded = one.show(`${survivor.url}/`, IS_LIVE);
+    });
+    await reloaded;
+
+    const { host: successor } = await demo.nodes(nodes - 1);
+    for (const page of [one, two]) {
+      expect(await finished(page, expected.length / 2)).toEqual(expected);
+      await shows(page, 'host', successor.name);
+    }
+    expect(one.complaints).toEqual([]);
+    expect(two.complaints.filter((complaint) => !complaint.includes('"source":"network"'))).toEqual([]);
+    return calls;
   }
 
   beforeAll(async () => {
     demo = new Demo('06-agent-chat');
     browser = await Browser.start();
-    const nodes = await demo.nodes(3);
-    host = nodes.host;
-    [first, second] = nodes.others as [DemoNode, DemoNode];
+    [first, second] = (await demo.nodes(3)).others as [DemoNode, DemoNode];
   });
 
   afterAll(async () => {
@@ -66,100 +117,85 @@ describe.skipIf(!hasBrowser())('the agent chat demo', () => {
     await browser?.close();
   });
 
-  it('rejects invalid input, a second question, and a decision about an unknown call', async () => {
-    const url = `${first.url}/users/other/conversations/one`;
+  it('rejects invalid input, a second question, and a decision that nobody asked for', async () => {
+    const url = `${first.url}/api/chats/${randomUUID()}`;
     const responses = await Promise.all([
-      ...[undefined, ' ', 7, 'a'.repeat(4_001)].map((text) => post(`${url}/messages`, { text })),
-      post(`${url}/calls/unknown`, { isApproved: 'perhaps' }),
-      fetch(`${url}:two`),
+      ...[undefined, ' ', 7, 'a'.repeat(4_001)].map((text) => post(url, { text })),
+      post(`${url}/decisions`, { approvalId: 'unknown', isApproved: 'perhaps' }),
+      fetch(`${url}:two/stream`),
     ]);
     expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 400));
     // This answer waits for an approval, so it's still in progress however long the requests take.
-    expect((await post(`${url}/messages`, { text: 'Send an email' })).status).toBe(201);
-    expect((await post(`${url}/messages`, { text: 'Hello' })).status).toBe(409);
-    expect((await post(`${url}/calls/unknown`, { isApproved: true })).status).toBe(409);
+    const answer = await post(url, { text: 'Send an email' });
+    expect((await post(url, { text: 'Hello' })).status).toBe(409);
+    expect((await post(`${url}/decisions`, { approvalId: 'unknown', isApproved: true })).status).toBe(409);
+    await post(`${url}/stop`, {});
+    expect(await answer.text()).toContain('"ending":"stopped"');
   });
 
   it('stops an answer, and keeps its words', async () => {
     const page = await visit(`${first.url}/#${randomUUID()}`);
-    expect(await page.text('#stand-in')).toContain('stand-in for a language model');
     await page.evaluate(`new MutationObserver((_, observer) => {
-      if (!${DRAFT}) return;
+      if (!document.querySelector('.assistant > p:not(:empty)')) return;
       observer.disconnect();
-      document.getElementById('stop').click();
-    }).observe(document.getElementById('draft'), { childList: true })`);
+      document.querySelector('form button').click();
+    }).observe(document.body, { childList: true, subtree: true })`);
     await ask(page, '<b>Hello</b>');
-    const [question, stopped] = await finished(page, 2);
+    const [question, stopped] = await finished(page, 1);
     expect(question).toBe('<b>Hello</b>');
     expect(await page.text('.stopped')).toMatch(/^I'm/);
 
     // If the first answer were still running, its words would be mixed into this one.
-    await ask(page, 'Send an email');
-    await page.until("document.querySelector('.choices')");
+    await ask(page, EMAIL);
+    await page.until(AWAITS_APPROVAL);
     await page.click('Stop');
-    expect(await finished(page, 5)).toEqual([
-      question,
-      stopped,
-      'Send an email',
-      PROPOSAL,
-      'Stopped before a result arrived',
-    ]);
+    const paragraphs = [question, stopped, EMAIL, PROPOSAL, 'Stopped before a result arrived', ...WEATHER];
+    expect(await finished(page, 2)).toEqual(paragraphs);
+
+    // The SDK would reject a prompt that still had the call without a result.
+    await ask(page, 'Another email');
+    await page.until("document.querySelector('.choices')");
     expect(page.complaints).toEqual([]);
   });
 
   it('lists the conversation with the latest question first, and is accessible', async () => {
     const page = await visit(`${first.url}/#${randomUUID()}`);
-    const other = `${second.url}/users/guest/conversations/${randomUUID()}`;
-    const [older, newer] = ['Email the team about lunch', `Email ${'W'.repeat(74)}`];
+    const long = `Email ${'W'.repeat(74)}`;
     const startsWith = (...titles: string[]) =>
       page.until(`${TITLES}.slice(0, 2).join() === ${JSON.stringify(titles.join())}`);
-    await page.click(older);
+    await page.click(EMAIL);
+    await page.until(AWAITS_APPROVAL);
     await page.click('Decline');
-    expect((await finished(page, 4)).slice(2)).toEqual(['Not approved', "Okay, I didn't send it."]);
-    await post(`${other}/messages`, { text: newer });
-    await startsWith(newer, older);
-    await ask(page, newer);
-    await startsWith(older, newer);
-    await page.until("document.querySelector('.choices')");
+    const summary = `No result from sendEmail. ${WEATHER.join('. ')}.`;
+    expect(await finished(page, 1)).toEqual([EMAIL, PROPOSAL, 'Not approved', ...WEATHER, summary]);
+
+    await (await post(`${second.url}/api/chats/${randomUUID()}`, { text: long })).body?.cancel();
+    await startsWith(long, EMAIL);
+    await ask(page, 'And the weather?');
+    await startsWith('And the weather?', long);
+    await page.click(long);
+    await page.until(`${PARAGRAPHS}[0] === '${long}' && ${AWAITS_APPROVAL}`);
     await expectAccessible(page);
   });
 
-  it('ends up with the same, complete answer in two tabs through a reload and a kill', async () => {
-    const [one, two] = [await visit(`${first.url}/`), await visit(`${second.url}/`)];
-    await shows(two, 'host', host.name);
-    await ask(one, 'Why?');
-    await two.until(DRAFT);
-    // Waiting for the reload could let the answer end before the kill.
-    await one.evaluate('window.isOld = true');
-    await one.send('Page.reload');
-    process.kill(host.pid, 'SIGKILL');
-    await one.until('!window.isOld');
-
-    const { host: successor } = await demo.nodes(2);
-    for (const page of [one, two]) {
-      expect(await finished(page, 2)).toEqual(['Why?', ANSWER]);
-      await shows(page, 'host', successor.name);
-      expect(page.complaints).toEqual([]);
-    }
-    // The new host continued from a draft that had every word on the page.
-    const { shown, draft } = await two.evaluate<{ shown: string; draft: string }>('snapshots.at(-1)');
-    expect(shown).toMatch(/^I'm/);
-    expect((draft || ANSWER)?.slice(0, shown.length)).toBe(shown);
+  it('shows the same answer in two tabs through a reload and a deploy, and calls the model once', async () => {
+    expect(await interrupt('SIGTERM', 3, ['SIGTERM', ANSWER])).toBe(1);
   });
 
-  it('keeps a tool call waiting through a deploy, and runs it after the approval', async () => {
-    const { host: leaving, others } = await demo.nodes(2);
-    const page = await visit(`${others[0]!.url}/`);
-    await ask(page, 'Send an email');
-    await page.until("document.querySelector('.choices')");
-    process.kill(leaving.pid, 'SIGTERM');
-    await shows(page, 'host', others[0]!.name);
-    await page.click('Approve');
-    expect((await finished(page, 6)).slice(2)).toEqual([
-      'Send an email',
-      PROPOSAL,
-      'Sent to team@example.com',
-      'Done. In this demo, the email only goes to the log.',
-    ]);
+  it('shows the same answer in two tabs through a reload and a kill, and keeps an approval waiting', async () => {
+    const { host, others } = await demo.nodes(2);
+    const { url } = others[0]!;
+    let id: string;
+    do id = randomUUID();
+    while (!(await (await fetch(`${url}/cluster/hosts/${id}`)).text()).includes(`${host.name}@`));
+    const waiting = await visit(`${url}/#${id}`);
+    await ask(waiting, EMAIL);
+    await waiting.until(AWAITS_APPROVAL);
+
+    expect(await interrupt('SIGKILL', 2, ['SIGTERM', ANSWER, 'SIGKILL', ANSWER])).toBe(2);
+
+    await waiting.click('Approve');
+    const results = ['Sent to team@example.com', ...WEATHER];
+    expect(await finished(waiting, 1)).toEqual([EMAIL, PROPOSAL, ...results, `${results.join('. ')}.`]);
   });
 });

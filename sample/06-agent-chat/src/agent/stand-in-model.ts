@@ -1,4 +1,5 @@
 // A stand-in for a language model. It streams fixed texts word by word, and makes no network requests.
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LanguageModel } from 'ai';
 
@@ -6,15 +7,22 @@ type Model = Extract<LanguageModel, { specificationVersion: 'v3' }>;
 type Prompt = Parameters<Model['doStream']>[0]['prompt'];
 type Part = Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStream<infer T> ? T : never;
 
-const WORD_MS = 70;
-const EXPLANATION = `I'm a stand-in for a language model, so every question gets this same answer. It's slow on purpose, which gives you time to interrupt it.
+const WORD_MS = 60;
+const EXPLANATION = `I'm a stand-in for a language model, so most questions get this same answer. It's slow on purpose, which gives you time to interrupt it.
 
 Reload the page, and I'll keep writing, because this answer belongs to the conversation and not to your request. Open a second tab, and it shows the same words at the same time.
 
-Now crash the node that hosts this conversation. Every word that you can see is already saved on another node, which continues in the middle of the sentence. A deploy works the same way.
+Now shut down the node that hosts this conversation. It lets me finish first, so a deploy costs no second model call. If you crash it instead, another node starts this text over.
 
-To try a tool that waits for your approval, ask me to send an email. That's the end of my answer.`;
-const EMAIL = { to: 'team@example.com', subject: 'Lunch on Friday', body: 'Shall we meet at noon?' };
+To see three tools run at once, ask me to email the weather. That's the end of my answer.`;
+const TOOL_CALLS = [
+  {
+    toolName: 'sendEmail',
+    input: { to: 'team@example.com', subject: 'Our trip', body: 'Lisbon or Oslo? The forecast follows.' },
+  },
+  { toolName: 'getWeather', input: { city: 'Lisbon' } },
+  { toolName: 'getWeather', input: { city: 'Oslo' } },
+];
 const NO_USAGE = {
   inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
   outputTokens: { total: 0, text: 0, reasoning: 0 },
@@ -40,46 +48,30 @@ export const standInModel: Model = {
 };
 
 async function* respond(prompt: Prompt, signal?: AbortSignal): AsyncGenerator<Part, undefined> {
-  const texts = prompt.map(textOf);
-  // A request to continue comes after the draft, which comes after the message to answer.
-  const isContinuing =
-    texts.at(-1)?.startsWith('You were interrupted.') && prompt.at(-2)?.role === 'assistant';
-  const draft = isContinuing ? (texts.at(-2) ?? '') : '';
-  const last = isContinuing ? -3 : -1;
-  const { text, email } = scriptFor(prompt.at(last)?.role, texts.at(last) ?? '');
-
-  yield { type: 'text-start', id: 'text' };
-  for (const delta of text.slice(draft.length).match(/\s*\S+/g) ?? []) {
-    await sleep(WORD_MS, undefined, { signal });
-    yield { type: 'text-delta', id: 'text', delta };
+  const { text, calls = [] } = scriptFor(prompt.at(-1));
+  const id = randomUUID();
+  yield { type: 'text-start', id };
+  const began = performance.now();
+  for (const [index, delta] of (text.match(/\s*\S+/g) ?? []).entries()) {
+    // Like a remote model, it keeps its pace while this process is busy.
+    const remainingMs = began + index * WORD_MS - performance.now();
+    if (remainingMs > 0) await sleep(remainingMs, undefined, { signal });
+    yield { type: 'text-delta', id, delta };
   }
-  yield { type: 'text-end', id: 'text' };
-  if (email)
-    yield { type: 'tool-call', toolCallId: 'call', toolName: 'sendEmail', input: JSON.stringify(email) };
-  yield {
-    type: 'finish',
-    finishReason: { unified: email ? 'tool-calls' : 'stop', raw: undefined },
-    usage: NO_USAGE,
-  };
+  yield { type: 'text-end', id };
+  for (const [index, { toolName, input }] of calls.entries())
+    yield { type: 'tool-call', toolCallId: `call-${index}`, toolName, input: JSON.stringify(input) };
+  const unified = calls.length > 0 ? 'tool-calls' : 'stop';
+  yield { type: 'finish', finishReason: { unified, raw: undefined }, usage: NO_USAGE };
 }
 
-function scriptFor(role: string | undefined, text: string): { text: string; email?: typeof EMAIL } {
-  if (role === 'tool') {
-    return {
-      text: text.startsWith('Sent')
-        ? 'Done. In this demo, the email only goes to the log.'
-        : "Okay, I didn't send it.",
-    };
+function scriptFor(message: Prompt[number] | undefined): { text: string; calls?: typeof TOOL_CALLS } {
+  if (message?.role === 'tool') {
+    const results = message.content
+      .filter((part) => part.type === 'tool-result')
+      .map(({ toolName, output }) => (output.type === 'text' ? output.value : `No result from ${toolName}`));
+    return { text: `${results.join('. ')}.` };
   }
-  if (/e-?mail/i.test(text)) return { text: "Here's a draft. I'll send it once you approve.", email: EMAIL };
-  return { text: EXPLANATION };
-}
-
-function textOf({ content }: Prompt[number]): string {
-  if (typeof content === 'string') return content;
-  const texts = content.map((part) => {
-    if (part.type === 'tool-result' && part.output.type === 'text') return part.output.value;
-    return part.type === 'text' ? part.text : '';
-  });
-  return texts.join('');
+  if (!/e-?mail|weather/i.test(JSON.stringify(message?.content))) return { text: EXPLANATION };
+  return { text: "I'll check the weather while you review this email.", calls: TOOL_CALLS };
 }

@@ -1,10 +1,19 @@
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { ReadOnly, SwarmMap, SwarmState, SwarmWorker } from 'nestjs-swarm';
 
+export interface Question {
+  readonly user: string;
+  /** The conversation's ID. */
+  readonly id: string;
+  readonly text: string;
+  /** In milliseconds since the Unix epoch. */
+  readonly askedAt: number;
+}
+
 export interface Summary {
   readonly id: string;
+  /** The start of the latest question. */
   readonly title: string;
-  /** When the user last asked something, in milliseconds since the Unix epoch. */
   readonly askedAt: number;
 }
 
@@ -13,11 +22,11 @@ export interface Summary {
 export class ConversationListWorker {
   @SwarmState() private readonly summaries = new SwarmMap<string, Summary>();
 
-  /** Summaries can arrive twice or out of order, so the newest one wins. */
+  /** Questions can arrive twice or out of order, so the newest one wins. */
   @MessagePattern('put')
-  put(@Payload() summary: Summary): void {
-    const known = this.summaries.get(summary.id);
-    if (!known || known.askedAt < summary.askedAt) this.summaries.set(summary.id, summary);
+  put(@Payload() { id, text, askedAt }: Question): void {
+    const known = this.summaries.get(id);
+    if (!known || known.askedAt < askedAt) this.summaries.set(id, { id, title: text.slice(0, 80), askedAt });
   }
 
   @ReadOnly()

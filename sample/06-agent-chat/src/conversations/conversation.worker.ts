@@ -4,69 +4,47 @@ import {
   DurableTask,
   ReadOnly,
   type StepContext,
-  StepFailedError,
   SwarmContext,
-  SwarmFeed,
   SwarmList,
+  SwarmOutput,
   SwarmRegistry,
   SwarmState,
   SwarmTask,
   SwarmWorker,
   type TaskContext,
+  TaskOutput,
 } from 'nestjs-swarm';
-import { bufferTime, concatAll, concatMap, from, lastValueFrom, Subject } from 'rxjs';
 import { Agent } from '../agent/agent.service.js';
-import type { Message, ToolCall, Transcript } from '../agent/message.js';
-import { ConversationListWorker, type Summary } from './conversation-list.worker.js';
-
-const APPROVAL_MS = 24 * 60 * 60_000;
-/** Each batch of tokens costs one save. */
-const BATCH_MS = 100;
-/** How much of the history the page and the model get. */
-const RECENT_MESSAGES = 100;
-
-export interface ConversationStatus {
-  readonly isAnswering: boolean;
-  readonly model: string;
-  /** The ID of the node that hosts the conversation. */
-  readonly node: string;
-}
+import { callModel, chunks, hasAsked, messagesOf, userMessage } from '../ai-sdk.js';
+import type { Chunk, Ending, Message, ToolCall } from '../ai-sdk.js';
+import { ConversationListWorker, type Question } from './conversation-list.worker.js';
+import type { Decision } from './pipes.js';
 
 /** One conversation. Its answer is a task, so it depends on no request, browser tab, or node. */
 @SwarmWorker({ type: 'conversation', retryCalls: true })
 export class ConversationWorker {
+  /** Every message but the latest answer. */
   @SwarmState() private readonly messages = new SwarmList<Message>();
-  @SwarmState() private draft = '';
-  /** Tokens extend the draft, and a message replaces it. Subscribers get both only once they're saved. */
-  @SwarmFeed() readonly changes = new Subject<{ tokens: string } | { message: Message }>();
+  @SwarmOutput() readonly answer = new TaskOutput<Chunk>();
 
-  @SwarmTask() private readonly answer = new DurableTask(async (task: TaskContext<boolean>) => {
-    for (;;) {
-      let call: ToolCall | undefined;
-      try {
-        call = await task.step('model', (step) => this.generate(step), { attempts: 3 });
-      } catch (error) {
-        if (!(error instanceof StepFailedError)) throw error;
-        return task.update('fail', () => this.add({ role: 'assistant', text: this.draft, ending: 'failed' }));
-      }
-      await task.update('reply', () => this.add({ role: 'assistant', text: this.draft, call }));
-      if (!call) return;
-
-      const { id, input } = call;
-      const text = (await task.wait(id, { timeoutMs: APPROVAL_MS }))
-        ? await task.step('tool', ({ idempotencyKey }) => this.agent.sendEmail(input, idempotencyKey))
-        : 'Not approved';
-      await task.update('result', () => this.add({ role: 'tool', callId: id, text }));
+  /** The agent's loop. A step rejects only if it has used up its attempts. */
+  @SwarmTask() private readonly turn = new DurableTask(async (task: TaskContext<boolean>) => {
+    const generate = (step: StepContext) => callModel(step, this.agent, this.answer, () => this.history());
+    for (let round = 0; round < 20; round++) {
+      const calls = await task.step('model', generate, { attempts: 3 }).catch(() => undefined);
+      if (!calls) break;
+      if (calls.length === 0) return task.update('finish', () => this.finish('done'));
+      await Promise.all(calls.map((call) => this.useTool(task, call)));
+      await this.show(task, chunks.endRound());
     }
+    return task.update('finish', () => this.finish('failed'));
   });
 
   /** An outbox: the task is saved with the question, so the user's list can't miss a conversation. */
-  @SwarmTask() private readonly updateList = new DurableTask(
-    async (task, { user, summary }: { user: string; summary: Summary }) => {
-      const list = this.swarm.ref(`conversations:${user}`, ConversationListWorker);
-      await task.step('put', () => list.call('put', summary));
-    },
-  );
+  @SwarmTask() private readonly updateList = new DurableTask(async (task, question: Question) => {
+    const list = this.swarm.ref(`conversations:${question.user}`, ConversationListWorker);
+    await task.step('put', () => list.call('put', question));
+  });
 
   constructor(
     private readonly swarm: SwarmRegistry,
@@ -74,75 +52,51 @@ export class ConversationWorker {
   ) {}
 
   @MessagePattern('ask')
-  ask(
-    @Payload() { user, id, text }: { user: string; id: string; text: string },
-    @Ctx() ctx: SwarmContext,
-  ): void {
-    if (this.answer.has()) throw new ConflictException('Wait for the answer, or stop it');
-    const title = (this.messages.at(0)?.text ?? text).slice(0, 80);
-    this.updateList.start({ user, summary: { id, title, askedAt: ctx.worker.now() } });
-    this.add({ role: 'user', text });
-    this.answer.start(undefined);
+  async ask(@Payload() question: Question) {
+    if (this.turn.has()) throw new ConflictException('Wait for the answer, or stop it');
+    this.messages.push(...(await messagesOf(this.answer.read())), userMessage(question.text));
+    this.answer.open(chunks.start());
+    this.turn.start(undefined);
+    this.updateList.start(question);
   }
 
   @MessagePattern('decide')
-  decide(@Payload() { callId, isApproved }: { callId: string; isApproved: boolean }): void {
-    // A task keeps notifications that arrive early, so check that the user has seen this call.
-    const isTaken = callId === this.openCall?.id && this.answer.notify(callId, isApproved);
+  decide(@Payload() { approvalId, isApproved }: Decision) {
+    // A task keeps notifications that arrive early, so check that it has asked for this one.
+    const isTaken = hasAsked(this.answer.read(), approvalId) && this.turn.notify(approvalId, isApproved);
     if (!isTaken) throw new ConflictException("This call isn't waiting for a decision");
   }
 
-  @MessagePattern('stop')
-  stop(): void {
-    if (!this.answer.cancel()) return;
-    const call = this.openCall;
-    // If the call was already approved, its step may still take effect.
-    if (call) this.add({ role: 'tool', callId: call.id, text: 'Stopped before a result arrived' });
-    else this.add({ role: 'assistant', text: this.draft, ending: 'stopped' });
+  @MessagePattern('finish')
+  finish(@Payload() ending: Ending) {
+    if (this.turn.cancel()) this.answer.close(chunks.finish(ending));
   }
 
-  /** The snapshot of `changes`, and the model's prompt. */
+  /** What the page and the model get. The count is odd, so that the first message is a question. */
   @ReadOnly()
-  @MessagePattern('transcript')
-  transcript(): Transcript {
-    return { messages: this.messages.slice(-RECENT_MESSAGES), draft: this.draft };
+  @MessagePattern('history')
+  history() {
+    return this.messages.slice(-51) as Message[];
   }
 
   @ReadOnly()
-  @MessagePattern('status')
-  status(@Ctx() ctx: SwarmContext): ConversationStatus {
-    return { isAnswering: this.answer.has(), model: this.agent.modelId, node: ctx.worker.node };
+  @MessagePattern('host')
+  host(@Ctx() ctx: SwarmContext) {
+    return { node: ctx.worker.node };
   }
 
-  /** Streams the model's tokens into the draft. After a move or a crash, this runs again and continues the draft. */
-  private async generate({ withState, signal }: StepContext): Promise<ToolCall | undefined> {
-    const transcript = await withState(() => this.transcript());
-    const calls = from(this.agent.reply(transcript, signal)).pipe(
-      bufferTime(BATCH_MS),
-      concatMap(async (batch) => {
-        const tokens = batch.filter((part) => typeof part === 'string').join('');
-        if (tokens) await withState(() => this.extendDraft(tokens));
-        return batch.filter((part) => typeof part !== 'string');
-      }),
-      concatAll(),
-    );
-    return lastValueFrom(calls, { defaultValue: undefined });
+  private async useTool(task: TaskContext<boolean>, call: ToolCall) {
+    if (this.agent.needsApproval(call)) {
+      await this.show(task, chunks.approval(call));
+      const isApproved = await task.wait(call.approvalId, { timeoutMs: 24 * 60 * 60_000 });
+      await this.show(task, isApproved ? chunks.approved(call) : chunks.denied(call));
+      if (!isApproved) return;
+    }
+    const run = async (step: StepContext) => chunks.result(call, await this.agent.run(call, step));
+    await this.show(task, await task.step('tool', run, { attempts: 3 }).catch(() => chunks.failed(call)));
   }
 
-  private extendDraft(tokens: string): void {
-    this.draft += tokens;
-    this.changes.next({ tokens });
-  }
-
-  private add(message: Message): void {
-    this.messages.push(message);
-    this.draft = '';
-    this.changes.next({ message });
-  }
-
-  /** The tool call that has no result yet. */
-  private get openCall(): ToolCall | undefined {
-    const last = this.messages.at(-1);
-    return last?.role === 'assistant' ? last.call : undefined;
+  private show(task: TaskContext<boolean>, chunk: Chunk) {
+    return task.update('show', () => this.answer.write(chunk));
   }
 }

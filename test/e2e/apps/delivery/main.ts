@@ -1,13 +1,12 @@
-// Runs the code of docs/delivery.md and docs/tasks.md, and kills its own process after a chosen handler or step.
-// The test bundles it
-// with the page's code.
+// Runs the code of docs/delivery.md, docs/tasks.md, and docs/agents.md, and kills its own process after a chosen handler or step.
+// The test bundles it with the pages' code.
 import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Module, type NestInterceptor } from '@nestjs/common';
 import { APP_INTERCEPTOR, NestFactory } from '@nestjs/core';
 import { SwarmCluster, SwarmModule, SwarmRegistry } from 'nestjs-swarm';
-import { tap } from 'rxjs';
+import { lastValueFrom, take, tap, toArray } from 'rxjs';
 import { serve } from '../support/operations.js';
 import { storeOfTest } from '../support/store.js';
 import { swarmOptions } from '../support/swarm-options.js';
@@ -25,7 +24,7 @@ export interface Crash {
   readonly lock: string;
 }
 
-const { Account, Transfer, TransfersService, Customer, Loyalty, Conversation, ChatModel } = await loadRecipes(
+const { Account, Transfer, TransfersService, Customer, Loyalty, Conversation, Agent } = await loadRecipes(
   dirname(process.argv[1]!),
 );
 let crash: Crash | undefined;
@@ -45,11 +44,10 @@ let hanging: number | undefined;
 afterEachStep((step) => (hanging === undefined ? handlerEnded(step) : new Promise(() => void hanging!++)));
 
 /** A stand-in for a model. It never finishes, and ignores its signal. */
-const endlessModel = {
-  async *complete() {
-    for (;;) yield await sleep(5, '.');
-  },
-};
+const endlessModel = { generate: () => ({ tokens: endlessTokens() }) };
+async function* endlessTokens() {
+  for (;;) yield await sleep(5, '.');
+}
 
 const crasher: NestInterceptor = {
   intercept: (context, next) =>
@@ -65,7 +63,7 @@ const crasher: NestInterceptor = {
     Customer,
     Loyalty,
     Conversation,
-    { provide: ChatModel, useValue: endlessModel },
+    { provide: Agent, useValue: endlessModel },
     { provide: APP_INTERCEPTOR, useValue: crasher },
   ],
 })
@@ -85,6 +83,8 @@ serve(
     hang: () => (hanging ??= 0),
     call: (type: string, name: string, pattern: string, data: unknown, key?: string | null) =>
       swarm.ref(name, type).call(pattern, data, { idempotencyKey: key ?? undefined }),
+    answer: (name: string, items: number) =>
+      lastValueFrom(swarm.ref(name, 'Conversation').follow('answer').pipe(take(items), toArray())),
     transfer: (id: string, order: TransferOrder) => transfers.transfer(id, order),
   },
   cluster.self.id,

@@ -1,8 +1,9 @@
-// Loads the compiled code of docs/delivery.md and docs/tasks.md.
+// Loads the compiled code of docs/delivery.md, docs/tasks.md, and docs/agents.md.
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Type } from '@nestjs/common';
 import { SwarmRegistry, type WorkerRef } from 'nestjs-swarm';
+import type { Observable } from 'rxjs';
 
 export interface TransferOrder {
   readonly from: string;
@@ -25,7 +26,8 @@ export interface Recipes {
   readonly Renderer: Type<unknown>;
   retryHttp(error: unknown): number | boolean;
   readonly Conversation: Type<unknown>;
-  readonly ChatModel: Type<unknown>;
+  readonly ConversationsController: Type<{ answer(id: string): Observable<{ data: { item: unknown } }> }>;
+  readonly Agent: Type<unknown>;
   readonly Account: Type<unknown>;
   readonly Transfer: Type<unknown>;
   readonly TransfersService: Type<{ transfer(id: string, order: TransferOrder): Promise<string> }>;

@@ -1,4 +1,4 @@
-// Compiles the code blocks of docs/delivery.md and docs/tasks.md. `test/package` type-checks them.
+// Compiles the code blocks of docs/delivery.md, docs/tasks.md, and docs/agents.md. `test/package` type-checks them.
 import { mkdir, mkdtemp, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { rolldown } from 'rolldown';
@@ -18,7 +18,7 @@ export async function compileRecipes(): Promise<string> {
   await mkdir(join(root, 'build'), { recursive: true });
   const folder = await mkdtemp(join(root, 'build/delivery-'));
   let index = '';
-  for (const [name, code] of codeFiles(['docs/delivery.md', 'docs/tasks.md'])) {
+  for (const [name, code] of codeFiles(['docs/delivery.md', 'docs/tasks.md', 'docs/agents.md'])) {
     if (name.endsWith('.d.ts')) continue;
     const file = name.replace(/\.ts$/, '.js');
     await mkdir(dirname(join(folder, file)), { recursive: true });
