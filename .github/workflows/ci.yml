@@ -85,14 +85,17 @@ jobs:
           MYSQL_ROOT_PASSWORD: test
           MYSQL_DATABASE: app
         ports: ['3306:3306']
-      mongodb:
-        image: ${{ matrix.mongodb }}
-        ports: ['27017:27017']
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
       - run: node test/clients/install.mjs
+      # The tests of entries need a replica set, and a service container takes no arguments.
+      - name: Start MongoDB
+        run: |
+          docker run --detach --name mongodb --publish 27017:27017 ${{ matrix.mongodb }} --replSet rs0
+          timeout 120 sh -c 'until docker exec mongodb mongosh --quiet --eval "$0"; do sleep 1; done' \
+            'rs.initiate({ _id: "rs0", members: [{ _id: 0, host: "127.0.0.1:27017" }] })'
       - run: npx vitest run --project=processes test/e2e/stores/services.spec.ts
         env:
           TEST_MYSQL_URL: mysql://root:test@127.0.0.1:3306/app
-          TEST_MONGODB_URL: mongodb://127.0.0.1:27017/app
+          TEST_MONGODB_URL: mongodb://127.0.0.1:27017/app?replicaSet=rs0

@@ -8,6 +8,7 @@ export {
   RowFormat,
   STATEMENT_TIMEOUT_MS,
   StoreBackend,
+  type CreatedTable,
   type DueRow,
   type EntryChanges,
   type EntryPage,

@@ -2,6 +2,7 @@
 // context.
 import { NodeAsyncContext } from '../common/runtime/node-async-context.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
+import { StalledStatements } from './stalled-statements.js';
 import type { StoreBackend } from './backend/store-backend.js';
 import { StatementTimeoutError } from './backend/store.error.js';
 
@@ -15,6 +16,8 @@ const MAX_RUNNING = 4;
  * while the database hangs.
  */
 const MAX_ABANDONED = 16;
+/** A statement that fails after this long may still be running on the server. */
+const STALLED_MS = 1_000;
 /** The shortest delay before retrying a statement that conflicted with another transaction. */
 const BUSY_DELAY_MS = 3;
 
@@ -37,6 +40,7 @@ export class StatementRunner {
   private readonly context = new NodeAsyncContext();
   private running = 0;
   private abandoned = 0;
+  private readonly stalled: StalledStatements;
   /** The statements that wait for their turn, oldest first. */
   private readonly queue = new Set<QueuedStatement>();
 
@@ -44,7 +48,12 @@ export class StatementRunner {
     private readonly backend: StoreBackend,
     private readonly runtime: Runtime,
     private readonly wrap: StatementWrapper = (statement) => statement(),
-  ) {}
+  ) {
+    const count = backend.countStalled?.bind(backend);
+    const countOutsideRequests =
+      count && ((ageMs: number) => this.context.runInAsyncScope(() => wrap(() => count(ageMs))));
+    this.stalled = new StalledStatements(runtime, countOutsideRequests, () => this.startQueued());
+  }
 
   /**
    * Runs a database statement, and retries it while the database is busy. If the statement fails, rejects
@@ -77,6 +86,7 @@ export class StatementRunner {
         isAbandoned = true;
         this.running--;
         this.abandoned++;
+        this.stalled.add();
         this.backend.statementTimedOut();
         this.startQueued();
       };
@@ -90,9 +100,15 @@ export class StatementRunner {
       const queued: QueuedStatement = {
         start: () => {
           this.running++;
+          const startedAt = this.runtime.now();
+          const failed = (error: unknown): never => {
+            // The client gives up on the connection at its own time, which can be before or after the store's timeout.
+            if (this.runtime.now() - startedAt >= STALLED_MS) this.stalled.add();
+            throw error;
+          };
           this.context
             .runInAsyncScope(() => this.wrap(statement))
-            .then((result) => this.replied(result))
+            .then((result) => this.replied(result), failed)
             .finally(settled)
             .then(resolve, reject);
         },
@@ -114,7 +130,7 @@ export class StatementRunner {
 
   private startQueued(): void {
     for (const queued of this.queue) {
-      if (this.running >= MAX_RUNNING || this.abandoned >= MAX_ABANDONED) return;
+      if (this.running + this.stalled.count >= MAX_RUNNING || this.abandoned >= MAX_ABANDONED) return;
       this.queue.delete(queued);
       queued.start();
     }

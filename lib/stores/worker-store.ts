@@ -10,6 +10,7 @@ import { StatementRunner, type StatementWrapper } from './statement-runner.js';
 import type { StateStore } from './backend/state-store.js';
 import {
   StoreBackend,
+  type CreatedTable,
   type DueRow,
   type EntryChanges,
   type EntryPage,
@@ -176,6 +177,11 @@ export class WorkerStore {
   /** See `StatementRunner.repliedAt`. */
   get repliedAt(): number {
     return this.runner.repliedAt;
+  }
+
+  /** Replaces the listener for the tables that the store creates. */
+  onTableCreated(listener: (table: CreatedTable) => void): void {
+    this.backend.onTableCreated = listener;
   }
 
   /** Returns warnings about client or server settings that put state at risk. */

@@ -24,6 +24,7 @@ import type { ReplicaSaver } from '../durability/replicas/replica-saver.js';
 import type { ClaimChecks } from '../durability/store/claim-checks.js';
 import type { Roster } from '../durability/store/roster.js';
 import type { ClaimAudit } from '../durability/store/claim-audit.js';
+import type { CreatedTables } from '../durability/store/created-tables.js';
 import type { MissingRows } from '../durability/store/missing-rows.js';
 import type { StoreComparison } from '../durability/store/store-comparison.js';
 import type { StoreConnection } from '../durability/store/store-connection.js';
@@ -157,6 +158,7 @@ export interface StoreComponents {
   readonly roster: Roster | undefined;
   readonly claimAudit: ClaimAudit | undefined;
   readonly missingRows: MissingRows | undefined;
+  readonly createdTables: CreatedTables | undefined;
   readonly claimChecks: ClaimChecks | undefined;
   readonly storedNames: StoredNames | undefined;
   readonly storeSaver: StoreSaver | undefined;

@@ -4,6 +4,7 @@ import { WorkerStore } from '../../stores/index.js';
 import { ClaimChecks } from '../durability/store/claim-checks.js';
 import { ClaimAudit } from '../durability/store/claim-audit.js';
 import { DeletionMarks } from '../durability/store/deletion-marks.js';
+import { CreatedTables } from '../durability/store/created-tables.js';
 import { MissingRows } from '../durability/store/missing-rows.js';
 import { durabilityPolicy } from '../durability/durability-policy.js';
 import { DurabilityRouter } from '../durability/durability-router.js';
@@ -40,6 +41,7 @@ const NO_STORE: StoreComponents = {
   claimAudit: undefined,
   claimChecks: undefined,
   missingRows: undefined,
+  createdTables: undefined,
   storedNames: undefined,
   storeSaver: undefined,
   storedWorkers: undefined,
@@ -100,6 +102,8 @@ function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
     },
     workerStore,
   );
+  const createdTables = new CreatedTables({ ...below, database: workerStore.database, storeConnection });
+  workerStore.onTableCreated((table) => createdTables.tableCreated(table));
   const { fitness } = below.membership;
   const storeComparison = new StoreComparison({ ...below, fitness, peerStores, storeConnection });
   const rosterStore = new WorkerStore(store, ROSTER_CLUSTER_PREFIX + options.cluster, runtime, wrapStatement);
@@ -140,6 +144,7 @@ function buildStore(below: RegistryLayer, node: FinishedNode): StoreComponents {
     claimAudit,
     claimChecks,
     missingRows,
+    createdTables,
     storedNames,
     storeSaver,
     storedWorkers,

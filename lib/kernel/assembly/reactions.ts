@@ -11,6 +11,7 @@ export function nodeLinked(node: Assembly, member: Member): void {
   node.lostNodes.nodeLinked(id);
   node.roster?.nodeLinked(member);
   node.missingRows?.nodeLinked(member.info);
+  node.createdTables?.nodeLinked(member.info);
   node.recentFailures.nodeReturned(member.info);
   node.repeatedDeaths.nodeReturned(member.info);
   node.retryable.nodeSeen(member.info);

@@ -187,6 +187,12 @@ export interface RowResult {
   readonly answers?: string | null | undefined;
 }
 
+export interface CreatedTable {
+  readonly name: string;
+  /** True if this process had used the table before, so it must have been dropped. */
+  readonly wasInUse: boolean;
+}
+
 /** The row format versions. Adding a column doesn't need a new format, because nodes leave unknown columns alone. */
 export const RowFormat = {
   /** The row has the whole state. Every row is inserted in this format. */
@@ -209,8 +215,14 @@ export const STATEMENT_TIMEOUT_MS = 5_000;
  *
  * A batch never contains the same name twice. Each request in it is granted or refused independently, and
  * results are returned in request order. All requests are idempotent.
+ *
+ * Only a granted request proves that a row is durable. A commit that timed out can be visible before it has reached a replica, so
+ * neither a read nor a refusal proves it. A granted request therefore writes its row even if that changes nothing, and a node
+ * repeats a write of unknown outcome even if it can see the result.
  */
 export abstract class StoreBackend extends StateStore {
+  /** Called when the backend has created a table. */
+  onTableCreated: ((table: CreatedTable) => void) | undefined;
   /** The name of the database for error messages. */
   abstract readonly database: string;
   /** True if `scan` returns rows in name order, and accepts any name as its cursor. */
@@ -257,6 +269,12 @@ export abstract class StoreBackend extends StateStore {
 
   /** Called when the node stops waiting for a statement, which may still be running. */
   statementTimedOut(): void {}
+
+  /**
+   * Returns how many of the store's statements the server has been running for at least `ageMs`. Only needed if the client replaces the
+   * connection of a statement that has timed out, which doesn't stop a commit that is waiting for a replica.
+   */
+  countStalled?(ageMs: number): Promise<number>;
 
   /** Returns warnings about client or server settings that put state at risk. Called once the store has replied. */
   async warnings(_cluster: string): Promise<string[]> {

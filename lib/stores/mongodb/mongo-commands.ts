@@ -36,6 +36,7 @@ export interface WriteReply {
   /** The number of documents that were matched, inserted, or deleted. */
   readonly n: number;
   readonly writeErrors?: readonly StatementFailure[];
+  readonly upserted?: readonly unknown[];
 }
 
 interface WriteOptions {
@@ -51,8 +52,7 @@ export type Write = (command: Document) => Promise<WriteReply>;
 interface Session {
   advanceOperationTime(time: unknown): void;
   startTransaction(options: object): void;
-  commitTransaction(): Promise<unknown>;
-  abortTransaction(): Promise<unknown>;
+  inTransaction(): boolean;
   endSession(): Promise<void>;
 }
 
@@ -138,9 +138,8 @@ export class MongoCommands {
     this.isAlone = !Timestamp || (hosts as unknown[] | undefined)?.length === 1;
   }
 
-  command(command: Document, session?: Session): Promise<Document> {
-    const { db } = this;
-    return db.command(command, session ? { ...OPTIONS, session } : this.options());
+  command(command: Document, options = this.options()): Promise<Document> {
+    return this.db.command(command, options);
   }
 
   /**
@@ -193,7 +192,11 @@ export class MongoCommands {
     work: (write: Write) => Promise<boolean>,
     timeoutMs = STATEMENT_TIMEOUT_MS,
   ): Promise<boolean> {
-    const session = this.db.client.startSession({ causalConsistency: true, defaultTimeoutMS: timeoutMs });
+    const session = this.db.client.startSession({ causalConsistency: true });
+    const options = (): object => ({ ...this.options(timeoutMs), session });
+    // The driver's own methods for this take no signal, so they would wait on a silent connection until TCP gives up.
+    const end = (command: Document) => this.db.client.db('admin').command(command, options());
+    let isCommitted = false;
     try {
       session.advanceOperationTime(this.mark);
       session.startTransaction({
@@ -202,12 +205,15 @@ export class MongoCommands {
         writeConcern: MAJORITY,
       });
       const isComplete = await work(async (command) => {
-        const reply = await this.send(command, session);
+        const reply = await this.send(command, options());
         if (reply.writeErrors?.[0]) throw new WriteError(reply.writeErrors[0]);
         return reply;
       });
-      await (isComplete ? session.commitTransaction() : session.abortTransaction());
-      return isComplete;
+      if (isComplete)
+        assertDurable(
+          await end({ commitTransaction: 1, writeConcern: MAJORITY, maxTimeMS: Math.ceil(timeoutMs) }),
+        );
+      return (isCommitted = isComplete);
     } catch (error) {
       if (isCacheFull(error)) throw new CacheFullError(error);
       if (codeOf(error) !== ERROR_CODES.WRITE_CONFLICT) throw error;
@@ -215,7 +221,10 @@ export class MongoCommands {
       await this.abortAbandoned();
       throw new LockedRowError(error);
     } finally {
-      // This aborts the transaction if it's still open.
+      // This fails if the server has aborted the transaction already. One that stays open is aborted as abandoned.
+      if (!isCommitted) await end({ abortTransaction: 1, writeConcern: { w: 1 } }).catch(() => undefined);
+      // Otherwise, the driver would send an abort of its own.
+      session.inTransaction = () => false;
       await session.endSession();
     }
   }
@@ -230,10 +239,17 @@ export class MongoCommands {
       'transaction.parameters.readConcern.afterClusterTime': this.mark,
       'transaction.timeInactiveMicros': { $gte: ABANDONED_AFTER_MS * 1_000 },
     };
-    const pipeline = [{ $currentOp: { idleSessions: true, localOps: true } }, { $match: abandoned }];
-    try {
+    const list = (localOps: boolean): Promise<Document[]> => {
+      const pipeline = [{ $currentOp: { idleSessions: true, localOps } }, { $match: abandoned }];
       const options = { ...this.options(), readConcern: { level: 'local' }, promoteBuffers: false };
-      const found = await admin.aggregate(pipeline, options).toArray();
+      return admin.aggregate(pipeline, options).toArray();
+    };
+    try {
+      // A router knows only its own transactions. The shards know all, but asking them needs a privilege.
+      const found = await list(false).catch((error: unknown) => {
+        if (codeOf(error) !== ERROR_CODES.UNAUTHORIZED) throw error;
+        return list(true);
+      });
       const killSessions = found.map(({ lsid }) => ({ id: (lsid as Document)['id'] }));
       // An empty list would abort all of the user's transactions.
       if (killSessions.length > 0) await admin.command({ killSessions }, this.options());
@@ -244,22 +260,20 @@ export class MongoCommands {
     }
   }
 
-  private async send(command: Document, session?: Session): Promise<WriteReply> {
+  private async send(command: Document, options?: object): Promise<WriteReply> {
     const size = bsonSize(command);
     if (size > MAX_COMMAND_BYTES)
       throw new RejectedRowError(
         `it needs ${size} bytes of BSON, but a document can have at most ${MAX_COMMAND_BYTES}`,
       );
-    const reply = await this.command(command, session);
-    // Some versions of the driver don't throw this.
-    const failure = reply['writeConcernError'] as StatementFailure | undefined;
-    if (failure) throw new WriteError(failure);
+    const reply = await this.command(command, options);
+    assertDurable(reply);
     return reply as unknown as WriteReply;
   }
 
   /** The signal closes a connection that has gone silent. A client's `timeoutMS` is turned off, because it overrides `maxTimeMS`. */
-  private options(): object {
-    const signal = AbortSignal.timeout(STATEMENT_TIMEOUT_MS);
+  private options(timeoutMs = STATEMENT_TIMEOUT_MS): object {
+    const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
     return { ...OPTIONS, signal, ...(this.db.timeoutMS !== undefined && { timeoutMS: 0 }) };
   }
 
@@ -270,4 +284,10 @@ export class MongoCommands {
     if (!db) throw new Error("the Mongoose connection isn't open");
     return db as unknown as Db;
   }
+}
+
+/** Some versions of the driver don't throw a write concern error. */
+function assertDurable(reply: Document): void {
+  const failure = reply['writeConcernError'] as StatementFailure | undefined;
+  if (failure) throw new WriteError(failure);
 }

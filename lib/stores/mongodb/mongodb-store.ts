@@ -286,10 +286,19 @@ class MongoBackend extends StoreBackend {
     const { commands, workers } = this;
     if (commands.expectsLocks)
       return (await this.writeAllOrNone({ update: workers, updates }, updates.length)) ? [] : requests;
-    const { writeErrors = [] } = await commands.write(
+    const {
+      n,
+      upserted = [],
+      writeErrors = [],
+    } = await commands.write(
       { update: workers, updates: updates.map(failingIfUnmatched) },
       { isExpected: ({ code }) => code === ERROR_CODES.IMMUTABLE_FIELD },
     );
+    // A server that only imitates MongoDB may not fail as expected, and a refused save would then count as done.
+    if (upserted.length > 0 || n + writeErrors.length !== updates.length)
+      throw new Error(
+        "the server doesn't report unmatched updates as MongoDB does, so the store can't use it",
+      );
     return writeErrors.map(({ index }) => requests[index]!);
   }
 

@@ -11,6 +11,7 @@ import {
   type RowResult,
   type RowSave,
 } from '../backend/store-backend.js';
+import { NO_ENTRIES } from '../json/readable-entries.js';
 
 export interface RowChange {
   /** A `save` is an update that also sets `saved_at`. */
@@ -18,6 +19,7 @@ export interface RowChange {
   readonly name: string;
   /** The values to write, by column name. A column whose value is `undefined` stays unchanged. */
   readonly columns: Readonly<Record<string, string | number | Date | null | undefined>>;
+  /** For a `delete`, set if the row has entries. */
   readonly entries?: EntryChanges | undefined;
 }
 
@@ -25,6 +27,8 @@ export interface RowChange {
 export interface Decision {
   readonly result: RowResult;
   readonly change?: RowChange;
+  /** Applied first if `change` may leave the row as it is. MySQL skips such an update, and the commit then wouldn't wait for a replica. */
+  readonly detour?: RowChange | undefined;
 }
 
 const DONE: RowResult = { isDone: true };
@@ -41,6 +45,7 @@ export function decideClaim(request: RowClaim, row: FullRow | undefined): Decisi
   return {
     result: { isDone: true, row: { ...row, fence, node }, state, reminders, answers },
     change: { kind: 'update', name, columns: { fence, node } },
+    detour: row.fence === fence ? detourOf(row) : undefined,
   };
 }
 
@@ -53,12 +58,20 @@ export function decideSave(request: RowSave, row: FullRow | undefined): Decision
 
 export function decideMark(request: RowMark, row: FullRow | undefined): Decision {
   if (!row || !grantsRemoval(row, request)) return refusal(row);
-  return { result: DONE, change: { kind: 'update', name: row.name, columns: { answers: request.answers } } };
+  const { name, fence } = row;
+  const change = { kind: 'update', name, columns: { fence, answers: request.answers } } as const;
+  return { result: DONE, change, detour: detourOf(row) };
 }
 
 export function decideRemoval(request: RowRemoval, row: FullRow | undefined): Decision {
   if (!row || !grantsRemoval(row, request)) return refusal(row);
-  return { result: DONE, change: { kind: 'delete', name: row.name, columns: {} } };
+  // The foreign key would delete the entries too, but a schema tool may have dropped it.
+  const entries = row.format === RowFormat.plain ? undefined : NO_ENTRIES;
+  return { result: DONE, change: { kind: 'delete', name: row.name, columns: {}, entries } };
+}
+
+function detourOf({ name, fence }: FullRow): RowChange {
+  return { kind: 'update', name, columns: { fence: fence + 1 } };
 }
 
 function refusal(row: FullRow | undefined): Decision {

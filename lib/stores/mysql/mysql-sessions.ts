@@ -42,9 +42,12 @@ interface CallbackPool {
 
 const TIMEOUT_SECONDS = STATEMENT_TIMEOUT_MS / 1_000;
 const READ_ONLY = 'the server is read-only';
+export const OTHER_DRIVER =
+  "the client uses the package mysql or mariadb, but mysqlStore needs mysql2. Install it, and with TypeORM, set connectorPackage: 'mysql2'";
 const SETTINGS = {
   autocommit: '0',
   character_set_results: `'utf8mb4'`,
+  completion_type: `'NO_CHAIN'`,
   foreign_key_checks: '1',
   sql_big_selects: '1',
   sql_safe_updates: '0',
@@ -70,6 +73,12 @@ const PACKET_OVERHEAD = 16;
 /** How many closed connections one transaction skips. This is the default size of a pool. */
 const MAX_CLOSED_CONNECTIONS = 10;
 
+/** True if the client's pool is known to come from the package `mysql` or `mariadb`. They resemble `mysql2`, but their queries don't. */
+export function usesOtherDriver(client: Mysql2Pool | TypeOrmDataSource): boolean {
+  const pool = 'getConnection' in client ? client : (client.driver as { readonly pool?: object }).pool;
+  return pool !== undefined && ('acquireConnection' in pool || 'activeConnections' in pool);
+}
+
 /** Returns the database that a client was configured with. Its connections may since have switched to another one. */
 export function databaseOf(client: Mysql2Pool | TypeOrmDataSource): string | undefined {
   return 'getConnection' in client
@@ -81,7 +90,10 @@ export class MysqlSessions {
   /** Depends on the server's version, so it's looked up again after a connection has failed. */
   private statements: { readonly begin: string; readonly restore: string } | undefined;
 
-  constructor(private readonly client: Mysql2Pool | TypeOrmDataSource) {}
+  constructor(
+    private readonly client: Mysql2Pool | TypeOrmDataSource,
+    private readonly tag: string,
+  ) {}
 
   /**
    * Runs `work` in a transaction on the primary server. If `work` takes locks, it has to commit.
@@ -123,7 +135,12 @@ export class MysqlSessions {
   private async open(timeoutMs: number) {
     for (let skipped = 0; ; skipped++) {
       const connection = await this.connect();
-      const session = new MysqlSession(connection, timeoutMs);
+      // Only the package `mysql` has this. A DataSource may have had no pool to check when the store was created.
+      if ('_protocol' in connection) {
+        connection.release();
+        throw new Error(OTHER_DRIVER);
+      }
+      const session = new MysqlSession(connection, timeoutMs, this.tag);
       try {
         const statements = (this.statements ??= await statementsFor(session));
         await begin(session, statements.begin);
@@ -167,6 +184,7 @@ export class MysqlSession {
   constructor(
     private readonly connection: PooledConnection,
     private readonly timeoutMs: number,
+    private readonly tag: string,
   ) {}
 
   /**
@@ -174,7 +192,8 @@ export class MysqlSession {
    *
    * @throws RejectedRowError if it exceeds `max_allowed_packet`. The server would just close the connection.
    */
-  async query<R = TextRow[]>(sql: string): Promise<R> {
+  async query<R = TextRow[]>(statement: string): Promise<R> {
+    const sql = this.tag + statement;
     if (sql.length > SMALL_STATEMENT) {
       this.maxPacketBytes ??= Number((await this.query('select @@max_allowed_packet'))[0]?.[0]);
       if (sql.length + PACKET_OVERHEAD > this.maxPacketBytes)
@@ -189,13 +208,12 @@ export class MysqlSession {
   }
 
   async commit(): Promise<void> {
-    // The options override `completion_type`.
-    await this.query('commit and no chain no release');
+    await this.query('commit');
     this.isCommitted = true;
   }
 
   async end(restore: string): Promise<void> {
-    if (!this.isCommitted) await this.query('rollback and no chain no release');
+    if (!this.isCommitted) await this.query('rollback');
     await this.query(restore);
   }
 }

@@ -32,11 +32,20 @@ export class MysqlStatements {
   /** The quoted name of the workers' table. */
   readonly table: string;
   readonly entriesTable: string;
+  /** A comment that starts each statement, so that it can be found among those that the server is running. */
+  readonly tag: string;
 
   /** Every statement names the database, because the application may run `use` on a pooled connection, for example for a tenant. */
   constructor(database: string, table: string) {
     this.table = `${quoted(database)}.${quoted(table)}`;
     this.entriesTable = `${this.table.slice(0, -1)}_entries\``;
+    this.tag = `/* nestjs-swarm ${`${database}.${table}`.replaceAll(/[^\w.-]/g, '_')} */ `;
+  }
+
+  /** See `StoreBackend.countStalled`. The list has the threads of the store's own user, which needs no privilege. */
+  stalled(ageMs: number): string {
+    return `select count(*) from information_schema.processlist
+where time >= ${Math.floor(ageMs / 1_000)} and id <> connection_id() and left(info, ${this.tag.length}) = '${this.tag}'`;
   }
 
   /**

@@ -22,11 +22,15 @@ import {
   type Mysql2Pool,
   type MysqlSession,
   MysqlSessions,
+  OTHER_DRIVER,
   type TypeOrmDataSource,
+  usesOtherDriver,
 } from './mysql-sessions.js';
 import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
+import { serverWarnings } from './mysql-settings.js';
 import { prepareTable } from './mysql-tables.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
+import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   orderedPageOf,
@@ -53,23 +57,24 @@ const TABLE = /^([\w-]{1,64}\.)?[a-z_]\w{0,47}$/i;
 const LOCKED: Decision = { result: { isDone: false, isLocked: true } };
 
 /**
- * Creates a store that persists worker state as readable JSON in a table of MySQL 8 or later, or MariaDB 10.11 or later. The table
- * is created if it doesn't exist.
+ * Creates a store that persists worker state as readable JSON in a table of MySQL 8 or later, or MariaDB 10.11 or later.
  *
  * @param options.table the table name, optionally qualified with a database. The default is `swarm_workers` in the client's database.
+ * @param options.createTables false to treat a missing table as an error. By default, it's created.
  * @throws SwarmConfigurationError if the client or table name is invalid, or if neither names a database
  */
 export function mysqlStore(
   client: Mysql2Pool | TypeOrmDataSource,
-  options: { readonly table?: string | undefined } = {},
+  options: { readonly table?: string | undefined; readonly createTables?: boolean | undefined } = {},
 ): StateStore {
   const { table = 'swarm_workers' } = options;
   const { getConnection, options: source } = (client ?? {}) as Partial<Mysql2Pool & TypeOrmDataSource>;
-  const faults: string[] = [];
+  const faults = tableOptionFaults(options);
   if (typeof getConnection !== 'function' && source?.type !== 'mysql' && source?.type !== 'mariadb')
     faults.push(
       'the client must be a pool from createPool() of mysql2, or a TypeORM DataSource of the type "mysql" or "mariadb"',
     );
+  else if (usesOtherDriver(client)) faults.push(OTHER_DRIVER);
   if (!TABLE.test(table))
     faults.push(
       `table must be a name such as "swarm_workers", of at most 48 characters, not ${JSON.stringify(table)}`,
@@ -83,7 +88,8 @@ export function mysqlStore(
       ],
       'mysqlStore',
     );
-  return new MysqlBackend(new MysqlSessions(client), new MysqlStatements(database, name!));
+  const statements = new MysqlStatements(database, name!);
+  return new MysqlBackend(new MysqlSessions(client, statements.tag), statements, options);
 }
 
 type TableKind = 'workers' | 'entries';
@@ -92,12 +98,15 @@ class MysqlBackend extends StoreBackend {
   readonly database = 'MySQL';
   /** The tables that have been checked. After an unexpected error, they're checked again. */
   private readonly readyTables = new Set<TableKind>();
+  private readonly creation: TableCreation;
 
   constructor(
     private readonly sessions: MysqlSessions,
     private readonly statements: MysqlStatements,
+    options: SqlStoreOptions,
   ) {
     super();
+    this.creation = new TableCreation(this, options);
   }
 
   claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -112,7 +121,16 @@ class MysqlBackend extends StoreBackend {
   }
 
   remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]> {
-    return this.run((session) => this.change(session, cluster, requests, decideRemoval), timeoutMs);
+    return this.run(async (session) => {
+      const remove = () => this.change(session, cluster, requests, decideRemoval);
+      return remove().catch(async (error: unknown) => {
+        if (numberOf(error) !== ERROR_NUMBERS.NO_TABLE) throw error;
+        // The entries table has been dropped. Creating it commits the transaction, which hasn't changed anything yet.
+        this.readyTables.delete('entries');
+        await this.prepare(session, 'entries');
+        return remove();
+      });
+    }, timeoutMs);
   }
 
   mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]> {
@@ -164,16 +182,15 @@ class MysqlBackend extends StoreBackend {
     return isRowError(error);
   }
 
-  override async warnings(): Promise<string[]> {
-    const [[flush] = []] = await this.run((session) =>
-      session.query('select @@innodb_flush_log_at_trx_commit'),
+  override async countStalled(ageMs: number): Promise<number> {
+    const [[count] = []] = await this.sessions.run((session) =>
+      session.query(this.statements.stalled(ageMs)),
     );
-    const warnings = this.sessions.warnings();
-    if (flush !== '0' && flush !== '2') return warnings;
-    return [
-      ...warnings,
-      `MySQL's innodb_flush_log_at_trx_commit is ${flush}, so a crash can lose a second of acknowledged changes. Set it to 1`,
-    ];
+    return Number(count);
+  }
+
+  override async warnings(): Promise<string[]> {
+    return [...this.sessions.warnings(), ...(await this.run(serverWarnings))];
   }
 
   private async select(
@@ -198,6 +215,8 @@ class MysqlBackend extends StoreBackend {
       locked?.has(request.name) ? LOCKED : decide(request, rows.get(request.name)),
     );
     const changes = decisions.flatMap(({ change }) => change ?? []);
+    const detours = decisions.flatMap(({ detour }) => detour ?? []);
+    await this.write(session, cluster, detours);
     await this.write(session, cluster, changes);
     await session.commit().catch(blameTable);
     return decisions.map(({ result }) => result);
@@ -232,7 +251,7 @@ class MysqlBackend extends StoreBackend {
     const deleted = changes.filter(({ kind }) => kind === 'delete').map(({ name }) => name);
     if (inserts.length > 0) await this.insert(session, cluster, inserts);
     for (const sql of statements.update(cluster, updates)) await session.query(sql);
-    for (const sql of statements.changeEntries(cluster, updates)) await session.query(sql);
+    for (const sql of statements.changeEntries(cluster, changes)) await session.query(sql);
     if (deleted.length > 0) await session.query(statements.delete(cluster, deleted));
   }
 
@@ -274,9 +293,9 @@ class MysqlBackend extends StoreBackend {
   /** Call this before locking rows, because creating a table commits the transaction. */
   private async prepare(session: MysqlSession, kind: TableKind): Promise<void> {
     if (this.readyTables.has(kind)) return;
-    const { statements } = this;
-    if (kind === 'workers') await prepareTable(session, statements.table, statements.makeTable());
-    else await prepareTable(session, statements.entriesTable, statements.makeEntriesTable());
+    const { statements, creation } = this;
+    if (kind === 'workers') await prepareTable(session, creation, statements.table, statements.makeTable());
+    else await prepareTable(session, creation, statements.entriesTable, statements.makeEntriesTable());
     this.readyTables.add(kind);
   }
 }

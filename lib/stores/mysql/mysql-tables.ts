@@ -1,5 +1,6 @@
 // Creates the MySQL store's tables. If the user has created them, checks the properties that a schema tool is likely to change.
 import { messageOf } from '../../common/errors/thrown.js';
+import type { TableCreation } from '../backend/table-creation.js';
 import { blameTable, ERROR_NUMBERS, numberOf } from './mysql-errors.js';
 import type { MysqlSession } from './mysql-sessions.js';
 
@@ -21,17 +22,24 @@ const FAULTS: ReadonlyArray<readonly [RegExp, string]> = [
   ],
 ];
 
-export async function prepareTable(session: MysqlSession, table: string, makeTable: string): Promise<void> {
+export async function prepareTable(
+  session: MysqlSession,
+  creation: TableCreation,
+  table: string,
+  makeTable: string,
+): Promise<void> {
+  const wasInUse = creation.isInUse(table);
   const definition = await definitionOf(session, table);
   if (definition === undefined) {
+    creation.assertAllowed(table);
     await session.query(makeTable).catch((cause: unknown) => {
       throw new Error(`the table ${table} is missing or inaccessible (${messageOf(cause)}). ${HELP}`, {
         cause,
       });
     });
-    return;
   }
-  const faults = FAULTS.filter(([pattern]) => pattern.test(definition)).map(([, fault]) => fault);
+  creation.checked(table, definition === undefined, wasInUse);
+  const faults = FAULTS.filter(([pattern]) => pattern.test(definition ?? '')).map(([, fault]) => fault);
   if (faults.length > 0) throw new Error(`the table ${table} ${faults.join(', and ')}. ${HELP}`);
 }
 

@@ -16,7 +16,7 @@ export interface EntrySteps {
 /** A row of `entryPageText`. If there are no more entries, the only row has nulls. */
 export type EntryPageRow = Omit<StoreEntry, 'id'> & { readonly id: string | null };
 
-export function entryTableStatements(entries: string, workers: string): TableStatements {
+export function entryTableStatements(entries: string, workers: string): Omit<TableStatements, 'name'> {
   // The foreign key needs a lock on the workers table. While it waits for that, it blocks every node's saves.
   const make = `do $make$ begin
   perform set_config('lock_timeout', '250ms', true);
@@ -70,6 +70,17 @@ export function entryQueries(
   const queries = (done: string): string =>
     (deletes ? deleted(done) : '') + (replacesAll ? replaced(done) : '') + written(done);
   return [types, queries];
+}
+
+/**
+ * Returns the WITH query that deletes the entries of removed rows. The foreign key would do that too, but a schema tool may have dropped
+ * it. Like `entryQueries`, it needs the row's exact revision.
+ */
+export function removalQuery(entries: string): string {
+  return `, cleared as (
+  delete from ${entries} as entry using (select name from changed offset 0) as gone
+  where entry.cluster = $1::text and entry.name = gone.name
+)`;
 }
 
 /** Returns the values of the request columns that `entryQueries` declares. */

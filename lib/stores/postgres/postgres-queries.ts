@@ -5,6 +5,7 @@
 // that left connections silent or read-only.
 import { finalizeHash, hashString, HASH_SEED } from '../../common/collections/string-hash.js';
 import { sqlStateOf } from './postgres-errors.js';
+import type { PostgresStatements } from './postgres-statements.js';
 import { STATEMENT_TIMEOUT_MS } from '../backend/store-backend.js';
 
 /** A `pg` Pool, a TypeORM DataSource, or any object that runs one statement with `$1` parameters and returns its rows. */
@@ -45,11 +46,15 @@ export class PostgresQueries {
   private sizeReadAt = -Infinity;
   private preparedSinceSizeRead = 0;
 
-  /** @param tableSizeText returns one row with the table's size in `bytes` */
+  /** A comment that starts each statement, so that it can be found among those that the server is running. */
+  private readonly tag: string;
+
   constructor(
     private readonly client: PostgresClient,
-    private readonly tableSizeText: string,
-  ) {}
+    private readonly statements: Pick<PostgresStatements, 'table' | 'tableSize'>,
+  ) {
+    this.tag = `/* nestjs-swarm ${statements.table.name} */ `;
+  }
 
   /** True if `runPrepared` prepares its statements. */
   get prepares(): boolean {
@@ -60,7 +65,7 @@ export class PostgresQueries {
     const { pool } = this;
     const timeoutMs = Math.min(pool?.options?.query_timeout || Infinity, limitMs);
     const result = await (pool
-      ? pool.query({ name, text, values, query_timeout: timeoutMs })
+      ? pool.query({ name, text: this.tag + text, values, query_timeout: timeoutMs })
       : this.client.query(text, values));
     return (Array.isArray(result) ? result : result.rows) as R[];
   }
@@ -79,6 +84,19 @@ export class PostgresQueries {
       this.mayPrepare = false;
       return this.run(text, values, limitMs);
     }
+  }
+
+  /** See `StoreBackend.countStalled`. A statement that waits for its client doesn't count, because that can take hours. */
+  async countStalled(ageMs: number): Promise<number> {
+    if (!this.pool) return 0;
+    const [row] = await this.run<{ readonly count: string }>(
+      `select count(*)::text as count from pg_stat_activity
+where datname = current_database() and state = 'active' and wait_event_type is distinct from 'Client'
+  and starts_with(query, $1::text) and pid <> pg_backend_pid()
+  and query_start <= now() - $2::text::interval`,
+      [this.tag, `${Math.floor(ageMs)} ms`],
+    );
+    return Number(row?.count);
   }
 
   /** Returns warnings about a client that can lose state or crash the process. */
@@ -101,7 +119,7 @@ export class PostgresQueries {
   private async readSize(): Promise<void> {
     this.sizeReadAt = performance.now();
     this.preparedSinceSizeRead = 0;
-    const [row] = await this.run<{ readonly bytes: string | null }>(this.tableSizeText, []);
+    const [row] = await this.run<{ readonly bytes: string | null }>(this.statements.tableSize, []);
     // A plan stays good until the table has grown fourfold.
     this.sizeClass = Math.floor(Math.log2(1 + Number(row?.bytes)) / 2);
   }

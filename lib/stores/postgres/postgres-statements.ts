@@ -5,7 +5,13 @@
 //
 // One statement serves many workers, so it must not block on a single row. It skips and reports rows that
 // another transaction has locked.
-import { type EntrySteps, entryPageText, entryQueries, entryTableStatements } from './postgres-entries.js';
+import {
+  type EntrySteps,
+  entryPageText,
+  entryQueries,
+  entryTableStatements,
+  removalQuery,
+} from './postgres-entries.js';
 import { tableStatusText, type TableStatements, WITH_LZ4 } from './postgres-table.js';
 import { MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
 
@@ -45,7 +51,9 @@ export interface PostgresStatements {
   readonly save: ChangeStatement;
   /** Returns a variant of `save` that also changes entries. */
   saveWithEntries(steps: EntrySteps): ChangeStatement;
+  /** Refuses a row that has entries. */
   readonly remove: ChangeStatement;
+  readonly removeWithEntries: ChangeStatement;
   readonly find: BatchStatement;
   /** A variant of `find` for the single name in `$2`, which takes a third less time. */
   readonly findOne: string;
@@ -84,15 +92,16 @@ const WITH_LOCK_TIMEOUT = `(select set_config('lock_timeout', '250ms', true)) is
 
 const CHANGE_COLUMNS = { name: 'text', fence: 'bigint', node: 'text' };
 /**
- * The SQL equivalents of `grantsClaim`, `grantsRemoval`, and `grantsSave`. Claims commit asynchronously,
- * which halves their latency. A database crash can therefore lose a claim, but never one that precedes an
- * acknowledged save.
+ * The SQL equivalents of `grantsClaim`, `grantsRemoval`, and `grantsSave`. Without a synchronous standby, claims commit asynchronously,
+ * which halves their latency. A database crash can therefore lose a claim, but never one that precedes an acknowledged save. With such
+ * a standby, a claim has to wait for it, because it may return a state that the standby lacks.
  */
 const GRANTS_CLAIM = `stored.format <= ${MAX_ROW_FORMAT}
     and (request.registration is null or request.registration = stored.registration)
     and ((stored.fence = request.fence and stored.node = request.node)
       or (stored.fence < request.fence and (stored.node = coalesce(request.ifNode, stored.node) or stored.revision = 0)))
-    and set_config('synchronous_commit', 'off', true) = 'off'`;
+    and case when current_setting('synchronous_standby_names', true) <> '' then true
+      else set_config('synchronous_commit', 'off', true) = 'off' end`;
 const HAS_CLAIM = `stored.format <= ${MAX_ROW_FORMAT} and stored.fence = request.fence and stored.node = request.node`;
 const GRANTS_REMOVAL = `${HAS_CLAIM} and stored.revision = coalesce(request.ifRevision, stored.revision)`;
 const GRANTS_SAVE = `${GRANTS_REMOVAL} and stored.revision <= request.revision
@@ -203,6 +212,18 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
       more,
     );
 
+  const remove = (granted: string, more?: () => string) =>
+    change(
+      { ...CHANGE_COLUMNS, ifRevision: 'bigint' },
+      DELETE,
+      (target) => `delete from ${target}`,
+      granted,
+      REFUSING_ROWS_AND_CHANGED_NAMES,
+      COLUMNS,
+      'stored.name',
+      more,
+    );
+
   // Unlike a cast to text, JSON doesn't depend on the session's DateStyle.
   const due = `select name, type, to_json(due_at) #>> '{}' as "dueAt" from ${table}
 where cluster = $1::text and due_at <= $2::text::timestamptz`;
@@ -211,6 +232,7 @@ where cluster = $1::text and due_at <= $2::text::timestamptz`;
 
   return {
     table: {
+      name,
       status: tableStatusText(table, parts.length > 1 ? parts[0] : undefined),
       makeSchema: `create schema if not exists ${parts[0]}`,
       make: [
@@ -236,7 +258,7 @@ where cluster = $1::text and due_at <= $2::text::timestamptz`;
       ],
     },
     tableSize: `select pg_relation_size(to_regclass('${table}'))::text as bytes`,
-    entryTable: entryTableStatements(entryTable, table),
+    entryTable: { name: `${name}_entries`, ...entryTableStatements(entryTable, table) },
     insert: batch(
       {
         ...{ name: 'text', registration: 'text', type: 'text', args: 'json', groups: 'json' },
@@ -275,13 +297,8 @@ select name from inserted`,
       GRANTS_REMOVAL,
       REFUSING_ROWS_AND_CHANGED_NAMES,
     ),
-    remove: change(
-      { ...CHANGE_COLUMNS, ifRevision: 'bigint' },
-      DELETE,
-      (target) => `delete from ${target}`,
-      GRANTS_REMOVAL,
-      REFUSING_ROWS_AND_CHANGED_NAMES,
-    ),
+    remove: remove(`${GRANTS_REMOVAL} and stored.format = ${RowFormat.plain}`),
+    removeWithEntries: remove(GRANTS_REMOVAL, () => removalQuery(entryTable)),
     find: batch(
       { name: 'text' },
       `

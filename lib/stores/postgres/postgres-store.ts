@@ -11,8 +11,10 @@ import {
   type PostgresStatements,
 } from './postgres-statements.js';
 import { PostgresTable } from './postgres-table.js';
+import { grantsRemoval } from '../backend/claim-rules.js';
 import { duePageOf } from '../backend/due-page.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
+import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
@@ -40,25 +42,25 @@ export type { PostgresClient };
 const TABLE = /^[a-z_]\w*(\.[a-z_]\w*)?$/i;
 
 /**
- * Creates a store that persists worker state as readable JSON in a PostgreSQL table. The table is created if
- * it doesn't exist.
+ * Creates a store that persists worker state as readable JSON in a PostgreSQL table.
  *
  * @param options.table the table name, optionally qualified with a schema. The default is `swarm.workers`.
+ * @param options.createTables false to treat a missing table as an error. By default, it's created.
  * @throws SwarmConfigurationError if the client or table name is invalid
  */
 export function postgresStore(
   client: PostgresClient,
-  options: { readonly table?: string | undefined } = {},
+  options: { readonly table?: string | undefined; readonly createTables?: boolean | undefined } = {},
 ): StateStore {
   const { table = 'swarm.workers' } = options;
-  const faults: string[] = [];
+  const faults = tableOptionFaults(options);
   if (typeof client?.query !== 'function')
     faults.push('the client must have a query(text, values) method, like a pg Pool');
   if (!TABLE.test(table))
     faults.push(`table must be a name such as "swarm.workers", not ${JSON.stringify(table)}`);
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'postgresStore');
   const statements = postgresStatements(table);
-  return new PostgresBackend(new PostgresQueries(client, statements.tableSize), statements);
+  return new PostgresBackend(new PostgresQueries(client, statements), statements, options);
 }
 
 /** A row as it was before a statement tried to change it, along with the outcome. */
@@ -83,10 +85,12 @@ class PostgresBackend extends StoreBackend {
   constructor(
     private readonly queries: PostgresQueries,
     private readonly statements: PostgresStatements,
+    options: SqlStoreOptions,
   ) {
     super();
-    this.table = new PostgresTable(queries, statements.table);
-    this.entryTable = new PostgresTable(queries, statements.entryTable);
+    const creation = new TableCreation(this, options);
+    this.table = new PostgresTable(queries, statements.table, creation);
+    this.entryTable = new PostgresTable(queries, statements.entryTable, creation);
   }
 
   async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -126,7 +130,25 @@ class PostgresBackend extends StoreBackend {
   }
 
   async remove(cluster: string, requests: readonly RowRemoval[], timeoutMs?: number): Promise<RowResult[]> {
-    return this.write(this.statements.remove, cluster, requests, { timeoutMs });
+    const { remove, removeWithEntries } = this.statements;
+    const results = await this.write(remove, cluster, requests, { timeoutMs });
+    const isAllowed = (at: number): boolean => {
+      const { row, isLocked } = results[at]!;
+      return !isLocked && row?.format === RowFormat.entries && grantsRemoval(row, requests[at]!);
+    };
+    const positions = [...requests.keys()].filter(isAllowed);
+    if (positions.length === 0) return results;
+    const exact = positions.map((at) => ({ ...requests[at]!, ifRevision: results[at]!.row!.revision }));
+    const removed = await this.withEntryTable(() =>
+      this.write(removeWithEntries, cluster, exact, { timeoutMs, isUnprepared: true }),
+    );
+    for (const [index, at] of positions.entries()) {
+      results[at] = removed[index]!;
+      // A save has committed in between. The node retries a locked row.
+      if (isAllowed(at) && results[at].row?.revision !== exact[index]!.ifRevision)
+        results[at] = { isDone: false, isLocked: true };
+    }
+    return results;
   }
 
   async entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined> {
@@ -204,6 +226,10 @@ class PostgresBackend extends StoreBackend {
   override statementTimedOut(): void {
     this.table.statementTimedOut();
     this.entryTable.statementTimedOut();
+  }
+
+  override countStalled(ageMs: number): Promise<number> {
+    return this.queries.countStalled(ageMs);
   }
 
   override async warnings(): Promise<string[]> {

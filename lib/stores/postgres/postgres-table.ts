@@ -1,4 +1,5 @@
 // Makes sure that a PostgreSQL table exists and isn't locked before statements use it.
+import type { TableCreation } from '../backend/table-creation.js';
 import { isConflict, isRowError } from './postgres-errors.js';
 import type { PostgresQueries } from './postgres-queries.js';
 
@@ -6,6 +7,7 @@ import type { PostgresQueries } from './postgres-queries.js';
 export const WITH_LZ4 = ' compression lz4';
 
 export interface TableStatements {
+  readonly name: string;
   /** Returns one row whose `status` is `ready`, `locked`, `no table`, or `no schema`. */
   readonly status: string;
   readonly makeSchema?: string;
@@ -32,6 +34,7 @@ export class PostgresTable {
   constructor(
     private readonly queries: PostgresQueries,
     private readonly statements: TableStatements,
+    private readonly creation: TableCreation,
   ) {}
 
   /** Runs a query that needs the table. */
@@ -51,21 +54,32 @@ export class PostgresTable {
 
   /** Creates the table if it's missing. Users who may not create tables can run the same SQL beforehand. */
   private async prepare(): Promise<void> {
-    const { makeSchema, make } = this.statements;
+    const { name } = this.statements;
+    const { creation } = this;
+    const wasInUse = creation.isInUse(name);
     const status = await this.status();
     // Nodes that start together briefly wait for each other's `create index`, so lock waits matter only after
     // a statement has failed.
     if (status === 'locked' && this.state === 'failed')
       throw new Error('another transaction has locked the table');
+    if (isMissing(status)) {
+      creation.assertAllowed(name);
+      await this.make(status === 'no schema');
+    }
+    creation.checked(name, isMissing(status), wasInUse);
+    this.state = 'ready';
+  }
+
+  private async make(needsSchema: boolean): Promise<void> {
+    const { makeSchema, make } = this.statements;
     try {
       // `create schema if not exists` needs the privilege even if the schema exists.
-      if (status === 'no schema' && makeSchema) await this.create(makeSchema);
-      if (isMissing(status)) for (const statement of make) await this.create(statement);
+      if (needsSchema && makeSchema) await this.create(makeSchema);
+      for (const statement of make) await this.create(statement);
     } catch (error) {
       // An administrator may have created the table in the meantime.
       if (isMissing(await this.status())) throw error;
     }
-    this.state = 'ready';
   }
 
   /**

@@ -11,6 +11,7 @@ import {
   type SqliteStatement,
 } from './sqlite-client.js';
 import { SqliteEntries } from './sqlite-entries.js';
+import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
@@ -36,24 +37,24 @@ export type { SqliteDatabase };
 const TABLE = /^[a-z_]\w*$/i;
 
 /**
- * Creates a store that persists worker state as readable JSON in a SQLite table. The table is created if it
- * doesn't exist.
+ * Creates a store that persists worker state as readable JSON in a SQLite table.
  *
  * @param options.table the table name. The default is `swarm_workers`.
+ * @param options.createTables false to treat a missing table as an error. By default, it's created.
  * @throws SwarmConfigurationError if the database or table name is invalid
  */
 export function sqliteStore(
   database: SqliteDatabase,
-  options: { readonly table?: string | undefined } = {},
+  options: { readonly table?: string | undefined; readonly createTables?: boolean | undefined } = {},
 ): StateStore {
   const { table = 'swarm_workers' } = options;
-  const faults: string[] = [];
+  const faults = tableOptionFaults(options);
   if (typeof database?.exec !== 'function' || typeof database.prepare !== 'function')
     faults.push('the database must be an open node:sqlite or better-sqlite3 database');
   if (!TABLE.test(table))
     faults.push(`table must be a name such as "swarm_workers", not ${JSON.stringify(table)}`);
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'sqliteStore');
-  return new SqliteBackend(database, table);
+  return new SqliteBackend(database, table, options);
 }
 
 type Statements = Record<
@@ -95,6 +96,7 @@ const SHORT_MS = 2;
 
 class SqliteBackend extends StoreBackend {
   readonly database = 'SQLite';
+  private readonly creation: TableCreation;
   private statements: Statements | undefined;
   private entryTable: SqliteEntries | undefined;
   /**
@@ -106,8 +108,10 @@ class SqliteBackend extends StoreBackend {
   constructor(
     private readonly client: SqliteDatabase,
     private readonly table: string,
+    options: SqlStoreOptions,
   ) {
     super();
+    this.creation = new TableCreation(this, options);
   }
 
   async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -277,11 +281,22 @@ class SqliteBackend extends StoreBackend {
   }
 
   private prepared(): Statements {
-    return (this.statements ??= this.prepare());
+    return (this.statements ??= this.withTable(this.table, () => this.prepare()));
   }
 
   private preparedEntries(): SqliteEntries {
-    return (this.entryTable ??= new SqliteEntries(this.client, `${this.table}_entries`));
+    const table = `${this.table}_entries`;
+    return (this.entryTable ??= this.withTable(table, () => new SqliteEntries(this.client, table)));
+  }
+
+  /** @param open creates the table if it's missing */
+  private withTable<T>(table: string, open: () => T): T {
+    const { client, creation } = this;
+    const isMissing = client.prepare('select 1 from pragma_table_info(?)').all(table).length === 0;
+    if (isMissing) creation.assertAllowed(table);
+    const opened = open();
+    creation.checked(table, isMissing, creation.isInUse(table));
+    return opened;
   }
 
   private prepare(): Statements {

@@ -45,6 +45,21 @@ function runDocumented(heading: string, db: Db): Promise<unknown[]> {
   return Promise.all(statements.map((code) => new Function('db', `return (${code})`)(shell)));
 }
 
+/** Replaces the next command of a kind that any client sends. */
+function replaceNext(name: string, replacement: (send: () => Promise<unknown>) => Promise<unknown>) {
+  const { prototype } = requireClient('mongodb').Db;
+  const original = prototype.command;
+  const replace = vi.fn(replacement);
+  const spy = vi.spyOn(prototype, 'command').mockImplementation(function (this: unknown, ...args: unknown[]) {
+    const send = () => original.apply(this, args);
+    if (!(name in (args[0] as object))) return send();
+    spy.mockRestore();
+    return replace(send);
+  });
+  onTestFinished(() => spy.mockRestore());
+  return replace;
+}
+
 describe('a replica set', () => {
   let set: ReplicaSet;
   beforeAll(async () => {
@@ -149,9 +164,9 @@ describe('a replica set', () => {
       const node = open();
       await insertAll(node, ['cart']);
       const message = '-31800: oldest pinned transaction ID rolled back for eviction';
-      const spy = vi.spyOn(requireClient('mongodb').ClientSession.prototype, 'commitTransaction');
-      onTestFinished(() => spy.mockRestore());
-      spy.mockRejectedValueOnce(Object.assign(new Error(message), { code: 112 }));
+      replaceNext('commitTransaction', () =>
+        Promise.reject(Object.assign(new Error(message), { code: 112 })),
+      );
       const save = async () =>
         (await node.save([entrySave('cart', 1, { written: [entryOf(1)] })], TIMEOUT_MS)).map(describeOutcome);
       expect(await save()).toEqual([expect.stringMatching(/^locked: .* the server's cache/)]);
@@ -284,11 +299,9 @@ describe('a replica set', () => {
       await insertAll(paused, ['cart', 'edited']);
       await paused.save([entrySave('cart', 1, { written: [entryOf(1)] })], TIMEOUT_MS);
       await workers().updateOne(idOf('edited'), { $set: { note: 1 } }, uncommitted());
-      const spy = vi.spyOn(requireClient('mongodb').ClientSession.prototype, 'commitTransaction');
-      spy.mockImplementationOnce(() => new Promise(() => undefined));
+      const commit = replaceNext('commitTransaction', () => new Promise(() => undefined));
       void paused.save([entrySave('cart', 2, { written: [entryOf(2)] })], TIMEOUT_MS).catch(() => undefined);
-      await eventually(() => expect(spy).toHaveBeenCalled());
-      spy.mockRestore();
+      await eventually(() => expect(commit).toHaveBeenCalled());
 
       const claimAll = async () =>
         (
@@ -319,6 +332,35 @@ describe('a replica set', () => {
       await expect(declined).rejects.toThrow('declined');
       expect([await Order.countDocuments(), await stateOf(node, 'cart')]).toEqual([0, { total: 1 }]);
     });
+
+    it("doesn't acknowledge a refused save on a server that ignores its upsert", async () => {
+      const node = open();
+      await insertAll(node, ['cart']);
+      replaceNext('update', async () => ({ ok: 1, n: 0 }));
+      await expect(saveAll(node, { cart: {} })).rejects.toThrow("doesn't report unmatched updates");
+    });
+
+    it.for(['update', 'commitTransaction'])(
+      "replaces a connection that goes silent at a transaction's %s",
+      async (command) => {
+        const proxy = await failoverProxy(set.members[0]!);
+        onTestFinished(proxy.close);
+        const options = { directConnection: true, maxPoolSize: 1, heartbeatFrequencyMS: 600_000 };
+        const node = nodeStore(
+          mongoStore(connect(`mongodb://127.0.0.1:${proxy.port}`, options).db(db.databaseName)),
+        );
+        await insertAll(node, ['cart']);
+        await node.prepareEntries(TIMEOUT_MS);
+        replaceNext(command, (send) => {
+          proxy.silence();
+          return send();
+        });
+        const save = (timeoutMs: number) =>
+          node.save([entrySave('cart', 1, { written: [entryOf(1)] })], timeoutMs);
+        await expect(save(1_000)).rejects.toThrow('could not save');
+        await eventually(async () => expect((await save(TIMEOUT_MS)).map(describeOutcome)).toEqual(['done']));
+      },
+    );
 
     it('replaces connections that have gone silent', async () => {
       const proxy = await failoverProxy(set.members[0]!);

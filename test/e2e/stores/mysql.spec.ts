@@ -35,6 +35,7 @@ import {
   urlOf,
 } from './support/mysql-clients.js';
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
+import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
 import { insertAll } from './support/scan-contract.js';
 
 const documented = (heading: string): string => codeBelow('docs/databases.md', heading)[0]!.code;
@@ -157,6 +158,29 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       await sql('drop table swarm_workers');
       await expect(node.find(['cart'], TIMEOUT_MS)).rejects.toThrow("doesn't exist");
       await firstSave(node, 'cart', {});
+    });
+
+    it('reports the tables that it creates, unless createTables is false', () =>
+      expectTableCreation(
+        (createTables) => mysqlStore(pool(), { createTables }),
+        () => sql('drop table swarm_workers_entries, swarm_workers'),
+      ));
+
+    it('deletes entries without the foreign key', async () => {
+      await sql(documented('### MySQL tables').replace(/,\s+foreign key .*/, ''));
+      await expectEntriesToBeDeleted(open(), () =>
+        sql('select convert(name, char) as name from swarm_workers_entries'),
+      );
+    });
+
+    it('deletes a row whose entries table was dropped', async () => {
+      const node = open();
+      await insertAll(node, ['cart']);
+      await node.save([entrySave('cart', 1, { written: [entryOf(1)] })], TIMEOUT_MS);
+      await sql('drop table swarm_workers_entries');
+      expect(await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS)).toEqual([
+        { isDone: true },
+      ]);
     });
 
     it('reports the locked rows in a batch and still changes the others', () =>

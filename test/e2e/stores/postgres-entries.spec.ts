@@ -8,6 +8,7 @@ import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.j
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { firstSave, stateWithReminder } from './support/requests.js';
+import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { dueNames } from './support/node-store.js';
 
@@ -95,6 +96,26 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
       [table],
     );
     expect(rows).toEqual([{ attcompression: expected }]);
+  });
+
+  it('reports the tables that it creates, unless createTables is false', () => {
+    const { pool, schema } = connect();
+    return expectTableCreation(
+      (createTables) => postgresStore(pool, { table: `${schema}.workers`, createTables }),
+      () => operator.query(`drop schema ${schema} cascade`),
+    );
+  });
+
+  it('deletes entries without the foreign key', async () => {
+    const { node, schema } = connect();
+    await node.prepareEntries(TIMEOUT_MS);
+    await operator.query(
+      `alter table ${schema}.workers_entries drop constraint workers_entries_name_cluster_fkey`,
+    );
+    await expectEntriesToBeDeleted(
+      node,
+      async () => (await operator.query(`select name from ${schema}.workers_entries`)).rows,
+    );
   });
 
   it('takes three statements to create and save a worker', async () => {

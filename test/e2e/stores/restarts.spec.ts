@@ -1,9 +1,9 @@
 // `npm run test:state` runs a longer version of this test.
 import { expect, it, onTestFinished } from 'vitest';
-import { databaseKinds, startDatabase } from '../support/databases.js';
+import { currentDatabaseKinds, startDatabase } from '../support/databases.js';
 import { Tallies } from '../support/tallies.js';
 
-it.each(databaseKinds)(
+it.each(currentDatabaseKinds)(
   'loses no acknowledged change on %s when one process and then all processes are killed',
   async (kind) => {
     const tallies = new Tallies({ DATABASE: await startDatabase(kind) });

@@ -11,6 +11,7 @@ import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } fr
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { openSqlite } from './support/open-sqlite.mjs';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
+import { expectTableCreation } from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
 import { dueNames } from './support/node-store.js';
@@ -205,6 +206,15 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     expect(await isRowErrorOf(store, saved)).toBe(true);
     expect(await store.find('shop', ['good', 'bad'])).toMatchObject([{ revision: 1 }, { revision: 1 }]);
     expect(await store.save('shop', saves.slice(0, 1))).toEqual([{ isDone: true }]);
+    database.close();
+  });
+
+  it('reports the tables that it creates, unless createTables is false', async () => {
+    const database = await openSqlite(':memory:');
+    await expectTableCreation(
+      (createTables) => sqliteStore(database, { createTables }),
+      () => database.exec('drop table swarm_workers; drop table swarm_workers_entries'),
+    );
     database.close();
   });
 

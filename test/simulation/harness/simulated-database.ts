@@ -24,6 +24,7 @@ export class SimulatedDatabase {
   /** The number of rows in all save statements so far. */
   savedRows = 0;
   private freeAt = 0;
+  private lacksReplica = false;
   /** Returns the time that a node's statement waits, as it does in an overloaded database or connection pool. */
   delayMs: (key: string) => number = () => 0;
   /** The statements that are held up on their way to the database, by node. */
@@ -52,6 +53,19 @@ export class SimulatedDatabase {
   crash(): void {
     this.isAway = true;
     this.rows.forgetClaims();
+  }
+
+  /**
+   * Takes the synchronous replica away. Commits are still visible, but their results never arrive. The returned function fails over to
+   * that replica.
+   */
+  loseReplica(): () => void {
+    const restore = this.rows.snapshot();
+    this.lacksReplica = true;
+    return () => {
+      this.lacksReplica = false;
+      restore();
+    };
   }
 
   /** Holds up a node's statements, as TCP does during a partition, until the returned function is called. */
@@ -92,7 +106,8 @@ export class SimulatedDatabase {
         // The client finds out about a lost statement or result only by timing out.
         if (this.isAway) return;
         void statement(this.rows).then((result) => {
-          if (this.unreachable.has(key)) return;
+          const hasWritten = Array.isArray(result) && result.some((row?: Partial<RowResult>) => row?.isDone);
+          if (this.unreachable.has(key) || (this.lacksReplica && hasWritten)) return;
           const busyMs = this.occupy(savedRows, result);
           const deliver = (): void => void runtime.after(busyMs + way(), () => resolve(result));
           const held = this.heldResults.get(key);
@@ -178,6 +193,17 @@ class CrashingRows implements Rows {
   mark(...request: Parameters<Rows['mark']>): ReturnType<Rows['mark']> {
     this.undo.length = 0;
     return this.rows.mark(...request);
+  }
+
+  /** Returns a function that restores the rows as they are now. */
+  snapshot(): () => void {
+    const { clusters } = this.rows;
+    const copy = structuredClone(clusters);
+    return () => {
+      this.undo.length = 0;
+      clusters.clear();
+      for (const [cluster, rows] of copy) clusters.set(cluster, rows);
+    };
   }
 
   forgetClaims(): void {

@@ -1,4 +1,6 @@
 import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
+import { RowWriter, type WriteOutcome } from '../../../lib/kernel/durability/store/row-writer.js';
+import { DeletionMarks } from '../../../lib/kernel/durability/store/deletion-marks.js';
 import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
 import { DurableState, type SavedStateSource } from '../../../lib/kernel/workers/state/durable-state.js';
 import { LastMessages } from '../../../lib/kernel/workers/state/last-messages.js';
@@ -15,6 +17,7 @@ import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
 import { Reminders } from '../../../lib/kernel/workers/reminders/reminders.js';
 import { lastNode, lostRows, sleeping, stored, storedInParts, storedMoves } from './histories.js';
 import { lateClaim } from '../runs/late-claims.run.js';
+import { lostReplica } from '../runs/lost-replica.run.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 import { staleMove } from '../runs/stale-move.run.js';
 
@@ -178,5 +181,35 @@ export const storedMutations: readonly Mutation[] = [
       replaceMethod<Router, [Message], void>(Router, Router.prototype['sendAsleep'], (_, _send, message) =>
         message.reply(GONE),
       ),
+  },
+  {
+    name: 'takes its own revision in a refusal for a durable save',
+    promise: /^P10: /,
+    history: { name: 'a lost replica and an entry', run: (seed) => lostReplica(seed, 'an entry') },
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod<RowWriter, Parameters<RowWriter['write']>, Promise<WriteOutcome>>(
+        RowWriter,
+        RowWriter.prototype.write,
+        async (_, write, ...args) => {
+          const outcome = await write(...args);
+          const hasOwnRevision = outcome.contents?.revision === outcome.revision;
+          return hasOwnRevision ? { ...outcome, result: { isDone: true } } : outcome;
+        },
+      ),
+  },
+  {
+    name: 'takes a missing row for a durable deletion',
+    promise: /^P15: /,
+    history: { name: 'a lost replica and a deletion', run: (seed) => lostReplica(seed, 'a deletion') },
+    withinSeeds: 1,
+    plant() {
+      let marks = 0;
+      replaceMethod<DeletionMarks, Parameters<DeletionMarks['add']>, Promise<void>>(
+        DeletionMarks,
+        DeletionMarks.prototype.add,
+        async (_, add, row) => (marks++ === 0 ? add(row) : undefined),
+      );
+    },
   },
 ];

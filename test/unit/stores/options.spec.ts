@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import type { StoreBackend } from '../../../lib/stores/index.js';
 import { mongoStore } from '../../../lib/stores/mongodb/mongodb-store.js';
 import { mysqlStore } from '../../../lib/stores/mysql/mysql-store.js';
 import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
@@ -24,6 +25,26 @@ it.each([
   ],
   ['a MySQL pool without a database', () => mysqlStore({ getConnection: query }), 'has no database'],
   ['an invalid MySQL table', () => mysqlStore({ getConnection: query }, { table: 'a`b' }), 'table must be'],
+  [
+    'a pool of mysql',
+    () => mysqlStore({ getConnection: query, acquireConnection: query } as never),
+    'needs mysql2',
+  ],
+  [
+    'a pool of mariadb',
+    () => mysqlStore({ getConnection: query, activeConnections: query } as never),
+    'needs mysql2',
+  ],
+  [
+    'a DataSource that has picked mysql',
+    () => mysqlStore({ options: { type: 'mysql' }, driver: { pool: { acquireConnection: query } } } as never),
+    "connectorPackage: 'mysql2'",
+  ],
+  [
+    'a string for createTables',
+    () => postgresStore({ query }, { createTables: 'false' as never }),
+    'true or false',
+  ],
   ['a MongoClient', () => mongoStore({ db: query } as never), 'client.db()'],
   ['no client', () => mongoStore(undefined as never), 'client.db()'],
   [
@@ -42,4 +63,12 @@ it.each([
   ],
 ])('rejects %s', (_, make, message) => {
   expect(make).toThrow(message);
+});
+
+it('names mysql2 if a DataSource turns out to use mysql', async () => {
+  const release = vi.fn();
+  const driver = { database: 'app', obtainMasterConnection: async () => ({ _protocol: {}, release }) };
+  const store = mysqlStore({ options: { type: 'mysql' }, driver }) as StoreBackend;
+  await expect(store.find('shop', ['cart'])).rejects.toThrow('needs mysql2');
+  expect(release).toHaveBeenCalledOnce();
 });

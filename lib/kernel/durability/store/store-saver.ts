@@ -465,9 +465,12 @@ export class StoreSaver {
     });
     if (!this.isCurrent(stored, state)) return;
     if (contents) stored.contents = contents;
-    if (result.isDone) stored.savedGroups = groups;
-    if (result.isDone || contents?.revision === revision) return this.saved(stored, state, revision);
-    // The row isn't what this node expected, but it still has the claim. `save` will try again.
+    if (result.isDone) {
+      stored.savedGroups = groups;
+      return this.saved(stored, state, revision);
+    }
+    // The row isn't what this node expected, but it still has the claim. `save` will try again, even if the row already has this
+    // revision, because that commit may not be durable.
     if (contents) return undefined;
     const { worker } = result;
     const row = rows.get(name);

@@ -154,9 +154,11 @@ export class StoredNames {
       ? { name, registration, node: self, ...claim }
       : 'unread';
     let isUncertain = false;
+    let unconfirmed: DeletedRow | undefined;
     for (let failures = 0; ;) {
       try {
-        if (found === 'unread') found = await storeConnection.searches.add({ name });
+        // A deletion that failed may be visible but not durable. Repeating it writes the mark, and so waits for that commit too.
+        if (found === 'unread') found = (await storeConnection.searches.add({ name })) ?? unconfirmed;
         if (!found) return { outcome: claim ? 'ended' : 'confirmed', isUncertain };
         if (found.registration !== registration) return { outcome: 'superseded', isUncertain };
         const isOwn = found.node === self;
@@ -173,7 +175,7 @@ export class StoredNames {
         }
         found = result.worker;
       } catch (error) {
-        isUncertain ||= found !== 'unread';
+        if (found !== 'unread') [isUncertain, unconfirmed] = [true, found];
         found = 'unread';
         if (failures === 0 && storeConnection.outage === undefined)
           logger.warn(`${messageOf(error)}. Retrying`);

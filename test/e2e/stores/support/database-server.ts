@@ -103,8 +103,16 @@ export class DatabaseServer {
     return server;
   }
 
-  /** Starts MySQL or MariaDB with the database `app`, and with the administrator `app`, who has no password. */
-  static async mysql(program: 'mysql' | 'mariadb', network?: ServerNetwork): Promise<DatabaseServer> {
+  /**
+   * Starts MySQL or MariaDB with the database `app`, and with the administrator `app`, who has no password.
+   *
+   * @param settings extra command-line arguments
+   */
+  static async mysql(
+    program: 'mysql' | 'mariadb',
+    network?: ServerNetwork,
+    settings: readonly string[] = [],
+  ): Promise<DatabaseServer> {
     const command = findProgram(program) ?? program;
     const folder = mkdtempSync(join(tmpdir(), `${program}-`));
     // A starting server deletes all temporary tables in its `tmpdir`, including those of other servers.
@@ -128,6 +136,7 @@ export class DatabaseServer {
       `--init-file=${join(folder, 'setup.sql')}`,
       '--skip-name-resolve',
       ...(program === 'mysql' ? ['--mysqlx=off'] : []),
+      ...settings,
     ];
     const server = new DatabaseServer(host, port, folder, command, args, {}, launcher);
     await server.start();
