@@ -115,6 +115,8 @@ export const SINCE = {
   'Ping.clock': 8,
   /** The node runs store requests for a peer. See `peer-stores.ts`. */
   'Query.store': 8,
+  /** The node runs tasks whose journals are entries. See `journal-forms.ts`. */
+  'State.journals': 8,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -14,6 +14,9 @@ export const RECORDS = '@swarm.calls';
  */
 export const KEYS = '@swarm.keys';
 
+/** The name of the collection that holds the long journals of tasks. It's a map, and no class declares it. */
+export const JOURNALS = '@swarm.journals';
+
 export type CollectionKind = 'map' | 'list';
 
 export interface CollectionsSummary {

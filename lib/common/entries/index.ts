@@ -6,6 +6,7 @@ export {
   COLLECTIONS,
   type CollectionsSummary,
   extraTimeMs,
+  JOURNALS,
   KEYS,
   RECORDS,
   summaryOf,

@@ -1,5 +1,6 @@
 // What a node does on each local event that concerns several components. `frame-dispatch.ts` does the same for frames.
 import type { NodeId } from '../../protocol/node-info.js';
+import { protocolHas } from '../../protocol/versions.js';
 import type { Member } from '../cluster/member.js';
 import type { DownCause } from '../cluster/quorum/index.js';
 import type { Row } from '../tracker/row.js';
@@ -20,6 +21,7 @@ export function nodeLinked(node: Assembly, member: Member): void {
   node.recovery.nodeLinked(member);
   node.replicaSaver.membersChanged();
   node.incomingMoves.nodeLinked(id);
+  if (member.info.hosting && !protocolHas(member.protocol, 'State.journals')) node.host.inlineJournals();
 }
 
 /** A link has broken, so the frames in flight are lost. */

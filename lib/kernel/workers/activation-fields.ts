@@ -1,6 +1,6 @@
 // Manages an activation's state, which consists of its state fields and reminders. Restores the state at
 // startup, and serializes it for moves, replicas, and the store.
-import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
+import { NodeUnavailableError, PayloadTooLargeError, type SwarmError } from '../../common/errors/index.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import type { CallAttempt } from '../../protocol/call-attempt.js';
 import type { SavedReminder } from '../../stores/index.js';
@@ -24,10 +24,12 @@ import { type Lineage, OwnLineage, readLineage, type Verdict } from './state/lin
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { TurnState } from './reminders/turn-state.interface.js';
 import { needsClaimCheck } from './handlers/hosted-type.js';
-import type { WorkerCollections } from './collections/worker-collections.js';
+import type { JournalChanges, WorkerCollections } from './collections/worker-collections.js';
 import type { LoadedState } from './load-collections.js';
 import { bindOutputs } from './tasks/bind-outputs.js';
 import { guardStateFields } from './tasks/task-scope.js';
+import { JournalEntries, plainJournalsOf } from './tasks/journal-entries.js';
+import { longJournalOf } from './tasks/journal-forms.js';
 import { Tasks } from './tasks/tasks.js';
 import { isSavedTask } from './tasks/saved-task.js';
 
@@ -47,6 +49,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   records: CallRecords | undefined;
   /** Set if the class has task fields. */
   readonly tasks: Tasks | undefined;
+  /** Set once a task has had a long journal. */
+  declare journals: JournalEntries | undefined;
+  /** What the last `encodeFields` would change in the entry log. */
+  declare private journalChanges: JournalChanges | undefined;
   /** The revision that `pack` last returned. */
   packedRevision: number | undefined;
   /** True until the store has told whether it has records that the move didn't bring. */
@@ -80,7 +86,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.isMove === true);
     const values = this.tasks ? guardStateFields(owner, instance) : instance;
     this.serializer = new FieldSerializer(owner, values, loaded?.collections);
-    const reminders = split && this.serializer.setFields(bytesOf(split.fields));
+    const reminders = split && this.setFields(bytesOf(split.fields), loaded?.operations);
     if (reminders) this.reminders.adopt(reminders);
     if (!isDurable) return;
     if (!isStored && alwaysHasState(definition))
@@ -173,7 +179,60 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   }
 
   encodeFields(): StateBytes {
-    return this.serializer.encodeFields(this.ownReminders?.kept);
+    const kept = this.ownReminders?.kept;
+    const journals = this.journalsFor(kept);
+    if (!journals) return this.serializer.encodeFields(kept);
+    if (!this.owner.hosted.isDurable)
+      return this.serializer.encodeFields(journals.split(kept ?? []).reminders);
+    const plan = (this.journalChanges = journals.plan(kept ?? [], this.collections?.nextId ?? 1));
+    return this.serializer.encodeFields(plan.reminders, plan);
+  }
+
+  commitJournals(): void {
+    if (!this.journalChanges) return;
+    this.serializer.commitJournals(this.journalChanges);
+    this.journalChanges = undefined;
+  }
+
+  updateJournalForm(): void {
+    const { journals, durable } = this;
+    if (!journals || journals.isInline === this.owner.hosted.parts.services.needsInlineJournals()) return;
+    const change = (): void => void (journals.isInline = !journals.isInline);
+    if (durable) durable.convert(change, (error) => this.saveFailed(error));
+    else change();
+  }
+
+  private journalsFor(reminders: readonly SavedReminder[] | undefined): JournalEntries | undefined {
+    return this.journals ?? (reminders?.some(longJournalOf) ? this.ensureJournals() : undefined);
+  }
+
+  private ensureJournals(): JournalEntries {
+    const { codec, services } = this.owner.hosted.parts;
+    return (this.journals ??= new JournalEntries(codec, services.needsInlineJournals()));
+  }
+
+  /** Sets the state fields, and returns the reminders with their journals. */
+  private setFields(
+    bytes: Uint8Array,
+    found?: LoadedState['operations'],
+  ): readonly SavedReminder[] | undefined {
+    const { reminders, journals: plain } = this.serializer.setFields(bytes);
+    if (found) return this.ensureJournals().adopt(reminders ?? [], found);
+    return reminders && (plain || this.journals)
+      ? this.ensureJournals().restore(reminders, plain)
+      : reminders;
+  }
+
+  /** @throws PayloadTooLargeError if the latest revision can't grow by this much */
+  assertRoom(bytes: number): void {
+    const { definition, parts } = this.owner.hosted;
+    const size = (this.durable?.fields.length ?? 0) + (this.collections?.committedBytes ?? 0) + bytes;
+    if (size > parts.maxPayloadBytes)
+      throw new PayloadTooLargeError(
+        `the state of ${definition.type} with room for a step's result`,
+        size,
+        parts.maxPayloadBytes,
+      );
   }
 
   isSerializable(): boolean {
@@ -188,7 +247,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   restoreFields(bytes: Uint8Array): void {
     this.records?.rollBack();
     this.collections?.rollBack();
-    const reminders = this.serializer.setFields(bytes);
+    const reminders = this.setFields(bytes);
     if (reminders || this.ownReminders) this.reminders.restore(reminders ?? []);
     if (this.outsideReminders)
       logRollback(this.owner, "its state couldn't be serialized", [], [...this.outsideReminders], false);
@@ -224,10 +283,13 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
    * unfinished handler's changes.
    */
   pack(isAcknowledgedOnly: boolean, receiver: StateReceiver | undefined): PackedFields {
+    if (!this.isMidHandler) {
+      this.durable?.capture();
+      this.updateJournalForm();
+    }
     const { durable, collections } = this;
     const extraTimeMs = collections?.extraTimeMs ?? 0;
     if (!durable) return { fields: bytesOf(this.encodePlainForm()), revision: 0, extraTimeMs };
-    if (!this.isMidHandler) durable.capture();
     this.packedRevision = durable.revision;
     const bytes = durable.replicaBytes(isAcknowledgedOnly, receiver);
     const stateBytes = durable.fields.length + (collections?.committedBytes ?? 0);
@@ -247,7 +309,9 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   }
 
   private encodePlainForm(): StateBytes {
-    return this.serializer.encodePlainForm(this.ownReminders?.kept);
+    const kept = this.ownReminders?.kept;
+    const { reminders = kept, journals } = this.journalsFor(kept)?.split(kept ?? []) ?? {};
+    return this.serializer.encodePlainForm(reminders, journals && plainJournalsOf(journals));
   }
 
   /**

@@ -12,7 +12,8 @@ import type { Lineage } from './state/lineage.js';
 import { StayHook } from './stay-hook.js';
 import type { PackedDecision, PackedFields } from './worker-host.interface.js';
 import type { StateReceiver } from './state/durable-state.js';
-import { headOf, toPlainForm } from '../../common/entries/index.js';
+import { finderIn, hasJournals, withJournals } from './tasks/journal-forms.js';
+import { headOf, JOURNALS, toPlainForm } from '../../common/entries/index.js';
 import { bytesOf } from '../../common/payload/state-bytes.js';
 
 export class HandoffHooks {
@@ -71,15 +72,16 @@ export class HandoffHooks {
     const { definition, parts, isPinned } = this.owner.hosted;
     const { type, begin, conflict } = definition;
     if (!this.owner.hasStarted || !instance) throw this.owner.refusal();
-    // Only a hook needs the entries.
-    const bytes = fields && (conflict ? bytesOf(toPlainForm(parts.codec, fields)) : headOf(fields));
+    // Only a hook and the journals of tasks need the entries.
+    const bytes =
+      fields &&
+      (conflict || hasJournals(fields) ? bytesOf(toPlainForm(parts.codec, fields)) : headOf(fields));
     const saved = (bytes ? parts.codec.decode(bytes) : {}) as StateValues;
     const { [REMINDERS]: reminders, [RECORDS]: records } = saved;
     const mergeReminders = (mergesFields: boolean): void => {
       if (reminders === undefined && !lineage) return;
-      this.owner
-        .ensureFields()
-        .mergeReminders((reminders ?? []) as readonly SavedReminder[], lineage, mergesFields);
+      const others = withJournals((reminders ?? []) as readonly SavedReminder[], finderIn(saved[JOURNALS]));
+      this.owner.ensureFields().mergeReminders(others, lineage, mergesFields);
     };
     if (isPinned || !conflict || (!state && begin)) {
       mergeReminders(false);

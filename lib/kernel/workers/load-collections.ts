@@ -11,6 +11,7 @@ import {
   forEachEntry,
   hasEntries,
   headOf,
+  JOURNALS,
   KEYS,
   RECORDS,
   splitEntries,
@@ -29,6 +30,8 @@ import type { OwningActivation } from './handlers/owning-activation.interface.js
 import { newKeyRecords } from './retries/call-records.js';
 import { RecordReader } from './state/record-format.js';
 import type { KeyRecords } from './retries/key-records.js';
+import type { FoundOperations } from './tasks/journal-entries.js';
+import type { JournalEntry } from './tasks/journal.js';
 import type { ActivationSpec } from './worker-host.interface.js';
 
 const RULES = { root: 'state', instances: 'flatten', maxBytes: Infinity } as const;
@@ -40,6 +43,8 @@ export interface LoadedState {
   readonly collections: WorkerCollections | undefined;
   /** The idempotency keys that were saved as entries. */
   readonly keys: KeyRecords | undefined;
+  /** The operations of long journals that were saved as entries. */
+  readonly operations: FoundOperations | undefined;
   /** True if the saved state has another form, so it must be saved again even if nothing changes. */
   readonly isConverted: boolean;
 }
@@ -56,12 +61,14 @@ export function loadCollections(
   { fields, entries }: Pick<ActivationSpec, 'fields' | 'entries'>,
 ): LoadedState | Promise<LoadedState> | undefined {
   const { definition, isDurable, parts } = owner.hosted;
-  const tables =
+  const declared =
     declaredCollections(owner.hosted, instance) ??
     (isDurable && definition.idempotency?.incremental ? new Map<StateField, EntryTable>() : undefined);
   const isFullState = fields !== undefined && hasEntries(fields);
-  if (!tables && !entries && !isFullState) return undefined;
+  if (!declared && !entries && !isFullState) return undefined;
   const head = fields && asStateObject(parts.codec.decode(headOf(fields)));
+  const hasJournals = isDurable && head !== undefined && summaryOf(head)?.fields[JOURNALS] !== undefined;
+  const tables = declared ?? (hasJournals ? new Map<StateField, EntryTable>() : undefined);
   const log = entries ?? new EntryLog();
   if (isFullState) log.append(splitEntries(fields).records);
   const load = new CollectionsLoad(owner, instance, tables, head, log);
@@ -77,6 +84,7 @@ class CollectionsLoad {
   /** The saved collections that the class doesn't declare as such, in plain form. */
   private readonly undeclared = new Map<string, Map<unknown, unknown> | unknown[]>();
   private keys: KeyRecords | undefined;
+  private operations: FoundOperations | undefined;
   private isConverted = false;
 
   constructor(
@@ -129,10 +137,11 @@ class CollectionsLoad {
       collections.commit();
       collections.assertRoom(0, 0);
       collections.foundPosition = this.isConverted ? undefined : log.position;
-      values[COLLECTIONS] = collections.summary;
+      values[COLLECTIONS] = collections.summary();
     }
     const fields = this.head && parts.codec.encode(values, RULES);
-    return { fields, collections, keys: this.keys, isConverted: this.isConverted && fields !== undefined };
+    const { keys, operations } = this;
+    return { fields, collections, keys, operations, isConverted: this.isConverted && fields !== undefined };
   }
 
   private isSaved({ field, kind }: EntryTable): boolean {
@@ -150,7 +159,8 @@ class CollectionsLoad {
       if (this.isSaved(table)) tables.set(table.field, table);
     for (const [name, { kind, size }] of Object.entries(this.summary?.fields ?? {})) {
       expected.set(name, size);
-      if (!tables.has(name)) this.undeclared.set(name, kind === 'map' ? new Map() : []);
+      if (name === JOURNALS && isDurable) this.operations = new Map();
+      else if (!tables.has(name)) this.undeclared.set(name, kind === 'map' ? new Map() : []);
     }
     this.isConverted ||= this.undeclared.size > 0;
     const found = new Map<string, number>();
@@ -163,8 +173,9 @@ class CollectionsLoad {
       this.assertWanted();
       found.set(field, (found.get(field) ?? 0) + 1);
       const table = tables.get(field);
-      if (table && collections) {
-        table.load(entry, size);
+      if (collections && (table || (field === JOURNALS && this.operations))) {
+        if (table) table.load(entry, size);
+        else this.addOperation(entry, size);
         collections.count++;
         collections.bytes += size;
         lastId = id;
@@ -185,6 +196,13 @@ class CollectionsLoad {
     if (plainKeys.length > 0) values[RECORDS] = withKeys(values[RECORDS], plainKeys);
     // An entry that was added by hand can have a higher ID.
     if (collections) collections.writes = Math.max(this.summary?.changes ?? 0, lastId);
+  }
+
+  private addOperation({ id, key, value }: Entry, size: number): void {
+    const { codec } = this.owner.hosted.parts;
+    const entry = codec.decode(value) as JournalEntry;
+    this.operations!.set(String(key && codec.decode(key)), { id, size, entry });
+    this.collections!.journalCount++;
   }
 
   private addUndeclared({ id, field, key, value }: Entry): void {

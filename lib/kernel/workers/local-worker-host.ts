@@ -342,6 +342,10 @@ export class LocalWorkerHost implements WorkerHost {
     for (const { name } of this.taskRuns.keys()) this.activations.get(name)?.fields?.tasks?.interrupt();
   }
 
+  inlineJournals(): void {
+    for (const { fields } of this.activations.values()) if (fields?.journals) fields.tasks?.requestTurn();
+  }
+
   holdSteps(name: string, graceMs: number, mayMove: () => void): boolean {
     return this.activations.get(name)?.fields?.tasks?.holdSteps(graceMs, mayMove) ?? false;
   }

@@ -254,6 +254,8 @@ export interface WorkerHost {
    * a drain, once the remaining workers are unlikely to move.
    */
   interruptTasks(): void;
+  /** Called when `WorkerServices.needsInlineJournals` has become true, so that a crash can't strand a task. */
+  inlineJournals(): void;
   /**
    * Keeps a worker from starting steps, until it has moved or `releaseSteps` is called. Returns true if the move should
    * wait. `mayMove` is then called once the running steps have finished, or another step has waited for `graceMs`.

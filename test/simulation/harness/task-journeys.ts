@@ -1,6 +1,7 @@
 // Workers with tasks, and the oracles for the parts of guarantee P14. A _journey_ is one task, which combines the
 // documented uses: it streams into the state from a step, waits for a notification, and calls another worker with its
-// steps' keys. Some run their operations in parallel, and some get stuck. Every handler and update appends a line to the worker's log.
+// steps' keys. Some run their operations in parallel, some get stuck, and some have long journals. Every handler and
+// update appends a line to the worker's log.
 import type { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import type { StepContext, TaskContext } from '../../../lib/kernel/workers/api/task-context.interface.js';
 import type {
@@ -14,6 +15,8 @@ export const BANK = 'bank';
 export const WAIT_MS = 150;
 export const LONGEST_STEP_MS = 40;
 const FAILURE_SHARE = 0.03;
+/** A journal becomes long with its second padded result. */
+const PADDING = ' '.repeat(2_100);
 const STEPS = ['stream', 'pay', 'pay'];
 
 interface Traveler {
@@ -125,6 +128,7 @@ export class TaskJourneys {
     const { name } = task.worker;
     const write = (line: string): void => void traveler.log.push(`${id} ${line}`);
     const isParallel = !this.conditions.isUpgrading && id % 2 === 1;
+    const padding = id % 3 === 0 ? PADDING : '';
     const each = async <T>(...branches: Array<() => Promise<T>>): Promise<T[]> => {
       if (isParallel) return Promise.all(branches.map((branch) => branch()));
       const results = [];
@@ -141,15 +145,17 @@ export class TaskJourneys {
         return work(...args);
       };
     };
-    const update = (line: string): Promise<void> =>
+    const update = (line: string): Promise<unknown> =>
       task.update(
         line,
-        afterResults(() => write(line)),
+        afterResults(() => (write(line), padding)),
       );
     const step = async (index: number, effect: (step: StepContext, attempt: number) => Promise<unknown>) => {
       const label = `${id}/${index}`;
-      const watched = afterResults((context: StepContext) => this.watchAttempt(label, context, effect));
-      seen.set(label, await task.step(STEPS[index]!, watched));
+      const watched = afterResults(
+        async (context: StepContext) => (await this.watchAttempt(label, context, effect)) + padding,
+      );
+      seen.set(label, Number(await task.step(STEPS[index]!, watched)));
     };
     // This step ignores its signal.
     const stream = () =>
@@ -177,7 +183,7 @@ export class TaskJourneys {
     const [, decision] = await each<string | void>(stream, () =>
       task.wait('decision', { timeoutMs: WAIT_MS }),
     );
-    await each(() => pay(1)().then(() => update('paid')), pay(2));
+    await each<unknown>(() => pay(1)().then(() => update('paid')), pay(2));
     if (!this.conditions.isUpgrading && id % 8 < 2) await this.getStuck(task, id);
     await update(decision ?? 'expired');
   }

@@ -1,6 +1,8 @@
 // Mutations in tasks, at least one for each part of guarantee P14.
 import * as failures from '../../../lib/kernel/workers/tasks/task-failure.js';
 import { StepGate } from '../../../lib/kernel/workers/handlers/step-gate.js';
+import * as forms from '../../../lib/kernel/workers/tasks/journal-forms.js';
+import { LongJournal } from '../../../lib/kernel/workers/tasks/journal.js';
 import type { TaskRun } from '../../../lib/kernel/workers/tasks/task-run.js';
 import { TaskTurn } from '../../../lib/kernel/workers/tasks/task-turn.js';
 import { Tasks } from '../../../lib/kernel/workers/tasks/tasks.js';
@@ -81,6 +83,28 @@ export const taskMutations: readonly Mutation[] = [
     withinSeeds: 5,
     plant: () =>
       replaceFunction(merge, merge.mergedTasks, (original, own, other) => original(own, other, false)),
+  },
+  {
+    name: "takes over a rival's tasks without the entries of their journals",
+    promise: /^P14\.1: .* didn't end/,
+    history: pauses,
+    withinSeeds: 10,
+    plant: () => replaceFunction(forms, forms.finderIn, () => () => undefined),
+  },
+  {
+    name: 'loads a long journal without its last entry',
+    promise: /^P14\.[23]: /,
+    history: { name: 'tasks, a store, and crashes', run: (seed) => tasks(seed, 'a store', ['crashAll']) },
+    withinSeeds: 5,
+    plant: () =>
+      replaceFunction(forms, forms.withJournals, (original, reminders, find) =>
+        original(reminders, find).map((one) => {
+          const long = forms.longJournalOf(one);
+          return long
+            ? changed(one as SavedTask, { long: LongJournal.of(long.slice(0, long.length - 1)) })
+            : one;
+        }),
+      ),
   },
   {
     name: "lets a canceled task's step change the state",

@@ -17,6 +17,7 @@ import type { NodeId } from '../../../protocol/node-info.js';
 import { rowContentOf } from '../../../protocol/row-content.js';
 import { joinState, splitState, type MovedState } from '../../../protocol/moved-state.js';
 import { payloadSizeError } from '../../../protocol/payload-limit.js';
+import { withInlineJournals } from '../../workers/tasks/journal-forms.js';
 import { protocolHas, takesEntries, takesFields } from '../../../protocol/versions.js';
 import { FrameBatches } from '../../tracker/frame-batches.js';
 import type { HandoffParts } from '../handoff-parts.js';
@@ -325,9 +326,14 @@ export class Conflicts {
     const protocol = this.parts.membership.members.get(node)?.protocol ?? 0;
     // An older release skips its `conflict` hook if the result of `begin` comes with fields.
     if (state && !protocolHas(protocol, 'StateOffer.lineage')) return state;
-    if (!fields || takesEntries(protocol)) return joinState(packed);
+    if (!fields || protocolHas(protocol, 'State.journals')) return joinState(packed);
     if (!takesFields(protocol)) return null;
-    return joinState({ ...packed, fields: bytesOf(toPlainForm(this.parts.codec, fields)) });
+    const { codec } = this.parts;
+    const inline = withInlineJournals(codec, fields);
+    return joinState({
+      ...packed,
+      fields: bytesOf(takesEntries(protocol) ? inline : toPlainForm(codec, inline)),
+    });
   }
 
   /**

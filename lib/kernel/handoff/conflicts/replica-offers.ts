@@ -10,6 +10,7 @@ import {
   type StateOfferResultFrame,
 } from '../../../protocol/frame.js';
 import type { NodeId } from '../../../protocol/node-info.js';
+import { withInlineJournals } from '../../workers/tasks/journal-forms.js';
 import { protocolHas } from '../../../protocol/versions.js';
 import type { Replica } from '../../durability/replicas/hosted-replicas.js';
 import { FrameBatches } from '../../tracker/frame-batches.js';
@@ -30,6 +31,7 @@ type ReplicaOffersParts = Pick<
   HandoffParts,
   | 'self'
   | 'runtime'
+  | 'codec'
   | 'transport'
   | 'membership'
   | 'rows'
@@ -76,13 +78,10 @@ export class ReplicaOffers {
     if (this.offers.has(name)) return true;
     this.offers.set(name, { to, replica, isSent: true });
     const { registration, fence, revision } = replica;
-    const offered: SavedState = [
-      name,
-      registration,
-      fence,
-      revision,
-      this.parts.hostedReplicas.stateOf(replica),
-    ];
+    const state = this.parts.hostedReplicas.stateOf(replica);
+    const takesJournals = to === self || protocolHas(protocol ?? 0, 'State.journals');
+    const sent = takesJournals ? state : withInlineJournals(this.parts.codec, state);
+    const offered: SavedState = [name, registration, fence, revision, sent];
     if (to === self) void this.take(offered).then((isTaken) => this.settle(self, name, fence, isTaken));
     else this.offerBatches.add(to, offered);
     return true;

@@ -92,7 +92,8 @@ export class DurableTask<D = void, N = unknown> {
    * the task isn't waiting yet. Returns false if no task takes it, because there is none, or the wait already has a
    * result.
    *
-   * @throws UnserializableError or PayloadTooLargeError if `value` can't be serialized, or a task would exceed 256 KiB
+   * @throws UnserializableError or PayloadTooLargeError if `value` can't be serialized, or a task's data and
+   * notifications would exceed 256 KiB
    */
   notify(name: string, value: N, options?: { readonly key?: string }): boolean {
     assertOptions('notify()', ['key'], options);

@@ -2,8 +2,10 @@
 // A capture then appends the changes to the entry log, and a rollback undoes them.
 import {
   type CollectionsSummary,
+  type Entry,
   EntryLog,
   extraTimeMs,
+  JOURNALS,
   plainFormOf,
 } from '../../../common/entries/index.js';
 import { PayloadTooLargeError, type UnserializableError } from '../../../common/errors/index.js';
@@ -26,6 +28,14 @@ export interface CollectionSize {
   readonly entries: number;
 }
 
+/** The entries of `JOURNALS` that a revision adds and removes. The added ones have consecutive IDs from `nextId`. */
+export interface JournalChanges {
+  readonly added: ReadonlyArray<Entry<StateBytes> & { readonly size: number }>;
+  readonly removed: ReadonlyArray<{ readonly id: number; readonly size: number }>;
+  /** Called once the changes are in the log. */
+  applied(): void;
+}
+
 export class WorkerCollections implements TableOwner, RevisionEntries {
   /** The state fields that aren't collections. */
   readonly plainFields: readonly StateField[];
@@ -35,7 +45,9 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   /** The number of entries, and the size of their records. */
   count = 0;
   bytes = 0;
-  /** The same for idempotency keys, which have limits of their own. */
+  /** How many of those entries belong to `JOURNALS`. */
+  journalCount = 0;
+  /** Like `count` and `bytes`, for idempotency keys, which have limits of their own. */
   readonly keys = { count: 0, bytes: 0 };
   /** The size of the other state fields when they were last serialized. */
   private headBytes = 0;
@@ -76,10 +88,13 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     return extraTimeMs(this.count + this.keys.count, this.bytes + this.keys.bytes);
   }
 
-  get summary(): CollectionsSummary {
+  /** Describes the collections as they'll be after these changes. */
+  summary({ added = [], removed = [] }: Partial<JournalChanges> = {}): CollectionsSummary {
     const fields: Record<string, CollectionsSummary['fields'][string]> = {};
     for (const { field, kind, slots } of this.tables.values()) fields[field] = { kind, size: slots.size };
-    return { changes: this.writes, fields };
+    const size = this.journalCount + added.length - removed.length;
+    if (size > 0) fields[JOURNALS] = { kind: 'map', size };
+    return { changes: this.writes + added.length + removed.length, fields };
   }
 
   get sizes(): CollectionSize[] {
@@ -109,9 +124,11 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   }
 
   /** @throws PayloadTooLargeError if the other state fields leave no room for the entries */
-  headEncoded(head: StateBytes): void {
-    const size = head.length + this.bytes;
+  headEncoded(head: StateBytes, { added = [], removed = [] }: Partial<JournalChanges> = {}): void {
+    const size = head.length + this.bytes + bytesIn(added) - bytesIn(removed);
+    const count = this.count + added.length - removed.length;
     if (size > this.maxBytes) throw new PayloadTooLargeError(this.what, size, this.maxBytes);
+    if (count > MAX_ENTRIES) throw new PayloadTooLargeError(this.what, count, MAX_ENTRIES, 'entries');
     this.headBytes = head.length;
   }
 
@@ -160,6 +177,18 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   assertUnmodified(): void {
     const error = this.checkLoans();
     if (error) throw error;
+  }
+
+  /** Call it right before `commit`. */
+  commitJournals(changes: JournalChanges): void {
+    const { added, removed } = changes;
+    for (const { id } of removed) this.log.delete(id);
+    for (const entry of added) this.log.put(entry);
+    this.writes += added.length + removed.length;
+    this.journalCount += added.length - removed.length;
+    this.count += added.length - removed.length;
+    this.bytes += bytesIn(added) - bytesIn(removed);
+    changes.applied();
   }
 
   commit(): void {
@@ -223,4 +252,8 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   toPlain(): Record<string, unknown> {
     return Object.fromEntries(Array.from(this.tables.values(), (table) => [table.field, table.toPlain()]));
   }
+}
+
+function bytesIn(entries: JournalChanges['removed']): number {
+  return entries.reduce((sum, { size }) => sum + size, 0);
 }

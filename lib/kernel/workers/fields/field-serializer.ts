@@ -6,8 +6,8 @@ import { encodeFields, setFields, type StateValues, unpackedFields } from './sta
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { fieldsSharingObject } from './shared-objects.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { COLLECTIONS, type CollectionsSummary } from '../../../common/entries/index.js';
-import type { WorkerCollections } from '../collections/worker-collections.js';
+import { COLLECTIONS, type CollectionsSummary, JOURNALS } from '../../../common/entries/index.js';
+import { type JournalChanges, WorkerCollections } from '../collections/worker-collections.js';
 
 /** The rules for values that come from a revision, and have therefore passed the checks. */
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -22,7 +22,7 @@ export class FieldSerializer {
    */
   private unknownFields: StateValues | undefined;
   /** The fields that are collections. They're loaded, saved, and rolled back separately. */
-  declare readonly collections: WorkerCollections | undefined;
+  declare collections: WorkerCollections | undefined;
 
   constructor(
     private readonly owner: OwningActivation,
@@ -32,13 +32,14 @@ export class FieldSerializer {
     if (collections) this.collections = collections;
   }
 
-  /** Sets the fields, and returns the reminders that were serialized with them. */
-  setFields(bytes: Uint8Array): readonly SavedReminder[] | undefined {
+  /** Sets the fields, and returns the reminders and the plain `JOURNALS` that were serialized with them. */
+  setFields(bytes: Uint8Array): { reminders: readonly SavedReminder[] | undefined; journals: unknown } {
     const { definition, parts } = this.owner.hosted;
     const { type, removedFields = [] } = definition;
     const {
       [REMINDERS]: reminders,
       [COLLECTIONS]: summary,
+      [JOURNALS]: journals,
       ...values
     } = asStateObject(parts.codec.decode(bytes));
     if (summary !== undefined && !this.collections)
@@ -47,24 +48,50 @@ export class FieldSerializer {
       );
     for (const name of removedFields) Reflect.deleteProperty(values, name);
     this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, this.stateFields, values));
-    return reminders as readonly SavedReminder[] | undefined;
+    return { reminders: reminders as readonly SavedReminder[] | undefined, journals };
   }
 
   /** @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function */
-  encodeFields(reminders: readonly SavedReminder[] | undefined): StateBytes {
-    const { collections } = this;
+  encodeFields(reminders: readonly SavedReminder[] | undefined, journals?: JournalChanges): StateBytes {
+    const collections = this.collectionsFor(journals);
     collections?.assertUnmodified();
-    const bytes = this.encode(this.stateFields, this.unknownFields, reminders, collections?.summary);
-    collections?.headEncoded(bytes);
+    const bytes = this.encode(
+      this.stateFields,
+      this.unknownFields,
+      reminders,
+      collections?.summary(journals),
+    );
+    collections?.headEncoded(bytes, journals);
     if (this.owner.hosted.checksSharedObjects) this.warnAboutSharedObject();
     return bytes;
   }
 
+  /** Adds the changes that `encodeFields` was last called with to the entry log. */
+  commitJournals(journals: JournalChanges): void {
+    const collections = this.collectionsFor(journals);
+    if (collections) (this.collections = collections).commitJournals(journals);
+  }
+
+  /** A class without collections gets an entry log with the first revision that has a long journal. */
+  private collectionsFor(journals: JournalChanges | undefined): WorkerCollections | undefined {
+    return (
+      this.collections ?? (journals?.added.length ? new WorkerCollections(this.owner, new Map()) : undefined)
+    );
+  }
+
   /** Like `encodeFields`, but returns the plain form. */
-  encodePlainForm(reminders: readonly SavedReminder[] | undefined): StateBytes {
+  encodePlainForm(
+    reminders: readonly SavedReminder[] | undefined,
+    journals?: Map<string, unknown>,
+  ): StateBytes {
     const { collections, stateFields, unknownFields } = this;
-    if (!collections) return this.encodeFields(reminders);
-    return this.encode(stateFields, { ...unknownFields, ...collections.toPlain() }, reminders);
+    if (!collections && !journals?.size) return this.encodeFields(reminders);
+    const values = {
+      ...unknownFields,
+      ...collections?.toPlain(),
+      ...(journals?.size && { [JOURNALS]: journals }),
+    };
+    return this.encode(stateFields, values, reminders);
   }
 
   private warnAboutSharedObject(): void {

@@ -26,7 +26,9 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   /** The worker's durable state, or `undefined` if it's neither replicated nor persisted. */
   readonly durable: DurableState | undefined;
   /** See `ActivationFields`. */
-  readonly fields: { encodeFields(): StateBytes; saveSoon(): void; saveChanges(): void } | undefined;
+  readonly fields:
+    | { encodeFields(): StateBytes; assertRoom(bytes: number): void; saveSoon(): void; saveChanges(): void }
+    | undefined;
   /** See `ActivationReaders`. */
   readonly readers:
     { stateSettled(): void; stateReplaced(): void; saved(): Promise<void> | undefined } | undefined;

@@ -57,6 +57,8 @@ export interface DurableStateOwner {
   now(): number;
   /** @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function */
   encodeFields(): StateBytes;
+  /** Called when the result of `encodeFields` becomes a revision. It may set `collections`. */
+  commitJournals?(): void;
   /** Rolls the state fields back to an earlier revision. */
   restoreFields(bytes: Uint8Array): void;
   /** Called when a new revision needs to be saved. */
@@ -90,7 +92,7 @@ export interface SavedStateSource {
   readonly foundRevision: number;
   /** The latest revision without its lineage. If it has `entries`, this is its head. */
   readonly bytes: StateBytes;
-  /** The latest revision's entry log. Set for the whole activation if the class has collections or incremental keys. */
+  /** The latest revision's entry log. Set if the class has collections or incremental keys, or since a task's journal became long. */
   readonly entries: SavedEntries | undefined;
   /**
    * The position in `entries` of `foundRevision`, or `undefined` if that had no entries or other ones, because the
@@ -353,6 +355,7 @@ export class DurableState implements SavedStateSource {
       const isChange = !areSameBytes(this.fields, fields) || records?.addsKey === true;
       const isNew = isChange || (isExposed && this.revision === 0) || records?.mustSave;
       if (isNew) {
+        this.owner.commitJournals?.();
         this.owner.collections?.commit();
         this.fields = fields;
         this.bytes = records ? records.addTo(fields) : fields;
@@ -393,6 +396,22 @@ export class DurableState implements SavedStateSource {
     if (awaited.length === 0) return;
     this.staged = this.staged.filter((message) => !awaited.includes(message));
     this.sendOrEnqueue(awaited, false);
+  }
+
+  /**
+   * Saves the same state in another form, which doesn't count in its lineage. Call it between handlers.
+   *
+   * @param change makes `encodeFields` return that form
+   */
+  convert(change: () => void, rolledBack: (error: unknown) => void): void {
+    if (this.isSealed) return;
+    this.captureChanges(rolledBack);
+    change();
+    try {
+      this.capture(false, true);
+    } catch (error) {
+      rolledBack(error);
+    }
   }
 
   renew(): void {

@@ -3,43 +3,28 @@
 //
 // A task's progress is its journal and its open operations. It's saved in the _plain_ form of release 0.4 if that
 // release can run the task correctly, and in the _extended_ form otherwise. Use `progressOf` and `withProgress`, which
-// hide the difference.
-import type { StepFailure } from '../../../common/errors/step-failed.error.js';
+// hide the difference. A long journal is saved apart from its task: see journal-forms.ts.
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import type { Marker } from '../reminders/crash-count.js';
 import { longestBackoffMs } from '../reminders/reminder-retry.js';
 import type { Change } from '../state/lineage.js';
-import type { LostGetters } from './lost-getters.js';
+import { type Journal, type JournalEntry, LongJournal, type Operation } from './journal.js';
+
+export type { JournalEntry, Operation };
 
 export const MAX_TASKS = 1_000;
-export const MAX_OPERATIONS = 1_000;
-const MAX_TASK_BYTES = 256 * 1024;
+export const MAX_OPERATIONS = 10_000;
+/** The limit for one result, and for a task's data together with its notifications. */
+export const MAX_VALUE_BYTES = 256 * 1024;
+
+/** The number of operations up to which a search is cheaper than an index. */
+const FEW = 8;
 
 /** The due time of a task that waits for nothing. Unlike the current time, it's in the past on every clock. */
 export const ALWAYS_DUE = 0;
 
-/** Identifies an operation. A sleep's name is empty. */
-export interface Operation {
-  /** `run` stands for the task's function, when that has failed. */
-  readonly kind: 'step' | 'update' | 'wait' | 'sleep' | 'run';
-  readonly name: string;
-  /** How many operations with this kind and name had started before. It's saved only if several can be open. */
-  readonly n?: number;
-}
-
 export const RUN: Operation = { kind: 'run', name: '' };
-
-/** A finished operation. */
-export interface JournalEntry extends Operation {
-  readonly value?: unknown;
-  /** The getters that `value` has lost. */
-  readonly lost?: LostGetters;
-  /** The last error's message, if a step has failed for good. */
-  readonly failure?: string;
-  /** Set with `failure`, except by release 0.4. */
-  readonly details?: StepFailure;
-}
 
 /** Why an operation has failed, and what follows. */
 export interface SavedFailure {
@@ -66,8 +51,7 @@ export interface OpenOperation extends Operation {
 }
 
 export interface Progress {
-  /** The finished operations, in the order in which they finished. */
-  readonly journal: readonly JournalEntry[];
+  readonly journal: Journal;
   readonly open: readonly OpenOperation[];
 }
 
@@ -84,6 +68,10 @@ export interface TaskData {
   readonly isParallel?: true;
   /** The journal. In the extended form, it starts with `GUARD`. */
   readonly steps: readonly JournalEntry[];
+  /** The journal, if it's long. The task then has the extended form. It's set only in memory. */
+  readonly long?: LongJournal;
+  /** Replaces `long` in the saved form, and is its length. In memory, it's set only if those entries are missing. */
+  readonly entries?: number;
   /** The notifications that no wait has taken yet. */
   readonly inbox: ReadonlyArray<{ readonly name: string; readonly value: unknown }>;
   /** The open operations. Set only in the extended form, which uses none of the next four properties. */
@@ -117,7 +105,7 @@ export interface SavedTask extends SavedReminder {
  * No operation matches this entry, so release 0.4 postpones the task before it has any effect. Unlike a new `version`,
  * it lets that release keep the task's notifications.
  */
-const GUARD = { kind: 'format', name: 'of a later nestjs-swarm' } as unknown as JournalEntry;
+export const GUARD = { kind: 'format', name: 'of a later nestjs-swarm' } as unknown as JournalEntry;
 
 /** True if a reminder is a task in a form that this release understands. */
 export function isSavedTask(reminder: SavedReminder): reminder is SavedTask {
@@ -137,6 +125,18 @@ export function isTimed({ kind }: Operation): boolean {
 
 export function isSame(one: Operation, other: Operation): boolean {
   return one.kind === other.kind && one.name === other.name && (one.n ?? other.n) === (other.n ?? one.n);
+}
+
+/** Returns a function that finds the same operation among these, in constant time. */
+export function finderOf<T extends Operation>(
+  operations: readonly T[],
+): (operation: Operation) => T | undefined {
+  if (operations.length <= FEW) return (operation) => operations.find((one) => isSame(one, operation));
+  const byId = new Map<string, T>();
+  const idOf = ({ kind, name }: Operation, n: unknown): string => `${kind}\n${name}\n${String(n)}`;
+  for (const one of operations)
+    for (const id of [idOf(one, one.n), idOf(one, 'any')]) if (!byId.has(id)) byId.set(id, one);
+  return (one) => byId.get(idOf(one, one.n ?? 'any')) ?? byId.get(idOf(one, undefined));
 }
 
 export function newTask(
@@ -159,11 +159,11 @@ export function changed(task: SavedTask, changes: Partial<TaskData>, dueAt?: num
 
 /** Returns the length of the journal. */
 export function lengthOf({ data }: SavedTask): number {
-  return data.steps.length - (data.open ? 1 : 0);
+  return data.long?.length ?? data.steps.length - (data.open ? 1 : 0);
 }
 
-export function journalOf({ data }: SavedTask): readonly JournalEntry[] {
-  return data.open ? data.steps.slice(1) : data.steps;
+export function journalOf({ data }: SavedTask): Journal {
+  return data.long ?? (data.open ? data.steps.slice(1) : data.steps);
 }
 
 export function openOf({ data, due, occurrence = due }: SavedTask): readonly OpenOperation[] {
@@ -186,17 +186,23 @@ export function progressOf(task: SavedTask): Progress {
 
 /** Returns a changed copy of a task, in the form that fits. The plain form keeps only the last open operation. */
 export function withProgress(task: SavedTask, { journal, open }: Progress, dueAt?: number): SavedTask {
-  const { open: _, error: __, failed: ___, ...data } = task.data;
+  const { open: _, error: __, failed: ___, long: ____, ...data } = task.data;
   const save = (changes: Partial<TaskData>): SavedTask =>
-    changed({ ...task, data }, { steps: journal, waiting: null, attempts: 0, ...changes }, dueAt);
-  if (data.codeVersion || data.isParallel || open.some(({ failure }) => failure?.unsaved))
+    changed({ ...task, data }, { waiting: null, attempts: 0, ...changes }, dueAt);
+  if (journal instanceof LongJournal) return save({ steps: [GUARD], long: journal, open });
+  if (data.codeVersion || data.isParallel || data.entries || open.some(({ failure }) => failure?.unsaved))
     return save({ steps: [GUARD, ...journal], open });
   const last = open.at(-1);
-  if (!last) return save({});
+  if (!last) return save({ steps: journal });
   const { kind, name, until, failure } = last;
-  if (!failure) return save({ waiting: { kind, name, until } });
+  if (!failure) return save({ steps: journal, waiting: { kind, name, until } });
   const { attempts, ...error } = failure;
-  return save({ attempts, failed: name, error: { ...error, kind, until, at: journal.length } });
+  return save({
+    steps: journal,
+    attempts,
+    failed: name,
+    error: { ...error, kind, until, at: journal.length },
+  });
 }
 
 /** Records that a task's run has ended gracefully. Returns any other reminder as it is. */
@@ -218,12 +224,10 @@ export function copyOf(codec: PayloadCodec, value: unknown, root = 'result'): un
 
 /**
  * @param inbox the notifications that count. Those that no wait may ever take must not keep the task from finishing.
- * @throws PayloadTooLargeError if the task's data, journal, and these notifications are too large
+ * @throws PayloadTooLargeError if the task's data and these notifications are too large
  */
 export function checked(codec: PayloadCodec, task: SavedTask, inbox: TaskData['inbox'] = []): SavedTask {
-  const root = `the task "${nameOf(task)}" with its data and results`;
-  // The failures of many parallel steps must not cost another step its result.
-  const { open: _, ...data } = task.data;
-  codec.encode({ ...data, inbox }, { root, instances: 'flatten', maxBytes: MAX_TASK_BYTES });
+  const root = `the task "${nameOf(task)}" with its data and notifications`;
+  codec.encode({ input: task.data.input, inbox }, { root, instances: 'flatten', maxBytes: MAX_VALUE_BYTES });
   return task;
 }

@@ -19,6 +19,8 @@ import { findOpen } from './task-progress.js';
 const STEP_TIMEOUT_MS = 10 * 60_000;
 const OPTIONS = ['attempts', 'timeoutMs', 'retry', 'recover', 'interruptible', 'limit'];
 const SHOWN_GETTERS = 5;
+/** Enough to record that a step has run, even if its result doesn't fit. */
+const RESERVED_BYTES = 1024;
 
 type Effect = (step: StepContext) => unknown;
 
@@ -78,6 +80,7 @@ export class StartedStep extends BaseOperation implements GatedStep {
     const effect = unsaved === undefined ? this.effect : options.recover;
     if (!effect && unsaved !== undefined)
       return run.failed({ error: asLasting(new TypeError(unsaved)), operation: this, isReplay: true });
+    owner.fields?.assertRoom(RESERVED_BYTES);
     this.limit ??= options.limit && { ...options.limit };
     this.state = 'queued';
     if (!this.gate.enter(this)) return undefined;

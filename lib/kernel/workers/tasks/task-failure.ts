@@ -43,7 +43,7 @@ export function afterFailure(
   const stretchedMs =
     repeats && !failure.isCounted ? parts.runtime.calendar.stretch?.(saved.delayMs, repeats) : undefined;
   const delayMs = Math.ceil(stretchedMs ?? saved.delayMs);
-  return withOpen(task, { ...idOf(operation), until: now + delayMs, failure: { ...saved, delayMs } });
+  return withOpen(task, [{ ...idOf(operation), until: now + delayMs, failure: { ...saved, delayMs } }]);
 }
 
 function savedFailureOf(

@@ -9,12 +9,14 @@ import { hashOf, uniqueIdOf } from '../handlers/message-id.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { ReadOnlyRun } from '../readers/read-only-run.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
+import { waitsIn } from './journal.js';
 import {
   ALWAYS_DUE,
   changed,
   checked,
   copyOf,
   isSavedTask,
+  journalOf,
   MAX_TASKS,
   newTask,
   type SavedTask,
@@ -113,7 +115,7 @@ export class TaskField implements TaskControl {
     const notified = this.matching(key)
       .filter(isSavedTask)
       .filter(({ data }) => !data.inbox.some((one) => one.name === name))
-      .filter(({ data }) => !data.steps.some((one) => one.kind === 'wait' && one.name === name))
+      .filter((task) => !waitsIn(journalOf(task)).includes(name))
       .map((task) => {
         const all = [...task.data.inbox, notification];
         if (!waitsFor(task, name)) return checked(codec, changed(task, { inbox: all }), all);

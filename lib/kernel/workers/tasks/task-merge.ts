@@ -2,7 +2,8 @@
 // finished in the other. Its origin, the change that started it, tells which: the other state's lineage includes that
 // change only if it once had the task.
 import { includesChange, type Lineage } from '../state/lineage.js';
-import { ALWAYS_DUE, changed, lengthOf, type SavedTask } from './saved-task.js';
+import { waitsIn } from './journal.js';
+import { ALWAYS_DUE, changed, journalOf, lengthOf, type SavedTask } from './saved-task.js';
 import { waitsFor } from './task-progress.js';
 
 /** One of the states in a conflict. */
@@ -35,8 +36,8 @@ function hasHad({ lineage }: TaskSide, other: TaskSide, { data: { origin } }: Sa
 /** Returns the version of a task with the longer journal, and with the notifications of both. */
 function furthest(first: SavedTask, second: SavedTask): SavedTask {
   const [ahead, behind] = lengthOf(second) > lengthOf(first) ? [second, first] : [first, second];
-  const { steps, inbox } = ahead.data;
-  const taken = new Set([...inbox, ...steps.filter(({ kind }) => kind === 'wait')].map(({ name }) => name));
+  const { inbox } = ahead.data;
+  const taken = new Set([...inbox.map(({ name }) => name), ...waitsIn(journalOf(ahead))]);
   const added = behind.data.inbox.filter(({ name }) => !taken.has(name));
   const dueAt = added.some(({ name }) => waitsFor(ahead, name)) ? ALWAYS_DUE : undefined;
   return changed(ahead, { inbox: [...inbox, ...added] }, dueAt);

@@ -1,9 +1,11 @@
 // How a saved task changes when an operation finishes, waits, or fails, and when the task is due next.
 import { type CrashCount, MAX_CRASHED } from '../reminders/crash-count.js';
 import { crashBackoffMs, longestBackoffMs } from '../reminders/reminder-retry.js';
+import { withoutLast } from './journal.js';
 import {
   ALWAYS_DUE,
   changed,
+  finderOf,
   isSame,
   type JournalEntry,
   journalOf,
@@ -27,21 +29,30 @@ export function waitsFor(task: SavedTask, name: string): boolean {
   return openOf(task).some((one) => one.kind === 'wait' && one.name === name && !one.failure);
 }
 
-export function withEntry(task: SavedTask, numbered: JournalEntry): SavedTask {
-  const { n: _, ...plain } = numbered;
+export function withEntry(task: SavedTask, entry: JournalEntry): SavedTask {
+  return withEntries(task, [entry]);
+}
+
+function withEntries(task: SavedTask, entries: readonly JournalEntry[]): SavedTask {
   const { journal, open } = progressOf(task);
   // Nothing else is open in a sequential task, except for an operation that new code no longer starts.
-  if (!task.data.isParallel) return withProgress(task, { journal: [...journal, plain], open: [] });
+  if (!task.data.isParallel)
+    return withProgress(task, {
+      journal: journal.concat(entries.map(({ n: _, ...plain }) => plain)),
+      open: [],
+    });
+  const findEntry = finderOf(entries);
   return withProgress(task, {
-    journal: [...journal, numbered],
-    open: open.filter((one) => one.kind !== 'run' && !isSame(one, numbered)),
+    journal: journal.concat(entries),
+    open: open.filter((one) => one.kind !== 'run' && !findEntry(one)),
   });
 }
 
-/** Adds an open operation, or replaces it. */
-export function withOpen(task: SavedTask, operation: OpenOperation): SavedTask {
+/** Adds open operations, or replaces them. */
+export function withOpen(task: SavedTask, operations: readonly OpenOperation[]): SavedTask {
   const { journal, open } = progressOf(task);
-  return withProgress(task, { journal, open: [...open.filter((one) => !isSame(one, operation)), operation] });
+  const findNew = finderOf(operations);
+  return withProgress(task, { journal, open: [...open.filter((one) => !findNew(one)), ...operations] });
 }
 
 /** Keeps only the open operations that pass the test. Returns the task as it is if all do. */
@@ -65,9 +76,8 @@ export function afterWaits(task: SavedTask, now: number): SavedTask {
     next = withEntry(changed(next, { inbox }), { ...idOf(wait), value: notification.value });
   }
   const overdue = openOf(next).filter(({ failure, until }) => !failure && until <= now);
-  for (const wait of overdue.sort((one, other) => one.until - other.until))
-    next = withEntry(next, idOf(wait));
-  return next;
+  overdue.sort((one, other) => one.until - other.until);
+  return overdue.length > 0 ? withEntries(next, overdue.map(idOf)) : next;
 }
 
 /** Returns the task without a run, due when the first of its open operations can continue. */
@@ -109,7 +119,7 @@ export function retried(task: SavedTask, repeat: boolean): SavedTask {
   if (repeat) {
     // Removing an earlier entry would change the course that the later ones depend on.
     const last = journal.length - 1;
-    if (open.some(({ failure }) => failure?.lostAt === last)) [journal, open] = [journal.slice(0, last), []];
+    if (open.some(({ failure }) => failure?.lostAt === last)) [journal, open] = [withoutLast(journal), []];
     open = open.filter(({ failure }) => !failure?.unsaved);
   }
   const progress = { journal, open: open.map((one) => (one.failure ? dueNow(one) : one)) };

@@ -5,14 +5,17 @@
 // A run never changes the saved task itself. It sends requests to its worker's mailbox.
 import { StepFailedError } from '../../../common/errors/index.js';
 import { messageOf, stackOf } from '../../../common/errors/thrown.js';
+import { MicrotaskBudget } from '../../../common/runtime/microtask-budget.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { TaskFunction } from '../api/durable-task.js';
 import { assertName } from '../api/name-rules.js';
 import type { TaskContext } from '../api/task-context.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { Journal } from './journal.js';
 import { guardLostGetters } from './lost-getters.js';
 import {
   copyOf,
+  finderOf,
   isSame,
   isTimed,
   type JournalEntry,
@@ -52,7 +55,7 @@ export class TaskRun implements OperationRun {
   /** The operations that the function has started, and hasn't had a result for, oldest first. */
   readonly open = new Set<StartedOperation>();
   /** The journal, including the entries that aren't saved yet. */
-  journal: readonly JournalEntry[];
+  journal: Journal;
   /** True once two operations have been open at the same time. */
   isParallel = false;
   /** Set once the function has returned, or has thrown an error from the journal. Its other branches continue. */
@@ -77,6 +80,8 @@ export class TaskRun implements OperationRun {
   private controller: AbortController | undefined;
   private crashTimers: readonly Timer[] = [];
   private stallTimer: Timer | undefined;
+  /** Set until the run has matched the journal that it started with, if that has any entries. */
+  private replay: { readonly length: number; readonly budget: MicrotaskBudget } | undefined;
 
   /** @param task the task as of the last turn that changed it */
   constructor(
@@ -107,6 +112,12 @@ export class TaskRun implements OperationRun {
     return this.position > this.savedLength;
   }
 
+  /** True if an open operation is in this state. */
+  has(state: StartedOperation['state']): boolean {
+    for (const one of this.open) if (one.state === state) return true;
+    return false;
+  }
+
   /** Returns the open operations that are in this state. */
   operations(state: StartedOperation['state']): StartedOperation[] {
     return [...this.open].filter((one) => one.state === state);
@@ -126,6 +137,12 @@ export class TaskRun implements OperationRun {
         runtime.after(RECOVERED_AFTER_MS, () => this.request({ kind: 'lasted', forgets: { crashes: 0 } })),
         runtime.after(FORGIVEN_AFTER_MS, () => this.request({ kind: 'lasted', forgets: NO_CRASHES })),
       ];
+    if (this.journal.length > 0)
+      this.replay = { length: this.journal.length, budget: new MicrotaskBudget(runtime.now()) };
+    if (this.task.data.entries)
+      this.fail(
+        this.misuse('has lost a part of its journal', 'restore its entries from a backup, or cancel it'),
+      );
     if (version > latestVersion)
       this.fail(
         this.misuse(
@@ -182,7 +199,7 @@ export class TaskRun implements OperationRun {
     this.endCause = cause;
     actor.isEnded = true;
     for (const timer of [...this.crashTimers, this.stallTimer]) timer?.cancel();
-    const mayAbort = controller !== undefined || this.operations('active').length > 0;
+    const mayAbort = controller !== undefined || this.has('active');
     const reason = mayAbort ? abortReasonOf(cause) : undefined;
     for (const operation of this.open) operation.release(reason);
     if (controller) actor.runOutside(() => controller.abort(reason));
@@ -350,14 +367,22 @@ export class TaskRun implements OperationRun {
   private awaitRest(): void {
     this.isAtRest = false;
     this.stallTimer?.cancel();
-    this.owner.hosted.parts.runtime.afterPromises(() => this.proceed());
+    const { runtime } = this.owner.hosted.parts;
+    if (this.replay && this.position >= this.replay.length) this.replay = undefined;
+    const budget = this.replay?.budget;
+    if (!budget?.isSpent(runtime.now())) return runtime.afterPromises(() => this.proceed());
+    // A long replay must not keep the node from its heartbeats.
+    return runtime.defer(() => {
+      budget.reset(runtime.now());
+      this.proceed();
+    });
   }
 
   /** Takes the run's next move. Called while the function is at rest. */
   private proceed(): void {
     this.isAtRest = true;
     if (this.isEnded || this.isFinished) return this.notifyWaiters();
-    const entry = this.journal[this.position];
+    const entry = this.journal.at(this.position);
     if (!this.failure && entry) this.deliver(entry);
     else if (!this.failure) this.beginNew();
     if (!this.isAtRest) return undefined;
@@ -366,13 +391,14 @@ export class TaskRun implements OperationRun {
   }
 
   private deliver(entry: JournalEntry): void {
-    const open = [...this.open];
-    const started = open.find((one) => isSame(one, entry));
-    if (!started) return this.mismatch(`its journal has ${textOf(entry)} at position ${this.position + 1}`);
-    this.open.delete(started);
-    this.position++;
-    started.start.settle(entry);
-    return this.awaitRest();
+    for (const started of this.open) {
+      if (!isSame(started, entry)) continue;
+      this.open.delete(started);
+      this.position++;
+      started.start.settle(entry);
+      return this.awaitRest();
+    }
+    return this.mismatch(`its journal has ${textOf(entry)} at position ${this.position + 1}`);
   }
 
   private beginNew(): void {
@@ -382,8 +408,9 @@ export class TaskRun implements OperationRun {
     const skipped = saved.find((one) => one.failure?.unsaved && !open.some((other) => isSame(one, other)));
     if (skipped) return this.mismatch(`${textOf(skipped)} has already run`);
     let hasParked = false;
+    const findSaved = finderOf(saved);
     for (const operation of this.operations('new')) {
-      const earlier = saved.find((one) => isSame(one, operation));
+      const earlier = findSaved(operation);
       const isDue = earlier?.failure && earlier.until <= this.owner.hosted.parts.clockBounds.read().earliest;
       if (this.failure) break;
       if (earlier && !isDue) [operation.state, hasParked] = ['parked', true];
@@ -413,7 +440,7 @@ export class TaskRun implements OperationRun {
     const { failure, outcome, open, actor } = this;
     const { logger } = this.owner.hosted.parts;
     if (failure) {
-      if (failure.isSent || this.operations('active').length > 0) return;
+      if (failure.isSent || this.has('active')) return;
       failure.isSent = true;
       this.failed({ error: failure.error });
     } else if (outcome && [...open].every(isTimed)) {

@@ -7,15 +7,18 @@ import { CallScope } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { TurnState } from '../reminders/turn-state.interface.js';
 import type { Outgoing } from '../state/outgoing.interface.js';
+import { sizeOf, UNLIMITED, withFittingJournal } from './journal-forms.js';
 import {
   ALWAYS_DUE,
   changed,
-  checked,
   copyOf,
-  isSame,
+  finderOf,
   isTimed,
+  journalOf,
   lengthOf,
   MAX_OPERATIONS,
+  MAX_VALUE_BYTES,
+  type OpenOperation,
   openOf,
   type Operation,
   progressOf,
@@ -61,6 +64,8 @@ export class TaskTurn implements Outgoing {
   private readonly behind = new Set<TaskRun>();
   /** The steps' results. Unlike an update, a step can't be rolled back. */
   private readonly results: Array<readonly [TaskRun, StartedOperation, StepResult]> = [];
+  /** The waits and sleeps that have begun. `poll` saves each run's together, because there can be thousands. */
+  private readonly newWaits = new Map<TaskRun, OpenOperation[]>();
   private isRolledBack = false;
 
   constructor(
@@ -95,20 +100,28 @@ export class TaskTurn implements Outgoing {
     }
   }
 
-  /** Ends a run's waits that are over, and resumes its failed operations that are due. Ends it if it was canceled. */
+  /**
+   * Saves a run's new waits, ends those that are over, and resumes its failed operations that are due. Ends the run if
+   * it was canceled. Call it after `apply`.
+   */
   poll(run: TaskRun): void {
     const found = this.taskOf(run);
     const parked = run.operations('parked');
     if (!found || parked.length === 0) return;
     // Once the function has ended, nothing is waiting for its waits.
     const isWanted = (one: Operation): boolean => !(run.outcome && isTimed(one));
-    const task = afterWaits(withOpenIf(found, isWanted), this.earliest);
+    const waits = this.newWaits.get(run);
+    this.newWaits.delete(run);
+    const task = afterWaits(withOpenIf(waits ? withOpen(found, waits) : found, isWanted), this.earliest);
     if (task !== found) this.save(run, task);
+    const findSaved = finderOf(openOf(task));
+    let next = Infinity;
     for (const operation of parked.filter(isWanted)) {
-      const saved = findOpen(task, operation);
-      if (saved && saved.until > this.earliest) this.state.reminders.findDueAt(saved.until);
+      const saved = findSaved(operation);
+      if (saved && saved.until > this.earliest) next = Math.min(next, saved.until);
       else if (saved ? saved.failure : !isTimed(operation)) this.resume(run, task, operation);
     }
+    this.state.reminders.findDueAt(next);
   }
 
   /** Lets the functions continue with the turn's changes. Resolves once all have come to rest. */
@@ -122,7 +135,8 @@ export class TaskTurn implements Outgoing {
   suspendIfIdle(run: TaskRun): void {
     const task = run.isIdle ? this.taskOf(run) : undefined;
     if (!task) return;
-    const open = openOf(task).filter((one) => [...run.open].some((started) => isSame(one, started)));
+    const findStarted = finderOf([...run.open]);
+    const open = openOf(task).filter((one) => findStarted(one));
     this.runs.remove(run, 'interrupted');
     this.save(run, suspended(task, open));
   }
@@ -135,7 +149,8 @@ export class TaskTurn implements Outgoing {
   }
 
   /** Saves a task, and calls `next` once that's done, unless the run has ended by then. */
-  save(run: TaskRun, task: SavedTask, next = (): void => run.confirm(lengthOf(task))): void {
+  save(run: TaskRun, given: SavedTask, next = (): void => run.confirm(lengthOf(given))): void {
+    const task = withFittingJournal(this.owner.hosted.parts.codec, given);
     this.state.reminders.put(task);
     run.receive(task);
     if (!run.isEnded) this.behind.add(run);
@@ -169,7 +184,10 @@ export class TaskTurn implements Outgoing {
       if (!task) continue;
       let hasLostResult = false;
       for (const [, operation, result] of this.results.filter(([one]) => one === run)) {
-        const recorded: SavedTask = withEntry(task, { ...idOf(operation), ...result });
+        const recorded = withFittingJournal(
+          owner.hosted.parts.codec,
+          withEntry(task, { ...idOf(operation), ...result }),
+        );
         state.reminders.put(recorded);
         const isLost = !state.isSerializable();
         const lost = { error: asLasting(new TypeError(messageOf(error))), operation, hasRun: true };
@@ -225,12 +243,12 @@ export class TaskTurn implements Outgoing {
         return this.update(run, request.operation, 'withState()', request.access, (value) =>
           this.continuations.push([run, () => request.resolve(value)]),
         );
-      case 'wait':
+      case 'wait': {
         request.operation.state = 'parked';
-        return this.save(
-          run,
-          withOpen(task, { ...idOf(request.operation), until: Math.ceil(this.now + request.ms) }),
-        );
+        const waits = this.newWaits.get(run) ?? [];
+        waits.push({ ...idOf(request.operation), until: Math.ceil(this.now + request.ms) });
+        return void this.newWaits.set(run, waits);
+      }
       case 'resume':
         return this.resume(run, task, request.operation);
       case 'failure':
@@ -256,7 +274,14 @@ export class TaskTurn implements Outgoing {
   /** @throws PayloadTooLargeError */
   private record(run: TaskRun, task: SavedTask, operation: StartedOperation, result: StepResult): void {
     const next = withEntry(task, { ...idOf(operation), ...result });
-    failingForGood(() => checked(this.owner.hosted.parts.codec, next));
+    const { codec } = this.owner.hosted.parts;
+    const journal = journalOf(next);
+    failingForGood(() => {
+      // The entry is a little larger than its value.
+      if (sizeOf(codec, journal.at(journal.length - 1)!) <= MAX_VALUE_BYTES) return;
+      const root = `the result of ${textOf(operation)}`;
+      codec.encode(result.value, { ...UNLIMITED, root, maxBytes: MAX_VALUE_BYTES });
+    });
     this.attemptEnded(run, next, operation, 'recorded');
   }
 
@@ -285,7 +310,7 @@ export class TaskTurn implements Outgoing {
   ): void {
     operation.state = state;
     // A step that is still running may be the one that crashes its processes.
-    this.save(run, run.operations('active').length > 0 ? task : changed(task, NO_CRASHES));
+    this.save(run, run.has('active') ? task : changed(task, NO_CRASHES));
     operation.release();
   }
 

@@ -153,6 +153,7 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
     const { owner, state, requests } = this;
     // Earlier handlers are saved or rolled back on their own.
     state.durable?.captureIfDue();
+    state.updateJournalForm();
     const turn = new TaskTurn(owner, state, this);
     const until = state.now() + MAX_TURN_MS;
     for (const held of this.held.splice(0)) turn.takeOver(held);
@@ -172,9 +173,14 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
     owner.enterHandler();
     do {
       await turn.continueRuns();
-      const joining = this.requests.filter(([, { kind }]) => JOINING.has(kind));
-      this.requests = this.requests.filter(([, { kind }]) => !JOINING.has(kind));
-      for (const request of joining) turn.apply(...request);
+      const later: Tasks['requests'] = [];
+      for (const next of this.requests.splice(0)) {
+        const { kind } = next[1];
+        // Each failure takes longer if many operations are open.
+        if (JOINING.has(kind) && (kind !== 'failure' || state.now() < until)) turn.apply(...next);
+        else later.push(next);
+      }
+      this.requests = [...later, ...this.requests];
       for (const run of this.runs.values()) turn.poll(run);
     } while (turn.hasNews && !owner.isEnded && state.now() < until);
     owner.leaveHandler();

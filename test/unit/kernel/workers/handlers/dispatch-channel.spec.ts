@@ -88,6 +88,7 @@ describe('the dispatch channel', () => {
       workerIdle: () => undefined,
       isDurable: () => false,
       hasOlderHosts: () => false,
+      needsInlineJournals: () => false,
       linkedSince: () => 0,
       process: 'here@h:1 1',
       isAlive: () => false,

@@ -212,6 +212,7 @@ describe('a lease', () => {
       workerIdle: () => undefined,
       isDurable: () => false,
       hasOlderHosts: () => false,
+      needsInlineJournals: () => false,
       linkedSince: () => 0,
       process: 'here@h:1 1',
       isAlive: () => false,

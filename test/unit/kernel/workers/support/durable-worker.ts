@@ -6,9 +6,10 @@ import type { LocalWorkerHostParts } from '../../../../../lib/kernel/workers/loc
 import type { SwarmContext } from '../../../../../lib/kernel/workers/api/swarm-context.js';
 import type { WorkerContext } from '../../../../../lib/kernel/workers/api/worker-context.js';
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
+import type { JournalEntry } from '../../../../../lib/kernel/workers/tasks/journal.js';
 import { hostOf } from './host.js';
 import type { MessageFields } from './message.js';
-import { toPlainForm } from '../../../../../lib/common/entries/index.js';
+import { hasEntries, toPlainForm } from '../../../../../lib/common/entries/index.js';
 import type { WorkerServices } from '../../../../../lib/kernel/workers/handlers/worker-services.interface.js';
 
 export interface Account {
@@ -18,7 +19,10 @@ export interface Account {
   notes?: unknown;
 }
 
-export type SavedAccount = Account & { readonly '@reminders'?: readonly SavedReminder[] };
+export type SavedAccount = Account & {
+  readonly '@reminders'?: readonly SavedReminder[];
+  readonly '@swarm.journals'?: Map<string, JournalEntry>;
+};
 export type AccountHandlers = Record<string, (account: Account, data: never, ctx: SwarmContext) => unknown>;
 
 /** How long a save takes. */
@@ -38,9 +42,16 @@ export async function durableAccount(
   const droppedCasts: unknown[] = [];
   let saved: { fields: Uint8Array; revision: number } | undefined;
   let context: WorkerContext;
+  const cluster = { needsInlineJournals: false };
+  /** The size of each revision's head and new entries. */
+  const writes: number[] = [];
+  const positions = new WeakMap<SavedStateSource, number | undefined>();
   const save = (name: string, state: SavedStateSource): void => {
     const latest = { fields: bytesOf(state.replicaBytes()), revision: state.revision };
     revisions.push(latest.fields);
+    const position = state.entries?.position;
+    writes.push(state.bytes.length + (position ?? 0) - (positions.get(state) ?? state.foundPosition ?? 0));
+    positions.set(state, position);
     made.runtime.after(SAVE_MS, () => {
       if (made.host.stateOf(name) !== state) return;
       saved = latest;
@@ -63,6 +74,7 @@ export async function durableAccount(
       isDurable: () => true,
       isStored: () => more.isStored ?? true,
       stateChanged: save,
+      needsInlineJournals: () => cluster.needsInlineJournals,
       openChannel: () => ({ room: Infinity, listener: undefined, send() {}, end() {} }),
       reminderFailed: ({ pattern, attempt, reason }) => void failures.push({ pattern, attempt, reason }),
       taskFailed: (failure) => void taskFailures.push(failure),
@@ -82,6 +94,9 @@ export async function durableAccount(
     casts,
     droppedCasts,
     restart,
+    cluster,
+    writes,
+    isSavedWithEntries: () => hasEntries(saved!.fields),
     advance: (ms: number) => made.scheduler.advance(ms),
     wait: (ms: number) => new Promise<void>((resolve) => void made.runtime.after(ms, resolve)),
     /** Stands in for `cast()` in a handler. */
@@ -91,9 +106,15 @@ export async function durableAccount(
     revisionCount: () => revisions.length,
     revisionBytes: () => revisions.reduce((sum, { length }) => sum + length, 0),
     saved: () => decode(saved!.fields),
-    /** Discards everything that isn't saved. Doesn't wait for the running handler, which must never finish. */
-    async crash(): Promise<void> {
+    /**
+     * Discards everything that isn't saved. Doesn't wait for the running handler, which must never finish.
+     *
+     * @param edit changes the saved state, which then has the plain form
+     */
+    async crash(edit?: (state: SavedAccount) => object): Promise<void> {
       made.host.stop('lamp', 'conflict');
+      const rules = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
+      if (edit) saved = { ...saved!, fields: made.codec.encode(edit(decode(saved!.fields)), rules) };
       const restarted = restart();
       await made.scheduler.runUntil(() => made.host.instanceOf('lamp') !== undefined, 10_000);
       return restarted;

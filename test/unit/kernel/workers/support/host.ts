@@ -90,6 +90,7 @@ export function hostOf(
     workerIdle: () => undefined,
     isDurable: () => false,
     hasOlderHosts: () => false,
+    needsInlineJournals: () => false,
     linkedSince: () => 0,
     process: 'here@h:1 1',
     isAlive: () => false,

@@ -12,6 +12,8 @@ const COMBINATORS = ['sequence', 'all', 'allSettled', 'race', 'any'] as const;
 const ROUND_MS = 300;
 const MAX_ROUNDS = 400;
 const NO_TIMEOUT_MS = 600_000;
+/** Makes a journal long with its first step, because an update has added as much. */
+const PADDING = ' '.repeat(2_100);
 
 interface Part {
   readonly id: number;
@@ -57,6 +59,7 @@ function partsOf(seed: number, hasRaces: boolean): Part[] {
 
 export async function playProgram(seed: number, crash?: Crash) {
   const hasRaces = seed % 2 === 1;
+  const padding = seed % 4 < 2 ? '' : PADDING;
   const parts = partsOf(seed, hasRaces);
   const problems: string[] = [];
   /** The key of each attempt of each step. */
@@ -65,14 +68,14 @@ export async function playProgram(seed: number, crash?: Crash) {
   /** What each run had seen whenever it began a step or an update, which is only after that was saved. */
   const courses: string[][] = [];
 
-  const attempt = async ({ id, ms, failures }: Part, { idempotencyKey }: StepContext): Promise<number> => {
+  const attempt = async ({ id, ms, failures }: Part, { idempotencyKey }: StepContext): Promise<string> => {
     const count = keys.set(id, [...(keys.get(id) ?? []), idempotencyKey]).get(id)!.length;
-    if (worker.savedTasks()[0]?.data.steps.some(({ kind, value }) => kind === 'step' && value === id))
+    if (worker.savedOperations().some(({ kind, value }) => kind === 'step' && value === id + padding))
       problems.push(`step ${id} ran after its result was saved`);
     await worker.wait(ms);
     if (count <= failures) throw new Error('failed');
     returned.add(id);
-    return id;
+    return id + padding;
   };
 
   const worker = await clerkWith(async (task: TaskContext, clerk: Clerk) => {
@@ -109,7 +112,7 @@ export async function playProgram(seed: number, crash?: Crash) {
           );
         default: {
           const effect = begun((step: StepContext) => attempt(part, step));
-          const step = task.step(name, effect, { attempts: failures === Infinity ? 2 : 3 });
+          const step = task.step(name, effect, { attempts: failures === Infinity ? 2 : 3 }).then(Number);
           // A rejection would make `Promise.all()` a race.
           return hasRaces ? step : step.catch(() => id);
         }
@@ -123,6 +126,7 @@ export async function playProgram(seed: number, crash?: Crash) {
       seen.push(`${part.id}=${JSON.stringify(value)}`);
       return value;
     };
+    if (padding) await task.update('padding', () => padding);
     const result = await evaluate(parts[0]!).catch(() => 'failed');
     await task.update(
       'result',
@@ -142,6 +146,8 @@ export async function playProgram(seed: number, crash?: Crash) {
     if (await worker.scheduler.runUntil(() => worker.revisionCount() >= at, ROUND_MS)) {
       if (isSaved) await worker.advance(SAVE_MS);
       pending = undefined;
+      // Some crashes change the form in which long journals are saved.
+      worker.cluster.needsInlineJournals = at % 3 === 0;
       await worker.crash();
     }
     await worker.advance(ROUND_MS);
@@ -150,6 +156,7 @@ export async function playProgram(seed: number, crash?: Crash) {
   const { log, notes } = worker.saved();
   const longest = courses.reduce((one, other) => (other.length > one.length ? other : one), []);
   if (worker.savedTasks().length > 0) problems.push(`the task hangs: ${JSON.stringify(worker.tasks())}`);
+  else if (worker.savedOperations().length > 0) problems.push('the task has left entries behind');
   if (courses.some((course) => course.some((one, at) => longest[at] !== one)))
     problems.push('a run took another course');
   if (
@@ -167,5 +174,11 @@ export async function playProgram(seed: number, crash?: Crash) {
   }
   problems.push(...worker.reasons().filter((reason) => reason !== 'failed'));
   const outcome = JSON.stringify({ notes, updates: log.toSorted(), steps: [...keys.keys()].sort() });
-  return { problems, outcome, hasRaces, revisions: worker.revisionCount() };
+  return {
+    problems,
+    outcome,
+    hasRaces,
+    hadEntries: worker.isSavedWithEntries(),
+    revisions: worker.revisionCount(),
+  };
 }

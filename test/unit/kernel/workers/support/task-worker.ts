@@ -60,6 +60,11 @@ export async function clerkWith(job: Job, more: Partial<WorkerDefinition> = {}) 
     tasks: () => worker.host.tasksOf('lamp'),
     savedTasks: () =>
       (worker.saved()['@reminders'] ?? []).filter(({ pattern }) => pattern !== 'run') as SavedTask[],
+    /** The saved operations of all tasks, wherever they are. */
+    savedOperations: () => {
+      const { '@reminders': tasks = [], '@swarm.journals': entries } = worker.saved();
+      return [...tasks.flatMap((task) => (task as SavedTask).data.steps), ...(entries?.values() ?? [])];
+    },
     reasons: () => worker.taskFailures.map(({ reason }) => reason),
   };
 }

@@ -3,6 +3,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import * as progress from '../../../../../lib/kernel/workers/tasks/task-progress.js';
 import { VirtualRuntime } from '../../../../../lib/common/runtime/virtual-runtime.js';
+import { LongJournal } from '../../../../../lib/kernel/workers/tasks/journal.js';
 import type { SavedTask } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
 import { Tasks } from '../../../../../lib/kernel/workers/tasks/tasks.js';
 import { seeds } from '../../../../support/seeds.js';
@@ -27,6 +28,12 @@ afterEach(() => vi.restoreAllMocks());
 
 it.each(seeds(8))('takes the same course in every run of program %i', { timeout: 60_000 }, async (seed) => {
   expect(await problemsOf(seed)).toEqual([]);
+});
+
+it('has programs whose journals become long', async () => {
+  let count = 0;
+  for (let seed = 1; seed <= 8; seed++) count += Number((await playProgram(seed)).hadEntries);
+  expect(count).toBeGreaterThan(1);
 });
 
 function changeJournals(change: (entries: SavedTask['data']['steps']) => SavedTask['data']['steps']): void {
@@ -58,6 +65,13 @@ it.each<[string, () => void]>([
         return { ...next, data: { ...next.data, steps } };
       });
     },
+  ],
+  [
+    "doesn't write the entries after a long journal's first save",
+    () =>
+      vi.spyOn(LongJournal.prototype, 'commonLength').mockImplementation(function (this: LongJournal) {
+        return this.length;
+      }),
   ],
   [
     'hands over the next result before the function has come to rest',

@@ -197,33 +197,6 @@ describe('limits', () => {
     expect([value, worker.savedTasks().length]).toEqual([[true, 'MailboxFullError'], 1_000]);
   });
 
-  it('fails the 1,001st operation before it starts', async () => {
-    const effect = vi.fn(() => 0);
-    const worker = await clerkWith(async (task) => {
-      for (;;) await task.step('poll', effect);
-    });
-    await worker.begin();
-    await worker.advance(2_500);
-    expect(worker.reasons()).toEqual([expect.stringContaining('the limit of 1000 operations')]);
-    expect(effect).toHaveBeenCalledTimes(1_000);
-  });
-
-  it('allows one more update if it continues the loop in a new task', async () => {
-    const worker = await clerkWith(async (task, clerk, restarts) => {
-      if (restarts === undefined) return;
-      await Promise.all(Array.from({ length: 1_000 }, () => task.sleep(0)));
-      await task.update('next', () => {
-        clerk.log.push(restarts);
-        if (restarts && clerk.job.cancel(task.key)) clerk.job.start(undefined, { key: task.key });
-      });
-    });
-    await worker.run(({ job }) => [job.start(true), job.start(false)]);
-    expect(worker.saved().log).toEqual([true]);
-    expect(worker.tasks()).toMatchObject([
-      { status: 'stuck', reason: expect.stringContaining('1000 operations') },
-    ]);
-  });
-
   it('finishes a task that is full of notifications that it never waits for', async () => {
     const worker = await clerkWith(async (task, clerk) => {
       const value = await task.wait('go', { timeoutMs: 60_000 });
