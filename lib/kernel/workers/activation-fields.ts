@@ -375,6 +375,26 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     this.ownReminders?.commit();
   }
 
+  /**
+   * Rolls back a handler that a collection's error has ended, as the same value in a plain field would. With a
+   * `concurrency` above 1, that would silently undo half of the other running handlers.
+   */
+  methodThrew({ pattern }: Message, thrown: unknown): void {
+    const { durable, owner } = this;
+    const { hosted, name } = owner;
+    if (!durable || owner.isEnded || hosted.definition.concurrency !== 1) return;
+    if (!this.collections?.hasRejectedWith(thrown)) return;
+    // From now on, handlers that finish in the same tick no longer share a capture, or a rollback.
+    hosted.hasUnserializableFields = true;
+    const reason = `the changes to "${name}" were rolled back, because a collection rejected a value of "${pattern}" in the same tick`;
+    try {
+      durable.discardChanges(new NodeUnavailableError(hosted.parts.services.node, reason));
+    } catch (error) {
+      // `unpack` threw, so only a restart can discard the handler's changes.
+      owner.context.fail(error as Error);
+    }
+  }
+
   /** Saves a finished handler's state changes, and replies to the caller once they're saved. */
   handlerEnded(message: Message, thrown: SwarmError | undefined, returned: Body | undefined): void {
     const { durable, owner, records } = this;

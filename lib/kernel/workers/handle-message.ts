@@ -125,6 +125,7 @@ function endHandler(
 function methodEnded(activation: ActivationInternals, message: Message, context: MessageContext): void {
   activation.leaveHandler();
   activation.fields?.methodEnded(message, context.isCutOff === true);
+  if (context.thrown !== undefined) activation.fields?.methodThrew(message, context.thrown);
 }
 
 /** True for a message to a read-only handler, and for a request to subscribe. */

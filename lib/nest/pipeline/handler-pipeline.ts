@@ -140,7 +140,7 @@ function withGuards(
     method,
     (payload, given) => {
       const context = given as MessageContext;
-      const result = limitToCall(next(instances.get(context)!, payload, context), context);
+      const result = limitToCall(noteThrown(next, instances.get(context)!, payload, context), context);
       // An interceptor can reply while the handler is still running, and can call the handler more than once.
       if (isThenable(result)) context.track(result);
       return result;
@@ -155,6 +155,21 @@ function withGuards(
   };
 }
 
+/** Runs one attempt of a method, and notes its error before an interceptor can replace it. */
+function noteThrown(next: Invoke, instance: object, payload: unknown, context: MessageContext): unknown {
+  const note = (error: unknown): void => void (context.thrown = error);
+  // An interceptor may retry the method, and only the last attempt counts.
+  if (context.thrown !== undefined) note(undefined);
+  try {
+    const result = next(instance, payload, context);
+    if (types.isPromise(result)) result.catch(note);
+    return result;
+  } catch (error) {
+    note(error);
+    throw error;
+  }
+}
+
 function withFilters(
   cls: Type<object>,
   method: string,
@@ -167,6 +182,7 @@ function withFilters(
     try {
       return await next(instance, payload, context);
     } catch (error) {
+      (context as MessageContext).thrown ??= error;
       const host = new MessageExecutionContext(enhancers.contextType, cls, method, payload, context);
       const reply = handleError(error, host);
       // As in Nest, a filter that returns nothing has not handled the error.

@@ -54,7 +54,7 @@ export function lockField(instance: object, { key }: StateField, place: string):
     configurable: true,
     get: () => collection,
     set: () => {
-      throw new TypeError(`${place} is a collection, so it can't be reassigned; use clear() to empty it`);
+      throw new TypeError(`${place} is a collection, so it can't be reassigned; use clear() or replaceAll()`);
     },
   });
 }

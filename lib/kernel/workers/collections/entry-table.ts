@@ -2,10 +2,11 @@
 // the worker. A collection without a worker, for example in a unit test, follows the same rules and saves nothing.
 import { type CollectionKind, type Entry, freeze, recordBytesOf } from '../../../common/entries/index.js';
 import { describeValue } from '../../../common/errors/describe-value.js';
-import { PayloadTooLargeError } from '../../../common/errors/index.js';
+import { PayloadTooLargeError, UnserializableError } from '../../../common/errors/index.js';
 import { createPayloadCodec } from '../../../common/payload/payload-codec.js';
 import type { PayloadCodec, PayloadRules } from '../../../common/payload/payload.interface.js';
 import { areSameBytes, bytesOf, type StateBytes, toStateBytes } from '../../../common/payload/state-bytes.js';
+import { isThenable } from '../api/is-thenable.js';
 import type { MapKey, Slot, Slots } from './slots.js';
 
 /** What a table needs from its worker. */
@@ -18,6 +19,8 @@ export interface TableOwner {
   assertWritable(table: EntryTable): void;
   /** @throws PayloadTooLargeError if the state can't grow by this much */
   assertRoom(entries: number, bytes: number): void;
+  /** Called with the error of a value that can't be stored. */
+  rejected(error: Error): void;
   changed(table: EntryTable, before: Slot | undefined, after: Slot | undefined): void;
   /** Called when the running code has an entry's value, and could modify the bytes in it. */
   lend(table: EntryTable, slot: Slot, value: unknown): void;
@@ -37,6 +40,8 @@ class NoWorker implements TableOwner {
   assertWritable(): void {}
 
   assertRoom(): void {}
+
+  rejected(): void {}
 
   changed(): void {
     this.nextId++;
@@ -114,7 +119,16 @@ export class EntryTable<S extends Slots = Slots> {
    * @throws UnserializableError, PayloadTooLargeError
    */
   copyOf(value: unknown): unknown {
-    return this.owner.codec.copy(value, this.rules);
+    try {
+      return this.owner.codec.copy(value, this.rules);
+    } catch (error) {
+      throw this.reported(error);
+    }
+  }
+
+  /** Returns a mutable copy of an entry's value. */
+  draftOf(slot: Slot): unknown {
+    return slot.isBinary ? this.owner.codec.decode(bytesOf(slot.bytes!)) : this.copyOf(slot.value);
   }
 
   /** Adds or replaces one entry. `find` runs after the value's getters, which could have changed the collection. */
@@ -145,6 +159,40 @@ export class EntryTable<S extends Slots = Slots> {
     for (const [index, slot] of slots.entries()) this.store(undefined, slot, values[index]);
   }
 
+  /** Replaces all entries, or none. A map's keys must be unique. */
+  replaceAll(entries: ReadonlyArray<readonly [MapKey | undefined, unknown]>): void {
+    const { owner, slots } = this;
+    owner.assertWritable(this);
+    const encoded = entries.map(([, value]) => this.encode(value));
+    // Each removal uses up an ID.
+    const firstId = owner.nextId + slots.size;
+    const sizes = entries.map(([key], index) => this.sizeOf(firstId + index, key, encoded[index]!));
+    let growth = sizes.reduce((sum, size) => sum + size, 0);
+    for (const { size } of slots) growth -= size;
+    owner.assertRoom(entries.length - slots.size, growth);
+    const added = entries.map(([key, value], index) =>
+      this.slotOf(firstId + index, key, value, encoded[index]!, sizes[index]!),
+    );
+    this.clear();
+    for (const [index, slot] of added.entries()) this.store(undefined, slot, entries[index]![1]);
+  }
+
+  /** Removes the entries that `matches` accepts, or none if it throws. Returns their number. */
+  removeWhere(matches: (slot: Slot, index: number) => unknown): number {
+    const { owner, slots } = this;
+    owner.assertWritable(this);
+    const ids = new Set<number>();
+    for (const [index, slot] of [...slots].entries()) {
+      const result = matches(slot, index);
+      if (isThenable(result))
+        throw new TypeError(`${this.place}: the function passed to removeWhere() must be synchronous`);
+      if (result) ids.add(slot.id);
+    }
+    const removed = slots.removeAll(ids);
+    for (const slot of removed) owner.changed(this, slot, undefined);
+    return removed.length;
+  }
+
   /** Replaces an entry with a copy that `change` has modified. */
   update(slot: Slot, change: (draft: never) => unknown): void {
     const { owner, place } = this;
@@ -153,7 +201,7 @@ export class EntryTable<S extends Slots = Slots> {
       throw new TypeError(
         `${place}: update() can't modify ${describeValue(slot.value)}, which isn't an object; use set()`,
       );
-    const draft = slot.isBinary ? owner.codec.decode(bytesOf(slot.bytes!)) : this.copyOf(slot.value);
+    const draft = this.draftOf(slot);
     const result = change(draft as never);
     if (result !== undefined)
       throw new TypeError(
@@ -256,9 +304,23 @@ export class EntryTable<S extends Slots = Slots> {
       return typeof bytes === 'string' ? bytes.slice(2) : bytes.subarray(2);
     } catch (error) {
       // This throws the same error, but with the right path.
-      if (!(error instanceof PayloadTooLargeError)) codec.encodeState(value, this.rules);
-      throw error;
+      if (!(error instanceof PayloadTooLargeError)) this.assertEncodable(value);
+      throw this.reported(error);
     }
+  }
+
+  private assertEncodable(value: unknown): void {
+    try {
+      this.owner.codec.encodeState(value, this.rules);
+    } catch (error) {
+      throw this.reported(error);
+    }
+  }
+
+  private reported(error: unknown): unknown {
+    if (error instanceof PayloadTooLargeError || error instanceof UnserializableError)
+      this.owner.rejected(error);
+    return error;
   }
 
   private decode(bytes: StateBytes): unknown {

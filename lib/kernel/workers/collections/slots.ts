@@ -26,6 +26,8 @@ export interface Slots extends Iterable<Slot> {
   /** Replaces the entry with the same ID. */
   replace(slot: Slot): void;
   remove(slot: Slot): void;
+  /** Removes the entries with these IDs in one pass, and returns them. */
+  removeAll(ids: ReadonlySet<number>): Slot[];
   /** Puts removed entries back in their places. */
   reinsert(slots: readonly Slot[]): void;
   clear(): void;
@@ -60,6 +62,12 @@ export class MapSlots implements Slots {
 
   remove(slot: Slot): void {
     this.byKey.delete(slot.key);
+  }
+
+  removeAll(ids: ReadonlySet<number>): Slot[] {
+    const removed = [...this].filter(({ id }) => ids.has(id));
+    for (const slot of removed) this.remove(slot);
+    return removed;
   }
 
   reinsert(slots: readonly Slot[]): void {
@@ -112,6 +120,14 @@ export class ListSlots implements Slots {
     return undefined;
   }
 
+  removeAll(ids: ReadonlySet<number>): Slot[] {
+    const [kept, removed]: [Slot[], Slot[]] = [[], []];
+    for (const slot of this.items.slice(this.start)) (ids.has(slot!.id) ? removed : kept).push(slot!);
+    this.items = kept;
+    this.start = 0;
+    return removed;
+  }
+
   reinsert(slots: readonly Slot[]): void {
     this.items = [...this, ...slots].sort(byId);
     this.start = 0;
@@ -122,12 +138,17 @@ export class ListSlots implements Slots {
     this.start = 0;
   }
 
+  /** Continues after the last entry's ID, so that removals in the meantime make it skip no other entry. */
   *[Symbol.iterator](): Iterator<Slot> {
-    for (let index = 0; index < this.size; index++) yield this.items[this.start + index]!;
+    for (let offset = this.start; offset < this.items.length;) {
+      const { id } = this.items[offset]!;
+      yield this.items[offset]!;
+      offset = this.items[offset]?.id === id ? offset + 1 : this.offsetOf({ id: id + 1 });
+    }
   }
 
   /** Returns the offset of the first entry whose ID isn't lower. */
-  private offsetOf({ id }: Slot): number {
+  private offsetOf({ id }: Pick<Slot, 'id'>): number {
     let [low, high] = [this.start, this.items.length];
     while (low < high) {
       const middle = (low + high) >>> 1;

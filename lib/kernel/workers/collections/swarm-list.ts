@@ -102,15 +102,29 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
     return this.#table.valueOf(slot) as DeepReadonly<T>;
   }
 
+  /** Removes the values that `matches` accepts, in linear time, and returns their number. */
+  removeWhere(matches: (value: DeepReadonly<T>, index: number) => unknown): number {
+    return this.#table.removeWhere((slot, index) => matches(this.#read(slot), index));
+  }
+
+  /** Replaces all values, or none if it throws. It throws the same errors as `push()`, and saves every entry again. */
+  replaceAll(values: Iterable<T | DeepReadonly<T>>): void {
+    this.#table.replaceAll([...values].map((value) => [undefined, value]));
+  }
+
+  /** Returns a deep, mutable copy of the values. */
+  toArray(): T[] {
+    return Array.from(this.#table.slots, (slot) => this.#table.draftOf(slot) as T);
+  }
+
   /** Removes all entries. */
   clear(): void {
     this.#table.clear();
   }
 
-  /** Iterates over the values, first to last. */
+  /** Iterates over the values, first to last. If the list changes meanwhile, no entry that stays in it is skipped. */
   *[Symbol.iterator](): Generator<DeepReadonly<T>, undefined> {
-    const { slots } = this.#table;
-    for (let index = 0; index < slots.size; index++) yield this.#read(slots.get(index)!);
+    for (const slot of this.#table.slots) yield this.#read(slot);
   }
 
   /** Makes `JSON.stringify()` write the list as an array. */

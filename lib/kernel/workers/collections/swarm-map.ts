@@ -49,8 +49,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
    */
   set(key: K, value: V | DeepReadonly<V>): this {
     const table = this.#table;
-    if (!isMapKey(key))
-      throw new TypeError(`${table.place}: a key must be a string or a number, not ${describeValue(key)}`);
+    this.#assertKey(key);
     // Like a `Map`, treat -0 as 0.
     table.put(key === 0 ? 0 : key, value, () => table.slots.get(key));
     return this;
@@ -75,6 +74,27 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
     const slot = this.#table.slots.get(key);
     if (slot) this.#table.remove(slot);
     return slot !== undefined;
+  }
+
+  /** Removes the entries that `matches` accepts, and returns their number. */
+  removeWhere(matches: (value: DeepReadonly<V>, key: K) => unknown): number {
+    const table = this.#table;
+    return table.removeWhere((slot) => matches(table.read(slot) as DeepReadonly<V>, slot.key as K));
+  }
+
+  /** Replaces all entries, or none if it throws. It throws the same errors as `set()`, and saves every entry again. */
+  replaceAll(entries: Iterable<readonly [K, V | DeepReadonly<V>]>): void {
+    // Unlike `new Map()`, spreading throws for `undefined`, which must not empty the map.
+    const list = [...entries];
+    const unique = new Map(list);
+    for (const key of unique.keys()) this.#assertKey(key);
+    this.#table.replaceAll([...unique]);
+  }
+
+  /** Returns a deep, mutable copy of the entries. */
+  toMap(): Map<K, V> {
+    const table = this.#table;
+    return new Map(Array.from(table.slots, (slot) => [slot.key as K, table.draftOf(slot) as V]));
   }
 
   /** Removes all entries. */
@@ -120,6 +140,13 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
   /** Makes `console.log()` show the entries. */
   [Symbol.for('nodejs.util.inspect.custom')](): unknown {
     return this.#table.toPlain();
+  }
+
+  #assertKey(key: unknown): void {
+    if (!isMapKey(key))
+      throw new TypeError(
+        `${this.#table.place}: a key must be a string or a number, not ${describeValue(key)}`,
+      );
   }
 
   *#iterate<T>(itemOf: (slot: Slot) => T): Generator<T, undefined> {

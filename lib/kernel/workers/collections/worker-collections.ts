@@ -55,6 +55,8 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   committedBytes = 0;
   private pending: ChangeSet | undefined;
   private sinceCheckpoint: ChangeSet | undefined;
+  /** The errors of the writes that were rejected because of their values. */
+  private rejections: WeakSet<Error> | undefined;
   private loans: Loans | undefined;
   /** The oldest unsaved revision whose position is known. */
   private unsaved: { readonly revision: number; readonly position: number } | undefined;
@@ -118,9 +120,24 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     // fields updates `headBytes`.
     if (bytes > 0 && roomForHead >= 0 && roomForHead < this.headBytes) this.owner.fields?.encodeFields();
     const size = this.headBytes + this.bytes + bytes;
-    if (bytes > 0 && size > this.maxBytes) throw new PayloadTooLargeError(this.what, size, this.maxBytes);
+    if (bytes > 0 && size > this.maxBytes)
+      this.reject(new PayloadTooLargeError(this.what, size, this.maxBytes));
     if (this.count + entries > MAX_ENTRIES)
-      throw new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries');
+      this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
+  }
+
+  private reject(error: Error): never {
+    this.rejected(error);
+    throw error;
+  }
+
+  rejected(error: Error): void {
+    (this.rejections ??= new WeakSet()).add(error);
+  }
+
+  /** True if one of these collections has thrown this error for a value that it couldn't store. */
+  hasRejectedWith(thrown: unknown): boolean {
+    return this.rejections?.has(thrown as Error) === true;
   }
 
   /** @throws PayloadTooLargeError if the other state fields leave no room for the entries */

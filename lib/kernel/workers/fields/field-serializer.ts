@@ -23,6 +23,8 @@ export class FieldSerializer {
   private unknownFields: StateValues | undefined;
   /** The fields that are collections. They're loaded, saved, and rolled back separately. */
   declare collections: WorkerCollections | undefined;
+  /** The fields whose initial value is `undefined`. While they have that value, they're left out of the saved state. */
+  declare private readonly optionalFields: readonly StateField[] | undefined;
 
   constructor(
     private readonly owner: OwningActivation,
@@ -30,6 +32,8 @@ export class FieldSerializer {
     collections?: WorkerCollections,
   ) {
     if (collections) this.collections = collections;
+    const optional = this.stateFields.filter((field) => this.isUnset(field));
+    if (optional.length > 0) this.optionalFields = optional;
   }
 
   /** Sets the fields, and returns the reminders and the plain `JOURNALS` that were serialized with them. */
@@ -47,6 +51,9 @@ export class FieldSerializer {
         `its saved state has collections, but no entries. If its row has format 1, set that to 2`,
       );
     for (const name of removedFields) Reflect.deleteProperty(values, name);
+    // A rollback must also undo the first assignment to a field that the revision has left out.
+    for (const field of this.optionalFields ?? [])
+      if (!this.isUnset(field)) Reflect.set(this.instance, field.key, undefined);
     this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, this.stateFields, values));
     return { reminders: reminders as readonly SavedReminder[] | undefined, journals };
   }
@@ -56,7 +63,7 @@ export class FieldSerializer {
     const collections = this.collectionsFor(journals);
     collections?.assertUnmodified();
     const bytes = this.encode(
-      this.stateFields,
+      this.savedFields,
       this.unknownFields,
       reminders,
       collections?.summary(journals),
@@ -84,14 +91,14 @@ export class FieldSerializer {
     reminders: readonly SavedReminder[] | undefined,
     journals?: Map<string, unknown>,
   ): StateBytes {
-    const { collections, stateFields, unknownFields } = this;
+    const { collections, unknownFields } = this;
     if (!collections && !journals?.size) return this.encodeFields(reminders);
     const values = {
       ...unknownFields,
       ...collections?.toPlain(),
       ...(journals?.size && { [JOURNALS]: journals }),
     };
-    return this.encode(stateFields, values, reminders);
+    return this.encode(this.savedFields, values, reminders);
   }
 
   private warnAboutSharedObject(): void {
@@ -108,6 +115,16 @@ export class FieldSerializer {
 
   private get stateFields(): readonly StateField[] {
     return this.collections?.plainFields ?? this.owner.hosted.definition.fields ?? [];
+  }
+
+  private get savedFields(): readonly StateField[] {
+    const { optionalFields, stateFields } = this;
+    if (!optionalFields) return stateFields;
+    return stateFields.filter((field) => !this.isUnset(field) || !optionalFields.includes(field));
+  }
+
+  private isUnset({ key }: StateField): boolean {
+    return (this.instance as Record<PropertyKey, unknown>)[key] === undefined;
   }
 
   /** Serializes each state field separately. Throws the same errors as `encodeFields`. */

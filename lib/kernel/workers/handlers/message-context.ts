@@ -41,6 +41,8 @@ export class MessageContext extends SwarmContext {
   declare reminder: SavedReminder | undefined;
   /** True if the handler was told to stop before it had finished, so its result may be partial. */
   declare isCutOff: boolean | undefined;
+  /** What the handler's method has thrown, even if an interceptor or a filter has then handled it. */
+  declare thrown: unknown;
   declare private id: string | undefined;
   declare private controller: AbortController | undefined;
   declare private stopWatching: Array<() => void> | undefined;
@@ -195,6 +197,7 @@ export class MessageContext extends SwarmContext {
 
   /** Converts what the handler threw into the caller's error, and logs it unless it's expected. */
   failure(thrown: unknown): RemoteError {
+    this.thrown ??= thrown;
     const { isDeliberate, error } = handlerFailure(thrown, this.owner.hosted.parts);
     if (!isDeliberate || !this.hasCaller) this.inContext(() => this.write(thrown));
     return error;

@@ -365,13 +365,35 @@ export class DurableState implements SavedStateSource {
         for (const message of this.staged) message.followsChange?.(lineage, revision + 1);
       if (isNew) this.addRevision(isChange && !isStart);
     } catch (error) {
-      this.owner.restoreFields(bytesOf(this.fields));
-      for (const message of this.staged) if (message instanceof HeldCast) message.revoke();
-      const replies = this.staged.filter((message) => message.rolledBack);
-      for (const reply of replies) reply.rolledBack?.(error, replies.length);
+      this.rollBack(error);
       throw error;
     } finally {
       this.flushStaged(this.revision === revision);
+    }
+  }
+
+  /**
+   * Rolls back to the latest revision, like a capture that fails with this error.
+   *
+   * @throws any error from `restoreFields`
+   */
+  discardChanges(error: unknown): void {
+    if (this.afterHandler) this.staged.push(...this.afterHandler.splice(0));
+    this.isCapturePending = false;
+    try {
+      this.rollBack(error);
+    } finally {
+      this.flushStaged(true);
+    }
+  }
+
+  private rollBack(error: unknown): void {
+    for (const message of this.staged) if (message instanceof HeldCast) message.revoke();
+    try {
+      this.owner.restoreFields(bytesOf(this.fields));
+    } finally {
+      const replies = this.staged.filter((message) => message.rolledBack);
+      for (const reply of replies) reply.rolledBack?.(error, replies.length);
     }
   }
 

@@ -32,7 +32,8 @@ describe('state access', () => {
       const worker = await clerkWith((task, clerk) => place(task, () => use(clerk, task)));
       await worker.begin();
       expect(worker.reasons()).toEqual([expect.stringContaining(`the task "job" of "lamp" ${reason}`)]);
-      expect(worker.saved()).toMatchObject({ log: [], notes: undefined, '@reminders': [{ key: 'k' }] });
+      expect(worker.saved()).toMatchObject({ log: [], '@reminders': [{ key: 'k' }] });
+      expect(worker.saved()).not.toHaveProperty('notes');
     });
   });
 
