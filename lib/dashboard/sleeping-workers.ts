@@ -6,6 +6,7 @@ import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { SharedQuery } from '../common/runtime/shared-query.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
 import { listOf } from '../kernel/monitoring/pending-reminders.js';
+import { versionOfColumn } from '../stores/json/state-columns.js';
 import { stateTextOf } from '../kernel/monitoring/state-text.js';
 import type { FoundSleeping, SleepingCount } from '../kernel/durability/store/stored-workers.js';
 import type { NameQuery } from '../kernel/tracker/name-search.js';
@@ -89,9 +90,12 @@ export class SleepingWorkers {
         listOf(name, reminders),
         summariesOf(reminders),
       );
-      if (!showState) return view;
-      const content = stateTextOf(() => (state === null ? undefined : fromReadable(state)));
-      return { ...view, state: { ...view.state, content } };
+      const version = state === null ? undefined : versionOfColumn(state);
+      const content = showState && stateTextOf(() => (state === null ? undefined : fromReadable(state)));
+      return {
+        ...view,
+        state: { ...view.state, ...(version !== undefined && { version }), ...(content && { content }) },
+      };
     };
     // Without a store, the registry lists every name that a reachable node has.
     if (!stored) return query().catch(() => undefined);

@@ -239,6 +239,8 @@ export interface NameView extends NameHit {
     readonly savedAt: number | null;
     /** The number of entries in each `SwarmMap` and `SwarmList`. Absent unless the worker is running and has any. */
     readonly collections?: ReadonlyArray<{ readonly field: string; readonly entries: number }> | undefined;
+    /** The version of the state. It may be absent if it's 0. */
+    readonly version?: number | undefined;
     /** The state fields. Absent unless the `showState` option is on. */
     readonly content?: StateContent | undefined;
   };

@@ -315,6 +315,7 @@ export class LiveSwarmView implements SwarmView {
         keptIn: pinned ? 'nowhere' : (picture.types.find((one) => one.type === type)?.keptIn ?? 'nowhere'),
         savedAt: report?.savedAt ?? null,
         ...(report?.collections?.length ? { collections: report.collections } : {}),
+        ...(report?.stateVersion !== undefined && { version: report.stateVersion }),
         ...(content && { content }),
       },
       fence: fence ?? null,

@@ -617,8 +617,11 @@ export interface MultiAnswerFrame {
 
 // Worker moves, in two phases: prepare, then commit or abort
 
-/** A worker being moved: the row it will have on the target node, and its encoded state, if any. */
-export type MovedWorker = readonly [row: RowContent, state: Uint8Array | null];
+/**
+ * A worker being moved: the row it will have on the target node, and its encoded state, if any. In a _detour_, the
+ * target isn't the worker's owner, because the owner can't read its state.
+ */
+export type MovedWorker = readonly [row: RowContent, state: Uint8Array | null, isDetour?: boolean];
 
 /**
  * Asks a move's target node to start workers without delivering messages to them yet. Sent by their current

@@ -80,6 +80,8 @@ export interface NodeInfo extends Address {
   };
   /** The handlers whose calls may be retried, for each worker type that has any. */
   readonly retryable?: Readonly<Record<string, RetryablePatterns>>;
+  /** The newest state version that the node can read, for each worker type where that's above 0. */
+  readonly stateVersions?: Readonly<Record<string, number>>;
   /** The script that the process was started with. Absent if there is none, as in a REPL. */
   readonly entry?: EntryFile;
 }
@@ -159,4 +161,9 @@ export function incarnationKey(id: NodeId, incarnation: number): string {
 /** Formats an address as `host:port`, with brackets around an IPv6 host. */
 export function addressKey({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Returns the newest version of a type's state that a node can read. */
+export function newestVersionAt({ stateVersions = {} }: NodeInfo, type: string): number {
+  return Object.hasOwn(stateVersions, type) ? stateVersions[type]! : 0;
 }

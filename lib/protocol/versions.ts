@@ -117,6 +117,8 @@ export const SINCE = {
   'Query.store': 8,
   /** The node runs tasks whose journals are entries. See `journal-forms.ts`. */
   'State.journals': 8,
+  'NodeInfo.stateVersions': 8,
+  'MovedWorker.isDetour': 8,
 } as const;
 
 /** A frame, field, or value of the protocol. */

@@ -8,6 +8,7 @@ import {
   type Type,
 } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
+import { markHead } from '../common/entries/index.js';
 import type { DiscoveryProvider } from '../discovery/discovery-provider.interface.js';
 import { TEST_PARTS, type TestParts } from '../nest/module/test-parts.js';
 import { KernelNode } from '../kernel/assembly/kernel-node.js';
@@ -119,9 +120,16 @@ export class TestNode {
    *
    * @throws UnserializableError
    */
-  restoreAtNextStart(name: string, state: Record<string, unknown>): void {
+  restoreAtNextStart(
+    name: string,
+    type: string,
+    state: Record<string, unknown>,
+    version: number | undefined,
+  ): void {
     const { host, codec } = this.parts;
-    const fields = codec.encode(state, { root: 'state', instances: 'refuse', maxBytes: Infinity });
+    const head = { ...state };
+    markHead(head, version ?? host.definition(type)?.version ?? 0, undefined);
+    const fields = codec.encode(head, { root: 'state', instances: 'refuse', maxBytes: Infinity });
     const start = host.start.bind(host);
     host.start = (spec) => {
       if (spec.name !== name) return start(spec);

@@ -62,6 +62,12 @@ export interface TestWorkerOptions extends Pick<ModuleMetadata, 'imports' | 'pro
    */
   readonly state?: Record<string, unknown> | undefined;
   /**
+   * The version of `state`. If it isn't the class's version, the worker's migrations convert the state.
+   *
+   * @default the class's version
+   */
+  readonly version?: number | undefined;
+  /**
    * The logger for Nest and the swarm. Nest's logger is global, so this setting affects the whole process.
    *
    * @default errors only, as in Nest's `Test.createTestingModule`
@@ -82,7 +88,7 @@ export interface TestWorkerOptions extends Pick<ModuleMetadata, 'imports' | 'pro
  * ```
  *
  * @throws SwarmConfigurationError if the class isn't a valid worker, or a dependency is missing
- * @throws WorkerStartError if its constructor or `onWorkerStart` throws
+ * @throws WorkerStartError if its constructor or `onWorkerStart` throws, or if it can't read `state`
  */
 export async function createTestWorker<W>(
   worker: Type<W>,
@@ -94,6 +100,7 @@ export async function createTestWorker<W>(
     name = 'test-worker',
     args,
     state,
+    version,
     imports = [],
     providers = [],
     logger = ['error'],
@@ -114,7 +121,7 @@ export async function createTestWorker<W>(
   };
   const node = await TestNode.boot(settings);
   try {
-    if (state) node.restoreAtNextStart(name, state);
+    if (state) node.restoreAtNextStart(name, type, state, version);
     await node.app.get(SwarmRegistry).register(name, type, args);
   } catch (error) {
     await node.app.close();

@@ -37,8 +37,8 @@ beforeAll(async () => {
   const manifest = await read(`${APP}/package.json`);
   const added = JSON.parse(block) as { readonly jest: Settings };
   await write(`${APP}/package.json`, { ...manifest, jest: { ...manifest['jest'], ...added.jest } });
-  const workers = [...codeFiles(['README.md', 'docs/workers.md', 'docs/sleep.md'])].filter(([name]) =>
-    /^src\/(counters|orders|carts)\/\w+\.worker\.ts$/.test(name),
+  const workers = [...codeFiles(['README.md', 'docs/workers.md', 'docs/sleep.md', 'docs/state.md'])].filter(
+    ([name]) => /^src\/(counters|orders|carts|boards)\/\w+\.worker\.ts$/.test(name),
   );
   for (const [name, code] of [...workers, ...SPECS]) {
     await mkdir(dirname(`${APP}/${name}`), { recursive: true });

@@ -1,9 +1,13 @@
 // A state with collections has two parts: the entry log, and the head, which is an encoded state object with
 // everything else. The head describes the collections, so that a change to them changes it too, and so that missing
 // entries are noticed.
+import { Buffer } from 'node:buffer';
 
-/** The key of the `CollectionsSummary` in a head. A state has this key if and only if it has an entry log. */
+/** The key of the `CollectionsSummary` in a head. A state has a summary if and only if it has an entry log. */
 export const COLLECTIONS = '@swarm.collections';
+
+/** The key of a state's version. A state of version 0 doesn't have it. */
+export const VERSION = '@swarm.version';
 
 /** The key that holds the call records in an encoded state. Its value is a `Buffer`. */
 export const RECORDS = '@swarm.calls';
@@ -32,7 +36,10 @@ export interface CollectionsSummary {
  * @throws TypeError if it's malformed, which happens if a row was edited by hand
  */
 export function summaryOf(head: Readonly<Record<string, unknown>>): CollectionsSummary | undefined {
-  const summary = head[COLLECTIONS] as Partial<CollectionsSummary> | null | undefined;
+  const saved = head[COLLECTIONS] as { readonly versioned?: unknown } | null | undefined;
+  const isWrapped = saved?.versioned !== undefined;
+  const summary = (isWrapped ? (saved.versioned ?? undefined) : saved) as
+    Partial<CollectionsSummary> | null | undefined;
   if (summary === undefined) return undefined;
   const fields: unknown = summary?.fields;
   if (
@@ -43,6 +50,40 @@ export function summaryOf(head: Readonly<Record<string, unknown>>): CollectionsS
   )
     return summary as CollectionsSummary;
   throw new TypeError(`"${COLLECTIONS}" in its saved state is corrupt`);
+}
+
+/**
+ * Writes the version and the summary into a decoded head. Release 0.4 would take the version for an unknown field, and
+ * run the state. It refuses a summary that it can't parse, so a versioned state always has one in a wrapper.
+ */
+export function markHead(
+  head: Record<string, unknown>,
+  version: number,
+  summary: CollectionsSummary | undefined,
+): void {
+  if (version > 0) head[VERSION] = version;
+  if (version > 0 || summary) head[COLLECTIONS] = version > 0 ? { versioned: summary ?? null } : summary;
+}
+
+/**
+ * Returns the version of a decoded state.
+ *
+ * @throws TypeError if it's malformed, which happens if a row was edited by hand
+ */
+export function versionOf(head: Readonly<Record<string, unknown>>): number {
+  const version = head[VERSION] ?? 0;
+  if (isCount(version)) return version as number;
+  throw new TypeError(`"${VERSION}" in its saved state must be a whole number`);
+}
+
+/** Returns false if an encoded head certainly has version 0. It doesn't decode the head. */
+export function mayHaveVersion(head: Uint8Array): boolean {
+  return Buffer.from(head.buffer, head.byteOffset, head.length).includes(VERSION);
+}
+
+/** True if the swarm itself saves something under this key, which application code therefore never sees. */
+export function isInternalKey(key: string): boolean {
+  return key.startsWith('@swarm.') || key === '@reminders';
 }
 
 function isField(field: { readonly kind?: unknown; readonly size?: unknown } | null): boolean {

@@ -6,10 +6,23 @@ export {
   COLLECTIONS,
   type CollectionsSummary,
   extraTimeMs,
+  isInternalKey,
   JOURNALS,
   KEYS,
+  markHead,
+  mayHaveVersion,
   RECORDS,
   summaryOf,
+  VERSION,
+  versionOf,
 } from './head.js';
-export { plainFormOf, toPlainForm, withKeys } from './plain-form.js';
-export { deltaOf, fullStateOf, hasEntries, headOf, type SentState, splitEntries } from './sent-state.js';
+export { forOlderReleases, isVersioned, plainFormOf, toPlainForm, withKeys } from './plain-form.js';
+export {
+  asFullState,
+  deltaOf,
+  fullStateOf,
+  hasEntries,
+  headOf,
+  type SentState,
+  splitEntries,
+} from './sent-state.js';

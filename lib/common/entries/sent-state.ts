@@ -29,6 +29,11 @@ export function fullStateOf(state: SentState<StateBytes>, maxBytes: number): Sta
   return joined(FULL, [liveBytes], head, fits ? records : runAtOnce(compacted(records)).buffer);
 }
 
+/** Returns a full state without entries. A versioned state is always sent as one, which releases before 0.4 can't decode. */
+export function asFullState(head: StateBytes): StateBytes {
+  return joined(FULL, [0], head, Buffer.alloc(0));
+}
+
 export function deltaOf(
   { head, records, liveBytes }: SentState<StateBytes>,
   baseRevision: number,

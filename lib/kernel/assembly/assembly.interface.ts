@@ -59,6 +59,7 @@ import type { QuorumSupervisor } from '../registration/quorum-supervisor.js';
 import type { Registrar } from '../registration/registrar.js';
 import type { RepeatedNodeDeaths } from '../registration/repeated-node-deaths.js';
 import type { RowAcks } from '../registration/row-acks.js';
+import type { CapableHosts } from '../registration/capable-hosts.js';
 import type { Supervisor } from '../registration/supervisor.js';
 import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { WorkerStarts } from '../registration/worker-starts.js';
@@ -180,6 +181,7 @@ export interface RegistrationLayer extends DurabilityLayer {
   readonly crashes: ProcessCrashes;
   readonly repeatedDeaths: RepeatedNodeDeaths;
   readonly supervisor: Supervisor;
+  readonly capableHosts: CapableHosts;
   readonly quorumSupervisor: QuorumSupervisor;
   readonly tombstoneQuery: TombstoneQuery;
   readonly registrar: Registrar;

@@ -17,6 +17,7 @@ import { Expiry } from '../registration/expiry.js';
 import { Failover } from '../registration/failover.js';
 import { GroupChanges } from '../registration/group-changes.js';
 import { MisdatedSleepers } from '../registration/misdated-sleepers.js';
+import { CapableHosts } from '../registration/capable-hosts.js';
 import { NameCoordinator } from '../registration/name-coordinator.js';
 import { NotRunningReasons } from '../registration/not-running-reasons.js';
 import { ProcessCrashes } from '../registration/process-crashes.js';
@@ -43,7 +44,8 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
     storedWorkers &&
     new Expiry({ ...parts, members, storedWorkers, expired: (worker) => stops.endEverywhere(worker, true) });
   const earlySleep: EarlySleep = new EarlySleep(parts, expiry);
-  const starts = new WorkerStarts(parts, coordinator, rowAcks, earlySleep, (row, error) =>
+  const capableHosts = new CapableHosts(parts);
+  const starts = new WorkerStarts(parts, coordinator, rowAcks, earlySleep, capableHosts, (row, error) =>
     node().supervisor.startFailed(row, error),
   );
   const endingWitness = new EndingWitness(parts, (...ending) => stops.witnessed(...ending));
@@ -63,9 +65,10 @@ export function buildRegistration(below: DurabilityLayer, node: FinishedNode): R
     ...below,
     ...{ failover, pendingRequests, coordinator, rowAcks, starts, stops, tombstoneQuery, registrar },
     endingWitness,
+    capableHosts,
     crashes: new ProcessCrashes(parts),
     repeatedDeaths: new RepeatedNodeDeaths({ runtime, logger, isReporter: () => members.isReporter }),
-    supervisor: new Supervisor(parts, starts, stops),
+    supervisor: new Supervisor(parts, starts, stops, capableHosts),
     quorumSupervisor: new QuorumSupervisor({
       ...{ ...parts, logger, quorums, leaseMs: options.leaseMs },
       cancelStart: (row) => starts.quorumLost(row),

@@ -5,6 +5,7 @@ import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clo
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
 import { nodeIdOf, type Address, type NodeInfo } from '../../protocol/node-info.js';
 import { alwaysHasState } from '../workers/api/worker-definition.interface.js';
+import { newestVersionOf } from '../workers/fields/migrate-state.js';
 import type { WorkerHost } from '../workers/worker-host.interface.js';
 import type { KernelOptions } from './kernel-options.js';
 
@@ -37,6 +38,14 @@ function ownRetryable(host: WorkerHost): Pick<NodeInfo, 'retryable'> {
     return readOnly.length + recorded.length > 0 ? [[type, { readOnly, recorded }] as const] : [];
   });
   return types.length > 0 ? { retryable: Object.fromEntries(types) } : {};
+}
+
+function ownStateVersions(host: WorkerHost): Pick<NodeInfo, 'stateVersions'> {
+  const types = host.types.flatMap((type) => {
+    const newest = newestVersionOf(host.definition(type) ?? { type });
+    return newest > 0 ? [[type, newest] as const] : [];
+  });
+  return types.length > 0 ? { stateVersions: Object.fromEntries(types) } : {};
 }
 
 function ownStore(host: WorkerHost, database: string): NonNullable<NodeInfo['store']> {
@@ -80,6 +89,7 @@ export function ownInfo(
     quorums: Object.fromEntries(quorums),
     ...ownPatterns(host),
     ...ownRetryable(host),
+    ...ownStateVersions(host),
     ...(database !== undefined && { hasStore: true, store: ownStore(host, database) }),
     ...(entry && { entry }),
   };

@@ -2,6 +2,7 @@ import type { RowAcks } from '../registration/row-acks.js';
 import type { WorkerStops } from '../registration/worker-stops.js';
 import type { ProcessCrashes } from '../registration/process-crashes.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
+import type { CapableHosts } from '../registration/capable-hosts.js';
 import type { Supervisor } from '../registration/supervisor.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
@@ -17,6 +18,7 @@ export interface HandoffParts extends RegistrationParts {
   readonly stops: WorkerStops;
   readonly recovery: ReplicaRecovery;
   readonly supervisor: Supervisor;
+  readonly capableHosts: CapableHosts;
   readonly crashes: ProcessCrashes;
   /** Sends control frames for moves and conflicts. Queued frames are dropped if the link breaks. */
   readonly sender: PacedSender;

@@ -206,7 +206,7 @@ export class IncomingMoves {
     return true;
   }
 
-  private prepare(from: NodeId, [content, state]: MovedWorker, timeoutMs: number): void {
+  private prepare(from: NodeId, [content, state, isDetour = false]: MovedWorker, timeoutMs: number): void {
     const { rows, membership, placements, self, runtime, host, durability, memory } = this.parts;
     const { name, type, args, fence, replicaNodes = [] } = content;
     const sender = membership.members.get(from)?.info;
@@ -218,7 +218,7 @@ export class IncomingMoves {
       this.abort(previous);
     }
     const owner = placements.ownerOf(name, type);
-    const refusal = this.whyRefused(content, from, owner) ?? this.askToSleep(content);
+    const refusal = this.whyRefused(content, from, owner, isDetour) ?? this.askToSleep(content);
     if (refusal !== undefined) return this.results.add(from, [name, fence, 'refused', refusal, 0]);
     const replicaFields = durability.replicaFieldsAfter(content, state !== null);
     const brought = splitState(state);
@@ -278,6 +278,7 @@ export class IncomingMoves {
     { name, type, registration, fence }: RowContent,
     from: NodeId,
     owner: NodeId | undefined,
+    isDetour: boolean,
   ): string | undefined {
     const { membership, tombstones, rows, self, clock, index, peerRows } = this.parts;
     clock.observe(fence);
@@ -288,7 +289,7 @@ export class IncomingMoves {
     if (membership.stall.isStalled) return `${self} is catching up after a stall`;
     if (!membership.leases.isHeld(type)) return `${self} has no lease for ${type}`;
     if (this.parts.placements.faultOf(self, type) === 'store') return `${self} can't use its store`;
-    if (owner !== self && !this.mayHostForLeaving(type, owner, from))
+    if (owner !== self && !this.mayHostForOwner(type, owner, from, isDetour))
       return `${self} considers ${owner ?? 'no node'} to be the owner`;
     if (tombstones.has(registration)) return 'it was unregistered';
     if (rows.get(name)) return `${self} already has a row for that name`;
@@ -313,20 +314,22 @@ export class IncomingMoves {
   }
 
   /**
-   * Returns true if this node should accept a worker that it doesn't own, because the source node is leaving.
+   * Returns true if this node should accept a worker that it doesn't own, because the owner can't read its state, or
+   * because the source node is leaving.
    *
    * A leaving source can't wait for both nodes to agree on the owner: if a deploy is changing the strategy,
    * they never will. The worker moves on to its owner later. The exception is if both nodes use the same
    * quorum. They will then agree, so the source must wait.
    */
-  private mayHostForLeaving(type: string, owner: NodeId | undefined, from: NodeId): boolean {
+  private mayHostForOwner(type: string, owner: NodeId | undefined, from: NodeId, isDetour: boolean): boolean {
     const { membership, placements, self } = this.parts;
     const source = membership.members.get(from);
     const quorum = placements.quorumOf(type);
+    const cannotWait =
+      source?.status === 'leaving' && (quorum === undefined || source.info.quorums[type] !== quorum);
     return (
       owner !== undefined &&
-      source?.status === 'leaving' &&
-      (quorum === undefined || source.info.quorums[type] !== quorum) &&
+      (isDetour || cannotWait) &&
       placements.eligible(type).some(({ id }) => id === self) &&
       placements.stepsAsideFor(self, type) === undefined
     );

@@ -69,6 +69,8 @@ export type MoveOutcome =
 /** Settings for a single move attempt. */
 export interface MoveRules {
   readonly isNodeLeaving: boolean;
+  /** See `MovedWorker`. */
+  readonly isDetour: boolean;
   /** True if a worker with state fields moves even if it declines. */
   readonly mustMove: boolean;
   /** How long to wait for running handlers. */
@@ -415,7 +417,7 @@ export class OutgoingMoves {
     move.groups = row.groups;
     const replicaNodes = durability.ignoresReplicas(row.type) ? [] : row.replicaNodes;
     const arriving = { ...rowContentOf(row), replicaNodes, fence: move.fence, status: RowStatus.prepared };
-    this.moveBatches.add(to, [arriving, state]);
+    this.moveBatches.add(to, move.rules.isDetour ? [arriving, state, true] : [arriving, state]);
     // Half of this time is for starting the worker on the target, and half is for the transfer.
     const timeoutMs = 2 * (handoff.timeoutMs + move.extraTimeMs);
     move.timeout = new DeadlineTask(() =>

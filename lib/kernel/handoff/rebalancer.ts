@@ -53,9 +53,11 @@ const UNSAVED_BUSY_MS = 1_000;
 /** The maximum total size of large states in transit. Both the source and the target hold them in memory. */
 const MAX_LARGE_BYTES = 16 * 1024 * 1024;
 
-/** A name's owner in a specific ring version. */
+/** Where a worker should go in a specific ring version. */
 interface Destination {
   readonly to: NodeId;
+  /** See `MovedWorker`. */
+  readonly isDetour: boolean;
   readonly ringVersion: number;
 }
 
@@ -99,6 +101,7 @@ type RebalancerParts = Pick<
   | 'count'
   | 'trace'
   | 'supervisor'
+  | 'capableHosts'
   | 'roster'
   | 'crashes'
   | 'mayBeReplaced'
@@ -250,11 +253,15 @@ export class Rebalancer {
   }
 
   private place(row: Row): void {
-    const { rows, self, placements, supervisor, crashes, membership, completeness } = this.parts;
+    const { rows, self, placements, supervisor, capableHosts, crashes, membership, completeness } =
+      this.parts;
     if (!rows.has(row) || row.isPinned || this.leftBehind.has(row.name)) return;
     const isSuspended = row.status === RowStatus.suspended;
     if (!isSuspended && row.status !== RowStatus.running) return;
-    const owner = placements.ownerOf(row.name, row.type);
+    const ringOwner = placements.ownerOf(row.name, row.type);
+    const capable = capableHosts.hostFor(row, ringOwner);
+    // If no node can read its state, a suspended worker keeps trying its owner.
+    const owner = capable ?? ringOwner;
     if (this.parts.roster?.standsByFor(row.type)) {
       supervisor.standBy(row);
       if (this.isLeaving) this.leaveBehind(row, 'this node is standing by');
@@ -270,6 +277,8 @@ export class Rebalancer {
         this.awaitingOwner.add(row.name);
       else if (this.isLeaving) this.leaveWithoutHost(row);
       else if (!isSuspended) this.quorumSupervisor.hostMissing(row);
+    } else if (this.isLeaving && capable === undefined) {
+      this.leaveWithoutHost(row, 'no other node can read its state');
     } else if (this.isLeaving && isSuspended && !this.canStartAt(owner, row)) {
       this.leaveBehind(row, "it isn't running");
     } else if (this.isLeaving && crashes.isBlockedElsewhere(row)) {
@@ -284,7 +293,11 @@ export class Rebalancer {
       this.retryLater(row.name);
     } else if (this.acceptsWorker(owner, isSuspended)) {
       const to = this.isLeaving ? this.hostFor(row, owner) : owner;
-      this.enqueue(row.name, { to, ringVersion: membership.members.ringVersion });
+      this.enqueue(row.name, {
+        to,
+        isDetour: owner !== ringOwner,
+        ringVersion: membership.members.ringVersion,
+      });
     } else {
       this.awaitingOwner.add(row.name);
     }
@@ -303,14 +316,15 @@ export class Rebalancer {
 
   /**
    * Chooses the target for a worker on a leaving node. If the worker fails to start on its owner, for example
-   * because that version can't read its state, the other nodes are tried in turn. Under a quorum, only the
+   * because that version's `end` hook throws, the other nodes are tried in turn. Under a quorum, only the
    * owner can accept it.
    */
-  private hostFor({ name, type }: Row, owner: NodeId): NodeId {
+  private hostFor(row: Row, owner: NodeId): NodeId {
+    const { name, type } = row;
     const failures = this.failedMoves.countOf(name);
-    const { placements } = this.parts;
+    const { placements, capableHosts } = this.parts;
     if (failures === 0 || placements.quorumOf(type) !== undefined) return owner;
-    const others = placements.eligible(type).map(({ id }) => id);
+    const others = placements.eligible(type).flatMap(({ id }) => (capableHosts.mayRead(row, id) ? id : []));
     const hosts = [owner, ...others.filter((id) => id !== owner && this.acceptsWorker(id, false))];
     return hosts[failures % hosts.length] ?? owner;
   }
@@ -390,6 +404,7 @@ export class Rebalancer {
     const { placements, self, handoff } = this.parts;
     const rules: MoveRules = {
       isNodeLeaving: this.isLeaving,
+      isDetour: destination.isDetour,
       mustMove: this.isLeaving || placements.stepsAsideFor(self, row.type) !== undefined,
       busyAfterMs: Math.min(handoff.timeoutMs, this.lacksStore(row) ? UNSAVED_BUSY_MS : Infinity),
       isLastAttempt: this.isLeaving && this.failedMoves.countOf(name) >= LEAVING_ATTEMPTS - 1,
@@ -580,7 +595,7 @@ export class Rebalancer {
     const isStale = this.isStale(destination);
     if (status === RowStatus.suspended) {
       emit(failure);
-      supervisor.startFailed(row, reason);
+      supervisor.startFailed(row, reason, to);
       // Once this node is gone, other nodes restart the worker and retry indefinitely.
       if (this.isLeaving) return this.leaveBehind(row, reason);
       return isStale ? this.retryLater(name) : undefined;
@@ -624,9 +639,9 @@ export class Rebalancer {
     return this.leftBehind.get(name) ?? noTime;
   }
 
-  private leaveWithoutHost(row: Row): void {
+  private leaveWithoutHost(row: Row, reason = 'no other node can host it'): void {
     this.withoutHost.add(row.name);
-    this.leaveBehind(row, 'no other node can host it');
+    this.leaveBehind(row, reason);
   }
 
   private leaveBehind({ name }: Row, reason: string): void {

@@ -1,4 +1,5 @@
 // Implements `SwarmCluster.explain()`, which explains a worker's placement from this node's current view.
+import { newestVersionAt } from '../../protocol/node-info.js';
 import { blockedError, describeCrashes } from '../tracker/blocked-worker.js';
 import type { Row } from '../tracker/row.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
@@ -66,6 +67,10 @@ function reasonFor(parts: MonitoredNode, row: Row, owner: string | undefined): s
   if (node === self && outgoingMoves.has(name)) return `it is being moved; ${placed}`;
   if (target?.status !== 'up')
     return `${placed}, but that node is ${target?.status ?? 'unknown'} and isn't accepting workers yet`;
+  const host = members.get(node);
+  const newest = newestVersionAt(target.info, type);
+  if (host && newest < newestVersionAt(host.info, type))
+    return `${placed}, but that node can't read a state above version ${newest}`;
   if (!target.takesWorkers && !row.isSuspended)
     return `${placed}, but that node's application is still starting`;
   return `${placed}, but it hasn't moved; see its history on ${node}`;

@@ -103,6 +103,8 @@ export interface WorkerVitals {
   readonly stateBytes: number | null;
   /** The number of entries in each collection. Absent in reports from older releases. */
   readonly collections?: ReadonlyArray<{ readonly field: string; readonly entries: number }>;
+  /** The version of the state. Absent if it's 0, unless the class has migrations. */
+  readonly stateVersion?: number;
   /** When the state was last saved, in milliseconds since the Unix epoch. */
   readonly savedAt: number | null;
   /** The next few reminders, earliest first. */

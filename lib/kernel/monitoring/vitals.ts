@@ -54,16 +54,22 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
   };
 }
 
-export function workerVitalsOf({ host, runtime }: MonitoredNode, name: string): WorkerVitals | undefined {
+export function workerVitalsOf(
+  { host, rows, runtime }: MonitoredNode,
+  name: string,
+): WorkerVitals | undefined {
   if (!host.has(name)) return undefined;
   const state = host.stateOf(name);
   const lastSavedAt = state?.lastSavedAt;
+  const row = rows.get(name);
+  const stateVersion = row && !row.isPinned ? host.definition(row.type)?.version : undefined;
   const tasks = host.tasksOf(name);
   const reminders = listOf(name, host.remindersOf(name));
   return {
     waitingMessages: host.waitingFor(name),
     stateBytes: state ? state.byteLength : null,
     collections: host.collectionsOf(name),
+    ...(stateVersion !== undefined && { stateVersion }),
     savedAt:
       lastSavedAt === undefined ? null : Math.floor(runtime.wallClock() - (runtime.now() - lastSavedAt)),
     reminders: earliest(reminders),

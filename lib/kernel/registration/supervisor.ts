@@ -1,7 +1,7 @@
 // Applies a type's restart policy to failed workers, which either restart after a backoff or end permanently.
 // A worker that fails to start is retried indefinitely, because it may be waiting for a resource to recover.
 // Its row stays suspended in the meantime, which preserves its name and groups and keeps other nodes from
-// starting it.
+// starting it. If a node can't read the worker's state, the next attempt is on another node.
 import { isStoredNameFailure } from '../durability/store/store-saver.js';
 import { WorkerStartError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
@@ -13,6 +13,8 @@ import {
   type DieReason,
   type Supervision,
 } from '../workers/api/worker-definition.interface.js';
+import type { NodeId } from '../../protocol/node-info.js';
+import type { CapableHosts } from './capable-hosts.js';
 import type { WorkerStops } from './worker-stops.js';
 import { RestartBackoff } from './restart-backoff.js';
 import { PendingRestarts } from './pending-restarts.js';
@@ -31,6 +33,7 @@ type WorkerFailed = Extract<SwarmEventContent, { readonly type: 'worker-failed' 
 
 type SupervisorParts = Pick<
   RegistrationParts,
+  | 'self'
   | 'runtime'
   | 'membership'
   | 'rows'
@@ -54,6 +57,7 @@ export class Supervisor {
     private readonly parts: SupervisorParts,
     private readonly starts: WorkerStarts,
     private readonly stops: WorkerStops,
+    private readonly capableHosts: CapableHosts,
   ) {
     const { runtime, rows, rowSettled, idleWaiters } = parts;
     this.backoff = new RestartBackoff(runtime);
@@ -86,6 +90,7 @@ export class Supervisor {
     if (row.status === RowStatus.running) {
       this.backoff.workerRuns(row.registration);
       this.pendingRestarts.workerStarted(row);
+      this.capableHosts.workerRuns(row);
     }
     const request = this.parts.rows.takeEndRequest(row);
     if (request) this.apply(row, request);
@@ -120,7 +125,7 @@ export class Supervisor {
   }
 
   /** Called when an existing registration fails to start, either here or on the target of a move. */
-  startFailed(row: Row, error: unknown): void {
+  startFailed(row: Row, error: unknown, node: NodeId = this.parts.self): void {
     const { rows, typeLogger } = this.parts;
     const request = rows.takeEndRequest(row);
     if (!rows.can(row, 'suspend')) return;
@@ -132,13 +137,26 @@ export class Supervisor {
     if (this.isNeverRestarted(row) || isStoredNameFailure(error)) return this.endPermanently(row, reason);
     const { name, type, registration } = row;
     const why = error instanceof WorkerStartError ? reason : `"${name}" failed to start: ${reason}`;
-    const { attempt, pauseMs } = this.backoff.startFailed(
-      registration,
-      why,
-      this.pendingRestarts.minBackoffMs(type),
-    );
+    const isUnreadable = this.capableHosts.startFailed(row, node, error);
+    const hasOtherHost = isUnreadable && this.capableHosts.hostFor(row) !== undefined;
+    if (isUnreadable && !hasOtherHost && this.capableHosts.wasAsleep(row)) return this.leaveAsleep(row, why);
+    const failure = this.backoff.startFailed(registration, why, this.pendingRestarts.minBackoffMs(type));
+    const { attempt } = failure;
+    const pauseMs = hasOtherHost ? 0 : failure.pauseMs;
     this.suspend(row, { reason, pauseMs, attempt });
-    typeLogger.warn(type, `${type} ${why} (attempt ${attempt}, retrying in ${Math.round(pauseMs)} ms)`);
+    const next = hasOtherHost ? 'trying another node' : `retrying in ${Math.round(pauseMs)} ms`;
+    typeLogger.warn(type, `${type} ${why} (attempt ${attempt}, ${next})`);
+  }
+
+  /** Gives up waking a worker whose state no node can read. Its callers wake it again, and get the reason. */
+  private leaveAsleep(row: Row, why: string): void {
+    const { rows, typeLogger, history, idleWaiters } = this.parts;
+    this.stopActivation(row, 'failed');
+    this.cancelBackoff(row);
+    rows.transition(row, 'withdraw');
+    history.note(row.name, 'was left asleep, because no node can read its state');
+    typeLogger.warn(row.type, `${row.type} ${why} (it stays asleep)`);
+    idleWaiters.recheck();
   }
 
   /**

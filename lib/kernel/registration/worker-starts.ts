@@ -25,6 +25,7 @@ import { rowContentOf, type RegistrationContent } from '../../protocol/row-conte
 import type { ActivationSpec } from '../workers/worker-host.interface.js';
 import { withProperties } from '../../common/collections/with-properties.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
+import type { CapableHosts } from './capable-hosts.js';
 import type { EarlySleep } from './early-sleep.js';
 import type { NameCoordinator } from './name-coordinator.js';
 import type { RowAcks } from './row-acks.js';
@@ -94,6 +95,7 @@ export class WorkerStarts {
     private readonly coordinator: NameCoordinator,
     private readonly rowAcks: RowAcks,
     private readonly earlySleep: Pick<EarlySleep, 'isAllowed' | 'leaveAsleep'>,
+    private readonly capableHosts: Pick<CapableHosts, 'startFailed' | 'hostFor'>,
     /** Called when an existing registration fails to restart. */
     private readonly restartFailed: (row: Row, error: unknown) => void,
   ) {
@@ -410,11 +412,24 @@ export class WorkerStarts {
       () => this.workerStarted(row, spec.isRestart, ringVersion),
       (error: unknown) => {
         if (error instanceof StaysAsleepError) return this.leaveAsleep(row, error);
-        return error instanceof StoredNameError && !spec.isRestart && rows.can(row, 'withdraw')
-          ? this.startStored(row, error, needsAcks, deadline, timeoutMs)
+        if (error instanceof StoredNameError && !spec.isRestart && rows.can(row, 'withdraw'))
+          return this.startStored(row, error, needsAcks, deadline, timeoutMs);
+        return spec.isAsleep
+          ? this.wakeFailed(row, spec.isRestart, error)
           : this.startFailed(row, spec.isRestart, error);
       },
     );
+  }
+
+  /** If this node can't read a woken worker's state, keeps the row only for as long as another node may be able to. */
+  private wakeFailed(row: Row, isRestart: boolean, error: unknown): Promise<Row> | Row {
+    const { rows, self } = this.parts;
+    if (!rows.can(row, 'abortStart') || !this.capableHosts.startFailed(row, self, error, true))
+      return this.startFailed(row, isRestart, error);
+    if (this.isClosed || this.capableHosts.hostFor(row) === undefined)
+      return this.startFailed(row, false, error);
+    this.restartFailed(row, error);
+    return row;
   }
 
   private async leaveAsleep(row: Row, error: StaysAsleepError): Promise<Row> {

@@ -1,5 +1,6 @@
 // Manages an activation's state, which consists of its state fields and reminders. Restores the state at
 // startup, and serializes it for moves, replicas, and the store.
+import { asFullState } from '../../common/entries/index.js';
 import { NodeUnavailableError, PayloadTooLargeError, type SwarmError } from '../../common/errors/index.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import type { CallAttempt } from '../../protocol/call-attempt.js';
@@ -8,7 +9,7 @@ import { type CallScope, scopeStorage } from './handlers/call-scope.js';
 import { Checkpoint, logRollback, type RevertibleState } from './fields/checkpoint.js';
 import { DurableState, type DurableStateOwner, type StateReceiver } from './state/durable-state.js';
 import { copyOfReply, EndedMessage, unsavedOutcome } from './fields/ended-message.js';
-import { FieldSerializer, type Snapshot } from './fields/field-serializer.js';
+import { FieldSerializer, type RestoredReminders, type Snapshot } from './fields/field-serializer.js';
 import type { Body, Message } from './mailbox/message.js';
 import { ReminderAttempt } from './reminders/reminder-attempt.js';
 import { mergedReminders } from './reminders/reminder-merge.js';
@@ -69,8 +70,8 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   /**
    * Restores an earlier activation's state, if any, into a new instance.
    *
-   * @throws any error from a field's `unpack` function, or UnserializableError if an initial value can't be
-   * serialized
+   * @throws UnreadableStateError if a field's `unpack` function fails, or UnserializableError if an initial value
+   * can't be serialized
    */
   constructor(
     private readonly owner: OwningActivation,
@@ -86,7 +87,9 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.isMove === true);
     const values = this.tasks ? guardStateFields(owner, instance) : instance;
     this.serializer = new FieldSerializer(owner, values, loaded?.collections);
-    const reminders = split && this.setFields(bytesOf(split.fields), loaded?.operations);
+    const restored =
+      split && this.serializer.adoptFields(bytesOf(split.fields), loaded?.newCollections ?? []);
+    const reminders = restored && this.withJournals(restored, loaded?.operations);
     if (reminders) this.reminders.adopt(reminders);
     if (!isDurable) return;
     if (!isStored && alwaysHasState(definition))
@@ -114,6 +117,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
 
   get isStored(): boolean {
     return this.owner.hosted.isStored;
+  }
+
+  get isVersioned(): boolean {
+    return (this.owner.hosted.definition.version ?? 0) > 0;
   }
 
   get runsHandler(): boolean {
@@ -211,12 +218,11 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     return (this.journals ??= new JournalEntries(codec, services.needsInlineJournals()));
   }
 
-  /** Sets the state fields, and returns the reminders with their journals. */
-  private setFields(
-    bytes: Uint8Array,
+  /** Returns a restored state's reminders with their journals. */
+  private withJournals(
+    { reminders, journals: plain }: RestoredReminders,
     found?: LoadedState['operations'],
   ): readonly SavedReminder[] | undefined {
-    const { reminders, journals: plain } = this.serializer.setFields(bytes);
     if (found) return this.ensureJournals().adopt(reminders ?? [], found);
     return reminders && (plain || this.journals)
       ? this.ensureJournals().restore(reminders, plain)
@@ -247,7 +253,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   restoreFields(bytes: Uint8Array): void {
     this.records?.rollBack();
     this.collections?.rollBack();
-    const reminders = this.setFields(bytes);
+    const reminders = this.withJournals(this.serializer.setFields(bytes));
     if (reminders || this.ownReminders) this.reminders.restore(reminders ?? []);
     if (this.outsideReminders)
       logRollback(this.owner, "its state couldn't be serialized", [], [...this.outsideReminders], false);
@@ -289,7 +295,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     }
     const { durable, collections } = this;
     const extraTimeMs = collections?.extraTimeMs ?? 0;
-    if (!durable) return { fields: bytesOf(this.encodePlainForm()), revision: 0, extraTimeMs };
+    if (!durable) {
+      const plain = this.encodePlainForm();
+      return { fields: bytesOf(this.isVersioned ? asFullState(plain) : plain), revision: 0, extraTimeMs };
+    }
     this.packedRevision = durable.revision;
     const bytes = durable.replicaBytes(isAcknowledgedOnly, receiver);
     const stateBytes = durable.fields.length + (collections?.committedBytes ?? 0);

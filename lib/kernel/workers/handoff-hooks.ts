@@ -7,7 +7,8 @@ import type { MovedState } from '../../protocol/moved-state.js';
 import { RECORDS, REMINDERS, type SavedReminder } from '../../stores/index.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 import { readDecision, restart } from './api/handoff-decision.js';
-import { type StateValues, unpackedFields } from './fields/state-field.js';
+import { unpackedFields } from './fields/state-field.js';
+import { migrateState } from './fields/migrate-state.js';
 import type { Lineage } from './state/lineage.js';
 import { StayHook } from './stay-hook.js';
 import type { PackedDecision, PackedFields } from './worker-host.interface.js';
@@ -76,7 +77,7 @@ export class HandoffHooks {
     const bytes =
       fields &&
       (conflict || hasJournals(fields) ? bytesOf(toPlainForm(parts.codec, fields)) : headOf(fields));
-    const saved = (bytes ? parts.codec.decode(bytes) : {}) as StateValues;
+    const saved = (bytes ? parts.codec.decode(bytes) : {}) as Record<string, unknown>;
     const { [REMINDERS]: reminders, [RECORDS]: records } = saved;
     const mergeReminders = (mergesFields: boolean): void => {
       if (reminders === undefined && !lineage) return;
@@ -87,10 +88,11 @@ export class HandoffHooks {
       mergeReminders(false);
       return this.owner.fields?.saveChanges();
     }
-    const other = (): unknown =>
-      state
-        ? parts.codec.decode(state)
-        : Object.fromEntries(unpackedFields(type, definition.fields ?? [], saved));
+    const other = (): unknown => {
+      if (state) return parts.codec.decode(state);
+      if (bytes) migrateState(this.owner, saved);
+      return Object.fromEntries(unpackedFields(type, definition.fields ?? [], saved));
+    };
     const hook = async (): Promise<void> => {
       await this.owner.runHook('conflict', () => conflict(instance, other()));
     };

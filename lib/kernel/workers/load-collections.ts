@@ -1,6 +1,7 @@
 // Fills a new instance's collections before its other state fields are restored. The saved state and the class may
 // disagree about which fields are collections, for example during a migration or after a move from an older release.
-// The state is then converted to the form that the class declares.
+// The state is then converted to the form that the class declares. So is a state of another version, whose collections
+// are read in plain form for the class's migrations.
 import { Buffer } from 'node:buffer';
 import {
   COLLECTIONS,
@@ -11,21 +12,27 @@ import {
   forEachEntry,
   hasEntries,
   headOf,
+  isInternalKey,
   JOURNALS,
   KEYS,
+  markHead,
+  mayHaveVersion,
   RECORDS,
   splitEntries,
   summaryOf,
   withKeys,
 } from '../../common/entries/index.js';
 import { describeValue } from '../../common/errors/describe-value.js';
-import { WorkerStartError } from '../../common/errors/index.js';
+import { PayloadTooLargeError, UnserializableError, WorkerStartError } from '../../common/errors/index.js';
 import type { Steps } from '../../common/runtime/steps.js';
 import { asStateObject } from '../../stores/index.js';
 import { placeOf, type StateField } from './api/worker-definition.interface.js';
 import { declaredCollections, lockField } from './collections/declared-collections.js';
 import { type EntryTable, isMapKey } from './collections/entry-table.js';
 import { WorkerCollections } from './collections/worker-collections.js';
+import { assertTakesCollection } from './fields/field-mismatches.js';
+import { migrateState, needsMigration } from './fields/migrate-state.js';
+import { UnreadableStateError } from './fields/unreadable-state.error.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import { newKeyRecords } from './retries/call-records.js';
 import { RecordReader } from './state/record-format.js';
@@ -45,33 +52,37 @@ export interface LoadedState {
   readonly keys: KeyRecords | undefined;
   /** The operations of long journals that were saved as entries. */
   readonly operations: FoundOperations | undefined;
-  /** True if the saved state has another form, so it must be saved again even if nothing changes. */
+  /** The collections that have no saved value. */
+  readonly newCollections: readonly StateField[];
+  /** True if the saved state has another form or version, so it must be saved again even if nothing changes. */
   readonly isConverted: boolean;
 }
 
 /**
  * Loads a starting worker's collections, in time slices. Returns `undefined` if neither its class nor its saved state
- * has any.
+ * has any, or has a version.
  *
- * @throws TypeError, UnserializableError, or PayloadTooLargeError if the class or its saved state is invalid
+ * @throws UnreadableStateError if the class can't convert its saved state, or TypeError if either is invalid
  */
 export function loadCollections(
   owner: OwningActivation,
   instance: object,
-  { fields, entries }: Pick<ActivationSpec, 'fields' | 'entries'>,
+  { fields, entries, isFresh }: Pick<ActivationSpec, 'fields' | 'entries' | 'isFresh'>,
 ): LoadedState | Promise<LoadedState> | undefined {
   const { definition, isDurable, parts } = owner.hosted;
   const declared =
     declaredCollections(owner.hosted, instance) ??
     (isDurable && definition.idempotency?.incremental ? new Map<StateField, EntryTable>() : undefined);
   const isFullState = fields !== undefined && hasEntries(fields);
-  if (!declared && !entries && !isFullState) return undefined;
+  const isVersioned = fields !== undefined && (Boolean(definition.version) || mayHaveVersion(fields));
+  if (!declared && !entries && !isFullState && !isVersioned) return undefined;
   const head = fields && asStateObject(parts.codec.decode(headOf(fields)));
   const hasJournals = isDurable && head !== undefined && summaryOf(head)?.fields[JOURNALS] !== undefined;
   const tables = declared ?? (hasJournals ? new Map<StateField, EntryTable>() : undefined);
   const log = entries ?? new EntryLog();
   if (isFullState) log.append(splitEntries(fields).records);
-  const load = new CollectionsLoad(owner, instance, tables, head, log);
+  const migrates = head !== undefined && !isFresh && needsMigration(definition, head);
+  const load = new CollectionsLoad(owner, instance, tables, head, log, migrates);
   const extraMs = extraTimeMs(load.savedCount, Math.max(log.length, fields?.length ?? 0));
   return parts.largeStarts.load(owner.name, extraMs, load.run());
 }
@@ -93,6 +104,7 @@ class CollectionsLoad {
     tables: ReadonlyMap<StateField, EntryTable> | undefined,
     private readonly head: Readonly<Record<string, unknown>> | undefined,
     private readonly log: EntryLog,
+    private readonly migrates: boolean,
   ) {
     this.values = { ...head };
     this.summary = summaryOf(this.values);
@@ -116,7 +128,7 @@ class CollectionsLoad {
   }
 
   *run(): Steps<LoadedState> {
-    const { collections, values, summary, owner, log } = this;
+    const { collections, values, summary, owner } = this;
     const { definition, parts } = owner.hosted;
     const initial = new Map<EntryTable, ReadonlyArray<readonly [unknown, unknown]>>();
     for (const [field, table] of collections?.tables ?? []) {
@@ -124,29 +136,71 @@ class CollectionsLoad {
       initial.set(table, table.attach(collections!, field.name, place));
       lockField(this.instance, field, place);
     }
-    this.isConverted = !summary || !collections;
+    this.isConverted = this.migrates || !summary !== !collections;
     yield* this.readLog();
     Reflect.deleteProperty(values, KEYS);
     Reflect.deleteProperty(values, COLLECTIONS);
     for (const [name, plain] of this.undeclared) values[name] = plain;
-    if (collections) {
-      for (const [table, entries] of initial) {
-        if (!this.isSaved(table)) yield* this.fill(table, entries);
-        Reflect.deleteProperty(values, table.field);
-      }
-      collections.commit();
-      collections.assertRoom(0, 0);
-      collections.foundPosition = this.isConverted ? undefined : log.position;
-      values[COLLECTIONS] = collections.summary();
+    if (this.migrates) migrateState(owner, values);
+    else this.assertFieldsTakeCollections();
+    const newCollections = [...(collections?.tables ?? [])].flatMap(([field, table]) =>
+      this.isSaved(table) || isInternalKey(field.name) || Object.hasOwn(values, field.name) ? [] : field,
+    );
+    try {
+      if (collections) yield* this.fillAll(collections, initial);
+      markHead(values, definition.version ?? 0, collections?.summary());
+      // A migration can leave any value in the state.
+      const rules = this.migrates
+        ? { root: 'the migrated state', instances: 'refuse' as const, maxBytes: Infinity }
+        : RULES;
+      const fields = this.head && parts.codec.encode(values, rules);
+      const isConverted = this.isConverted && fields !== undefined;
+      return {
+        fields,
+        collections,
+        keys: this.keys,
+        operations: this.operations,
+        newCollections,
+        isConverted,
+      };
+    } catch (error) {
+      const isRefused = error instanceof UnserializableError || error instanceof PayloadTooLargeError;
+      throw isRefused && this.head ? new UnreadableStateError(error.message, 0, { cause: error }) : error;
     }
-    const fields = this.head && parts.codec.encode(values, RULES);
-    const { keys, operations } = this;
-    return { fields, collections, keys, operations, isConverted: this.isConverted && fields !== undefined };
   }
 
+  private *fillAll(
+    collections: WorkerCollections,
+    initial: ReadonlyMap<EntryTable, ReadonlyArray<readonly [unknown, unknown]>>,
+  ): Steps<void> {
+    for (const [table, entries] of initial) {
+      if (!this.isSaved(table)) yield* this.fill(table, entries);
+      Reflect.deleteProperty(this.values, table.field);
+    }
+    collections.commit();
+    collections.assertRoom(0, 0);
+    collections.foundPosition = this.isConverted ? undefined : this.log.position;
+  }
+
+  private assertFieldsTakeCollections(): void {
+    const { type, fields = [] } = this.owner.hosted.definition;
+    for (const field of this.collections?.plainFields ?? fields) {
+      const plain = this.undeclared.get(field.name);
+      if (plain) assertTakesCollection(type, this.instance, field, Array.isArray(plain) ? 'list' : 'map');
+    }
+  }
+
+  /** True if a collection takes its saved entries as they are. */
   private isSaved({ field, kind }: EntryTable): boolean {
     const { fields = {} } = this.summary ?? {};
+    if (this.migrates && !isInternalKey(field) && !this.isOutput(field)) return false;
     return Object.hasOwn(fields, field) && fields[field]?.kind === kind;
+  }
+
+  private isOutput(name: string): boolean {
+    return (
+      this.owner.hosted.definition.fields?.some((field) => field.name === name && field.isOutput) === true
+    );
   }
 
   /** Reads the saved entries, and checks that none are missing. */
@@ -222,7 +276,7 @@ class CollectionsLoad {
       if (table.kind === 'list') table.append([value]);
       else if (isMapKey(key)) table.put(key, value, () => undefined);
       else
-        throw new TypeError(
+        throw new UnreadableStateError(
           `${table.place}: a key must be a string or a number, but its saved Map has ${describeValue(key)}`,
         );
       this.collections?.commit();
@@ -238,7 +292,7 @@ class CollectionsLoad {
 function entriesOf({ kind, place }: EntryTable, saved: unknown): Iterable<readonly [unknown, unknown]> {
   if (kind === 'map' ? saved instanceof Map : Array.isArray(saved))
     return (saved as Map<unknown, unknown> | unknown[]).entries();
-  throw new TypeError(
-    `${place} is a ${kind === 'map' ? 'SwarmMap' : 'SwarmList'}, but its saved value is ${describeValue(saved)}. Restore the field's type, or give the collection another name and copy the entries in onWorkerStart`,
+  throw new UnreadableStateError(
+    `${place} is a ${kind === 'map' ? 'SwarmMap' : 'SwarmList'}, but its saved value is ${describeValue(saved)}. Restore the field's type, or convert the value with a migration`,
   );
 }

@@ -1,3 +1,4 @@
+import type { SwarmMigration } from '../../kernel/workers/api/swarm-migration.interface.js';
 import type { DistributionStrategy } from '../../kernel/distribution/strategy.interface.js';
 import type { RestartPolicy } from '../../kernel/workers/api/restart-policy.js';
 
@@ -96,6 +97,28 @@ export interface SwarmWorkerOptions {
    * @default none
    */
   readonly removedFields?: readonly string[] | undefined;
+  /**
+   * Converts the saved state between versions whenever a worker is restored. The first migration converts between
+   * versions 0 and 1, the second between 1 and 2, and so on. Add new ones at the end, and never remove one.
+   *
+   * A node refuses a newer state unless it has every `down` that leads to its `version`. The worker then runs on a node
+   * that can read the state. If there is none, its calls fail, and the state stays unchanged.
+   *
+   * @example
+   * ```ts
+   * migrations: [{ up(state) { state.scores = new Map(Object.entries(state.scores)); } }]
+   * ```
+   *
+   * @default none
+   */
+  readonly migrations?: readonly SwarmMigration[] | undefined;
+  /**
+   * The version of the state that this code uses, and that new workers start with. For a deploy that you can roll back,
+   * first release the migration with the previous version, and raise it in the next release.
+   *
+   * @default migrations.length
+   */
+  readonly version?: number | undefined;
   /**
    * Puts a worker to sleep after this many milliseconds without activity. Its state is saved, and its
    * activation stops with `die('stopped')`. It keeps its name, and the next message or reminder wakes it.

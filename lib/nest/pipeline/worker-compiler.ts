@@ -16,6 +16,7 @@ import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { workerFactory } from './worker-factory.js';
 import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
 import { workerOptionProblems } from './worker-options-problems.js';
+import { convertedCollectionProblems } from './converted-collections.js';
 import { feedsOf } from './worker-feeds.js';
 import { retryOptionsOf } from './retry-options.js';
 import { tasksOf } from './worker-tasks.js';
@@ -72,7 +73,10 @@ export class WorkerCompiler {
     if (problems.length > 0) return { problems };
     try {
       const create = await workerFactory(cls, provider, moduleRef);
+      problems.push(...(await convertedCollectionProblems(cls, state.fields, create)));
+      if (problems.length > 0) return { problems };
       const definition = this.createDefinition(cls, declared, methods, create, provider);
+      const { migrations, version = migrations?.length } = workerOptionsOf(declared)!;
       const { idleMs, expireAfterMs, linearizable: isLinearizable } = workerOptionsOf(declared)!;
       const durability = this.durabilityOf(declared);
       const isReplicated = durability === 'backup';
@@ -82,6 +86,8 @@ export class WorkerCompiler {
           ...definition,
           fields: state.fields,
           removedFields,
+          migrations,
+          version,
           feeds,
           tasks,
           isReplicated,

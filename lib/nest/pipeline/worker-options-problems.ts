@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 
@@ -45,6 +46,8 @@ const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
     Array.isArray(value) && value.every((name) => typeof name === 'string')
       ? undefined
       : "must be an array of saved field names, such as ['total']",
+  migrations: migrationsProblem,
+  version: count(0),
   idleMs: count(1, ' of milliseconds'),
   expireAfterMs: count(1, ' of milliseconds'),
   retryCalls: flag,
@@ -78,6 +81,19 @@ function idempotencyProblem(value: unknown): string | undefined {
   return undefined;
 }
 
+function migrationsProblem(value: unknown): string | undefined {
+  if (!Array.isArray(value)) return 'must be an array, such as [{ up(state) {}, down(state) {} }]';
+  for (const [index, migration] of (value as unknown[]).entries()) {
+    if (!isObject(migration) || typeof migration['up'] !== 'function')
+      return `has no up function at index ${index}; each migration needs one`;
+    if (migration['down'] !== undefined && typeof migration['down'] !== 'function')
+      return `has a down at index ${index} that isn't a function`;
+    if (types.isAsyncFunction(migration['up']) || types.isAsyncFunction(migration['down']))
+      return `has an async function at index ${index}; migrations must be synchronous`;
+  }
+  return undefined;
+}
+
 export const WORKER_OPTION_NAMES: readonly string[] = Object.keys(RULES);
 
 /**
@@ -102,7 +118,11 @@ export function workerOptionProblems(
     const problem = value === undefined ? undefined : rule?.(value);
     if (problem !== undefined) problems.push(`${where}: ${key} ${problem}`);
   }
-  const { durability, idleMs } = options;
+  const { durability, idleMs, version = 0, migrations = [] } = options;
+  if (Array.isArray(migrations) && typeof version === 'number' && version > migrations.length)
+    problems.push(
+      `${where}: version ${version} needs one migration for each version, but there are ${migrations.length}; add the missing ones, or remove the option`,
+    );
   const isStored = hasStore && (durability ?? 'store') === 'store' && options.restart !== 'temporary';
   const useStore = `pass a store to SwarmModule.forRoot, such as { store: postgresStore(pool) }, and don't set another durability or restart 'temporary'`;
   if (idleMs !== undefined && !isStored)

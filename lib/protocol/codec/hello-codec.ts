@@ -90,11 +90,8 @@ function nodeOf(fields: Fields): NodeInfo {
     if (typeof value !== 'string' || key === '__proto__') return fields.fail('labels', 'must be strings');
     return [key, value] as const;
   });
-  const quorums = Object.entries(fields.object('quorums')).map(([type, size]) => {
-    if (!Number.isSafeInteger(size) || Number(size) < 1 || type === '__proto__')
-      return fields.fail('quorums', 'must be positive integers');
-    return [type, Number(size)] as const;
-  });
+  const quorums = numbersByTypeOf(fields, 'quorums');
+  const stateVersions = fields.optional('stateVersions', () => numbersByTypeOf(fields, 'stateVersions'));
   const maxPayloadBytes = fields.optional('maxPayloadBytes', () => fields.uint('maxPayloadBytes'));
   const zone = fields.optional('zone', () => fields.text('zone'));
   const patterns = fields.optional('patterns', () => patternsOf(fields));
@@ -113,15 +110,25 @@ function nodeOf(fields: Fields): NodeInfo {
     ...(zone !== undefined && { zone }),
     hosting: fields.flag('hosting'),
     types: textsOf(fields, 'types'),
-    quorums: Object.fromEntries(quorums),
+    quorums,
     ...(patterns !== undefined && { patterns }),
     ...(hasStore !== undefined && { hasStore }),
     ...(store !== undefined && { store }),
     ...(retryable !== undefined && { retryable }),
+    ...(stateVersions !== undefined && { stateVersions }),
     ...(entry !== undefined && { entry }),
   };
   if (node.id !== nodeIdOf(node.name, node)) fields.fail('id', "does not match the node's name and address");
   return node;
+}
+
+function numbersByTypeOf(fields: Fields, key: string): Record<string, number> {
+  const numbers = Object.entries(fields.object(key)).map(([type, number]) => {
+    if (!Number.isSafeInteger(number) || Number(number) < 1 || type === '__proto__')
+      return fields.fail(key, 'must be positive integers');
+    return [type, Number(number)] as const;
+  });
+  return Object.fromEntries(numbers);
 }
 
 function patternsOf(fields: Fields): NodeInfo['patterns'] {

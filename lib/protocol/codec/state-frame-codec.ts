@@ -12,15 +12,17 @@ import type { RowContent } from '../row-content.js';
 import { protocolHas } from '../versions.js';
 import type { FrameReader } from './frame-reader.js';
 import type { FrameWriter } from './frame-writer.js';
-import { list, text, texts, durationMs, tuple, uint, versioned } from './field-codec.js';
+import { bool, list, text, texts, durationMs, tuple, uint, versioned } from './field-codec.js';
 import { row } from './row-codec.js';
 
 // Encodes and decodes the frames that carry worker states, which can be large. The states are concatenated at
 // the end of the frame, and the last one is sent as a separate buffer. A 64 MiB state in its own frame is
 // therefore never copied.
 
-/** Pairs of a row and its state's length plus 1. Zero means that the worker has no state. */
-const movedWorkers = list(tuple<[RowContent, number]>(row, uint));
+/** Tuples of a row, its state's length plus 1, and `isDetour`. Zero means that the worker has no state. */
+const movedWorkers = list(
+  tuple<[RowContent, number, boolean]>(row, uint, versioned('MovedWorker.isDetour', bool, false)),
+);
 /** Tuples of worker name, winner's fencing token, loser's fencing token, state length, and delivered revision. */
 const offers = list(
   tuple<[string, number, number, number, number]>(
@@ -41,7 +43,11 @@ export function writePrepareMove(out: FrameWriter, frame: PrepareMoveFrame): Uin
   durationMs.write(out, frame.timeoutMs);
   movedWorkers.write(
     out,
-    frame.workers.map(([arriving, state]) => [arriving, state === null ? 0 : state.length + 1]),
+    frame.workers.map(([arriving, state, isDetour = false]) => [
+      arriving,
+      state === null ? 0 : state.length + 1,
+      isDetour,
+    ]),
   );
   return writeStates(
     out,
@@ -56,10 +62,10 @@ export function readPrepareMove(reader: FrameReader): PrepareMoveFrame {
   return {
     kind: FrameKind.PrepareMove,
     timeoutMs,
-    workers: announced.map(([arriving, length]) => [
-      arriving,
-      length === 0 ? null : reader.view(length - 1, 'workers.state'),
-    ]),
+    workers: announced.map(([arriving, length, isDetour]) => {
+      const state = length === 0 ? null : reader.view(length - 1, 'workers.state');
+      return isDetour ? [arriving, state, true] : [arriving, state];
+    }),
   };
 }
 

@@ -9,6 +9,10 @@ import { DATE, jsonOf, PAYLOAD } from './readable-writer.js';
 /** Bytes that always fail to decode, because no encoded value begins with 0xff. */
 const UNDECODABLE = Buffer.of(0xff);
 
+/** The key of a value that no release before 0.5 can decode, so that none of them starts a versioned state. */
+const GUARD = '@swarm.guard';
+const GUARD_VALUE = UNDECODABLE.toString('base64');
+
 /** A placeholder for a worker ref inside a stored value. The store never calls the worker. */
 class StoredRef {
   constructor(
@@ -43,6 +47,11 @@ export function toReadable(bytes: Uint8Array): string {
   }
 }
 
+/** Adds the guard to the JSON of a versioned state. `fromReadable` removes it. */
+export function withGuard(object: string): string {
+  return `${object.slice(0, -1)},"${GUARD}":{"${PAYLOAD}":"${GUARD_VALUE}"}}`;
+}
+
 /**
  * Reverses `toReadable`, returning the original bytes. Never throws: corrupt text produces bytes that can't
  * be decoded, so only that row's worker fails to start.
@@ -51,6 +60,8 @@ export function fromReadable(text: string): Uint8Array {
   try {
     const json: unknown = JSON.parse(text);
     const payload = markedText(json, PAYLOAD);
+    if (markedText((json as Record<string, unknown> | null)?.[GUARD], PAYLOAD) === GUARD_VALUE)
+      Reflect.deleteProperty(json as object, GUARD);
     return payload === undefined ? codec.encode(fromJson(json), RULES) : Buffer.from(payload, 'base64');
   } catch {
     return undecodable(text);

@@ -1,11 +1,18 @@
 // Maps a worker's state to and from its row's columns. Reminders and call records are part of the encoded
 // state, so that they're saved, replicated, and moved with it, but a store keeps each in a separate column.
 import { Buffer } from 'node:buffer';
-import { RECORDS } from '../../common/entries/index.js';
+import { RECORDS, VERSION } from '../../common/entries/index.js';
 import { describeValue } from '../../common/errors/describe-value.js';
 import { PayloadCursor } from '../../common/payload/payload-cursor.js';
 import { PayloadTag } from '../../common/payload/payload-tag.js';
-import { decodeStored, encodeStored, fromReadable, toReadable, undecodable } from './readable-payload.js';
+import {
+  decodeStored,
+  encodeStored,
+  fromReadable,
+  toReadable,
+  undecodable,
+  withGuard,
+} from './readable-payload.js';
 import type { StateColumns } from '../backend/store-backend.js';
 
 /** The key that holds the reminders in an encoded state. */
@@ -68,9 +75,9 @@ function isPlainObject(value: unknown): value is Fields {
 export function columnsOfState(bytes: Uint8Array): StateColumns {
   const parts = partsOf(bytes);
   if (!parts) return { state: toReadable(bytes), reminders: null, dueAt: null, answers: null };
-  const { fields, reminders, records } = parts;
+  const { fields, reminders, records, isVersioned } = parts;
   return {
-    state: toReadable(fields),
+    state: isVersioned ? withGuard(toReadable(fields)) : toReadable(fields),
     reminders: reminders?.value ? toReadable(reminders.bytes) : null,
     dueAt: reminders?.value ? earliestDueOf(reminders.value) : null,
     answers: Buffer.isBuffer(records) ? `{"records":"${records.toString('base64')}"}` : null,
@@ -82,13 +89,14 @@ interface StateParts {
   fields: Uint8Array;
   reminders?: { readonly bytes: Uint8Array; readonly value: readonly SavedReminder[] | undefined };
   records?: unknown;
+  isVersioned?: boolean;
 }
 
 /** Splits a state without decoding its fields. Returns `undefined` if it has only fields, or isn't an encoded object. */
 function partsOf(state: Uint8Array): StateParts | undefined {
   const cursor = new PayloadCursor(state);
   const { bytes } = cursor;
-  if (!bytes.includes(REMINDERS) && !bytes.includes(RECORDS)) return undefined;
+  if (!bytes.includes(REMINDERS) && !bytes.includes(RECORDS) && !bytes.includes(VERSION)) return undefined;
   const parts: StateParts = { fields: state };
   const others: Uint8Array[] = [];
   try {
@@ -96,6 +104,7 @@ function partsOf(state: Uint8Array): StateParts | undefined {
       const start = cursor.at;
       const key = decodeStored(nextValue(cursor));
       const value = nextValue(cursor);
+      if (key === VERSION) parts.isVersioned = true;
       if (key === RECORDS) parts.records = decodeStored(value);
       else if (key === REMINDERS)
         parts.reminders = { bytes: value, value: decodeStored(value) as SavedReminder[] };
@@ -167,6 +176,12 @@ export function stateOfColumns(
 function recordsOfColumn(answers: string | null | undefined): Buffer | undefined {
   const { records } = (JSON.parse(answers || 'null') ?? {}) as { readonly records?: string };
   return records === undefined ? undefined : Buffer.from(records, 'base64');
+}
+
+/** Returns the version in a state column, or `undefined` if it has none or is corrupt. */
+export function versionOfColumn(state: string): number | undefined {
+  const version = state.includes(VERSION) ? fieldsOf(fromReadable(state))?.[VERSION] : undefined;
+  return typeof version === 'number' ? version : undefined;
 }
 
 /** Parses the reminders column. Returns an empty array if the column is null or corrupt. */

@@ -52,6 +52,8 @@ export interface AppEnvironment {
   readonly REDIS?: string;
   readonly QUORUM?: string;
   readonly LOCK?: string;
+  /** The release that `migrations.app` stands for. */
+  readonly RELEASE?: string;
   /** The application type of `load.app`: `context`, `http`, or `hybrid`. */
   readonly KIND?: string;
 }

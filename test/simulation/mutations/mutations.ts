@@ -19,6 +19,7 @@ import { storedMutations } from './stored.mutations.js';
 import { subscriptionMutations } from './subscription.mutations.js';
 import { taskMutations } from './task.mutations.js';
 import { unfitMutations } from './unfit.mutations.js';
+import { versionMutations } from './version.mutations.js';
 
 /** All mutations. The simulation must detect every one of them. */
 export const mutations: readonly Mutation[] = [
@@ -42,4 +43,5 @@ export const mutations: readonly Mutation[] = [
   ...collectionMutations,
   ...unfitMutations,
   ...clockMutations,
+  ...versionMutations,
 ];

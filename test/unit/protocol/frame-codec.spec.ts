@@ -107,6 +107,7 @@ describe('frame codec', () => {
         [arriving, Buffer.from('small')],
         [arriving, large],
         [arriving, null],
+        [arriving, null, true],
       ],
     };
     const offer: StateOfferFrame = { kind: FrameKind.StateOffer, offers: [['n', 1, 2, large, 3]] };

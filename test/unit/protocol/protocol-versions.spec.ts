@@ -98,6 +98,7 @@ describe.each(ALL_RELEASES)('compatibility with %s', (release) => {
       hasStore: true,
       retryable: { Lamp: { readOnly: ['level'], recorded: ['dim'] } },
       store: { database: 'SQLite', types: ['Lamp'] },
+      stateVersions: { Lamp: 2 },
       entry: { hashes: ['h'], end: 'dist/main.js' },
     } satisfies Required<NodeInfo>;
     const whole = { ...sent, node, awaitsStore: true, faults: ['clock'] } satisfies Required<Hello>;

@@ -179,6 +179,7 @@ function facts(one: NameView, { head, isLost }: Situation): Content {
           : counted(waitingMessages, 'message'),
     ],
     ['State', state.bytes === null ? durability : `${size(state.bytes)}, ${durability}`],
+    ...(state.version === undefined ? [] : [['State version', String(state.version)] as const]),
     ...(state.collections ? [['Collections', collectionSizes(state.collections)] as const] : []),
     ['Last saved', state.savedAt === null ? '–' : moment(state.savedAt, head.at)],
     ['Fencing token', fence === null ? '–' : String(fence)],

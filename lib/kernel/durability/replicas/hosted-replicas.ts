@@ -13,7 +13,7 @@ import { FrameKind, type SavedState, type SaveStatesFrame } from '../../../proto
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import { RepeatedScan } from '../../../common/runtime/repeated-scan.js';
 import type { Row } from '../../tracker/row.js';
-import { hasEntries, splitEntries, toPlainForm } from '../../../common/entries/index.js';
+import { hasEntries, splitEntries, forOlderReleases } from '../../../common/entries/index.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { LoggedReplica } from './logged-replica.js';
 
@@ -182,10 +182,9 @@ export class HostedReplicas {
   /** Returns a replica's state for another node, or for this one. */
   stateOf({ state }: Replica, takesEntries = true): StateBytes {
     const { codec, members } = this.parts;
-    if (!(state instanceof LoggedReplica)) return takesEntries ? state : toPlainForm(codec, state);
-    return takesEntries
-      ? state.fullState(members.self.info.maxPayloadBytes ?? Infinity)
-      : state.plainForm(codec);
+    const sent =
+      state instanceof LoggedReplica ? state.fullState(members.self.info.maxPayloadBytes ?? Infinity) : state;
+    return takesEntries ? sent : forOlderReleases(codec, sent);
   }
 
   /** Keeps a stopped local worker's state for its next activation. */

@@ -1,7 +1,6 @@
 // The replica of a state with collections. Its host sends a full state once, and then deltas, which are appended to
 // this node's own copy of the entry log.
-import { EntryLog, fullStateOf, plainFormOf, type SentState } from '../../../common/entries/index.js';
-import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import { EntryLog, fullStateOf, type SentState } from '../../../common/entries/index.js';
 import { type StateBytes, toStateBytes } from '../../../common/payload/state-bytes.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 
@@ -33,9 +32,5 @@ export class LoggedReplica {
 
   fullState(maxBytes: number): StateBytes {
     return fullStateOf({ head: this.head, records: this.log.records, liveBytes: this.liveBytes }, maxBytes);
-  }
-
-  plainForm(codec: PayloadCodec): StateBytes {
-    return plainFormOf(codec, this.head, this.log.records);
   }
 }

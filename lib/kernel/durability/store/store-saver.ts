@@ -223,18 +223,25 @@ export class StoreSaver {
     if (!isRestart && worker.groups.length > 0) rows.setGroups(row, worker.groups);
     const savedGroups = isSameList(worker.groups, row.groups) ? row.groups : undefined;
     const status = { claim, claimedRevision: savedRevision, savedRevision, savedGroups, contents };
-    this.states.set(name, { name, state: undefined, isSaving: false, ...status });
-    await (state
-      ? host.start(
-          withProperties(spec, {
-            fields: state,
-            entries,
-            revision: savedRevision,
-            isSaved: true,
-            isFresh: isCleared,
-          }),
-        )
-      : recover(spec));
+    const stored: StoredState = { name, state: undefined, isSaving: false, ...status };
+    this.states.set(name, stored);
+    try {
+      await (state
+        ? host.start(
+            withProperties(spec, {
+              fields: state,
+              entries,
+              revision: savedRevision,
+              isSaved: true,
+              isFresh: isCleared,
+            }),
+          )
+        : recover(spec));
+    } catch (error) {
+      // The worker may start on another node, and must not find this claim if it moves back.
+      if (this.states.get(name) === stored) this.states.delete(name);
+      throw error;
+    }
     this.inserted.delete(registration);
   }
 

@@ -26,7 +26,7 @@ import { isDifferentClass } from '../class-identity.js';
 import type { PackedFields } from '../../workers/worker-host.interface.js';
 import { RivalStates } from './rival-states.js';
 import { Rivals } from './rivals.js';
-import { toPlainForm } from '../../../common/entries/index.js';
+import { forOlderReleases } from '../../../common/entries/index.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
 import { reportPossibleLoss } from '../../workers/state/state-loss.js';
 
@@ -332,7 +332,7 @@ export class Conflicts {
     const inline = withInlineJournals(codec, fields);
     return joinState({
       ...packed,
-      fields: bytesOf(takesEntries(protocol) ? inline : toPlainForm(codec, inline)),
+      fields: bytesOf(takesEntries(protocol) ? inline : forOlderReleases(codec, inline)),
     });
   }
 

@@ -2,6 +2,7 @@ import type { DistributionStrategy } from '../../distribution/strategy.interface
 import type { HandoffDecision } from './handoff-decision.js';
 import type { RestartPolicy } from './restart-policy.js';
 import type { SwarmContext } from './swarm-context.js';
+import type { SwarmMigration } from './swarm-migration.interface.js';
 import type { WorkerContext } from './worker-context.js';
 import type { RetryablePatterns } from '../../../protocol/call-attempt.js';
 
@@ -175,6 +176,10 @@ export interface WorkerDefinition {
   readonly fields?: readonly StateField[] | undefined;
   /** The saved names of former state fields, whose values are deleted. */
   readonly removedFields?: readonly string[] | undefined;
+  /** The version of the state that the class uses. Default: 0. */
+  readonly version?: number | undefined;
+  /** The first one converts between versions 0 and 1. There are at least `version` of them. */
+  readonly migrations?: readonly SwarmMigration[] | undefined;
   /** The class's feeds by property name, if it has any. */
   readonly feeds?: ReadonlyMap<string, FeedDefinition> | undefined;
   /** The class's task fields, if it has any. They need durable state and a `concurrency` of 1. */

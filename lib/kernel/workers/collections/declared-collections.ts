@@ -5,6 +5,9 @@ import type { HostedType } from '../handlers/hosted-type.js';
 import { type EntryTable, tableOf } from './entry-table.js';
 import { outputLogOf } from './output-log.js';
 
+export const CONVERTED_COLLECTION =
+  "is a collection, so it can't have pack or unpack; remove them, and convert its values with a migration";
+
 /**
  * Returns an instance's collections, or `undefined` if it has none.
  *
@@ -19,10 +22,7 @@ export function declaredCollections(
   for (const field of fields) {
     const table = tableOf((instance as Record<PropertyKey, unknown>)[field.key]);
     if (!table) continue;
-    if (field.pack ?? field.unpack)
-      throw new TypeError(
-        `${placeOf(type, field)} is a collection, so it can't have pack or unpack; remove them`,
-      );
+    if (field.pack ?? field.unpack) throw new TypeError(`${placeOf(type, field)} ${CONVERTED_COLLECTION}`);
     declared ??= new Map();
     if (table.hasWorker || [...declared.values()].includes(table))
       throw new TypeError(

@@ -6,8 +6,24 @@ import { encodeFields, setFields, type StateValues, unpackedFields } from './sta
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { fieldsSharingObject } from './shared-objects.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { COLLECTIONS, type CollectionsSummary, JOURNALS } from '../../../common/entries/index.js';
+import {
+  COLLECTIONS,
+  type CollectionsSummary,
+  JOURNALS,
+  summaryOf,
+  VERSION,
+} from '../../../common/entries/index.js';
+import { messageOf } from '../../../common/errors/thrown.js';
+import { warnAboutMismatches } from './field-mismatches.js';
+import { UnreadableStateError } from './unreadable-state.error.js';
 import { type JournalChanges, WorkerCollections } from '../collections/worker-collections.js';
+
+/** The parts of a state that aren't fields. */
+export interface RestoredReminders {
+  readonly reminders: readonly SavedReminder[] | undefined;
+  /** The value of `JOURNALS` in a plain state. */
+  readonly journals: unknown;
+}
 
 /** The rules for values that come from a revision, and have therefore passed the checks. */
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -36,26 +52,48 @@ export class FieldSerializer {
     if (optional.length > 0) this.optionalFields = optional;
   }
 
-  /** Sets the fields, and returns the reminders and the plain `JOURNALS` that were serialized with them. */
-  setFields(bytes: Uint8Array): { reminders: readonly SavedReminder[] | undefined; journals: unknown } {
+  /**
+   * Like `setFields`, but for an earlier activation's state, which another version of the class may have saved.
+   *
+   * @param newCollections the collections that have no saved value
+   * @throws UnreadableStateError if an `unpack` function fails
+   */
+  adoptFields(bytes: Uint8Array, newCollections: readonly StateField[]): RestoredReminders {
+    const { values, ...restored } = this.decode(bytes);
+    warnAboutMismatches(this.owner, this.instance, this.stateFields, values, newCollections);
+    try {
+      this.assign(values);
+    } catch (error) {
+      throw new UnreadableStateError(messageOf(error), 0, { cause: (error as Error).cause });
+    }
+    return restored;
+  }
+
+  /** Sets the fields, and returns the reminders that were serialized with them. */
+  setFields(bytes: Uint8Array): RestoredReminders {
+    const { values, ...restored } = this.decode(bytes);
+    this.assign(values);
+    return restored;
+  }
+
+  private decode(bytes: Uint8Array): RestoredReminders & { readonly values: StateValues } {
     const { definition, parts } = this.owner.hosted;
-    const { type, removedFields = [] } = definition;
-    const {
-      [REMINDERS]: reminders,
-      [COLLECTIONS]: summary,
-      [JOURNALS]: journals,
-      ...values
-    } = asStateObject(parts.codec.decode(bytes));
-    if (summary !== undefined && !this.collections)
+    const head = asStateObject(parts.codec.decode(bytes));
+    const { [REMINDERS]: reminders, [COLLECTIONS]: _, [VERSION]: __, [JOURNALS]: journals, ...values } = head;
+    if (!this.collections && summaryOf(head))
       throw new TypeError(
         `its saved state has collections, but no entries. If its row has format 1, set that to 2`,
       );
-    for (const name of removedFields) Reflect.deleteProperty(values, name);
+    for (const name of definition.removedFields ?? []) Reflect.deleteProperty(values, name);
+    return { values, journals, reminders: reminders as readonly SavedReminder[] | undefined };
+  }
+
+  private assign(values: StateValues): void {
+    const { type } = this.owner.hosted.definition;
     // A rollback must also undo the first assignment to a field that the revision has left out.
     for (const field of this.optionalFields ?? [])
       if (!this.isUnset(field)) Reflect.set(this.instance, field.key, undefined);
     this.unknownFields = this.owner.runMethod(() => setFields(type, this.instance, this.stateFields, values));
-    return { reminders: reminders as readonly SavedReminder[] | undefined, journals };
   }
 
   /** @throws UnserializableError, PayloadTooLargeError, or an error from a field's `pack` function */
@@ -67,6 +105,7 @@ export class FieldSerializer {
       this.unknownFields,
       reminders,
       collections?.summary(journals),
+      this.version,
     );
     collections?.headEncoded(bytes, journals);
     if (this.owner.hosted.checksSharedObjects) this.warnAboutSharedObject();
@@ -98,7 +137,7 @@ export class FieldSerializer {
       ...collections?.toPlain(),
       ...(journals?.size && { [JOURNALS]: journals }),
     };
-    return this.encode(this.savedFields, values, reminders);
+    return this.encode(this.savedFields, values, reminders, undefined, this.version);
   }
 
   private warnAboutSharedObject(): void {
@@ -111,6 +150,10 @@ export class FieldSerializer {
     hosted.parts.logger.warn(
       `${places} refer to the same object in "${name}". After a move or a restart, each has its own copy: keep the object in one field, and its ID in the other`,
     );
+  }
+
+  private get version(): number {
+    return this.owner.hosted.definition.version ?? 0;
   }
 
   private get stateFields(): readonly StateField[] {
@@ -186,6 +229,7 @@ export class FieldSerializer {
     unknown?: StateValues,
     reminders?: readonly SavedReminder[],
     summary?: CollectionsSummary,
+    version = 0,
   ): StateBytes {
     const { definition, parts } = this.owner.hosted;
     const encode = (): StateBytes =>
@@ -196,6 +240,7 @@ export class FieldSerializer {
         unknown,
         reminders,
         summary,
+        version,
         parts.codec,
         parts.maxPayloadBytes,
       );

@@ -6,7 +6,7 @@ import type { PayloadCodec } from '../../../common/payload/payload.interface.js'
 import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
 import { isThenable } from '../api/is-thenable.js';
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
-import { COLLECTIONS, type CollectionsSummary } from '../../../common/entries/index.js';
+import { type CollectionsSummary, markHead } from '../../../common/entries/index.js';
 
 /** State as plain data, keyed by each field's saved name. */
 export type StateValues = Readonly<Record<string, unknown>>;
@@ -27,13 +27,14 @@ export function encodeFields(
   unknown: StateValues | undefined,
   reminders: readonly SavedReminder[] | undefined,
   summary: CollectionsSummary | undefined,
+  version: number,
   codec: PayloadCodec,
   maxBytes: number,
 ): StateBytes {
   const values: Record<string, unknown> = { ...unknown };
   for (const field of fields) values[field.name] = packed(type, field, (instance as Instance)[field.key]);
   if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
-  if (summary) values[COLLECTIONS] = summary;
+  markHead(values, version, summary);
   const rules = { instances: 'refuse', maxBytes } as const;
   try {
     return codec.encodeState(values, { root: `the state of ${type}`, ...rules });

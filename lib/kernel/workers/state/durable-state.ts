@@ -21,7 +21,7 @@ import type { OwnLineage } from './lineage.js';
 import type { LastMessages } from './last-messages.js';
 import type { Outgoing } from './outgoing.interface.js';
 import { withLineage } from './record-format.js';
-import { deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
+import { asFullState, deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
 import type { RevisionEntries } from './revision-entries.interface.js';
 
 /** Data that is saved with each revision, but doesn't count as a state change. See `CallRecords`. */
@@ -40,6 +40,8 @@ export interface RevisionRecords {
 export interface DurableStateOwner {
   readonly name: string;
   readonly isStored: boolean;
+  /** True if the state's version is above 0. */
+  readonly isVersioned?: boolean;
   /**
    * True while a message handler, or a `conflict` or `stay` hook, is running. The state is serialized when
    * that method finishes, so its changes need no separate save.
@@ -230,9 +232,9 @@ export class DurableState implements SavedStateSource {
 
   replicaBytes(isAcknowledgedOnly = false, receiver?: StateReceiver): StateBytes {
     const head = this.replicaHead(isAcknowledgedOnly);
-    const { collections } = this.owner;
-    if (!collections) return head;
-    if (receiver?.takesEntries === false) return collections.plainForm(head);
+    const { collections, isVersioned } = this.owner;
+    if (!collections) return isVersioned ? asFullState(head) : head;
+    if (receiver?.takesEntries === false && !isVersioned) return collections.plainForm(head);
     const { log, liveBytes, maxBytes } = collections;
     return fullStateOf({ head, records: log.records, liveBytes }, receiver?.maxBytes ?? maxBytes);
   }

@@ -2,7 +2,7 @@
 // the task has only their number. Release 0.4 keeps that collection like any field that it doesn't know, and `GUARD`
 // keeps it from running the task. The journal can also be _inline_, like a short one.
 import { Buffer } from 'node:buffer';
-import { headOf, JOURNALS, toPlainForm } from '../../../common/entries/index.js';
+import { headOf, isVersioned, JOURNALS, toPlainForm } from '../../../common/entries/index.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/index.js';
@@ -98,10 +98,10 @@ export function hasJournals(state: StateBytes): boolean {
 
 /**
  * Returns a state with all of its journals inline, or as it is if they already are. In a conflict, release 0.4 takes
- * over the other state's tasks, but none of its collections.
+ * over the other state's tasks, but none of its collections. A versioned state keeps the form that 0.4 refuses.
  */
 export function withInlineJournals(codec: PayloadCodec, state: StateBytes): StateBytes {
-  if (!hasJournals(state)) return state;
+  if (!hasJournals(state) || isVersioned(codec, state)) return state;
   const { [JOURNALS]: journals, ...values } = asStateObject(codec.decode(bytesOf(toPlainForm(codec, state))));
   const reminders = withJournals((values[REMINDERS] ?? []) as SavedReminder[], finderIn(journals)).map(
     (one) => {

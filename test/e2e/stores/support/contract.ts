@@ -12,6 +12,8 @@ import {
   type StoreBackend,
 } from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
+import { markHead } from '../../../../lib/common/entries/index.js';
+import { releasedModule } from '../../../released/released-build.js';
 import { describeEntries } from './entry-contract.js';
 import {
   type Database,
@@ -500,6 +502,39 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
         const name = await saved({ total: 3 });
         await columns.write(name, 'answers', '{"records":7}');
         await expect(stateOf(name)).rejects.toThrow('unknown type tag');
+      });
+    });
+
+    describe('versions', () => {
+      const reminder = { pattern: 'close', key: '', due: new Date(0), data: null, failures: 0 };
+      function versioned(version: number, more?: object): Uint8Array {
+        const head = { total: 3 };
+        markHead(head, version, undefined);
+        return encoded({ ...head, ...more });
+      }
+
+      it('returns each version of a state as it was saved', async () => {
+        const name = newName();
+        await claim(firstClaim(name));
+        const more = { [REMINDERS]: [reminder], [RECORDS]: Buffer.of(1) };
+        for (const [index, state] of [versioned(1), versioned(2, more), versioned(0)].entries()) {
+          await save({ name, fence: 1, node: 'a', revision: index + 1, state });
+          expect(states([await claim({ name, fence: 1, node: 'a' })])).toEqual([decoded(state)]);
+        }
+      });
+
+      it("shows the version in a column that 0.4.0 can't decode", async ({ skip }) => {
+        const columns = database.columns ?? skip();
+        const name = newName();
+        await claim(firstClaim(name));
+        await save({ name, fence: 1, node: 'a', revision: 1, state: versioned(2) });
+        const column = (await columns.read(name, 'state')) as string;
+        expect(JSON.parse(column)).toMatchObject({ total: 3, '@swarm.version': 2 });
+        const { fromReadable } = await releasedModule<{ fromReadable(text: string): Uint8Array }>(
+          '0.4.0',
+          'stores/json/readable-payload',
+        );
+        expect(() => decoded(fromReadable(column))).toThrow('unknown type tag');
       });
     });
 

@@ -172,7 +172,7 @@ describe('a state serialization error', () => {
     };
     const { start, encode, host, story } = lamps({ fields: [{ ...AT, unpack }] });
     await expect(start('lamp', undefined, { fields: encode({ since: 1 }) })).rejects.toThrow(
-      /^Device\.at: unpack\(\) threw: an old form$/,
+      /^this node's code can't read its state: Device\.at: unpack\(\) threw: an old form$/,
     );
     expect([host.has('lamp'), story]).toEqual([false, []]);
   });

@@ -1,0 +1,102 @@
+// Finds a node whose code can read a worker's state (guarantee P17). During a deploy, the worker's owner may run another
+// version of its class. Each node announces the newest state version that it can read. Whether an `unpack` function or a
+// migration throws shows only at a start, so the node that has the worker's row remembers where that has happened.
+import { keepLatest } from '../../common/collections/keep-latest.js';
+import { incarnationKey, newestVersionAt, type NodeId, type NodeInfo } from '../../protocol/node-info.js';
+import { protocolHas } from '../../protocol/versions.js';
+import type { Row } from '../tracker/row.js';
+import { unreadableVersionOf } from '../workers/fields/unreadable-state.error.js';
+import type { RegistrationParts } from './registration-parts.js';
+
+/** How long after its last new refusal a search starts over, because someone may have fixed the state. */
+const SEARCH_MS = 30_000;
+const MAX_SEARCHES = 100_000;
+
+interface Search {
+  /** The processes that have refused the state. */
+  readonly refused: readonly string[];
+  /** The state's version, if this node has refused it as too new. Otherwise, 0. */
+  readonly version: number;
+  readonly until: number;
+  /** True if the worker was asleep before its row was added. */
+  readonly wasAsleep: boolean;
+}
+
+type CapableHostsParts = Pick<RegistrationParts, 'self' | 'runtime' | 'membership' | 'placements' | 'host'>;
+
+export class CapableHosts {
+  /** By registration. */
+  private readonly searches = new Map<string, Search>();
+
+  constructor(private readonly parts: CapableHostsParts) {}
+
+  /** Called when a worker has failed to start on a node. Returns true if that node can't read its state. */
+  startFailed(row: Row, node: NodeId, failure: unknown, wasAsleep = false): boolean {
+    const version = unreadableVersionOf(failure);
+    const info = this.parts.membership.members.get(node)?.info;
+    if (version === undefined || !info) return false;
+    const before = this.searchOf(row);
+    const { refused = [], until = 0 } = before ?? {};
+    const isNew = !refused.includes(processOf(info));
+    const search = {
+      refused: isNew ? [...refused, processOf(info)] : refused,
+      version: Math.max(version, before?.version ?? 0),
+      until: isNew ? this.parts.runtime.now() + SEARCH_MS : until,
+      wasAsleep: wasAsleep || before?.wasAsleep === true,
+    };
+    keepLatest(this.searches, row.registration, search, MAX_SEARCHES);
+    return true;
+  }
+
+  workerRuns({ registration }: Row): void {
+    if (this.searches.size > 0) this.searches.delete(registration);
+  }
+
+  /** Returns true if a worker has its row here only because it was woken. */
+  wasAsleep(row: Row): boolean {
+    return this.searchOf(row)?.wasAsleep === true;
+  }
+
+  /**
+   * Returns the node that should host a local worker: its owner, or else this node, or else another one. Returns
+   * `undefined` if none of them can read its state.
+   */
+  hostFor(row: Row, owner = this.parts.placements.ownerOf(row.name, row.type)): NodeId | undefined {
+    const { self, membership, placements, runtime } = this.parts;
+    if (owner === undefined || this.mayRead(row, owner)) return owner;
+    const capable = placements.eligible(row.type).filter(({ id }) => {
+      const member = membership.members.get(id);
+      const takesDetour = id === self || protocolHas(member?.protocol ?? 0, 'MovedWorker.isDetour');
+      return member?.status === 'up' && takesDetour && this.mayRead(row, id);
+    });
+    const fit = capable.filter(({ id }) => placements.stepsAsideFor(id, row.type) === undefined);
+    if (fit.some(({ id }) => id === self)) return self;
+    // An unfit node takes no workers, but one that is running here is better off than without a host.
+    if (fit.length === 0) return capable.some(({ id }) => id === self) ? self : undefined;
+    return fit[Math.floor(runtime.random() * fit.length)]!.id;
+  }
+
+  /** Returns false if a node is known to refuse a local worker's state. */
+  mayRead(row: Row, node: NodeId): boolean {
+    const { membership, host } = this.parts;
+    const search = this.searchOf(row);
+    const ownVersion = host.definition(row.type)?.version ?? 0;
+    if (!search && ownVersion === 0) return true;
+    const info = membership.members.get(node)?.info;
+    // The owner of a quorum worker can be unreachable.
+    if (!info) return true;
+    if (search?.refused.includes(processOf(info))) return false;
+    // Unless this node has refused it, the state has this node's version, or gets it at the next start.
+    const isRefusedHere = search?.refused.includes(processOf(membership.members.self.info));
+    return newestVersionAt(info, row.type) >= (search && isRefusedHere ? search.version : ownVersion);
+  }
+
+  private searchOf({ registration }: Row): Search | undefined {
+    const search = this.searches.size > 0 ? this.searches.get(registration) : undefined;
+    return search && this.parts.runtime.now() < search.until ? search : undefined;
+  }
+}
+
+function processOf({ id, firstIncarnation }: NodeInfo): string {
+  return incarnationKey(id, firstIncarnation);
+}

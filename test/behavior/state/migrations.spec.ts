@@ -1,0 +1,312 @@
+// Runs one release of an application after another on the same store.
+import type { LoggerService, Type } from '@nestjs/common';
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import {
+  DurableTask,
+  OnHandoff,
+  type StateStore,
+  SwarmConfigurationError,
+  type SwarmContext,
+  SwarmList,
+  SwarmMap,
+  type SwarmMigration,
+  SwarmModule,
+  SwarmRegistry,
+  SwarmState,
+  SwarmTask,
+  SwarmWorker,
+  type SwarmWorkerOptions,
+  WorkerStartError,
+} from '../../../lib/index.js';
+import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
+
+const TO_MAP: SwarmMigration = {
+  up(state) {
+    state['scores'] = new Map(Object.entries(state['scores'] as object));
+  },
+  down(state) {
+    state['scores'] = Object.fromEntries(state['scores'] as Map<string, number>);
+  },
+};
+
+function plainBoard(options: SwarmWorkerOptions = {}) {
+  @SwarmWorker({ type: 'Board', ...options })
+  class Board {
+    @SwarmState() readonly scores: Record<string, number> = {};
+
+    @MessagePattern('add')
+    add(@Payload() points: number): number {
+      return (this.scores['ann'] = (this.scores['ann'] ?? 0) + points);
+    }
+  }
+  return Board;
+}
+
+function mapBoard(options: SwarmWorkerOptions = { migrations: [TO_MAP] }) {
+  @SwarmWorker({ type: 'Board', ...options })
+  class Board {
+    @SwarmState() readonly scores = new SwarmMap<string, number>();
+
+    @MessagePattern('add')
+    add(@Payload() points: number): number {
+      return this.scores.set('ann', (this.scores.get('ann') ?? 0) + points).get('ann')!;
+    }
+
+    @OnHandoff('conflict')
+    merge(other: { scores: Map<string, number> }): void {
+      this.scores.set('ann', (this.scores.get('ann') ?? 0) + other.scores.get('ann')!);
+    }
+  }
+  return Board;
+}
+
+/** Starts a node for each class. */
+async function deploy(classes: readonly Type[], store?: StateStore) {
+  const warnings: string[] = [];
+  const logger: LoggerService = { log() {}, error() {}, warn: (text: string) => void warnings.push(text) };
+  const cluster = await SwarmTestCluster.create({
+    nodes: classes.length,
+    logger,
+    module: (options) => ({
+      module: class AppModule {},
+      imports: [SwarmModule.forRoot({ ...options, store })],
+      providers: [classes[Number(/\d+/.exec(options.node!.name!)![0]) - 1]!],
+    }),
+  });
+  onTestFinished(() => cluster.close());
+  const ref = (name: string, node = 0) => cluster.app(node).get(SwarmRegistry).ref(name, 'Board');
+  return { cluster, ref, warnings };
+}
+
+/** Runs a release for one call, and returns the reply. */
+async function addWith(worker: Type, store: StateStore, points: number): Promise<unknown> {
+  const { cluster, ref } = await deploy([worker], store);
+  return ref('board')
+    .call('add', points)
+    .finally(() => cluster.close());
+}
+
+describe('migrations', () => {
+  it('converts a state up, and down again after a rollback', async () => {
+    const store = memoryStore();
+    const prepared = plainBoard({ migrations: [TO_MAP], version: 0 });
+    expect(await addWith(plainBoard(), store, 100)).toBe(100);
+    expect(await addWith(mapBoard(), store, 10)).toBe(110);
+    expect(await addWith(mapBoard(), store, 1)).toBe(111);
+    expect(await addWith(prepared, store, 1)).toBe(112);
+    expect(await addWith(plainBoard(), store, 1)).toBe(113);
+  });
+
+  it("refuses a newer state if a down is missing, and doesn't change it", async () => {
+    const store = memoryStore();
+    await addWith(mapBoard(), store, 10);
+    for (const older of [plainBoard(), plainBoard({ migrations: [{ up: TO_MAP.up }], version: 0 })])
+      await expect(addWith(older, store, 1)).rejects.toThrow(
+        'it has version 1, but Board reads at most version 0',
+      );
+    expect(await addWith(mapBoard(), store, 0)).toBe(10);
+  });
+
+  it.each<[string, SwarmMigration['up'], string]>([
+    ['throws', () => expect.unreachable('a bug'), 'migrations[1].up() of Board threw'],
+    ['returns a new state', (state) => ({ ...state }), 'returned a value'],
+    ['returns a promise', () => Promise.reject(new Error('late')), 'must be synchronous'],
+    ['leaves a class instance', (state) => void (state['at'] = new URL('a:b')), 'the migrated state.at'],
+    ['leaves an array for a map', (state) => void (state['scores'] = []), 'Board.scores is a SwarmMap'],
+  ])('keeps the saved state if a migration %s', async (_, up, reason) => {
+    const store = memoryStore();
+    await addWith(plainBoard(), store, 100);
+    const failure = addWith(mapBoard({ migrations: [TO_MAP, { up }] }), store, 1);
+    await expect(failure).rejects.toThrow(WorkerStartError);
+    await expect(failure).rejects.toThrow(reason);
+    expect(await addWith(plainBoard(), store, 0)).toBe(100);
+  });
+
+  it('runs the migrations in order, before unpack, and never for a new worker', async () => {
+    const step = (name: string): SwarmMigration => ({
+      up: (state) => void (state['saved'] += ` up${name}`),
+      down: (state) => void (state['saved'] += ` down${name}`),
+    });
+    @SwarmWorker({ migrations: ['1', '2', '3', '4'].map(step), version: 2 })
+    class Trail {
+      @SwarmState({ name: 'saved', unpack: (saved: string) => `${saved} unpack` }) text = 'new';
+    }
+    const texts: unknown[] = [];
+    for (const options of [
+      {},
+      ...[undefined, 0, 1, 4].map((version) => ({ version, state: { saved: 'old' } })),
+    ]) {
+      const trail = await createTestWorker(Trail, options);
+      texts.push(trail.instance?.text);
+      await trail.close();
+    }
+    expect(texts).toEqual([
+      'new',
+      'old unpack',
+      'old up1 up2 unpack',
+      'old up2 unpack',
+      'old down4 down3 unpack',
+    ]);
+  });
+
+  it('saves a migrated state even if no message changes it', async () => {
+    let runs = 0;
+    const counted = { up: (state: Record<string, unknown>) => (runs++, TO_MAP.up(state)) };
+    const board = await createTestWorker(mapBoard({ migrations: [counted] }), {
+      version: 0,
+      state: { scores: { ann: 5 } },
+    });
+    onTestFinished(() => board.close());
+    await board.restart();
+    expect([board.instance?.scores.get('ann'), runs]).toEqual([5, 1]);
+  });
+
+  it.each([false, true])(
+    'keeps idempotency keys, reminders, and tasks (collection: %s)',
+    async (hasCollection) => {
+      const seen: string[][] = [];
+      const look = (state: object): void => void seen.push(Object.keys(state));
+      const release = (version: number) => {
+        @SwarmWorker({ type: 'Board', migrations: [{ up: look, down: look }], version })
+        class Board {
+          @SwarmState() private readonly lines = hasCollection ? new SwarmList<string>() : ([] as string[]);
+
+          @SwarmTask() private readonly chore = new DurableTask(async (task) => {
+            await task.update('first', () => void this.lines.push('first'));
+            await task.sleep(60_000);
+            await task.update('second', () => void this.lines.push('second'));
+          });
+
+          @MessagePattern('begin')
+          begin(@Ctx() { worker }: SwarmContext): number {
+            worker.remind('note', { inMs: 30_000 }, 'reminder');
+            this.chore.start();
+            return this.lines.push('begin');
+          }
+
+          @MessagePattern('note')
+          note(@Payload() line: string | undefined): string[] {
+            if (line) this.lines.push(line);
+            return [...this.lines];
+          }
+        }
+        return Board;
+      };
+      const store = memoryStore();
+      for (const version of [0, 1, 0]) {
+        const { cluster, ref } = await deploy([release(version)], store);
+        expect(await ref('board').call('begin', undefined, { idempotencyKey: 'once' })).toBe(1);
+        await cluster.advance(0);
+        await cluster.close();
+      }
+      const { cluster, ref } = await deploy([release(1)], store);
+      await cluster.advance(120_000);
+      expect(await ref('board').call('note')).toEqual(['begin', 'first', 'reminder', 'second']);
+      expect(seen).toEqual([['lines'], ['lines'], ['lines']]);
+    },
+  );
+
+  it("migrates a state with durability 'moves' when it moves", async () => {
+    const durability = 'moves';
+    const { cluster, ref } = await deploy([
+      mapBoard({ migrations: [TO_MAP], durability }),
+      plainBoard({ migrations: [TO_MAP], version: 0, durability }),
+    ]);
+    const names = Array.from({ length: 8 }, (_, index) => `board-${index}`);
+    for (const name of names) await ref(name).call('add', 7);
+    await cluster.stop(0);
+    expect(await Promise.all(names.map((name) => ref(name, 1).call('add', 1)))).toEqual(names.map(() => 8));
+  });
+
+  it('migrates the state that a conflict hook receives', async () => {
+    const { cluster, ref } = await deploy([mapBoard(), plainBoard()]);
+    cluster.cut(0, 1);
+    await cluster.settled();
+    await ref('board', 0).call('add', 1);
+    await ref('board', 1).call('add', 10);
+    cluster.heal();
+    await cluster.settled();
+    expect(await ref('board').call('add', 0)).toBe(11);
+  });
+
+  it.each<[object, string]>([
+    [{ migrations: {} }, 'migrations must be an array'],
+    [{ migrations: [{ down() {} }] }, 'has no up function at index 0'],
+    [{ migrations: [{ up() {}, down: 1 }] }, "has a down at index 0 that isn't a function"],
+    [{ migrations: [{ async up() {} }] }, 'migrations must be synchronous'],
+    [{ migrations: [TO_MAP], version: 2 }, 'version 2 needs one migration for each version'],
+    [{ version: -1 }, 'version must be a whole number'],
+  ])('rejects the options %o at bootstrap', async (options, problem) => {
+    await expect(createTestWorker(plainBoard(options), { logger: false })).rejects.toThrow(problem);
+  });
+});
+
+describe('changes without a migration', () => {
+  it('refuses a saved collection if its field is a plain object', async () => {
+    const store = memoryStore();
+    await addWith(mapBoard({}), store, 10);
+    await expect(addWith(plainBoard(), store, 1)).rejects.toThrow('but was saved as a SwarmMap');
+    expect(await addWith(mapBoard({}), store, 0)).toBe(10);
+  });
+
+  it('warns if a plain object receives a Map that may have been a collection', async () => {
+    const warnings: string[] = [];
+    const logger = { log() {}, error() {}, warn: (text: string) => void warnings.push(text) };
+    const board = await createTestWorker(plainBoard(), { logger, state: { scores: new Map() } });
+    await board.close();
+    expect(warnings).toContainEqual(expect.stringContaining('Board.scores starts as a plain object'));
+  });
+
+  it.each([
+    ['field', () => ({})],
+    ['collection', () => new SwarmMap()],
+  ])('warns once about a renamed %s', async (_, initial) => {
+    const release = (name: string, removedFields?: string[]) => {
+      @SwarmWorker({ type: 'Board', removedFields })
+      class Board {
+        @SwarmState({ name }) readonly points = initial();
+
+        @MessagePattern('touch')
+        touch(): void {}
+      }
+      return Board;
+    };
+    const store = memoryStore();
+    const warningsOf = async (worker: Type, names: string[]): Promise<string[]> => {
+      const { cluster, ref, warnings } = await deploy([worker], store);
+      for (const name of names) await ref(name).call('touch');
+      await cluster.close();
+      return warnings.filter((text) => text.includes('renamed'));
+    };
+    expect(await warningsOf(release('scores'), ['a', 'b', 'c'])).toEqual([]);
+    expect(await warningsOf(release('scores'), ['a'])).toEqual([]);
+    expect(await warningsOf(release('points'), ['a', 'b'])).toEqual([
+      expect.stringContaining(
+        `"a" has saved "scores", which Board doesn't declare, and nothing for Board.points`,
+      ),
+    ]);
+    expect(await warningsOf(release('points', ['scores']), ['c'])).toEqual([]);
+  });
+
+  it('rejects a collection with unpack at bootstrap', async () => {
+    @SwarmWorker()
+    class Board {
+      @SwarmState({ unpack: (saved: unknown) => saved }) readonly scores = new SwarmMap();
+    }
+    const failure = deploy([Board]);
+    await expect(failure).rejects.toThrow(SwarmConfigurationError);
+    await expect(failure).rejects.toThrow("Board.scores is a collection, so it can't have pack or unpack");
+  });
+
+  it("doesn't construct a valid class at bootstrap", async () => {
+    let instances = 0;
+    @SwarmWorker()
+    class Board {
+      @SwarmState({ unpack: (saved: number) => saved }) readonly number = ++instances;
+      @SwarmState() readonly scores = new SwarmMap();
+    }
+    await deploy([Board]);
+    expect(instances).toBe(0);
+  });
+});
