@@ -144,7 +144,7 @@ const swarm = app.get(SwarmRegistry);
 const acknowledged: Array<{ readonly name: string; readonly id: string; readonly reply: unknown }> = [];
 const failures: string[] = [];
 let load: Promise<unknown> | undefined;
-let isStopping = false;
+const stopping = new AbortController();
 let lastId = 0;
 
 const deposit = (name: string, id: string) =>
@@ -152,7 +152,7 @@ const deposit = (name: string, id: string) =>
 
 /** Makes deposits, and repeats earlier ones, whose replies must stay the same. */
 async function keepDepositing(): Promise<void> {
-  while (!isStopping) {
+  while (!stopping.signal.aborted) {
     const [name, id] = [NAMES[++lastId % NAMES.length]!, String(lastId)];
     try {
       acknowledged.push({ name, id, reply: await deposit(name, id) });
@@ -174,7 +174,7 @@ serve(
     acknowledged: () => acknowledged.length,
     startLoad: () => void (load = Promise.all([1, 2, 3].map(keepDepositing))),
     async stopLoad(): Promise<LoadReport> {
-      isStopping = true;
+      stopping.abort();
       await load;
       const counts = NAMES.map((name) => [name, acknowledged.filter((one) => one.name === name).length]);
       return { deposits: Object.fromEntries(counts) as LoadReport['deposits'], failures };

@@ -33,12 +33,17 @@ export function withEntry(task: SavedTask, entry: JournalEntry): SavedTask {
   return withEntries(task, [entry]);
 }
 
+function withoutOccurrence(entry: JournalEntry): JournalEntry {
+  const { n: _, ...plain } = entry;
+  return plain;
+}
+
 function withEntries(task: SavedTask, entries: readonly JournalEntry[]): SavedTask {
   const { journal, open } = progressOf(task);
   // Nothing else is open in a sequential task, except for an operation that new code no longer starts.
   if (!task.data.isParallel)
     return withProgress(task, {
-      journal: journal.concat(entries.map(({ n: _, ...plain }) => plain)),
+      journal: journal.concat(entries.map(withoutOccurrence)),
       open: [],
     });
   const findEntry = finderOf(entries);

@@ -78,10 +78,10 @@ describe('saving', () => {
 
   it("deletes a canceled task's entries, and keeps them from the next task with its key", async () => {
     const worker = await waitingAfter([8 * KIB, 1]);
-    const before = [...worker.saved()['@swarm.journals']!.keys()];
+    const before = new Set(worker.saved()['@swarm.journals']!.keys());
     await worker.run(({ job }) => job.cancel('k') && job.start(undefined, { key: 'k' }));
     const after = [...worker.saved()['@swarm.journals']!.keys()];
-    expect([after.length, after.filter((key) => before.includes(key))]).toEqual([2, []]);
+    expect([after.length, after.filter((key) => before.has(key))]).toEqual([2, []]);
   });
 
   it('refuses a notification for any wait that has finished', async () => {
