@@ -12,11 +12,13 @@ import {
   SwarmMap,
   type SwarmMigration,
   SwarmModule,
+  SwarmOutput,
   SwarmRegistry,
   SwarmState,
   SwarmTask,
   SwarmWorker,
   type SwarmWorkerOptions,
+  TaskOutput,
   WorkerStartError,
 } from '../../../lib/index.js';
 import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
@@ -206,6 +208,53 @@ describe('migrations', () => {
       expect(seen).toEqual([['lines'], ['lines'], ['lines']]);
     },
   );
+
+  it.each([false, true])('keeps a long journal (with an output: %s)', async (hasOutput) => {
+    const seen: string[][] = [];
+    const look = (state: object): void => void seen.push(Object.keys(state));
+    let effects = 0;
+    const release = (version: number) => {
+      @SwarmWorker({ type: 'Board', migrations: [{ up: look, down: look }], version })
+      class Board {
+        @SwarmState() private length = 0;
+        readonly answer = hasOutput ? new TaskOutput<string>() : undefined;
+
+        @SwarmTask() private readonly chore = new DurableTask(async (task) => {
+          for (let round = 0; round < 4; round++) {
+            const text = await task.step('write', () => String(effects++).repeat(10_000));
+            await task.update('count', () => {
+              this.length += text.length;
+              this.answer?.write(text[0]!);
+            });
+            await task.sleep(60_000);
+          }
+        });
+
+        @MessagePattern('begin')
+        begin(): void {
+          this.answer?.open();
+          this.chore.start();
+        }
+
+        @MessagePattern('read')
+        read(): unknown[] {
+          return [this.length, this.answer?.read().join('')];
+        }
+      }
+      if (hasOutput) SwarmOutput()(Board.prototype, 'answer');
+      return Board;
+    };
+    const store = memoryStore();
+    for (const [round, version] of [1, 0, 1, 1].entries()) {
+      const { cluster, ref } = await deploy([release(version)], store);
+      if (round === 0) await ref('board').call('begin');
+      await cluster.advance(round === 0 ? 0 : 60_000);
+      const output = hasOutput ? '0123'.slice(0, round + 1) : undefined;
+      expect(await ref('board').call('read')).toEqual([(round + 1) * 10_000, output]);
+      await cluster.close();
+    }
+    expect([effects, seen]).toEqual([4, [['length'], ['length']]]);
+  });
 
   it("migrates a state with durability 'moves' when it moves", async () => {
     const durability = 'moves';
