@@ -13,17 +13,13 @@ export function tableOptionFaults({ createTables = true }: SqlStoreOptions): str
 }
 
 export class TableCreation {
-  private readonly usedTables = new Set<string>();
+  /** The tables that this process has used, each with the number of times that it has created them. */
+  private readonly creations = new Map<string, number>();
 
   constructor(
     private readonly backend: Pick<StoreBackend, 'onTableCreated'>,
     private readonly options: SqlStoreOptions,
   ) {}
-
-  /** Call this before you check whether the table exists, because a concurrent check may create it. */
-  isInUse(table: string): boolean {
-    return this.usedTables.has(table);
-  }
 
   /** Throws if a missing table must not be created. */
   assertAllowed(table: string): void {
@@ -33,10 +29,15 @@ export class TableCreation {
       );
   }
 
-  /** Notes that a table exists now. */
-  checked(name: string, wasMissing: boolean, wasInUse: boolean): void {
-    const isNews = wasInUse || !this.isInUse(name);
-    this.usedTables.add(name);
-    if (wasMissing && isNews) this.backend.onTableCreated?.({ name, wasInUse });
+  /** Starts a check of a table. Call the result once the table exists. Concurrent checks report one creation. */
+  startCheck(name: string): (wasMissing: boolean) => void {
+    const { creations, backend } = this;
+    const before = creations.get(name);
+    return (wasMissing) => {
+      const count = creations.get(name) ?? 0;
+      const isNews = wasMissing && count === (before ?? 0);
+      creations.set(name, count + Number(isNews));
+      if (isNews) backend.onTableCreated?.({ name, wasInUse: before !== undefined });
+    };
   }
 }

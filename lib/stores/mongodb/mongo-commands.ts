@@ -239,17 +239,11 @@ export class MongoCommands {
       'transaction.parameters.readConcern.afterClusterTime': this.mark,
       'transaction.timeInactiveMicros': { $gte: ABANDONED_AFTER_MS * 1_000 },
     };
-    const list = (localOps: boolean): Promise<Document[]> => {
-      const pipeline = [{ $currentOp: { idleSessions: true, localOps } }, { $match: abandoned }];
-      const options = { ...this.options(), readConcern: { level: 'local' }, promoteBuffers: false };
-      return admin.aggregate(pipeline, options).toArray();
-    };
+    // A router lists only its own transactions. The shards list all of them, but a router replaces the mark that it sends there.
+    const pipeline = [{ $currentOp: { idleSessions: true, localOps: true } }, { $match: abandoned }];
     try {
-      // A router knows only its own transactions. The shards know all, but asking them needs a privilege.
-      const found = await list(false).catch((error: unknown) => {
-        if (codeOf(error) !== ERROR_CODES.UNAUTHORIZED) throw error;
-        return list(true);
-      });
+      const options = { ...this.options(), readConcern: { level: 'local' }, promoteBuffers: false };
+      const found = await admin.aggregate(pipeline, options).toArray();
       const killSessions = found.map(({ lsid }) => ({ id: (lsid as Document)['id'] }));
       // An empty list would abort all of the user's transactions.
       if (killSessions.length > 0) await admin.command({ killSessions }, this.options());

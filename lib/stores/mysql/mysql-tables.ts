@@ -28,7 +28,7 @@ export async function prepareTable(
   table: string,
   makeTable: string,
 ): Promise<void> {
-  const wasInUse = creation.isInUse(table);
+  const checked = creation.startCheck(table);
   const definition = await definitionOf(session, table);
   if (definition === undefined) {
     creation.assertAllowed(table);
@@ -38,7 +38,7 @@ export async function prepareTable(
       });
     });
   }
-  creation.checked(table, definition === undefined, wasInUse);
+  checked(definition === undefined);
   const faults = FAULTS.filter(([pattern]) => pattern.test(definition ?? '')).map(([, fault]) => fault);
   if (faults.length > 0) throw new Error(`the table ${table} ${faults.join(', and ')}. ${HELP}`);
 }

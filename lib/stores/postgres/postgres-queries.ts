@@ -5,7 +5,6 @@
 // that left connections silent or read-only.
 import { finalizeHash, hashString, HASH_SEED } from '../../common/collections/string-hash.js';
 import { sqlStateOf } from './postgres-errors.js';
-import type { PostgresStatements } from './postgres-statements.js';
 import { STATEMENT_TIMEOUT_MS } from '../backend/store-backend.js';
 
 /** A `pg` Pool, a TypeORM DataSource, or any object that runs one statement with `$1` parameters and returns its rows. */
@@ -51,7 +50,7 @@ export class PostgresQueries {
 
   constructor(
     private readonly client: PostgresClient,
-    private readonly statements: Pick<PostgresStatements, 'table' | 'tableSize'>,
+    private readonly statements: { readonly table: { readonly name: string }; readonly tableSize: string },
   ) {
     this.tag = `/* nestjs-swarm ${statements.table.name} */ `;
   }

@@ -56,7 +56,7 @@ export class PostgresTable {
   private async prepare(): Promise<void> {
     const { name } = this.statements;
     const { creation } = this;
-    const wasInUse = creation.isInUse(name);
+    const checked = creation.startCheck(name);
     const status = await this.status();
     // Nodes that start together briefly wait for each other's `create index`, so lock waits matter only after
     // a statement has failed.
@@ -66,7 +66,7 @@ export class PostgresTable {
       creation.assertAllowed(name);
       await this.make(status === 'no schema');
     }
-    creation.checked(name, isMissing(status), wasInUse);
+    checked(isMissing(status));
     this.state = 'ready';
   }
 

@@ -292,10 +292,11 @@ class SqliteBackend extends StoreBackend {
   /** @param open creates the table if it's missing */
   private withTable<T>(table: string, open: () => T): T {
     const { client, creation } = this;
+    const checked = creation.startCheck(table);
     const isMissing = client.prepare('select 1 from pragma_table_info(?)').all(table).length === 0;
     if (isMissing) creation.assertAllowed(table);
     const opened = open();
-    creation.checked(table, isMissing, creation.isInUse(table));
+    checked(isMissing);
     return opened;
   }
 

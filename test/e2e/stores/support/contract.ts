@@ -532,7 +532,7 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
         expect(JSON.parse(column)).toMatchObject({ total: 3, '@swarm.version': 2 });
         const { fromReadable } = await releasedModule<{ fromReadable(text: string): Uint8Array }>(
           '0.4.0',
-          'stores/json/readable-payload',
+          'stores/readable-payload',
         );
         expect(() => decoded(fromReadable(column))).toThrow('unknown type tag');
       });

@@ -25,7 +25,7 @@ export async function expectTableCreation(
   for (const node of [strict, creating])
     await expect(insertAll(node, ['c'])).rejects.toThrow('could not claim');
   await expect(insertAll(strict, ['c'])).rejects.toThrow(missing);
-  await insertAll(creating, ['c']);
+  await Promise.all(['c', 'd'].map((name) => insertAll(creating, [name])));
   expect(created).toEqual([
     { name: expect.stringMatching(/workers`?$/), wasInUse: false },
     { name: expect.stringContaining('workers_entries'), wasInUse: false },
