@@ -142,7 +142,7 @@ where datname = current_database() and state = 'active' and wait_event_type is d
   private nameOf(text: string): string {
     const known = this.names.get(text);
     if (known !== undefined) return known;
-    const name = `swarm_${(finalizeHash(hashString(HASH_SEED, text)) >>> 0).toString(36)}`;
+    const name = `swarm_${(finalizeHash(hashString(HASH_SEED, this.tag + text)) >>> 0).toString(36)}`;
     this.names.set(text, name);
     return name;
   }

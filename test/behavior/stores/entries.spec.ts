@@ -144,7 +144,7 @@ describe('saving', () => {
     expect(await linesAfterSleep()).toEqual(['a', 'c']);
   });
 
-  it("doesn't repeat a save that turns out to have committed", async () => {
+  it('writes only the row again if a save turns out to have committed', async () => {
     const { store, post, linesAfterSleep } = await boot();
     await post('a');
     store.saves.length = 0;
@@ -154,6 +154,8 @@ describe('saving', () => {
     expect(store.saves).toMatchObject([
       { isDone: true },
       { isDone: false },
+      // The first commit is visible, but only a granted write shows that it's durable.
+      { isDone: true, entries: { replacesAll: false, written: [], deleted: [] } },
       { entries: { written: [{ value: '"c"' }] } },
     ]);
     expect(await linesAfterSleep()).toEqual(['a', 'b', 'c']);
