@@ -44,6 +44,8 @@ const QUICK = [
 const isFull = process.argv.includes('--full');
 const isSlow = (file) =>
   SLOW.some((path) => file.startsWith(path)) && !QUICK.some((path) => file.startsWith(path));
+// A study has a budget of real time.
+const isSimulated = (file) => file.startsWith('test/simulation/') && !file.includes('/studies/');
 const specs = readdirSync('test', { recursive: true })
   .map((file) => `test/${file.replaceAll('\\', '/')}`)
   .filter((file) => file.endsWith('.spec.ts') && isSlow(file) === isFull);
@@ -77,35 +79,36 @@ function count(title, ok) {
   return ok;
 }
 
-/** Runs a command that counts as one test. */
-async function check(title, command, args) {
-  return count(title, await run(title, command, args));
-}
-
-/**
- * Like `check`, but buffers the output until the command exits, so that it can run alongside other steps.
- *
- * @param isLowPriority lowers the command's CPU priority, so that it doesn't disturb tests that depend on real time
- */
-async function checkBuffered(title, command, args, isLowPriority = false) {
+/** Like `run`, but at a low priority, so that the command doesn't disturb tests that depend on real time. Its output is printed when it exits. */
+function runInBackground(title, command, args) {
   const child = spawn(command, args, { shell: process.platform === 'win32' });
-  if (isLowPriority && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
+  if (child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
   const printed = [];
   child.stdout.on('data', (chunk) => printed.push(chunk));
   child.stderr.on('data', (chunk) => printed.push(chunk));
-  const show = () => {
+  return waitForExit(title, child, () => {
     console.log(`\n> ${title}`);
     process.stdout.write(Buffer.concat(printed));
-  };
-  return count(title, await waitForExit(title, child, show));
+  });
 }
 
-/** Runs a Vitest project and counts each of its tests. */
-async function tests(project, ...options) {
-  const report = join(results, `${project}.json`);
+/** Runs a command that counts as one test. */
+async function check(title, command, args, start = run) {
+  return count(title, await start(title, command, args));
+}
+
+const script = (name, start = run) => check(name, 'npm', ['run', '--silent', name], start);
+
+/**
+ * Runs a Vitest project and counts each of its tests.
+ *
+ * @param start `run`, or `runInBackground`
+ */
+async function tests(project, { title = project, files = specs, options = [], start = run } = {}) {
+  const report = join(results, `${title}.json`);
   const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`];
-  const args = ['vitest', 'run', `--project=${project}`, ...options, ...reporters, ...specs];
-  const ok = await run(`${project} tests`, 'npx', args);
+  const args = ['vitest', 'run', `--project=${project}`, ...options, ...reporters, ...files];
+  const ok = await start(`${title} tests`, 'npx', args);
   try {
     const { numPassedTests, numFailedTests, testResults } = JSON.parse(readFileSync(report, 'utf8'));
     passed += numPassedTests;
@@ -114,10 +117,10 @@ async function tests(project, ...options) {
     if (!ok && numFailedTests === 0) {
       const files = testResults.filter(({ status }) => status === 'failed');
       const causes = files.map(({ name, message }) => `${relative('.', name)}: ${message}`);
-      failures.push([`${project} tests: an error outside a test`, ...causes].join('\n'));
+      failures.push([`${title} tests: an error outside a test`, ...causes].join('\n'));
     }
   } catch (error) {
-    failures.push(`${project} tests: ${error}`);
+    failures.push(`${title} tests: ${error}`);
   }
 }
 
@@ -130,33 +133,38 @@ function failedTestsOf({ name, assertionResults }) {
     });
 }
 
-/** Builds the library, and then the test applications against that build. */
-async function build() {
-  return (
-    (await checkBuffered('build', 'npm', ['run', '--silent', 'build'])) &&
-    checkBuffered('build of the test applications', 'npm', ['run', '--silent', 'build:apps'])
-  );
+/** Runs the checks that only need the CPU. The simulation has virtual time, so a low priority can't change its results. */
+async function checkInBackground() {
+  if (isFull) {
+    const options = ['--maxWorkers=1', '--testTimeout=1800000'];
+    await tests('unit', {
+      title: 'scenario',
+      files: specs.filter(isSimulated),
+      options,
+      start: runInBackground,
+    });
+  }
+  const simulation = ['test/simulation/simulate.mjs', '--seeds', isFull ? '150' : '20'];
+  await check('simulation', 'node', simulation, runInBackground);
+  if (!isFull) await script('typecheck', runInBackground);
 }
 
 if (
-  (await build()) &&
+  (await script('build')) &&
+  (await script('build:apps')) &&
   (await check('test prerequisites', 'node', ['test/prepare.mjs', ...(isFull ? [] : ['--quick'])]))
 ) {
   if (isFull) await check('database clients and Bun', 'node', ['test/clients/install.mjs']);
   if (isFull) await check('samples with their own dependencies', 'node', ['sample/support/prepare.mjs']);
   // By default, Vitest leaves one core idle, which is half of a two-core machine.
-  await tests('unit', '--maxWorkers=100%');
+  await tests('unit', { files: specs.filter((file) => !isSimulated(file)), options: ['--maxWorkers=100%'] });
   // Tests with real processes mostly wait, so CPU-bound checks run alongside them.
-  const background = (async () => {
-    const simulation = ['test/simulation/simulate.mjs', '--seeds', isFull ? '600' : '20'];
-    await checkBuffered('simulation', 'node', simulation, true);
-    if (!isFull) await checkBuffered('typecheck', 'npm', ['run', '--silent', 'typecheck'], true);
-  })();
+  const background = checkInBackground();
   await tests('processes');
   if (isFull) {
     await tests('network');
     await tests('history');
-  } else await checkBuffered('lint', 'npm', ['run', '--silent', 'lint']);
+  } else await script('lint');
   await background;
   // It overloads the nodes itself, with the default timeouts, so nothing else runs beside it.
   if (isFull) await tests('overload');

@@ -114,7 +114,10 @@ const specs = files.length > 0 ? files : NEST_FACING;
 await step('tests', folder, process.execPath, [vitest, 'run', ...specs]);
 if (files.length === 0) {
   const packageTest = ['run', '--project=processes', 'test/package/package.spec.ts'];
-  if (manifest.devDependencies['@nestjs/graphql']) packageTest.push('test/e2e/realtime/');
+  if (manifest.devDependencies['@nestjs/graphql'])
+    packageTest.push(
+      ...['express', 'fastify', 'quick-start'].map((name) => `test/e2e/realtime/${name}.spec.ts`),
+    );
   await step('package test', ROOT, process.execPath, [vitest, ...packageTest], {
     NEST_PACKAGES: folder,
   });

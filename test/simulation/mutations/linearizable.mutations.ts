@@ -49,6 +49,7 @@ export const linearizableMutations: readonly Mutation[] = [
     name: 'checks its claims only while in doubt, even with linearizable',
     promise: STALE,
     history: anyFaults,
+    firstSeed: 5,
     withinSeeds: 20,
     plant: () => replaceMethod(ClaimChecks, ClaimChecks.prototype['isLinearizable'], () => false),
   },

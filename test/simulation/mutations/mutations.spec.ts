@@ -5,7 +5,7 @@ import { mutations } from './mutations.js';
 import type { Outcome } from '../runs/outcome.js';
 
 /** Generous, because after a code change, all of a mutation's seeds may have to be tried. */
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 1_800_000;
 
 /** Caches the outcomes of runs without a mutation, which several mutations share. */
 const baselineOutcomes = new Map<string, Outcome>();

@@ -107,7 +107,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'releases replicas before the next activation has saved its state',
     promise: /^P9: at/,
     history: dyingHeirs,
-    firstSeed: 110,
+    firstSeed: 160,
     withinSeeds: 200,
     plant: () =>
       replaceGetter<Row, boolean>(
