@@ -1,5 +1,6 @@
 // Starts and stops a demo's child processes.
 import { fork } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,6 +19,8 @@ export class Processes {
   #folder;
   #children = new Map();
   #main;
+  /** Encrypts the tickets of browser clients. */
+  #secret = randomBytes(32).toString('hex');
 
   /** @param sample the folder name of the sample to run */
   constructor(sample) {
@@ -33,6 +36,7 @@ export class Processes {
         ...inherited,
         PORT: '0',
         NODE_NAME: name,
+        TICKET_SECRET: this.#secret,
         TMPDIR: this.#folder,
         TMP: this.#folder,
         TEMP: this.#folder,
