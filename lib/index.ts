@@ -125,6 +125,7 @@ export type { DeepReadonly } from './kernel/workers/collections/deep-readonly.js
 export { SwarmList } from './kernel/workers/collections/swarm-list.js';
 export { SwarmMap } from './kernel/workers/collections/swarm-map.js';
 export { TaskOutput } from './kernel/workers/collections/task-output.js';
+export type { SwarmCaller } from './kernel/workers/api/swarm-caller.interface.js';
 export { SwarmContext } from './kernel/workers/api/swarm-context.js';
 export { WorkerContext } from './kernel/workers/api/worker-context.js';
 export type {

@@ -22,6 +22,13 @@ export interface CallAttempt {
   readonly registration: string | undefined;
 }
 
+/** Starts the key of a browser client's call. An application's key can't contain a control character. */
+export const CLIENT_KEY_PREFIX = '\x02';
+
+export function isClientKey(key: string | undefined): boolean {
+  return key?.startsWith(CLIENT_KEY_PREFIX) === true;
+}
+
 /** The patterns of one worker type whose calls may be retried. */
 export interface RetryablePatterns {
   /** The patterns of read-only handlers. */

@@ -23,10 +23,9 @@ export const Header = {
   context: 'context',
   /** The sender's trace context, as a JSON object of fields such as `traceparent`. */
   trace: 'trace',
+  /** The `SwarmCaller` on whose behalf the message is sent, encoded as a payload. */
+  caller: 'caller',
 } as const;
-
-/** The headers that change a message's meaning, so a node must not handle the message without them. */
-const REQUIRED_HEADERS: readonly string[] = [Header.stream];
 
 /**
  * An immutable envelope that is within the limits, so sending it can't fail. All members of a group share one. A message without
@@ -68,10 +67,5 @@ export class Envelope {
    */
   static with(envelope: Envelope | undefined, name: string, value: Uint8Array = new Uint8Array(0)): Envelope {
     return new Envelope(envelope?.requestId ?? null, new Map(envelope?.headers).set(name, value));
-  }
-
-  /** True if the message must not be sent to a node that would drop the envelope. */
-  get isRequired(): boolean {
-    return REQUIRED_HEADERS.some((name) => this.headers.has(name));
   }
 }

@@ -119,6 +119,8 @@ export const SINCE = {
   'State.journals': 8,
   'NodeInfo.stateVersions': 8,
   'MovedWorker.isDetour': 8,
+  /** The `caller` header of an envelope, and a client's key in an attempt. */
+  'Message.caller': 8,
 } as const;
 
 /** A frame, field, or value of the protocol. */

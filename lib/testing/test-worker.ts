@@ -4,6 +4,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import type { LoggerService, LogLevel, ModuleMetadata, Type } from '@nestjs/common';
 import { AlreadyRegisteredError, ShuttingDownError } from '../common/errors/index.js';
 import { listOf } from '../kernel/monitoring/pending-reminders.js';
+import { ClientAccess } from '../nest/services/client-access.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import type { StartArgs } from '../nest/services/message-types.js';
 import { typeNameOf } from '../nest/services/registry-filter.js';
@@ -13,6 +14,7 @@ import { WorkerRefs } from '../nest/services/worker-ref.js';
 import { memoryStore } from '../stores/memory-store.js';
 import { SwarmModule } from '../swarm.module.js';
 import type { PendingReminder } from '../kernel/workers/api/reminder-time.interface.js';
+import type { SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.js';
 import type { WorkerDefinition } from '../kernel/workers/api/worker-definition.interface.js';
 import { isProvidedBy } from './is-provided-by.js';
 import { LastingHolder } from './lasting-holder.js';
@@ -32,6 +34,8 @@ export interface TestWorker<W> {
   readonly registry: SwarmRegistry;
   /** The current instance of the worker class, or `undefined` if the worker is asleep or has stopped. */
   readonly instance: W | undefined;
+  /** Like `ref`, but its calls, casts, and streams have this `ctx.caller`, as those of a browser client do. */
+  as(caller: SwarmCaller): WorkerRef<W>;
   /** Returns the worker's pending reminders, earliest first, without waking it. */
   reminders(): Promise<readonly PendingReminder[]>;
   /** Returns the worker's pending tasks, earliest first, without waking it. */
@@ -167,6 +171,11 @@ class RunningTestWorker<W> implements TestWorker<W> {
 
   get instance(): W | undefined {
     return this.node.parts.host.instanceOf(this.name) as W | undefined;
+  }
+
+  as(caller: SwarmCaller): WorkerRef<W> {
+    const access = new ClientAccess(this.holder);
+    return access.refFor(this.ref, access.identify(caller));
   }
 
   async reminders(): Promise<readonly PendingReminder[]> {

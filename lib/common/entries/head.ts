@@ -21,6 +21,9 @@ export const KEYS = '@swarm.keys';
 /** The name of the collection that holds the long journals of tasks. It's a map, and no class declares it. */
 export const JOURNALS = '@swarm.journals';
 
+/** The name of the list that holds the idempotency keys of clients. No class declares it. Its values are like those of `KEYS`. */
+export const CLIENT_KEYS = '@swarm.clientKeys';
+
 export type CollectionKind = 'map' | 'list';
 
 export interface CollectionsSummary {
@@ -78,7 +81,12 @@ export function versionOf(head: Readonly<Record<string, unknown>>): number {
 
 /** Returns false if an encoded head certainly has version 0. It doesn't decode the head. */
 export function mayHaveVersion(head: Uint8Array): boolean {
-  return Buffer.from(head.buffer, head.byteOffset, head.length).includes(VERSION);
+  return mayHaveKey(head, VERSION);
+}
+
+/** Returns false if an encoded state certainly lacks a key. It doesn't decode the state. */
+export function mayHaveKey(state: Uint8Array, key: string): boolean {
+  return Buffer.from(state.buffer, state.byteOffset, state.length).includes(key);
 }
 
 /** True if the swarm itself saves something under this key, which application code therefore never sees. */

@@ -2,6 +2,7 @@ export { EntryLog, type SavedEntries } from './entry-log.js';
 export { changesOf, type Entry, type EntryChanges, forEachEntry, recordBytesOf } from './entry-records.js';
 export { freeze } from './freeze.js';
 export {
+  CLIENT_KEYS,
   type CollectionKind,
   COLLECTIONS,
   type CollectionsSummary,
@@ -10,6 +11,7 @@ export {
   JOURNALS,
   KEYS,
   markHead,
+  mayHaveKey,
   mayHaveVersion,
   RECORDS,
   summaryOf,

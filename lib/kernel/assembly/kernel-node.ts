@@ -35,6 +35,7 @@ import { eachProvider, isolatedProvider } from './each-provider.js';
 import { snapshotOf, toSwarmNode, pendingWorkOf } from '../monitoring/snapshot.js';
 import type { SwarmNode, SwarmSnapshot } from '../monitoring/swarm-snapshot.interface.js';
 import type { Envelope } from '../../protocol/envelope.js';
+import { type ProtocolFeature, protocolHas } from '../../protocol/versions.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from '../streams/stream-observer.interface.js';
 import { isStorePeers } from '../../discovery/store-peers-discovery.js';
 
@@ -317,6 +318,12 @@ export class KernelNode implements Kernel {
 
   whyAlone(): string[] {
     return this.listeningNode().membership.whyAlone();
+  }
+
+  hostWithout(feature: ProtocolFeature, type: string): string | undefined {
+    for (const { info, protocol } of this.listeningNode().members.peers())
+      if (!protocolHas(protocol, feature) && info.hosting && info.types.includes(type)) return info.id;
+    return undefined;
   }
 
   ownerOf(name: string, type?: string): string | undefined {

@@ -6,6 +6,7 @@ import type { DrainReport } from '../handoff/drain-report.js';
 import type { PlacementExplanation } from '../monitoring/placement-explanation.interface.js';
 import type { SwarmNode, SwarmSnapshot } from '../monitoring/swarm-snapshot.interface.js';
 import type { Envelope } from '../../protocol/envelope.js';
+import type { ProtocolFeature } from '../../protocol/versions.js';
 import type { StreamHandle, StreamObserver, SubscribeRequest } from '../streams/stream-observer.interface.js';
 import type { KernelMonitor } from '../monitoring/kernel-monitor.js';
 
@@ -120,6 +121,8 @@ export interface Kernel {
   nodes(): SwarmNode[];
   /** Explains why this node has no peers. Returns one line per discovered address. */
   whyAlone(): string[];
+  /** Returns a peer that may host workers of this type and lacks a protocol feature, if there is one. */
+  hostWithout(feature: ProtocolFeature, type: string): string | undefined;
   /**
    * Returns the node that the strategy assigns the name to, or `undefined` if no node is eligible. `type`
    * defaults to the registered worker's type. If no type is known, all hosting nodes are considered.

@@ -16,7 +16,7 @@ import { MessageOrder } from './message-order.js';
 import { SentRequests } from './sent-requests.js';
 import { asSwarmError, fromWireError } from './wire-error.js';
 import { protocolHas } from '../../protocol/versions.js';
-import { OutdatedHostError } from './outdated-host.error.js';
+import { isTooOldFor, OutdatedHostError } from './outdated-host.error.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 
 export interface RemoteMessagesParts {
@@ -72,14 +72,9 @@ export class RemoteMessages implements MessageKeeper {
       message.reply(undefined);
       return 'queued';
     }
-    if ((attempt || envelope?.isRequired) && !this.takesEnvelopes(to)) {
-      // The sender of an attempt without a key can send its call again as a plain one.
-      const isOptional = attempt !== undefined && attempt.key === undefined;
-      message.reply(
-        isOptional
-          ? new NotHandledError(to, `"${name}" has moved to this node, which can't record calls`)
-          : new OutdatedHostError(name, to),
-      );
+    const refusal = (attempt ?? envelope) && this.refusalOf(to, message);
+    if (refusal) {
+      message.reply(refusal);
       return 'queued';
     }
     const body = kind === 'marker' ? NO_BODY : this.bodyFor(to, message);
@@ -160,10 +155,14 @@ export class RemoteMessages implements MessageKeeper {
     this.order.callSettled(message);
   }
 
-  /** False if the node is linked, and too old for envelopes. */
-  takesEnvelopes(node: NodeId): boolean {
+  /** Returns the error for a message that a node is too old for, or `undefined` if it may be sent there. */
+  refusalOf(node: NodeId, { name, envelope, attempt }: Message): SwarmError | undefined {
     const protocol = this.parts.transport.protocolOf(node);
-    return protocol === undefined || protocolHas(protocol, 'Message.envelope');
+    if (isTooOldFor(protocol, envelope, attempt)) return new OutdatedHostError(name, node);
+    // The sender of an attempt without a key can send its call again as a plain one.
+    if (attempt && protocol !== undefined && !protocolHas(protocol, 'Call.attempt'))
+      return new NotHandledError(node, `"${name}" has moved to this node, which can't record calls`);
+    return undefined;
   }
 
   private isForwarded({ from, isRerouted }: Message): boolean {

@@ -439,7 +439,7 @@ export class Router {
     // A call that may be retried must know which registration it's sent to.
     if (message.sender) return false;
     const to = coordinatorWithStore?.(name);
-    if (to === undefined || (message.envelope?.isRequired && !this.remote.takesEnvelopes(to))) return false;
+    if (to === undefined || this.remote.refusalOf(to, message)) return false;
     if (this.remote.send(to, message, now) !== 'queued') return false;
     this.remote.order.sentAhead(message);
     return true;

@@ -4,7 +4,15 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS } from '../../stores/index.js';
 import { decodeStored } from '../../stores/json/readable-payload.js';
-import { COLLECTIONS, JOURNALS, KEYS, RECORDS, summaryOf, VERSION } from '../../common/entries/index.js';
+import {
+  CLIENT_KEYS,
+  COLLECTIONS,
+  JOURNALS,
+  KEYS,
+  RECORDS,
+  summaryOf,
+  VERSION,
+} from '../../common/entries/index.js';
 
 /** The size of the largest state that is formatted. An open page asks every second, and decoding blocks the node. */
 const MAX_STATE_BYTES = 256 * 1024;
@@ -22,7 +30,7 @@ export function stateTextOf(read: (maxBytes: number) => StateBytes | undefined):
     if (bytes.length > MAX_STATE_BYTES) return { fault: `it is larger than ${MAX_STATE_BYTES / 1024} KiB` };
     const state = asStateObject(decodeStored(bytesOf(bytes)));
     const fields = { ...state, ...placeholdersOf(state) };
-    for (const key of [REMINDERS, RECORDS, KEYS, COLLECTIONS, JOURNALS, VERSION])
+    for (const key of [REMINDERS, RECORDS, KEYS, CLIENT_KEYS, COLLECTIONS, JOURNALS, VERSION])
       Reflect.deleteProperty(fields, key);
     if (Object.keys(fields).length === 0) return { text: null };
     const text = inspect(fields, FORMAT);

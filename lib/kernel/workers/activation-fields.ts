@@ -20,7 +20,7 @@ import { Reminders } from './reminders/reminders.js';
 import { alwaysHasState, type HandlerEntry } from './api/worker-definition.interface.js';
 import type { ActivationSpec, PackedFields } from './worker-host.interface.js';
 import { CallRecords } from './retries/call-records.js';
-import { splitRecords, withRecords } from './state/record-format.js';
+import { type RecordReader, splitRecords, withRecords } from './state/record-format.js';
 import { type Lineage, OwnLineage, readLineage, type Verdict } from './state/lineage.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { TurnState } from './reminders/turn-state.interface.js';
@@ -99,11 +99,15 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
         split && readLineage(split.lineage, revision),
       );
     const { fields: found = this.encodeFields(), records } = split ?? {};
-    const bytes = withRecords(found, records, this.collections?.keys.count);
+    const bytes = withRecords(
+      loaded?.clientKeys?.saveWith(found) ?? found,
+      records,
+      this.collections?.keys.count,
+    );
     this.durable = new DurableState(this, bytes, revision, isSaved || revision === 0, found);
-    const hasRecords = records !== undefined || loaded?.keys !== undefined;
+    const hasRecords = (records ?? loaded?.keys ?? loaded?.clientKeys) !== undefined;
     if (hasRecords || definition.retryCalls) this.keepRecords();
-    if (hasRecords) this.records?.restore(records, loaded?.keys);
+    if (hasRecords) this.records?.restore(records, loaded?.keys, loaded?.clientKeys);
     else this.awaitsRecords = mayLackRecords && isStored && !this.durable.isSaved;
   }
 
@@ -145,7 +149,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   }
 
   keepRecords(): void {
-    if (this.durable) this.records ??= new CallRecords(this.owner, this.durable, this.collections);
+    if (this.durable) this.records ??= new CallRecords(this.owner, this.durable, this.serializer);
   }
 
   /** See `MailboxOwner.mayHaveRecord`. */
@@ -353,9 +357,10 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   }
 
   /** See `CallRecords.merge`. */
-  mergeRecords(records: string): void {
+  mergeRecords(records: string | undefined, clientKeys: RecordReader | undefined): void {
+    if (records === undefined && !clientKeys) return;
     this.keepRecords();
-    this.records?.merge(records);
+    this.records?.merge(records, clientKeys);
   }
 
   /** Called before a handler runs with `concurrency: 1`. Returns the function to run, if it's not the handler's. */

@@ -13,6 +13,7 @@ import type { Lineage } from './state/lineage.js';
 import { StayHook } from './stay-hook.js';
 import type { PackedDecision, PackedFields } from './worker-host.interface.js';
 import type { StateReceiver } from './state/durable-state.js';
+import { plainClientKeysOf } from './retries/client-keys.js';
 import { finderIn, hasJournals, withJournals } from './tasks/journal-forms.js';
 import { headOf, JOURNALS, toPlainForm } from '../../common/entries/index.js';
 import { bytesOf } from '../../common/payload/state-bytes.js';
@@ -101,7 +102,8 @@ export class HandoffHooks {
     return this.owner.ensurePause().runExclusively(timeoutMs, async (leftMs) => {
       mergeReminders(true);
       await this.owner.ensurePause().runMethod('conflict', leftMs, hook);
-      if (lineage && Buffer.isBuffer(records)) this.owner.fields?.mergeRecords(records.toString('latin1'));
+      const text = Buffer.isBuffer(records) ? records.toString('latin1') : undefined;
+      if (lineage) this.owner.fields?.mergeRecords(text, plainClientKeysOf(saved));
     });
   }
 

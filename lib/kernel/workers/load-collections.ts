@@ -4,6 +4,7 @@
 // are read in plain form for the class's migrations.
 import { Buffer } from 'node:buffer';
 import {
+  CLIENT_KEYS,
   COLLECTIONS,
   type CollectionsSummary,
   type Entry,
@@ -16,6 +17,7 @@ import {
   JOURNALS,
   KEYS,
   markHead,
+  mayHaveKey,
   mayHaveVersion,
   RECORDS,
   splitEntries,
@@ -35,6 +37,7 @@ import { migrateState, needsMigration } from './fields/migrate-state.js';
 import { UnreadableStateError } from './fields/unreadable-state.error.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import { newKeyRecords } from './retries/call-records.js';
+import { ClientKeys, plainClientKeysOf } from './retries/client-keys.js';
 import { RecordReader } from './state/record-format.js';
 import type { KeyRecords } from './retries/key-records.js';
 import type { FoundOperations } from './tasks/journal-entries.js';
@@ -50,6 +53,7 @@ export interface LoadedState {
   readonly collections: WorkerCollections | undefined;
   /** The idempotency keys that were saved as entries. */
   readonly keys: KeyRecords | undefined;
+  readonly clientKeys: ClientKeys | undefined;
   /** The operations of long journals that were saved as entries. */
   readonly operations: FoundOperations | undefined;
   /** The collections that have no saved value. */
@@ -75,16 +79,22 @@ export function loadCollections(
     (isDurable && definition.idempotency?.incremental ? new Map<StateField, EntryTable>() : undefined);
   const isFullState = fields !== undefined && hasEntries(fields);
   const isVersioned = fields !== undefined && (Boolean(definition.version) || mayHaveVersion(fields));
-  if (!declared && !entries && !isFullState && !isVersioned) return undefined;
+  const mayHaveClientKeys = isDurable && fields !== undefined && mayHaveKey(headOf(fields), CLIENT_KEYS);
+  if (!declared && !entries && !isFullState && !isVersioned && !mayHaveClientKeys) return undefined;
   const head = fields && asStateObject(parts.codec.decode(headOf(fields)));
-  const hasJournals = isDurable && head !== undefined && summaryOf(head)?.fields[JOURNALS] !== undefined;
-  const tables = declared ?? (hasJournals ? new Map<StateField, EntryTable>() : undefined);
+  const tables = declared ?? (isDurable && head && needsLog(head) ? new Map() : undefined);
   const log = entries ?? new EntryLog();
   if (isFullState) log.append(splitEntries(fields).records);
   const migrates = head !== undefined && !isFresh && needsMigration(definition, head);
   const load = new CollectionsLoad(owner, instance, tables, head, log, migrates);
   const extraMs = extraTimeMs(load.savedCount, Math.max(log.length, fields?.length ?? 0));
   return parts.largeStarts.load(owner.name, extraMs, load.run());
+}
+
+/** True if a state has entries that don't belong to a collection of its class. */
+function needsLog(head: Readonly<Record<string, unknown>>): boolean {
+  const saved = summaryOf(head)?.fields;
+  return (saved?.[JOURNALS] ?? saved?.[CLIENT_KEYS] ?? head[CLIENT_KEYS]) !== undefined;
 }
 
 class CollectionsLoad {
@@ -95,6 +105,7 @@ class CollectionsLoad {
   /** The saved collections that the class doesn't declare as such, in plain form. */
   private readonly undeclared = new Map<string, Map<unknown, unknown> | unknown[]>();
   private keys: KeyRecords | undefined;
+  private clientKeys: ClientKeys | undefined;
   private operations: FoundOperations | undefined;
   private isConverted = false;
 
@@ -138,6 +149,7 @@ class CollectionsLoad {
     }
     this.isConverted = this.migrates || !summary !== !collections;
     yield* this.readLog();
+    this.adoptPlainClientKeys();
     Reflect.deleteProperty(values, KEYS);
     Reflect.deleteProperty(values, COLLECTIONS);
     for (const [name, plain] of this.undeclared) values[name] = plain;
@@ -159,6 +171,7 @@ class CollectionsLoad {
         fields,
         collections,
         keys: this.keys,
+        clientKeys: this.clientKeys,
         operations: this.operations,
         newCollections,
         isConverted,
@@ -214,6 +227,7 @@ class CollectionsLoad {
     for (const [name, { kind, size }] of Object.entries(this.summary?.fields ?? {})) {
       expected.set(name, size);
       if (name === JOURNALS && isDurable) this.operations = new Map();
+      else if (name === CLIENT_KEYS && isDurable) this.ensureClientKeys();
       else if (!tables.has(name)) this.undeclared.set(name, kind === 'map' ? new Map() : []);
     }
     this.isConverted ||= this.undeclared.size > 0;
@@ -233,10 +247,11 @@ class CollectionsLoad {
         collections.count++;
         collections.bytes += size;
         lastId = id;
-      } else if (field === KEYS) {
+      } else if (field === KEYS || (field === CLIENT_KEYS && this.clientKeys)) {
         const text = parts.codec.decode(entry.value);
         if (!Buffer.isBuffer(text)) throw new TypeError(`its saved entry ${id} isn't an idempotency key`);
-        if (this.keys) this.keys.read(new RecordReader(text.toString('latin1')), id);
+        const keys = field === KEYS ? this.keys : this.clientKeys;
+        if (keys) keys.read(new RecordReader(text.toString('latin1')), id);
         else plainKeys.push(text);
       } else this.addUndeclared(entry);
     });
@@ -250,6 +265,21 @@ class CollectionsLoad {
     if (plainKeys.length > 0) values[RECORDS] = withKeys(values[RECORDS], plainKeys);
     // An entry that was added by hand can have a higher ID.
     if (collections) collections.writes = Math.max(this.summary?.changes ?? 0, lastId);
+  }
+
+  private ensureClientKeys(): ClientKeys {
+    // The function must not keep this object, and the saved state with it, in memory.
+    const collections = this.collections!;
+    return (this.clientKeys ??= new ClientKeys(collections.codec, () => collections));
+  }
+
+  /** Takes over the keys that a plain state has kept as a field. */
+  private adoptPlainClientKeys(): void {
+    const reader = this.owner.hosted.isDurable ? plainClientKeysOf(this.values) : undefined;
+    if (!reader) return;
+    this.ensureClientKeys().read(reader);
+    Reflect.deleteProperty(this.values, CLIENT_KEYS);
+    this.isConverted = true;
   }
 
   private addOperation({ id, key, value }: Entry, size: number): void {

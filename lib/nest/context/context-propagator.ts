@@ -1,10 +1,12 @@
 // Carries the request context (`propagate`) and the trace (`telemetry`) from a message's sender to its handler. Both
 // are captured into the message's envelope when the application sends it, so they survive whatever happens to the
-// message later: waiting for a save, forwarding, or a retry. A node that has neither option has no propagator.
+// message later: waiting for a save, forwarding, or a retry. A node that has neither option has no propagator,
+// and uses `CALLERS_ONLY` for the messages that have a `ctx.caller` to pass on.
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import type { RefFactory } from '../../common/payload/payload.interface.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
 import type { HandlerWrapper, WrappedActivation } from '../../kernel/workers/handlers/hosted-type.js';
+import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
 import { isThenable } from '../../kernel/workers/api/is-thenable.js';
 import type { Message } from '../../kernel/workers/mailbox/message.js';
 import { Envelope, Header } from '../../protocol/envelope.js';
@@ -19,10 +21,19 @@ export interface PropagatorOptions {
   readonly telemetry?: SwarmTelemetry | undefined;
 }
 
+/** The serialized caller and request context of a browser client's messages. */
+export interface ClientIdentity {
+  readonly caller: Uint8Array;
+  readonly context: Uint8Array | undefined;
+}
+
 export class ContextPropagator implements HandlerWrapper {
+  static readonly CALLERS_ONLY = new ContextPropagator(undefined, undefined);
+
   private constructor(
-    private readonly context: RequestContext,
+    private readonly context: RequestContext | undefined,
     private readonly tracer: MessageTracer | undefined,
+    private readonly client?: ClientIdentity,
   ) {}
 
   /** Returns a propagator, or `undefined` if the options give it nothing to do. */
@@ -33,6 +44,16 @@ export class ContextPropagator implements HandlerWrapper {
     if (Object.keys(propagate).length === 0 && !telemetry) return undefined;
     const context = new RequestContext(propagate, createPayloadCodec({ refs }));
     return new ContextPropagator(context, telemetry as MessageTracer | undefined);
+  }
+
+  /** Returns a propagator that sends a client's caller and request context instead of the current ones. */
+  forClient(client: ClientIdentity): ContextPropagator {
+    return new ContextPropagator(undefined, this.tracer, client);
+  }
+
+  /** See `RequestContext.capture`. */
+  captureContext(): Uint8Array | undefined {
+    return this.client?.context ?? this.context?.capture();
   }
 
   /**
@@ -84,7 +105,8 @@ export class ContextPropagator implements HandlerWrapper {
 
   runHandler(message: Message, activation: WrappedActivation, handler: () => unknown): unknown {
     const captured = message.envelope?.headers.get(Header.context);
-    const run = captured ? () => this.context.restore(captured, handler) : handler;
+    const { context } = this;
+    const run = captured && context ? () => context.restore(captured, handler) : handler;
     const trace = this.traceOf(message, activation);
     if (!trace) return run();
     const hasCaller =
@@ -99,10 +121,12 @@ export class ContextPropagator implements HandlerWrapper {
   }
 
   private envelopeFor(trace: SendTrace | undefined): Envelope | undefined {
-    const captured = this.context.capture();
-    if (!captured && !trace?.header) return undefined;
+    const captured = this.captureContext();
+    const caller = (this.client ?? scopeStorage.getStore())?.caller;
+    if (!captured && !caller && !trace?.header) return undefined;
     const headers = new Map<string, Uint8Array>();
     if (captured) headers.set(Header.context, captured);
+    if (caller) headers.set(Header.caller, caller);
     if (trace?.header) headers.set(Header.trace, trace.header);
     return new Envelope(null, headers);
   }

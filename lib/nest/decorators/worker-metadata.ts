@@ -34,6 +34,14 @@ export function workerOptionsOf(cls: unknown): SwarmWorkerOptions | undefined {
   return Reflect.getOwnMetadata(WORKER_OPTIONS_METADATA, cls) as SwarmWorkerOptions | undefined;
 }
 
+/** Returns a class's `durability` option, or its default. */
+export function durabilityOf(cls: Type<unknown>, hasStore: boolean): SwarmWorkerOptions['durability'] {
+  const { restart, durability } = workerOptionsOf(cls) ?? {};
+  if (durability !== undefined) return durability;
+  if (restart === 'temporary') return 'moves';
+  return hasStore ? 'store' : 'backup';
+}
+
 /** Returns a class's worker type: its `type` option, which defaults to the class name. */
 export function workerTypeOf(cls: Type<unknown>): string {
   return workerOptionsOf(cls)?.type ?? cls.name;

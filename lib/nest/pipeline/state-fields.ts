@@ -6,7 +6,7 @@ import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
-import { COLLECTIONS, JOURNALS, KEYS, VERSION } from '../../common/entries/index.js';
+import { CLIENT_KEYS, COLLECTIONS, JOURNALS, KEYS, VERSION } from '../../common/entries/index.js';
 
 const OPTION_NAMES: readonly string[] = ['name', 'pack', 'unpack'];
 /** The keys that the swarm itself uses in a saved state. A field with such a name is saved with a prefix. */
@@ -16,6 +16,7 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set([
   LINEAGE,
   COLLECTIONS,
   KEYS,
+  CLIENT_KEYS,
   JOURNALS,
   VERSION,
 ]);

@@ -12,9 +12,8 @@ import {
   type WorkerDefinition,
 } from '../../kernel/workers/api/worker-definition.interface.js';
 import { removedFieldProblems, savedNameOf, stateFieldsOf } from './state-fields.js';
-import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { workerFactory } from './worker-factory.js';
-import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
+import { durabilityOf, workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
 import { workerOptionProblems } from './worker-options-problems.js';
 import { convertedCollectionProblems } from './converted-collections.js';
 import { feedsOf } from './worker-feeds.js';
@@ -78,7 +77,7 @@ export class WorkerCompiler {
       const definition = this.createDefinition(cls, declared, methods, create, provider);
       const { migrations, version = migrations?.length } = workerOptionsOf(declared)!;
       const { idleMs, expireAfterMs, linearizable: isLinearizable } = workerOptionsOf(declared)!;
-      const durability = this.durabilityOf(declared);
+      const durability = durabilityOf(declared, this.hasStore);
       const isReplicated = durability === 'backup';
       const isStored = durability === 'store';
       return {
@@ -101,13 +100,6 @@ export class WorkerCompiler {
     } catch (error) {
       return { problems: [`${cls.name} can't be instantiated: ${messageOf(error)}`] };
     }
-  }
-
-  private durabilityOf(cls: Type<object>): SwarmWorkerOptions['durability'] {
-    const { restart, durability } = workerOptionsOf(cls) ?? {};
-    if (durability !== undefined) return durability;
-    if (restart === 'temporary') return 'moves';
-    return this.hasStore ? 'store' : 'backup';
   }
 
   /**

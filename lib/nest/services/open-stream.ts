@@ -14,6 +14,7 @@ import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import {
   messageToWorker,
   outgoingCall,
+  propagatorOf,
   type Sender,
   validatedSignal,
   validatedTimeout,
@@ -41,11 +42,10 @@ export function openStream(
       const timeoutMs = validatedTimeout('idleTimeoutMs', options?.idleTimeoutMs);
       const { name, holder } = target;
       const call = outgoingCall(pattern, data, { timeoutMs }, target.starter());
-      if (!holder.propagator) return kernel.stream(name, call, observer);
-      return holder.propagator.stream(
-        messageToWorker(kernel, 'stream', name, call),
-        observer,
-        (envelope, traced) => kernel.stream(name, { ...call, envelope }, traced),
+      const propagator = propagatorOf(holder);
+      if (!propagator) return kernel.stream(name, call, observer);
+      return propagator.stream(messageToWorker(kernel, 'stream', name, call), observer, (envelope, traced) =>
+        kernel.stream(name, { ...call, envelope }, traced),
       );
     }),
   );

@@ -3,7 +3,7 @@ import type { Kernel, RegistryRow } from '../../kernel/assembly/kernel.interface
 import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
 import { scopeStorage, whyUnsent } from '../../kernel/workers/handlers/call-scope.js';
 import { assertName } from '../../kernel/workers/api/name-rules.js';
-import type { ContextPropagator } from '../context/context-propagator.js';
+import { ContextPropagator } from '../context/context-propagator.js';
 import type { SentMessage } from '../context/message-tracer.js';
 import type { KernelHolder } from './kernel-holder.js';
 import { yieldIfDue } from './yield-if-due.js';
@@ -12,8 +12,16 @@ import type { CallOptions, MessageOptions } from './message-types.js';
 const NO_WORKER_WAITS: readonly string[] = [];
 
 /** The parts of a node that send messages. */
-export type Sender = Pick<KernelHolder, 'kernel' | 'optionWarnings'> &
-  Partial<Pick<KernelHolder, 'propagator'>>;
+export interface Sender extends Pick<KernelHolder, 'kernel' | 'optionWarnings'> {
+  readonly propagator?: ContextPropagator | undefined;
+  /** Set if the messages are a browser client's. Returns the key to send in place of a call's `idempotencyKey`. */
+  readonly clientKeyOf?: (key: string) => string;
+}
+
+/** Returns the propagator for a message that is sent now, or `undefined` if there is nothing to propagate. */
+export function propagatorOf({ propagator }: Sender): ContextPropagator | undefined {
+  return propagator ?? (scopeStorage.getStore()?.caller && ContextPropagator.CALLERS_ONLY);
+}
 
 /**
  * Calls a worker, passing along the chain of waiting callers so that call cycles can be detected. Never
@@ -29,9 +37,12 @@ export function sendCall(
 ): Promise<unknown> {
   // Inlines `KernelHolder.run` to avoid allocating a closure per call.
   try {
-    const { kernel, propagator } = holder;
+    const { kernel, clientKeyOf } = holder;
+    const propagator = propagatorOf(holder);
     const name = nameOfTarget(target);
-    const call = outgoingCall(pattern, data, options, starter, typeOfTarget(target));
+    let call = outgoingCall(pattern, data, options, starter, typeOfTarget(target));
+    if (clientKeyOf && call.idempotencyKey !== undefined)
+      call = { ...call, idempotencyKey: clientKeyOf(call.idempotencyKey) };
     holder.optionWarnings.check('call', pattern, data, options);
     return yieldIfDue(propagator ? callWithContext(kernel, propagator, name, call) : kernel.call(name, call));
   } catch (error) {
@@ -54,12 +65,14 @@ function callWithContext(
  * lost.
  */
 export function sendCast(
-  { kernel, propagator }: Sender,
+  holder: Sender,
   name: string,
   pattern: string,
   data: unknown,
   starter?: WorkerStarter,
 ): void {
+  const { kernel } = holder;
+  const propagator = propagatorOf(holder);
   assertName('the pattern', pattern);
   if (propagator) castWithContext(kernel, propagator, name, { pattern, data, starter });
   else kernel.cast(name, { pattern, data, starter, refusal: whyUnsent() });

@@ -3,7 +3,7 @@ import { assertMayAct, whyUnsent } from '../../kernel/workers/handlers/call-scop
 import { assertName } from '../../kernel/workers/api/name-rules.js';
 import { KernelHolder } from './kernel-holder.js';
 import type { CallOptions } from './message-types.js';
-import { messageToGroup, nameOfTarget, outgoingCall } from './send-message.js';
+import { messageToGroup, nameOfTarget, outgoingCall, propagatorOf } from './send-message.js';
 import { WorkerRefs } from './worker-ref.js';
 import type { OwnRef, WorkerRef } from './worker-ref.interface.js';
 
@@ -81,7 +81,8 @@ export class SwarmGroups {
    * @throws NotStartedError if the node hasn't started
    */
   publish(group: string, pattern: string, data?: unknown): number {
-    const { kernel, propagator } = this.holder;
+    const { kernel } = this.holder;
+    const propagator = propagatorOf(this.holder);
     assertName('the group', group);
     assertName('the pattern', pattern);
     if (!propagator) return kernel.publish(group, pattern, data, whyUnsent());
@@ -124,7 +125,7 @@ export class SwarmGroups {
   ): Promise<Array<MemberOutcome<R>>> {
     return this.holder.run(async (kernel) => {
       assertName('the group', group);
-      const { propagator } = this.holder;
+      const propagator = propagatorOf(this.holder);
       const call = outgoingCall(pattern, data, options);
       this.holder.optionWarnings.check('multiCall', pattern, data, options);
       if (call.idempotencyKey !== undefined)

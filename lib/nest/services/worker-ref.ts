@@ -2,7 +2,7 @@ import type { RefContent, RefFactory } from '../../common/payload/payload.interf
 import { requiredTypeOf, type WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
 import type { RegistryRow } from '../../kernel/assembly/kernel.interface.js';
 import type { KernelHolder } from './kernel-holder.js';
-import { rowIfRunning, sendCall, sendCast } from './send-message.js';
+import { rowIfRunning, sendCall, sendCast, type Sender } from './send-message.js';
 import type { MessageOptions } from './message-types.js';
 import type { WorkerRef } from './worker-ref.interface.js';
 import { openFeed, openLiveQuery, openOutput, openStream, type StreamTarget } from './open-stream.js';
@@ -15,6 +15,7 @@ import type { FeedOptions } from './stream-types.js';
  */
 class SwarmWorkerRef {
   readonly #holder: KernelHolder;
+  #sender: Sender;
   readonly #registration: string | undefined;
   /** Tells the kernel how to start the worker if a message finds it missing. */
   #starter: WorkerStarter | undefined;
@@ -26,10 +27,16 @@ class SwarmWorkerRef {
     registration: string | undefined,
     starter?: WorkerStarter,
   ) {
-    this.#holder = holder;
+    this.#holder = this.#sender = holder;
     this.#starter = starter;
     // A ref from `ref()` or `existing()` isn't tied to one registration.
     this.#registration = requiredTypeOf(starter) ? undefined : (registration ?? this.#row()?.registration);
+  }
+
+  static withSender(ref: SwarmWorkerRef, sender: Sender): SwarmWorkerRef {
+    const copy = new SwarmWorkerRef(ref.name, ref.type, ref.#holder, ref.#registration, ref.#starter);
+    copy.#sender = sender;
+    return copy;
   }
 
   static contentOf(ref: SwarmWorkerRef): RefContent {
@@ -55,11 +62,11 @@ class SwarmWorkerRef {
   }
 
   call(pattern: string, data?: unknown, options?: MessageOptions): Promise<unknown> {
-    return sendCall(this.#holder, this, pattern, data, options, SwarmWorkerRef.starterFor(this));
+    return sendCall(this.#sender, this, pattern, data, options, SwarmWorkerRef.starterFor(this));
   }
 
   cast(pattern: string, data?: unknown): void {
-    sendCast(this.#holder, this.name, pattern, data, SwarmWorkerRef.starterFor(this));
+    sendCast(this.#sender, this.name, pattern, data, SwarmWorkerRef.starterFor(this));
   }
 
   stream(pattern: string, data?: unknown, options?: StreamOptions): SwarmStream<unknown> {
@@ -83,7 +90,7 @@ class SwarmWorkerRef {
   }
 
   #target(): StreamTarget {
-    return { holder: this.#holder, name: this.name, starter: () => SwarmWorkerRef.starterFor(this) };
+    return { holder: this.#sender, name: this.name, starter: () => SwarmWorkerRef.starterFor(this) };
   }
 
   toJSON(): { name: string; node: string | undefined; type: string; fence: number | undefined } {
@@ -98,6 +105,11 @@ class SwarmWorkerRef {
   #row(): RegistryRow | undefined {
     return rowIfRunning(this.#holder.kernelIfBuilt(), this.name);
   }
+}
+
+/** Returns a copy of a ref that sends its messages through `sender`. */
+export function withSender<W>(ref: WorkerRef<W>, sender: Sender): WorkerRef<W> {
+  return SwarmWorkerRef.withSender(ref as object as SwarmWorkerRef, sender) as object as WorkerRef<W>;
 }
 
 /** Creates a node's worker refs, both for the services and for refs that arrive in messages. */

@@ -1,3 +1,4 @@
+import type { SwarmCaller } from './swarm-caller.interface.js';
 import type { WorkerContext } from './worker-context.js';
 
 declare const brand: unique symbol;
@@ -23,6 +24,11 @@ export abstract class SwarmContext<W = unknown> {
   abstract readonly pattern: string;
   /** The ID of the node that sent the message. */
   abstract readonly from: string;
+  /**
+   * The user whose browser client sent the message, directly or through other workers' handlers. It's `undefined`
+   * for a message from server code, and in subscriptions and reminders.
+   */
+  abstract readonly caller: SwarmCaller | undefined;
   /**
    * When the caller times out, in milliseconds since the Unix epoch. It's `undefined` for a cast, a publish, or a
    * stream.

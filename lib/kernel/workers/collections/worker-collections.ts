@@ -49,6 +49,8 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   journalCount = 0;
   /** Like `count` and `bytes`, for idempotency keys, which have limits of their own. */
   readonly keys = { count: 0, bytes: 0 };
+  /** Like `keys`, for those of clients. Set once the log has had one. */
+  declare clientKeys: { readonly count: number; readonly bytes: number } | undefined;
   /** The size of the other state fields when they were last serialized. */
   private headBytes = 0;
   /** `bytes` in the latest revision. */
@@ -83,11 +85,12 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
   }
 
   get liveBytes(): number {
-    return this.committedBytes + this.keys.bytes;
+    return this.committedBytes + this.keys.bytes + (this.clientKeys?.bytes ?? 0);
   }
 
   get extraTimeMs(): number {
-    return extraTimeMs(this.count + this.keys.count, this.bytes + this.keys.bytes);
+    const { count = 0, bytes = 0 } = this.clientKeys ?? {};
+    return extraTimeMs(this.count + this.keys.count + count, this.bytes + this.keys.bytes + bytes);
   }
 
   /** Describes the collections as they'll be after these changes. */

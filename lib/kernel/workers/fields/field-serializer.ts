@@ -114,15 +114,19 @@ export class FieldSerializer {
 
   /** Adds the changes that `encodeFields` was last called with to the entry log. */
   commitJournals(journals: JournalChanges): void {
-    const collections = this.collectionsFor(journals);
-    if (collections) (this.collections = collections).commitJournals(journals);
+    if (this.collections || journals.added.length > 0) this.ensureCollections().commitJournals(journals);
   }
 
-  /** A class without collections gets an entry log with the first revision that has a long journal. */
+  /** Gives a class without collections an entry log. Call it only for a revision that is being added. */
+  ensureCollections(): WorkerCollections {
+    return (this.collections ??= new WorkerCollections(this.owner, new Map()));
+  }
+
+  /** Returns the collections as they'll be in the next revision, which may be the first with a long journal or a client's key. */
   private collectionsFor(journals: JournalChanges | undefined): WorkerCollections | undefined {
-    return (
-      this.collections ?? (journals?.added.length ? new WorkerCollections(this.owner, new Map()) : undefined)
-    );
+    if (this.collections) return this.collections;
+    const needsLog = journals?.added.length || this.owner.fields?.records?.hasClientKeys;
+    return needsLog ? new WorkerCollections(this.owner, new Map()) : undefined;
   }
 
   /** Like `encodeFields`, but returns the plain form. */

@@ -35,6 +35,8 @@ export class CallScope {
   private hasEnded = false;
   /** Set if the method is a handler that was called with `ref.stream()`. */
   declare stream: HandlerStream | undefined;
+  /** The `caller` header of the handler's message, which the messages from this scope pass on. */
+  declare caller: Uint8Array | undefined;
 
   constructor(
     private readonly callers: readonly string[],

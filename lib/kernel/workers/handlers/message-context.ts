@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CallTimeoutError, type RemoteError } from '../../../common/errors/index.js';
 import { onAbort } from '../../../common/runtime/on-abort.js';
+import { Header } from '../../../protocol/envelope.js';
 import { streamRequestOf } from '../../../protocol/stream-request.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
 import { watchFailure } from './error-listener.js';
@@ -10,6 +11,7 @@ import { isThenable } from '../api/is-thenable.js';
 import type { Message } from '../mailbox/message.js';
 import type { ItemSink } from '../mailbox/handler-stream.interface.js';
 import { toRemoteFailure } from './remote-failure.js';
+import type { SwarmCaller } from '../api/swarm-caller.interface.js';
 import { SwarmContext } from '../api/swarm-context.js';
 import type { WorkerContext } from '../api/worker-context.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
@@ -44,6 +46,7 @@ export class MessageContext extends SwarmContext {
   /** What the handler's method has thrown, even if an interceptor or a filter has then handled it. */
   declare thrown: unknown;
   declare private id: string | undefined;
+  declare private decodedCaller: SwarmCaller | undefined;
   declare private controller: AbortController | undefined;
   declare private stopWatching: Array<() => void> | undefined;
   /** The handler's async context, including what the `HandlerWrapper` has set up. */
@@ -75,6 +78,11 @@ export class MessageContext extends SwarmContext {
 
   get from(): string {
     return this.message.from;
+  }
+
+  get caller(): SwarmCaller | undefined {
+    const bytes = this.message.envelope?.headers.get(Header.caller);
+    return bytes && (this.decodedCaller ??= this.owner.hosted.parts.codec.decode(bytes) as SwarmCaller);
   }
 
   get deadline(): number | undefined {
@@ -144,6 +152,8 @@ export class MessageContext extends SwarmContext {
   run(scope: CallScope, invoke: HandlerEntry['invoke'], instance: object, payload: unknown): unknown {
     const { wrapper, onError, context } = this.owner.hosted.parts;
     const own = (this.asyncContext = context.create());
+    const caller = this.message.envelope?.headers.get(Header.caller);
+    if (caller) scope.caller = caller;
     return wrapper || onError
       ? own.runInAsyncScope(this.runWrapped, this, wrapper, scope, invoke, instance, payload)
       : own.runInAsyncScope(this.enterScope, this, scope, invoke, instance, payload);

@@ -27,7 +27,13 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   readonly durable: DurableState | undefined;
   /** See `ActivationFields`. */
   readonly fields:
-    | { encodeFields(): StateBytes; assertRoom(bytes: number): void; saveSoon(): void; saveChanges(): void }
+    | {
+        readonly records: { readonly hasClientKeys: boolean } | undefined;
+        encodeFields(): StateBytes;
+        assertRoom(bytes: number): void;
+        saveSoon(): void;
+        saveChanges(): void;
+      }
     | undefined;
   /** See `ActivationReaders`. */
   readonly readers:

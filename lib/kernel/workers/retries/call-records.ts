@@ -17,10 +17,11 @@ import {
 } from '../../../common/errors/index.js';
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
-import type { CallAttempt } from '../../../protocol/call-attempt.js';
+import { type CallAttempt, isClientKey } from '../../../protocol/call-attempt.js';
 import { fingerprintsOf } from './call-fingerprint.js';
 import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
 import { CallerRecords, NO_NODE, readCallers, timeoutEntryOf } from './caller-records.js';
+import { CLIENT_KEY_TTL_MS, ClientKeys } from './client-keys.js';
 import type { DurableState, RevisionRecords } from '../state/durable-state.js';
 import { evictedReplyError, keyScopeOf, keysFullError, savedKeysOf } from './idempotency-key.js';
 import { DEFAULT_KEY_LIMITS, type KeyRecord, KeyRecords } from './key-records.js';
@@ -38,11 +39,12 @@ import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { WorkerCollections } from '../collections/worker-collections.js';
 import { LoggedKeyTexts } from './logged-key-texts.js';
+import type { FieldSerializer } from '../fields/field-serializer.js';
 import type { HostedType } from '../handlers/hosted-type.js';
 
 /**
- * The space for the outcomes of pending calls, and again for keys, in addition to half of `maxPayloadBytes`.
- * A frame has room for both beside the largest state.
+ * The space for the outcomes of pending calls and clients' keys, and again for the application's keys, in addition
+ * to half of `maxPayloadBytes`. A frame has room for both beside the largest state.
  */
 const RESERVED_BYTES = 3 * 1024 * 1024;
 /** An outcome of up to this length is always kept, because the error that would replace it isn't shorter. */
@@ -75,6 +77,8 @@ export class CallRecords implements RevisionRecords {
   mustSave = false;
   private callers: CallerRecords[] = [];
   private keys: KeyRecords | undefined;
+  declare private clientKeys: ClientKeys | undefined;
+  /** The entry log that the activation started with, if any. */
   declare private readonly collections: WorkerCollections | undefined;
   /** The key of the last call, until a revision includes it. */
   private newKey: KeyRecord | undefined;
@@ -102,8 +106,9 @@ export class CallRecords implements RevisionRecords {
   constructor(
     private readonly owner: OwningActivation,
     private readonly durable: DurableState,
-    collections?: WorkerCollections,
+    private readonly serializer: FieldSerializer,
   ) {
+    const { collections } = serializer;
     if (collections) this.collections = collections;
     const { runtime, clockBounds } = owner.hosted.parts;
     this.offsetMs = clockBounds.read().latest - runtime.calendar.now();
@@ -115,8 +120,9 @@ export class CallRecords implements RevisionRecords {
    * @param keys the keys that it saved as entries
    * @throws TypeError if they're corrupt
    */
-  restore(saved = NO_CALLERS, keys?: KeyRecords): void {
+  restore(saved = NO_CALLERS, keys?: KeyRecords, clientKeys?: ClientKeys): void {
     this.keys ??= keys;
+    if (clientKeys) this.clientKeys = clientKeys;
     const reader = new RecordReader(saved);
     const { calendar } = this.owner.hosted.parts.runtime;
     this.callers = this.callers.concat(readCallers(reader, calendar.now(), calendar.wallClock()));
@@ -126,15 +132,21 @@ export class CallRecords implements RevisionRecords {
   }
 
   /** Adds the records of another activation, whose changes a `conflict` hook has merged into this one's. */
-  merge(saved: string): void {
+  merge(saved = NO_CALLERS, clientKeys?: RecordReader): void {
     const reader = new RecordReader(saved);
     const { calendar } = this.owner.hosted.parts.runtime;
     const now = calendar.now();
     for (const other of readCallers(reader, now, calendar.wallClock()))
       this.callerOf(other.node, other.process).merge(other);
     if (!reader.isDone) this.ownKeys().merge(reader, this.keyTime());
+    if (clientKeys) this.ownClientKeys().merge(clientKeys, this.keyTime());
     this.mustSave = true;
     this.sweepBy(now, now);
+  }
+
+  /** True if the next revision has a pool of clients' keys, which needs an entry log. */
+  get hasClientKeys(): boolean {
+    return this.clientKeys !== undefined || isClientKey(this.newKey?.key);
   }
 
   get addsKey(): boolean {
@@ -149,8 +161,10 @@ export class CallRecords implements RevisionRecords {
   /** False if the attempt can't be answered from a record, even once the running handler has finished. */
   mayInclude({ key, isRetry }: CallAttempt): boolean {
     if (isRetry || key === undefined) return isRetry;
+    if (key === this.latestKey) return true;
+    if (isClientKey(key)) return this.clientKeys?.has(key) === true;
     // A key's scope is only known after the guards.
-    if (key === this.latestKey || this.owner.hosted.definition.idempotency?.scope) return true;
+    if (this.owner.hosted.definition.idempotency?.scope) return true;
     return savedKeysOf(key, undefined).some((saved) => this.keys?.has(saved));
   }
 
@@ -219,19 +233,23 @@ export class CallRecords implements RevisionRecords {
 
   addTo(fields: StateBytes): StateBytes {
     for (const caller of this.callers) if (caller.isTouched) caller.save();
-    if (this.keys || this.newKey) this.saveKeys();
+    const used = this.newKey ?? this.renewedKey;
+    if (used) (isClientKey(used.key) ? this.ownClientKeys() : this.ownKeys()).add(used);
+    this.newKey = this.renewedKey = undefined;
+    if (this.keys) this.pruneKeys(this.keys);
+    if (this.clientKeys) this.withRoom(this.clientKeys, fields).prune(this.keyTime());
     this.mustSave = false;
     const callers = this.savedCallers();
     const keys = this.keys?.save() ?? '';
     this.noteSaved(callers);
     const records = callers === NO_CALLERS && keys === '' ? undefined : callers + keys;
-    return withRecords(fields, records, this.collections?.keys.count);
+    return withRecords(this.clientKeys?.saveWith(fields) ?? fields, records, this.collections?.keys.count);
   }
 
   /** Called before the worker sleeps. Makes the next capture delete expired records, even if the state hasn't changed. */
   dropExpired(): void {
     this.callers = CallerRecords.beforeSleep(this.callers, this.owner.hosted.parts.runtime.calendar.now());
-    if (this.expire()) this.mustSave = true;
+    if (this.expire() || this.clientKeys?.hasExpiredKeys) this.mustSave = true;
   }
 
   captured(): void {
@@ -285,7 +303,8 @@ export class CallRecords implements RevisionRecords {
       // Guards and pipes may change the payload.
       const fingerprints = fingerprintsOf(parts.codec, handler.name ?? message.pattern, payload);
       const isNew = (): boolean => {
-        message.keyScope = keyScopeOf(definition);
+        // A client's key already has its caller as its scope.
+        if (!isClientKey(key)) message.keyScope = keyScopeOf(definition);
         this.replay = this.useKey(message, key, fingerprints);
         return this.replay === undefined;
       };
@@ -300,10 +319,12 @@ export class CallRecords implements RevisionRecords {
     const { name, hosted } = this.owner;
     const { codec, clockBounds, services } = hosted.parts;
     const now = this.keyTime();
-    const record = savedKeys.map((saved) => this.keys?.find(saved, now)).find(Boolean);
+    const keys = isClientKey(key) ? this.clientKeys : this.keys;
+    const record = savedKeys.map((saved) => keys?.find(saved, now)).find(Boolean);
     if (!record) {
       if (message.overload) return this.refusalOf(message);
-      if (this.keys?.rejectsNewKey(now)) return { error: keysFullError(name) };
+      const error = this.fullError(key, now);
+      if (error) return { error };
       const form = savedKeys.length + fingerprints.length > 2 && services.hasOlderHosts() ? -1 : 0;
       this.unusedKey = { key: savedKeys.at(form)!, fingerprint: fingerprints.at(form)! };
       return undefined;
@@ -317,6 +338,15 @@ export class CallRecords implements RevisionRecords {
     }
     if (record.outcome === EVICTED_OUTCOME) return { error: evictedReplyError(name, key) };
     return decodeOutcome(codec, record.outcome);
+  }
+
+  /** Returns the error for an unused key if its pool is full. */
+  private fullError(key: string, now: number): SwarmError | undefined {
+    const { name } = this.owner;
+    if (!isClientKey(key)) return this.keys?.rejectsNewKey(now) ? keysFullError(name) : undefined;
+    // The worker gets its pool only with the first recorded key, so that a rejected call changes nothing.
+    const keys = this.clientKeys ?? this.newClientKeys();
+    return this.withRoom(keys, this.durable.fields).refusalOf(name, key, now);
   }
 
   /** Returns the outcome of a call that was only dispatched in case it had a record. It gets no record either. */
@@ -339,10 +369,21 @@ export class CallRecords implements RevisionRecords {
    */
   private fitted(outcome: string): string {
     if (outcome.length <= SMALL_OUTCOME_BYTES) return outcome;
-    const left = capacityOf(this.owner.hosted) - this.callers.reduce((sum, { size }) => sum + size, 0);
+    const left = this.roomBesideOutcomes() - (this.clientKeys?.saved.bytes ?? 0);
     if (outcome.length <= left) return outcome;
     const error = new PayloadTooLargeError('the recorded reply', outcome.length, Math.max(left, 0));
     return encodeOutcome(this.owner.hosted.parts.codec, error, undefined);
+  }
+
+  private roomBesideOutcomes(): number {
+    return this.callers.reduce((left, { size }) => left - size, capacityOf(this.owner.hosted));
+  }
+
+  /** Limits clients' keys to the room in a frame, and to the room in the state, where release 0.4 would keep them. */
+  private withRoom(keys: ClientKeys, fields: StateBytes): ClientKeys {
+    const stateBytes = fields.length + (this.serializer.collections?.committedBytes ?? 0);
+    keys.setRoom(Math.min(this.roomBesideOutcomes(), this.owner.hosted.parts.maxPayloadBytes - stateBytes));
+    return keys;
   }
 
   /**
@@ -361,15 +402,19 @@ export class CallRecords implements RevisionRecords {
     return (this.keys ??= newKeyRecords(this.owner.hosted, this.collections));
   }
 
-  /** Adds the last call's key, and applies the limits. */
-  private saveKeys(): void {
+  private ownClientKeys(): ClientKeys {
+    return (this.clientKeys ??= this.newClientKeys());
+  }
+
+  private newClientKeys(): ClientKeys {
+    return new ClientKeys(this.owner.hosted.parts.codec, () => this.serializer.ensureCollections());
+  }
+
+  /** Applies the class's limits to the application's keys. */
+  private pruneKeys(keys: KeyRecords): void {
     const { name, hosted } = this.owner;
     const { runtime, logger, evictionWarnings, observer } = hosted.parts;
     const { type } = hosted.definition;
-    const keys = this.ownKeys();
-    const used = this.newKey ?? this.renewedKey;
-    if (used) keys.add(used);
-    this.newKey = this.renewedKey = undefined;
     const evictions = keys.prune(this.keyTime());
     if (evictions.keys + evictions.replies === 0) return;
     observer?.keysEvicted?.(type, evictions);
@@ -405,6 +450,7 @@ export class CallRecords implements RevisionRecords {
     // A touched caller has a call that is still running, or that no revision includes yet.
     this.callers = this.callers.filter((caller) => caller.isTouched || !caller.expire(now));
     this.keys?.expire(this.keyTime());
+    this.clientKeys?.expire(this.keyTime());
     return isStored && this.savedCallers().length + (this.keys?.length ?? 0) < this.savedLength;
   }
 
@@ -414,12 +460,15 @@ export class CallRecords implements RevisionRecords {
     const { definition, parts } = owner.hosted;
     const { ttlMs } = definition.idempotency ?? DEFAULT_KEY_LIMITS;
     const now = parts.runtime.calendar.now();
-    const saveAt = this.expire() ? this.savedAt + Math.min(ttlMs, QUIET_MS) : Infinity;
+    const quietMs = this.expire() ? Math.min(ttlMs, QUIET_MS) : Infinity;
+    const saveAt =
+      this.savedAt + Math.min(quietMs, this.clientKeys?.hasExpiredKeys ? CLIENT_KEY_TTL_MS : Infinity);
     if (saveAt <= now && !owner.runsHandler && owner.mayDispatch(parts.runtime.now())) {
       this.mustSave = true;
       this.durable.captureSoon((error) => parts.handlerFailed(definition.type, owner.name, 'save()', error));
     }
-    const next = Math.min(saveAt, now + (this.keys?.nextExpiry ?? Infinity) - this.keyTime());
+    const keyExpiry = Math.min(this.keys?.nextExpiry ?? Infinity, this.clientKeys?.nextExpiry ?? Infinity);
+    const next = Math.min(saveAt, now + keyExpiry - this.keyTime());
     this.sweepBy(
       this.callers.reduce((first, { nextExpiry }) => Math.min(first, nextExpiry), next),
       now,

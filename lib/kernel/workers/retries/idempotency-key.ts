@@ -34,9 +34,18 @@ export function evictedReplyError(name: string, key: string): IdempotencyError {
   return new IdempotencyError(name, key, reason);
 }
 
-/** Returns the error of `whenFull: 'reject'`. It's an `HttpException` from the worker, which every release understands. */
-export function keysFullError(name: string): RemoteError {
-  const message = `"${name}" has reached its limit of idempotency keys, so the call wasn't handled; try again later`;
-  const payload = { message, error: 'Service Unavailable', statusCode: 503 };
-  return new RemoteError({ name: 'ServiceUnavailableException', message, statusCode: 503, payload });
+const HTTP_ERRORS = {
+  429: { name: 'HttpException', error: 'Too Many Requests' },
+  503: { name: 'ServiceUnavailableException', error: 'Service Unavailable' },
+} as const;
+
+/** Returns the error for a key that has no room. It's an `HttpException` from the worker, which every release understands. */
+export function keysFullError(
+  worker: string,
+  limit = 'idempotency keys',
+  statusCode: keyof typeof HTTP_ERRORS = 503,
+): RemoteError {
+  const message = `"${worker}" has reached its limit of ${limit}, so the call wasn't handled; try again later`;
+  const { name, error } = HTTP_ERRORS[statusCode];
+  return new RemoteError({ name, message, statusCode, payload: { message, error, statusCode } });
 }

@@ -44,13 +44,18 @@ export class KeyRecords {
   /** @param capacity the most that a revision has room for, whatever the limits are */
   constructor(
     private readonly limits: KeyLimits,
-    private readonly capacity = Infinity,
+    protected capacity = Infinity,
     private readonly texts: KeyTexts = new JoinedKeyTexts(),
   ) {}
 
   /** The saved form of all keys. */
   get text(): string {
     return this.texts.joined();
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.byKey.size;
   }
 
   /** The length of `text`. */

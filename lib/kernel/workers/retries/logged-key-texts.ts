@@ -5,8 +5,11 @@ import type { WorkerCollections } from '../collections/worker-collections.js';
 import { encodedBuffer } from '../state/record-format.js';
 import type { KeyEntry, KeyTexts } from './key-texts.js';
 
-/** Keys have a range of IDs to themselves, because they don't count as writes to the state. */
-const FIRST_ID = 2 ** 48;
+/** An entry log, and the totals of one pool's entries in it. */
+export type KeyLog = Pick<WorkerCollections, 'log' | 'keys'>;
+
+/** Each pool of keys has a range of IDs to itself, because keys don't count as writes to the state. */
+const APPLICATION_KEYS = { field: KEYS, firstId: 2 ** 48 };
 
 interface LoggedKey {
   readonly id: number;
@@ -21,14 +24,19 @@ export class LoggedKeyTexts implements KeyTexts {
   private readonly keys = new Map<KeyEntry, LoggedKey>();
   /** The keys that differ from the log. Each maps to false if it was removed. */
   private readonly changed = new Map<LoggedKey, boolean>();
-  private nextId = FIRST_ID;
+  private nextId: number;
 
-  constructor(private readonly collections: Pick<WorkerCollections, 'log' | 'keys'>) {}
+  constructor(
+    private readonly collections: KeyLog,
+    private readonly place = APPLICATION_KEYS,
+  ) {
+    this.nextId = place.firstId;
+  }
 
   save(): string {
     const { log, keys: totals } = this.collections;
     for (const [key, exists] of this.changed) {
-      const entry = exists ? entryOf(key) : undefined;
+      const entry = exists ? this.entryOf(key) : undefined;
       if (entry) log.put(entry);
       else log.delete(key.id);
       totals.bytes -= key.size;
@@ -54,7 +62,7 @@ export class LoggedKeyTexts implements KeyTexts {
     this.keys.set(entry, key);
     this.length += text.length;
     if (savedId === undefined) return void this.changed.set(key, true);
-    key.size = recordBytesOf(entryOf(key));
+    key.size = recordBytesOf(this.entryOf(key));
     this.collections.keys.count++;
     this.collections.keys.bytes += key.size;
     return undefined;
@@ -77,8 +85,8 @@ export class LoggedKeyTexts implements KeyTexts {
       this.changed.set(key, true);
     }
   }
-}
 
-function entryOf({ id, text }: LoggedKey): Entry<string> {
-  return { id, field: KEYS, key: undefined, value: encodedBuffer(text) };
+  private entryOf({ id, text }: LoggedKey): Entry<string> {
+    return { id, field: this.place.field, key: undefined, value: encodedBuffer(text) };
+  }
 }

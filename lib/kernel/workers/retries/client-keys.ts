@@ -1,0 +1,131 @@
+// The idempotency keys of browser clients. They have a pool of their own in each worker, so that a client can't evict
+// the application's keys. A key is never evicted either: a full pool rejects new calls.
+//
+// They're saved as a list that no class declares, and not with the other keys, where release 0.4 would count them toward
+// the class's limits. That release keeps the list like any unknown field, so the keys also survive a move there and back.
+import type { Buffer } from 'node:buffer';
+import { CLIENT_KEYS, markHead, summaryOf, versionOf } from '../../../common/entries/index.js';
+import type { SwarmError } from '../../../common/errors/index.js';
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import { bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
+import { CLIENT_KEY_PREFIX } from '../../../protocol/call-attempt.js';
+import type { KeyLimits } from '../api/worker-definition.interface.js';
+import type { WorkerCollections } from '../collections/worker-collections.js';
+import { hashOf } from '../handlers/message-id.js';
+import { RecordReader } from '../state/record-format.js';
+import { keysFullError } from './idempotency-key.js';
+import { KeyRecords } from './key-records.js';
+import type { KeyEntry } from './key-texts.js';
+import { type KeyLog, LoggedKeyTexts } from './logged-key-texts.js';
+
+/** Twice the time for which a client resends a call. */
+export const CLIENT_KEY_TTL_MS = 120_000;
+
+const LIMITS: KeyLimits = {
+  ttlMs: CLIENT_KEY_TTL_MS,
+  maxKeys: 40_000,
+  maxBytes: 4 * 1024 * 1024,
+  whenFull: 'reject',
+};
+/** Keeps one caller from filling the pool. It's enough for a socket that sends 100 calls a second. */
+const MAX_KEYS_PER_CALLER = 12_500;
+/** The length of the part of a key that depends only on its caller. */
+const CALLER_LENGTH = 9;
+const PLACE = { field: CLIENT_KEYS, firstId: 2 ** 48 + 2 ** 47 };
+const RULES = { root: 'state', instances: 'flatten', maxBytes: Infinity } as const;
+
+/** Returns the key to send for a client's call. Different callers never share one. */
+export function clientKeyOf(callerId: string, key: string): string {
+  return (CLIENT_KEY_PREFIX + hashOf(callerId)).slice(0, CALLER_LENGTH) + hashOf(callerId, key);
+}
+
+/** Returns a reader for `CLIENT_KEYS` in a plain state, or `undefined` if it has none. */
+export function plainClientKeysOf(state: Readonly<Record<string, unknown>>): RecordReader | undefined {
+  const list = state[CLIENT_KEYS];
+  if (!Array.isArray(list)) return undefined;
+  return new RecordReader((list as Buffer[]).map((text) => text.toString('latin1')).join(''));
+}
+
+export class ClientKeys extends KeyRecords {
+  private readonly counted: CountedKeyTexts;
+  /** The keys in the latest revision. */
+  readonly saved: KeyLog['keys'];
+
+  /** @param ensureCollections creates the worker's entry log, if it has none yet */
+  constructor(
+    private readonly codec: PayloadCodec,
+    ensureCollections: () => WorkerCollections,
+  ) {
+    const saved = { count: 0, bytes: 0 };
+    const target = {
+      keys: saved,
+      get log() {
+        const collections = ensureCollections();
+        collections.clientKeys = saved;
+        return collections.log;
+      },
+    };
+    const counted = new CountedKeyTexts(target, PLACE);
+    super(LIMITS, Infinity, counted);
+    this.counted = counted;
+    this.saved = saved;
+  }
+
+  /** True if the latest revision has keys that have expired since. */
+  get hasExpiredKeys(): boolean {
+    return this.size < this.saved.count;
+  }
+
+  /** Limits the size of the keys' entries, which are less than twice as long as the keys. */
+  setRoom(bytes: number): void {
+    this.capacity = bytes / 2;
+  }
+
+  /** Returns the error for a call with an unused key, or `undefined` if the pool has room for it. */
+  refusalOf(name: string, key: string, now: number): SwarmError | undefined {
+    const isFull = this.rejectsNewKey(now);
+    if (this.counted.countFor(key) >= MAX_KEYS_PER_CALLER)
+      return keysFullError(name, 'recent calls from one caller', 429);
+    return isFull ? keysFullError(name, 'recent calls from clients') : undefined;
+  }
+
+  /**
+   * Saves the changed keys as entries, and adds their number to a head. The number isn't part of the state's fields,
+   * because a key that expires must not count as a state change.
+   */
+  saveWith(fields: StateBytes): StateBytes {
+    this.save();
+    if (this.size === 0) return fields;
+    const head = this.codec.decode(bytesOf(fields)) as Record<string, unknown>;
+    const { changes = 0, fields: others } = summaryOf(head) ?? {};
+    const list = { kind: 'list', size: this.size } as const;
+    markHead(head, versionOf(head), { changes, fields: { ...others, [CLIENT_KEYS]: list } });
+    return this.codec.encodeState(head, RULES);
+  }
+}
+
+/** Counts the keys of each caller. */
+class CountedKeyTexts extends LoggedKeyTexts {
+  private readonly counts = new Map<string, number>();
+
+  countFor(key: string): number {
+    return this.counts.get(key.slice(0, CALLER_LENGTH)) ?? 0;
+  }
+
+  override add(entry: KeyEntry, text: string, savedId?: number): void {
+    super.add(entry, text, savedId);
+    this.count(text, 1);
+  }
+
+  override remove(entry: KeyEntry): void {
+    this.count(this.textOf(entry), -1);
+    super.remove(entry);
+  }
+
+  private count(text: string, change: number): void {
+    const caller = new RecordReader(text).text().slice(0, CALLER_LENGTH);
+    const count = this.countFor(caller) + change;
+    if (count > 0) this.counts.set(caller, count);
+    else this.counts.delete(caller);
+  }
+}

@@ -1,0 +1,109 @@
+import { describe, expect, it } from 'vitest';
+import { CLIENT_KEYS, headOf, summaryOf } from '../../../../../lib/common/entries/index.js';
+import { createPayloadCodec } from '../../../../../lib/common/payload/payload-codec.js';
+import {
+  CLIENT_KEY_TTL_MS,
+  clientKeyOf,
+  ClientKeys,
+} from '../../../../../lib/kernel/workers/retries/client-keys.js';
+import { memoryStore } from '../../../../../lib/stores/memory-store.js';
+import { retryingSwarm } from '../../messaging/support/retrying-swarm.js';
+
+const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
+const from = (caller: string, key: string | number) => ({ idempotencyKey: clientKeyOf(caller, `${key}`) });
+const keyCountOf = (state: Uint8Array): number =>
+  summaryOf(codec.decode(headOf(state)) as Record<string, unknown>)?.fields[CLIENT_KEYS]?.size ?? 0;
+
+describe.each([
+  { setup: 'replicas', newStore: () => undefined },
+  { setup: 'a store', newStore: memoryStore },
+])("clients' keys with $setup", ({ newStore }) => {
+  it('applies a call once through crashes, and keeps callers apart', async () => {
+    const { call, crashHost, advance } = await retryingSwarm({ store: newStore(), hosts: 4 });
+    expect(await call('add', 'a', from('ada', 1))).toBe(1);
+    expect(await call('add', 'a', from('bob', 1))).toBe(2);
+    for (const length of [3, 4]) {
+      crashHost();
+      expect(await call('add', 'a', from('ada', 1))).toBe(1);
+      expect(await call('add', 'a', from('ada', length))).toBe(length);
+      await advance(5_000);
+    }
+    expect(await call('add', 'a', from('ada', 3))).toBe(3);
+    expect(await call('add', 'b', from('bob', 1))).toMatchObject({ code: 'ERR_SWARM_IDEMPOTENCY' });
+  });
+
+  it("doesn't count toward the class's limits, or use its scope or lifetime", async () => {
+    let scopes = 0;
+    const idempotency = { ttlMs: 20_000, maxKeys: 1, maxBytes: 1_000, scope: () => void scopes++ };
+    const { call, crashHost, advance } = await retryingSwarm({
+      store: newStore(),
+      definition: { idempotency },
+    });
+    expect(await call('add', 0, { idempotencyKey: 'webhook' })).toBe(1);
+    for (const key of [1, 2, 3]) await call('add', key, from('ada', key));
+    expect(scopes).toBe(1);
+    crashHost();
+    expect(await call('add', 0, { idempotencyKey: 'webhook' })).toBe(1);
+    await advance(30_000);
+    expect(await call('add', 1, from('ada', 1))).toBe(2);
+  });
+
+  it('keeps the keys of a class without state fields', async () => {
+    const definition = { fields: undefined };
+    const { call, crashHost, runsOf } = await retryingSwarm({ store: newStore(), definition });
+    await call('add', 'a', from('ada', 1));
+    crashHost();
+    expect([await call('add', 'a', from('ada', 1)), runsOf('add').length]).toEqual([1, 1]);
+  });
+
+  it('forgets a key two minutes after its last use', async () => {
+    const { call, advance } = await retryingSwarm({ store: newStore(), hosts: 1 });
+    for (let times = 0; times < 3; times++) {
+      expect(await call('add', 'a', from('ada', 1))).toBe(1);
+      await advance(CLIENT_KEY_TTL_MS - 2_000);
+    }
+    await advance(4_000);
+    expect(await call('add', 'a', from('ada', 1))).toBe(2);
+  });
+});
+
+it('replicates only the new key, and deletes expired keys without a further message', async () => {
+  const { call, advance, watchSaves } = await retryingSwarm({ hosts: 2 });
+  const saves = watchSaves();
+  for (let key = 0; key < 100; key++) await call('peek', undefined, from('ada', key));
+  expect([keyCountOf(saves.at(-1)!), saves.at(-1)!.length < 500]).toEqual([100, true]);
+  await advance(CLIENT_KEY_TTL_MS + 31_000);
+  expect([saves.length, keyCountOf(saves.at(-1)!)]).toEqual([101, 0]);
+});
+
+describe('a full pool', () => {
+  const newPool = () =>
+    new ClientKeys(codec, () => {
+      throw new Error('nothing is saved');
+    });
+  const fill = (keys: ClientKeys, caller: string, count: number, outcome = 'r'): void => {
+    const prefix = clientKeyOf(caller, '').slice(0, 9);
+    for (let index = 0; index < count; index++)
+      keys.add({ key: prefix + `${index}`.padStart(22), at: 0, fingerprint: 'f'.repeat(12), outcome });
+  };
+  const statusFor = (keys: ClientKeys, caller: string, now = 0) => {
+    const error = keys.refusalOf('room', clientKeyOf(caller, 'new'), now);
+    return (error as { remote?: { statusCode: number } } | undefined)?.remote?.statusCode;
+  };
+
+  it('rejects one busy caller before the others, and all of them only until keys expire', () => {
+    const keys = newPool();
+    fill(keys, 'ada', 12_500);
+    expect([statusFor(keys, 'ada'), statusFor(keys, 'bob')]).toEqual([429, undefined]);
+    for (const caller of ['bob', 'cy', 'di']) fill(keys, caller, 10_000);
+    expect([statusFor(keys, 'eve'), keys.prune(0).keys]).toEqual([503, 0]);
+    expect(statusFor(keys, 'ada', CLIENT_KEY_TTL_MS)).toBeUndefined();
+  });
+
+  it('evicts large replies instead of rejecting calls', () => {
+    const keys = newPool();
+    fill(keys, 'ada', 100, 'r'.repeat(100_000));
+    expect(keys.prune(0)).toMatchObject({ keys: 0 });
+    expect([keys.size, keys.length < 4.3e6, statusFor(keys, 'bob')]).toEqual([100, true, undefined]);
+  });
+});
