@@ -6,6 +6,7 @@ export {
   SwarmFeed,
   type SwarmFeedOptions,
   SwarmOutput,
+  SwarmPresence,
   SwarmState,
   type SwarmStateConversion,
   type SwarmStateOptions,
@@ -122,6 +123,10 @@ export type { SwarmMigration } from './kernel/workers/api/swarm-migration.interf
 export type { OnWorkerStart } from './kernel/workers/api/on-worker-start.interface.js';
 export type { RestartPolicy } from './kernel/workers/api/restart-policy.js';
 export type { DeepReadonly } from './kernel/workers/collections/deep-readonly.js';
+export type { Member } from './common/presence/member-list.js';
+export { Presence, type PresenceOptions } from './kernel/workers/collections/presence.js';
+export type { PresenceDataOf, PresenceUserOf } from './nest/presence/presence-types.js';
+export type { Seat } from './common/presence/seat.interface.js';
 export { SwarmList } from './kernel/workers/collections/swarm-list.js';
 export { SwarmMap } from './kernel/workers/collections/swarm-map.js';
 export { TaskOutput } from './kernel/workers/collections/task-output.js';

@@ -1,7 +1,7 @@
 import { defer } from 'rxjs';
 import type { Kernel, RegistryRow, RowFilter } from '../kernel/assembly/kernel.interface.js';
 import type { WorkerDefinition } from '../kernel/workers/api/worker-definition.interface.js';
-import { KernelHolder } from '../nest/services/kernel-holder.js';
+import { KernelHolder, type NodeTools } from '../nest/services/kernel-holder.js';
 import { LastingSubscriptions } from './lasting-subscriptions.js';
 
 /** A `KernelHolder` that delegates to the current application, so that refs and services survive `restart()`. */
@@ -31,6 +31,10 @@ export class LastingHolder extends KernelHolder {
 
   override get kernel(): Kernel {
     return this.lasting;
+  }
+
+  override get tools(): NodeTools {
+    return this.current.tools;
   }
 
   override kernelIfBuilt(): Kernel {

@@ -55,6 +55,10 @@ class LastingSubscription implements StreamHandle, StreamObserver {
     private readonly open: Set<LastingSubscription>,
   ) {}
 
+  get needsSnapshot(): boolean {
+    return this.handle?.needsSnapshot ?? true;
+  }
+
   attach(kernel: Subscribable): void {
     // Only a subscriber's first request may create the worker.
     const request = this.hasStarted ? { ...this.request, starter: undefined } : this.request;

@@ -1,5 +1,6 @@
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
 import type { SwarmSnapshot } from '../kernel/monitoring/swarm-snapshot.interface.js';
+import type { KernelHolder } from '../nest/services/kernel-holder.js';
 
 /**
  * Returns the reason why a cluster isn't settled, or `undefined` if it is. A cluster is settled when no work
@@ -18,6 +19,12 @@ export function pendingWorkIn(
     if (reason !== undefined) return reason;
   }
   return undefined;
+}
+
+/** Returns a reason if a node's members or watchers haven't caught up with their worker. */
+export function pendingPresenceIn(holders: readonly KernelHolder[]): string | undefined {
+  const [name] = holders.flatMap(({ presence }) => presence.workerBehind() ?? []);
+  return name === undefined ? undefined : `the members of "${name}" are still being sent`;
 }
 
 /** Groups the nodes by reachability, either direct or through other nodes. */

@@ -9,7 +9,8 @@ import type { PendingTask } from '../kernel/workers/api/pending-task.interface.j
 import { pendingTaskOf } from '../kernel/workers/tasks/task-summary.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
 import type { SwarmModuleOptions } from '../nest/options/swarm-options.js';
-import { pendingWorkIn } from './pending-work.js';
+import { KernelHolder } from '../nest/services/kernel-holder.js';
+import { pendingPresenceIn, pendingWorkIn } from './pending-work.js';
 import { networkKeyOf, SETTLE_TIMEOUT_MS, TestNode } from './test-node.js';
 import { TestWorld } from './test-world.js';
 import { type AdvanceOptions, TimeTravel } from './time-travel.js';
@@ -227,6 +228,9 @@ export class SwarmTestCluster {
     const isCut = (a: Kernel, b: Kernel): boolean =>
       this.cuts.some((cut) => cut.includes(indexOf(a)) && cut.includes(indexOf(b)));
     const kernels = this.running().map(({ parts }) => parts.kernel);
-    return pendingWorkIn(kernels, isCut);
+    return (
+      pendingWorkIn(kernels, isCut) ??
+      pendingPresenceIn(this.running().map(({ app }) => app.get(KernelHolder)))
+    );
   }
 }

@@ -18,7 +18,7 @@ import type { SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.j
 import type { WorkerDefinition } from '../kernel/workers/api/worker-definition.interface.js';
 import { isProvidedBy } from './is-provided-by.js';
 import { LastingHolder } from './lasting-holder.js';
-import { pendingWorkIn } from './pending-work.js';
+import { pendingPresenceIn, pendingWorkIn } from './pending-work.js';
 import { TestNode, type TestNodeSettings } from './test-node.js';
 import { TestWorld } from './test-world.js';
 import { type AdvanceOptions, TimeTravel } from './time-travel.js';
@@ -165,7 +165,9 @@ class RunningTestWorker<W> implements TestWorker<W> {
     this.time = new TimeTravel({
       calendar: settings.world.calendar,
       nodes: () => (this.closing ? [] : [this.node]),
-      pendingWork: () => pendingWorkIn([this.node.parts.kernel]),
+      pendingWork: () =>
+        pendingWorkIn([this.node.parts.kernel]) ??
+        pendingPresenceIn([this.holder, this.node.app.get(KernelHolder)]),
     });
   }
 

@@ -1,3 +1,5 @@
+import type { Member } from '../presence/member-list.js';
+import type { Seat } from '../presence/seat.interface.js';
 import { SwarmError } from './swarm.error.js';
 import type { FeedItem, StreamOptions, SubscribeOptions, SwarmStream } from './stream.interface.js';
 
@@ -33,6 +35,10 @@ export interface HolderRef {
   ): SwarmStream<FeedItem<unknown, Record<string, never>>>;
   /** Emits the items of an output. See `WorkerRef.follow`. */
   follow(property: string, options?: SubscribeOptions): SwarmStream<unknown>;
+  /** Adds a member to the worker's presence. See `WorkerRef.enter`. */
+  enter(user: unknown, data?: unknown): Seat;
+  /** Emits the members of the worker's presence. See `WorkerRef.members`. */
+  members(options?: SubscribeOptions): SwarmStream<Member[]>;
   toJSON(): { name: string; node: string | undefined; type: string; fence: number | undefined };
 }
 

@@ -15,6 +15,8 @@ export interface StreamObserver {
 
 /** Controls an open stream or subscription. */
 export interface StreamHandle {
+  /** True while a subscription is waiting for a snapshot. */
+  readonly needsSnapshot?: boolean;
   /** Reports that a queued item has been consumed. */
   taken(weight: number): void;
   /** Stops reading. The observer isn't called again. */

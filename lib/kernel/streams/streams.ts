@@ -9,6 +9,7 @@ import {
   type StreamItemsFrame,
 } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
+import { PRESENCE } from '../../protocol/presence.js';
 import { outputOfFeed } from '../../protocol/stream-request.js';
 import type { Transport } from '../../protocol/transport.interface.js';
 import { type OutgoingCall, requiredTypeOf, type WorkerStarter } from '../messaging/outgoing-call.js';
@@ -94,9 +95,9 @@ export class Streams {
     const closed = (): void => void this.subscriptions.delete(key);
     const subscription = this.subscriptions.get(key) ?? new Subscription(this.parts, name, feed, closed);
     this.subscriptions.set(key, subscription);
-    // An output isn't a pattern, so its followers don't count as calls.
-    const report: ReportOutcome =
-      outputOfFeed(feed) === undefined ? this.reporter(name, pattern ?? feed ?? '', starter) : () => {};
+    // Outputs and presence aren't patterns, so their subscribers don't count as calls.
+    const isCall = feed !== PRESENCE && outputOfFeed(feed) === undefined;
+    const report: ReportOutcome = isCall ? this.reporter(name, pattern ?? feed ?? '', starter) : () => {};
     return subscription.add(source, starter, observer, report);
   }
 

@@ -60,6 +60,10 @@ export class Subscriber implements StreamHandle {
     private readonly report: ReportOutcome,
   ) {}
 
+  get needsSnapshot(): boolean {
+    return this.position === Infinity;
+  }
+
   snapshot(item: SharedItem, registration: string | undefined): void {
     if (this.registration !== undefined && this.registration !== registration)
       return this.registrationEnded();

@@ -11,6 +11,7 @@ import { type Deadlines, DeadlineTask } from '../../common/runtime/deadlines.js'
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { StreamEnd, StreamItem } from '../../protocol/frame.js';
+import { PRESENCE } from '../../protocol/presence.js';
 import { outputOfFeed } from '../../protocol/stream-request.js';
 import { weightOf } from '../../protocol/stream-window.js';
 import type { WorkerStarter } from '../messaging/outgoing-call.js';
@@ -97,7 +98,9 @@ export class Subscription implements SubscriberOwner {
     const { runtime, deadlines, callTimeoutMs, count } = this.parts;
     const subscriber = new Subscriber(this, observer, this.feed === undefined, source, starter, report);
     const deadline = new DeadlineTask(() => {
-      const what = `the subscription to "${outputOfFeed(this.feed) ?? this.feed ?? source.pattern}" of "${this.name}"`;
+      const topic =
+        this.feed === PRESENCE ? 'presence' : (outputOfFeed(this.feed) ?? this.feed ?? source.pattern);
+      const what = `the subscription to "${topic}" of "${this.name}"`;
       subscriber.finish(new CallTimeoutError(what, callTimeoutMs, this.lastError?.message));
     });
     const now = runtime.now();

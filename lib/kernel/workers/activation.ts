@@ -296,7 +296,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.lastMessages = last;
     this.keptHooks?.activationEnded();
     this.hosted.gate.removeWaiter(this);
-    const closed = this.mailbox.close();
+    const { placeholder } = this.readers?.topics.presence?.turns ?? {};
+    const closed = this.mailbox.close().filter((message) => message !== placeholder);
     const queued = this.fields?.end(closed, endsRegistration) ?? closed;
     const isCurrent = !this.isHandling && !this.fields?.needsClaimCheck;
     const isFinal = this.isLastActivation || (endsRegistration && isCurrent);
@@ -453,7 +454,8 @@ export class Activation implements ActivationInternals, MailboxOwner {
     const { durable } = this;
     durable?.capture(undefined, true);
     if (isConverted && durable && durable.revision === durable.foundRevision) durable.renew();
-    const hasTopics = definition.feeds ?? definition.fields?.some(({ isOutput }) => isOutput);
+    const hasTopics =
+      definition.feeds ?? definition.fields?.some((field) => field.isOutput ?? field.isPresence);
     if (hasTopics && this.instance) this.ensureReaders().topics.listen(this.instance);
     this.transition('started');
     if (isStored && definition.idleMs !== undefined) this.sleep = new Sleep(this, definition.idleMs);

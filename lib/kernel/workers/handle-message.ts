@@ -1,5 +1,6 @@
 // Runs the handler of a message that the mailbox has dispatched, and passes its outcome on to be saved and sent.
 import { type SwarmError, UnknownPatternError } from '../../common/errors/index.js';
+import { PRESENCE } from '../../protocol/presence.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 import { isThenable } from './api/is-thenable.js';
@@ -18,6 +19,11 @@ export function handleMessage(
   now: number,
 ): Promise<void> | void {
   if (activation.fields?.isPlaceholder(message)) return activation.fields.runTurn(message);
+  const turns = activation.readers?.topics.presence?.turns;
+  if (turns?.placeholder === message) {
+    const turn = turns.take();
+    return turn && runHandler(activation, activation.instance!, turn.handler, turn.message, now);
+  }
   const { definition } = activation.hosted;
   const handler = definition.handler(message.pattern) ?? builtInHandler(activation, message.pattern);
   if (!activation.instance || !handler || (message.kind === 'call' && handler.accepts === 'event')) {
@@ -128,7 +134,7 @@ function methodEnded(activation: ActivationInternals, message: Message, context:
   if (context.thrown !== undefined) activation.fields?.methodThrew(message, context.thrown);
 }
 
-/** True for a message to a read-only handler, and for a request to subscribe. */
+/** True for a message to a read-only handler, a request to subscribe, and the changes of members. */
 export function isRead(
   activation: ActivationInternals,
   { kind, pattern, envelope, attempt }: Message,
@@ -137,5 +143,6 @@ export function isRead(
   if (attempt?.key !== undefined) return false;
   const handler = activation.hosted.definition.handler(pattern);
   if (handler?.isReadOnly && (kind === 'cast' || handler.accepts === 'message')) return true;
+  if (pattern === PRESENCE) return true;
   return envelope !== undefined && (streamRequestOf(envelope)?.mode ?? 'items') !== 'items';
 }

@@ -92,7 +92,8 @@ export class HandoffHooks {
     const other = (): unknown => {
       if (state) return parts.codec.decode(state);
       if (bytes) migrateState(this.owner, saved);
-      return Object.fromEntries(unpackedFields(type, definition.fields ?? [], saved));
+      const ownFields = definition.fields?.filter(({ isPresence }) => !isPresence) ?? [];
+      return Object.fromEntries(unpackedFields(type, ownFields, saved));
     };
     const hook = async (): Promise<void> => {
       await this.owner.runHook('conflict', () => conflict(instance, other()));

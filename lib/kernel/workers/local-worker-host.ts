@@ -382,7 +382,13 @@ export class LocalWorkerHost implements WorkerHost {
 
   busyWorker(): string | undefined {
     for (const { name, isHandling, isFallingAsleep, readers } of this.activations.values())
-      if (isHandling || isFallingAsleep || readers?.reads.hasUnansweredCalls) return name;
+      if (
+        isHandling ||
+        isFallingAsleep ||
+        readers?.reads.hasUnansweredCalls ||
+        readers?.topics.presence?.hasUnsentChanges
+      )
+        return name;
     return this.endings.keys().next().value;
   }
 

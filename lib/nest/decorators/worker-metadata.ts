@@ -23,6 +23,8 @@ export interface DecoratedField {
   readonly options: unknown;
   /** Set for `@SwarmOutput`, which declares a state field. */
   readonly isOutput?: true;
+  /** Set for `@SwarmPresence`, which declares one too. */
+  readonly isPresence?: true;
 }
 
 /**

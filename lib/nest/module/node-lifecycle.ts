@@ -5,6 +5,7 @@ import { Inject, Injectable, Logger } from '@nestjs/common';
 import { DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { stackOf } from '../../common/errors/thrown.js';
+import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import { ContextPropagator } from '../context/context-propagator.js';
 import type { MessageTracer } from '../context/message-tracer.js';
 import { NodeMonitor } from '../monitoring/index.js';
@@ -121,7 +122,8 @@ export class SwarmNodeLifecycle {
     ];
     this.node = { kernel, monitor, options: resolved, runtime: parts.runtime, jobs, jobClient, warnings };
     this.holder.propagator = propagator;
-    this.holder.setKernel(kernel, (instance) => explorer.definitionFor(instance), monitor);
+    const tools = { runtime: parts.runtime, codec: createPayloadCodec({ refs: this.refs }) };
+    this.holder.setKernel(kernel, (instance) => explorer.definitionFor(instance), monitor, tools);
     given.nodeBuilt?.(() => this.stop());
   }
 

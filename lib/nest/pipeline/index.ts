@@ -8,6 +8,7 @@ export {
   type SwarmStateConversion,
   type SwarmStateOptions,
 } from '../decorators/swarm-state.decorator.js';
+export { SwarmPresence } from '../decorators/swarm-presence.decorator.js';
 export { SwarmOutput } from '../decorators/swarm-output.decorator.js';
 export { SwarmTask, type SwarmTaskOptions } from '../decorators/swarm-task.decorator.js';
 export { SwarmWorker } from '../decorators/swarm-worker.decorator.js';

@@ -4,6 +4,7 @@ import type { Type } from '@nestjs/common';
 import { isForbiddenKey } from '../../common/payload/payload-tag.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
+import { MEMBERS } from '../../kernel/workers/collections/saved-members.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
 import { CLIENT_KEYS, COLLECTIONS, JOURNALS, KEYS, VERSION } from '../../common/entries/index.js';
@@ -18,6 +19,7 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set([
   KEYS,
   CLIENT_KEYS,
   JOURNALS,
+  MEMBERS,
   VERSION,
 ]);
 
@@ -42,7 +44,7 @@ export function stateFieldsOf(cls: Type<object>): {
     for (const field of decoratedOn(prototype)) {
       const { key } = field;
       const problem =
-        outputProblem(prototype, field) ??
+        ownDecoratorProblem(prototype, field) ??
         kindProblem(cls, field) ??
         (seen.has(key) ? 'has @SwarmState() twice; remove one' : optionProblem(field));
       seen.add(key);
@@ -72,7 +74,8 @@ function decoratedOn(target: object): readonly DecoratedField[] {
   return (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
 }
 
-function stateField(key: string | symbol, { options, isOutput }: DecoratedField): StateField {
+function stateField(key: string | symbol, { options, isOutput, isPresence }: DecoratedField): StateField {
+  if (isPresence) return { key, name: MEMBERS, isPresence };
   const { name = String(key), pack, unpack } = options as Partial<StateField>;
   return { key, name: savedNameOf(name), pack, unpack, ...(isOutput && { isOutput }) };
 }
@@ -109,15 +112,17 @@ function kindProblem(cls: Type<object>, { key, isParameter }: DecoratedField): s
   return undefined;
 }
 
-function outputProblem(prototype: object, field: DecoratedField): string | undefined {
-  const { key, isParameter, isOutput } = field;
-  if (!isOutput) return undefined;
+/** Checks a field with `@SwarmOutput` or `@SwarmPresence`. */
+function ownDecoratorProblem(prototype: object, field: DecoratedField): string | undefined {
+  const { key, isParameter, isOutput, isPresence } = field;
+  if (!isOutput && !isPresence) return undefined;
+  const decorator = isOutput ? '@SwarmOutput()' : '@SwarmPresence()';
   if (isParameter || key === undefined || Object.hasOwn(prototype, key))
-    return 'has @SwarmOutput(), which can only be used on an instance field';
+    return `has ${decorator}, which can only be used on an instance field`;
   if (decoratedOn(prototype).some((other) => other !== field && other.key === key))
-    return 'is saved by @SwarmOutput(); remove its other decorator';
+    return `is saved by ${decorator}; remove its other decorator`;
   const problem = nameProblem(key);
-  return problem && `is an output, whose name ${problem}`;
+  return problem && `is ${isOutput ? 'an output' : 'a presence'}, whose name ${problem}`;
 }
 
 function optionProblem({ key, options }: DecoratedField): string | undefined {
@@ -142,9 +147,10 @@ function nameProblems(cls: Type<object>, fields: readonly StateField[]): string[
   for (const { name, key } of fields) byName.set(name, [...(byName.get(name) ?? []), placeOf(cls, key)]);
   return [...byName]
     .filter(([, places]) => places.length > 1)
-    .map(
-      ([name, places]) =>
-        `${places.join(' and ')} are both saved as "${name}"; rename one with @SwarmState({ name })`,
+    .map(([name, places]) =>
+      name === MEMBERS
+        ? `${places.join(' and ')} both have @SwarmPresence(), but a class can have only one`
+        : `${places.join(' and ')} are both saved as "${name}"; rename one with @SwarmState({ name })`,
     );
 }
 

@@ -17,6 +17,7 @@ import { durabilityOf, workerOptionsOf, workerTypeOf } from '../decorators/worke
 import { workerOptionProblems } from './worker-options-problems.js';
 import { convertedCollectionProblems } from './converted-collections.js';
 import { feedsOf } from './worker-feeds.js';
+import { memberMethodsOf } from './worker-presence.js';
 import { retryOptionsOf } from './retry-options.js';
 import { tasksOf } from './worker-tasks.js';
 
@@ -54,12 +55,14 @@ export class WorkerCompiler {
     const state = stateFieldsOf(cls);
     const { feeds, problems: feedProblems } = feedsOf(cls, state.fields);
     const { tasks, problems: taskProblems } = tasksOf(cls, state.fields, workerOptionsOf(declared)!);
+    const { memberMethods, problems: presenceProblems } = memberMethodsOf(cls, state.fields, methods);
     const problems = [
       ...workerOptionProblems(declared.name, workerOptionsOf(declared)!, this.hasStore),
       ...methods.problems,
       ...state.problems,
       ...feedProblems,
       ...taskProblems,
+      ...presenceProblems,
       ...enhancerScopeProblems(cls, provider),
       ...unknownEnhancerProblems(cls, provider, methods),
       ...requestScopeProblems(cls, provider),
@@ -83,6 +86,7 @@ export class WorkerCompiler {
       return {
         definition: {
           ...definition,
+          ...memberMethods,
           fields: state.fields,
           removedFields,
           migrations,
@@ -116,7 +120,7 @@ export class WorkerCompiler {
     const [field] = state.fields;
     if (field)
       problems.push(
-        `${cls.name}: @SwarmState() on ${String(field.key)} has no effect, because registerLocal objects never leave their node; use register() with the class, or remove the decorator`,
+        `${cls.name}: ${field.isPresence ? '@SwarmPresence()' : '@SwarmState()'} on ${String(field.key)} has no effect, because registerLocal objects never leave their node; use register() with the class, or remove the decorator`,
       );
     const [task] = tasksOf(cls, [], {}).tasks ?? [];
     if (task)

@@ -2,6 +2,8 @@ import { Injectable, Logger } from '@nestjs/common';
 import { NotStartedError, ShuttingDownError } from '../../common/errors/index.js';
 import type { ContextPropagator } from '../context/context-propagator.js';
 import type { NodeMonitor } from '../monitoring/index.js';
+import { NodePresence } from '../presence/node-presence.js';
+import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import type { Kernel, RegistryRow, RowFilter } from '../../kernel/assembly/kernel.interface.js';
 import type { SwarmEvent } from '../../common/events/index.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
@@ -14,6 +16,12 @@ import { SharedStream } from './shared-stream.js';
 
 /** Returns the worker definition for an object passed to `registerLocal`. */
 export type DefinitionFor = (instance: object) => WorkerDefinition;
+
+/** What the services need from a node besides its kernel. */
+export interface NodeTools {
+  readonly runtime: Runtime;
+  readonly codec: PayloadCodec;
+}
 
 /**
  * Gives the services late-bound access to the node. Nest injects them before the node exists, because the
@@ -32,8 +40,14 @@ export class KernelHolder {
   /** Set along with the node, if the application has the `propagate` or `telemetry` option. */
   propagator: ContextPropagator | undefined;
   readonly optionWarnings = new OptionWarnings(new GuardedLogger(new Logger('Swarm')));
+  readonly presence = new NodePresence(this);
   private built:
-    | { readonly kernel: Kernel; readonly definitionFor: DefinitionFor; readonly monitor: NodeMonitor }
+    | {
+        readonly kernel: Kernel;
+        readonly definitionFor: DefinitionFor;
+        readonly monitor: NodeMonitor;
+        readonly tools: NodeTools;
+      }
     | undefined;
 
   /** @throws NotStartedError before the node is built */
@@ -60,6 +74,12 @@ export class KernelHolder {
     return this.built.monitor;
   }
 
+  /** @throws NotStartedError before the node is built */
+  get tools(): NodeTools {
+    if (!this.built) throw new NotStartedError();
+    return this.built.tools;
+  }
+
   /** Returns the node, or `undefined` if it hasn't been built yet. */
   kernelIfBuilt(): Kernel | undefined {
     return this.built?.kernel;
@@ -81,8 +101,8 @@ export class KernelHolder {
     return this.built.definitionFor(instance);
   }
 
-  setKernel(kernel: Kernel, definitionFor: DefinitionFor, monitor: NodeMonitor): void {
-    this.built = { kernel, definitionFor, monitor };
+  setKernel(kernel: Kernel, definitionFor: DefinitionFor, monitor: NodeMonitor, tools: NodeTools): void {
+    this.built = { kernel, definitionFor, monitor, tools };
     this.eventStream.connect((emit) => kernel.onEvent(emit));
   }
 

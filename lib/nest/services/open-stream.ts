@@ -1,5 +1,6 @@
-// Implements `ref.stream()`, `ref.live()`, `ref.feed()`, and `ref.follow()`: validates their arguments, and ties each
-// request to its `signal`, and to the worker or streaming handler that made it.
+// Implements `ref.stream()`, `ref.live()`, `ref.feed()`, `ref.follow()`, and `ref.members()`: validates their
+// arguments, and ties each request to its `signal`, and to the worker or streaming handler that made it.
+import type { Subscription } from 'rxjs';
 import { becomeHttpException, httpResponseOf } from '../../common/errors/http-exception.js';
 import { NodeUnavailableError, ShuttingDownError } from '../../common/errors/index.js';
 import { NodeRuntime } from '../../common/runtime/node-runtime.js';
@@ -11,6 +12,7 @@ import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-o
 import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
 import { assertName } from '../../kernel/workers/api/name-rules.js';
 import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
+import type { WorkerPresence } from '../presence/node-presence.js';
 import {
   messageToWorker,
   outgoingCall,
@@ -94,6 +96,35 @@ export function openOutput(
       return new OutputFollower(target.name, output, observer).start(kernel, target.starter());
     }),
   );
+}
+
+export function openMembers(
+  target: StreamTarget,
+  presence: WorkerPresence,
+  options: SubscribeOptions | undefined,
+): SwarmStream<unknown> {
+  const open = opener(target, options, 'complete', (_, observer) => {
+    let subscription: Subscription | undefined;
+    let isCanceled = false;
+    // This node may already have the members, but an observer must not be called while it subscribes.
+    runtime.defer(() => {
+      if (isCanceled) return;
+      subscription = presence.lists().subscribe({
+        next: (members) => observer.next([...members], 0),
+        error: observer.error,
+        complete: observer.complete,
+      });
+      if (isCanceled) subscription.unsubscribe();
+    });
+    return {
+      taken() {},
+      cancel() {
+        isCanceled = true;
+        subscription?.unsubscribe();
+      },
+    };
+  });
+  return swarmStream(open, true);
 }
 
 const NO_HANDLE: StreamHandle = { taken() {}, cancel() {} };

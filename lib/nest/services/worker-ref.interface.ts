@@ -1,3 +1,6 @@
+import type { Member } from '../../common/presence/member-list.js';
+import type { Seat } from '../../common/presence/seat.interface.js';
+import type { PresenceArgs, PresenceDataOf, PresenceUserOf } from '../presence/presence-types.js';
 import type { Answer, HandlerOf, MessageArgs, MessageOptions } from './message-types.js';
 import type {
   FeedEvent,
@@ -141,6 +144,25 @@ export interface WorkerRef<W = unknown> {
    */
   follow<K extends OutputsOf<W>>(property: K, options?: SubscribeOptions): SwarmStream<OutputItem<W, K>>;
 
+  /**
+   * Adds a member to the worker's `@SwarmPresence()`, without waiting. The member survives moves, deploys, and crashes of
+   * the worker's node. It stays until you call `leave()`, or until the grace period after this node is gone. If a worker
+   * enters, it leaves when its activation stops.
+   *
+   * Delivery failures don't throw. They resolve the seat's `ended`.
+   *
+   * @param user who the member is, as the others see it
+   * @throws PayloadTooLargeError or UnserializableError if the user or the data exceeds 1 KiB, or can't be serialized
+   * @throws NotStartedError if the node hasn't started
+   */
+  enter(user: PresenceUserOf<W>, ...data: PresenceArgs<W>): Seat<PresenceDataOf<W>>;
+
+  /**
+   * Emits the members of the worker's `@SwarmPresence()` now, and again when they or their data change, at most 20 times
+   * a second. This node's subscribers share the member objects, so don't modify them. It ends like `live`.
+   */
+  members(options?: SubscribeOptions): SwarmStream<Member<PresenceDataOf<W>, PresenceUserOf<W>>[]>;
+
   /** Returns the ref's JSON representation, which is used when a controller returns a ref, for example. */
   toJSON(): { name: string; node: string | undefined; type: string; fence: number | undefined };
 }
@@ -149,4 +171,7 @@ export interface WorkerRef<W = unknown> {
  * A `WorkerRef` without the methods that send messages. It lets methods accept the ref returned by
  * `registerLocal(name, this)`, because TypeScript can't compare those methods for the polymorphic `this` type.
  */
-export type OwnRef = Omit<WorkerRef, 'call' | 'cast' | 'stream' | 'live' | 'feed' | 'follow'>;
+export type OwnRef = Omit<
+  WorkerRef,
+  'call' | 'cast' | 'stream' | 'live' | 'feed' | 'follow' | 'enter' | 'members'
+>;

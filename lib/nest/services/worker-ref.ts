@@ -1,11 +1,22 @@
 import type { RefContent, RefFactory } from '../../common/payload/payload.interface.js';
 import { requiredTypeOf, type WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
 import type { RegistryRow } from '../../kernel/assembly/kernel.interface.js';
+import { onAbort } from '../../common/runtime/on-abort.js';
+import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
+import { PRESENCE_OF, WorkerPresence } from '../presence/node-presence.js';
+import type { Seat } from '../../common/presence/seat.interface.js';
 import type { KernelHolder } from './kernel-holder.js';
 import { rowIfRunning, sendCall, sendCast, type Sender } from './send-message.js';
 import type { MessageOptions } from './message-types.js';
 import type { WorkerRef } from './worker-ref.interface.js';
-import { openFeed, openLiveQuery, openOutput, openStream, type StreamTarget } from './open-stream.js';
+import {
+  openFeed,
+  openLiveQuery,
+  openMembers,
+  openOutput,
+  openStream,
+  type StreamTarget,
+} from './open-stream.js';
 import type { StreamOptions, SubscribeOptions, SwarmStream } from './stream-types.js';
 import type { FeedOptions } from './stream-types.js';
 
@@ -87,6 +98,23 @@ class SwarmWorkerRef {
   follow(property: string, options?: SubscribeOptions): SwarmStream<unknown> {
     this.#holder.optionWarnings.check('follow', property, undefined, options);
     return openOutput(this.#target(), property, options);
+  }
+
+  enter(user: unknown, data?: unknown): Seat {
+    const { id, update, leave, ended } = this[PRESENCE_OF]().enter(user, data);
+    // Nothing else would end the seat of a worker that has moved away.
+    const signal = scopeStorage.getStore()?.actor.context?.signal;
+    if (signal?.aborted) leave();
+    else if (signal) void ended.then(onAbort(signal, leave));
+    return { id, update, leave, ended };
+  }
+
+  members(options?: SubscribeOptions): SwarmStream<unknown> {
+    return openMembers(this.#target(), this[PRESENCE_OF](), options);
+  }
+
+  [PRESENCE_OF](): WorkerPresence {
+    return new WorkerPresence(this.#holder.presence, this, () => SwarmWorkerRef.starterFor(this));
   }
 
   #target(): StreamTarget {

@@ -7,15 +7,33 @@ export type IsAny<T> = 0 extends 1 & T ? true : false;
 /** True if `T` is `any` or `unknown`. */
 export type IsUnknown<T> = IsAny<T> extends true ? true : unknown extends T ? true : false;
 
+interface AnyPresence {
+  readonly '~presence': { readonly data: unknown; readonly user: unknown };
+}
+
+/** The type arguments of the public `Presence` of worker class `W`, or `never` if it has none. */
+export type PresenceOf<W> = Extract<
+  { [K in keyof W]-?: IsAny<W[K]> extends true ? never : W[K] }[keyof W],
+  AnyPresence
+>['~presence'];
+
+/** `K`, unless it names a method that only the swarm calls. */
+type UnlessLifecycle<W, K> = K extends 'onWorkerStart'
+  ? never
+  : K extends 'onMemberJoin' | 'onMemberLeave'
+    ? [PresenceOf<W>] extends [never]
+      ? K
+      : never
+    : K;
+
 /**
  * The method names that can be used as patterns for worker class `W`: all public methods except
- * `onWorkerStart`. If `W` is unknown, any string is allowed.
+ * `onWorkerStart` and those of presence. If `W` is unknown, any string is allowed.
  */
 export type HandlerOf<W> =
   IsUnknown<W> extends true
     ? string
-    : { [K in keyof W]: K extends 'onWorkerStart' ? never : W[K] extends AnyFn ? K : never }[keyof W] &
-        string;
+    : { [K in keyof W]: W[K] extends AnyFn ? UnlessLifecycle<W, K> : never }[keyof W] & string;
 
 /** Matches a `SwarmContext` without looking at its type argument, which would be circular. */
 interface AnyContext {

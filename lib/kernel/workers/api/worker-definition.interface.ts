@@ -1,3 +1,4 @@
+import type { Member } from '../../../common/presence/member-list.js';
 import type { DistributionStrategy } from '../../distribution/strategy.interface.js';
 import type { HandoffDecision } from './handoff-decision.js';
 import type { RestartPolicy } from './restart-policy.js';
@@ -100,7 +101,12 @@ export interface StateField {
   readonly unpack?: ((saved: unknown) => unknown) | undefined;
   /** True if the field has `@SwarmOutput()` instead. */
   readonly isOutput?: boolean | undefined;
+  /** True if the field has `@SwarmPresence()` instead. */
+  readonly isPresence?: boolean | undefined;
 }
+
+/** Calls `onMemberJoin` or `onMemberLeave`. */
+export type MemberMethod = (instance: object, member: Omit<Member, 'data'>, context: SwarmContext) => unknown;
 
 /** Formats a field for error messages, such as `Counter.total` or `Counter[Symbol(total)]`. */
 export function placeOf(type: string, { key }: Pick<StateField, 'key'>): string {
@@ -221,6 +227,9 @@ export interface WorkerDefinition {
   sleep?(instance: object): unknown;
   /** Calls the `@OnHandoff('die')` hook when the activation stops. */
   die?(instance: object, reason: DieReason, details?: { readonly sleeping: boolean }): unknown;
+  /** Absent unless the class has presence, and implements the method. */
+  readonly onMemberJoin?: MemberMethod;
+  readonly onMemberLeave?: MemberMethod;
   /** Finds a handler by its pattern or its method name. */
   handler(pattern: string): HandlerEntry | undefined;
 }

@@ -4,6 +4,7 @@ import { placeOf, type StateField } from '../api/worker-definition.interface.js'
 import type { HostedType } from '../handlers/hosted-type.js';
 import { type EntryTable, tableOf } from './entry-table.js';
 import { outputLogOf } from './output-log.js';
+import { savedMembersOf } from './saved-members.js';
 
 export const CONVERTED_COLLECTION =
   "is a collection, so it can't have pack or unpack; remove them, and convert its values with a migration";
@@ -20,7 +21,9 @@ export function declaredCollections(
   const { type, fields = [] } = hosted.definition;
   let declared: Map<StateField, EntryTable> | undefined;
   for (const field of fields) {
-    const table = tableOf((instance as Record<PropertyKey, unknown>)[field.key]);
+    const value = (instance as Record<PropertyKey, unknown>)[field.key];
+    const table = tableOf(value);
+    assertPresenceMatches(type, field, value);
     if (!table) continue;
     if (field.pack ?? field.unpack) throw new TypeError(`${placeOf(type, field)} ${CONVERTED_COLLECTION}`);
     declared ??= new Map();
@@ -42,8 +45,22 @@ function assertDecorated(type: string, instance: object, fields: readonly StateF
       !fields.some((field) => field.key === key)
     )
       throw new TypeError(
-        `${placeOf(type, { key })} is a collection that wouldn't be saved; add ${outputLogOf(Reflect.get(instance, key)) ? '@SwarmOutput()' : '@SwarmState()'} to it`,
+        `${placeOf(type, { key })} is a collection that wouldn't be saved; add ${decoratorFor(Reflect.get(instance, key))} to it`,
       );
+}
+
+function assertPresenceMatches(type: string, field: StateField, value: unknown): void {
+  if ((field.isPresence === true) === (savedMembersOf(value) !== undefined)) return;
+  throw new TypeError(
+    field.isPresence
+      ? `${placeOf(type, field)} has @SwarmPresence(), so initialize it with new Presence()`
+      : `${placeOf(type, field)} is a Presence; replace its decorator with @SwarmPresence()`,
+  );
+}
+
+function decoratorFor(collection: unknown): string {
+  if (savedMembersOf(collection)) return '@SwarmPresence()';
+  return outputLogOf(collection) ? '@SwarmOutput()' : '@SwarmState()';
 }
 
 /** Makes assigning to a collection's field throw, even outside strict mode. */

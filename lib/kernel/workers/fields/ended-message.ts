@@ -27,7 +27,7 @@ export class EndedMessage implements Outgoing {
 
   send(): void {
     const { changed, message, owner } = this;
-    if (changed) this.confirm(changed);
+    if (changed && !message.hasNoAuthor) this.confirm(changed);
     if (message.kind === 'call') owner.reply(message, this.error, this.answer);
   }
 

@@ -165,6 +165,8 @@ export class Message implements MessageContent, Deadline {
   declare stream: HandlerStream | undefined;
   /** True if the worker has created the message to reevaluate a live query. */
   declare isEvaluation: boolean | undefined;
+  /** True if nobody is relying on the handler's changes, so a conflict may give them up. See `OwnLineage.compare`. */
+  declare hasNoAuthor: boolean | undefined;
 
   private constructor(
     readonly kind: 'call' | 'cast' | 'marker',
@@ -191,6 +193,14 @@ export class Message implements MessageContent, Deadline {
   /** Creates a one-way message. `replyTo` only learns whether the message was dropped. */
   static cast(content: MessageContent, delivery: Delivery): Message {
     return new Message('cast', content, delivery);
+  }
+
+  /** Creates a cast without a payload from a worker to itself. */
+  static toSelf(name: string, node: NodeId, pattern: string): Message {
+    return Message.cast(
+      { name, pattern, body: EMPTY, envelope: undefined, from: node },
+      { hops: 0, deadline: Infinity, timeoutMs: 0, replyTo: undefined },
+    );
   }
 
   /** Creates a marker, which preserves message order across a move. See `MessageOrder`. */

@@ -27,9 +27,10 @@ export class ActivationReaders implements ReadMailboxParts {
     this.reads = new ReadMailbox(this);
   }
 
-  /** True if a subscription, a stream, or a read-only message keeps the worker awake. */
+  /** True if a subscription, a stream, a member, or a read-only message keeps the worker awake. */
   get isActive(): boolean {
     const { mailbox } = this.reads;
+    if (this.topics.presence?.members.byId.size) return true;
     return this.topics.size > 0 || this.streams.size > 0 || mailbox.isBusy || mailbox.size > 0;
   }
 
@@ -71,6 +72,7 @@ export class ActivationReaders implements ReadMailboxParts {
     this.changes++;
     this.rollbacks++;
     this.topics.end('interrupted');
+    this.topics.presence?.turns.stateReplaced();
   }
 
   /** Resumes work that was waiting for startup, a lease, a save, or the end of a pause. */

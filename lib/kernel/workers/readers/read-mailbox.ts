@@ -1,6 +1,7 @@
 // A second mailbox for read-only messages and requests to subscribe, so that they don't wait behind other handlers.
 // They can safely run twice, so one that is interrupted by a move or a rollback simply runs again.
-import type { SwarmError } from '../../../common/errors/index.js';
+import { type SwarmError, UnknownPatternError } from '../../../common/errors/index.js';
+import { type MemberChanges, PRESENCE } from '../../../protocol/presence.js';
 import { outputOfFeed, type StreamRequest, streamRequestOf } from '../../../protocol/stream-request.js';
 import { copyOfReply } from '../fields/ended-message.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
@@ -64,6 +65,7 @@ export class ReadMailbox implements MailboxOwner {
   handle(given: Message, now: number): Promise<void> | void {
     const { owner } = this.parts;
     const request = streamRequestOf(given.envelope);
+    if (given.pattern === PRESENCE) return this.attend(given, request);
     if (request && request.mode !== 'items') return this.subscribe(given, request, now);
     // A stream can't run again after a rollback, so let any pending rollback happen first.
     if (request) owner.durable?.captureIfDue();
@@ -152,6 +154,32 @@ export class ReadMailbox implements MailboxOwner {
       return message.reply(error as SwarmError);
     }
     return message.reply(undefined, { value: services.node });
+  }
+
+  /** Handles a subscription to the members, or their changes. Neither exposes the state, so neither waits for a save. */
+  private attend(message: Message, request: StreamRequest | undefined): void {
+    const { owner, topics } = this.parts;
+    const { definition, parts } = owner.hosted;
+    const { body, from } = message;
+    try {
+      if (!topics.presence)
+        throw new UnknownPatternError(
+          definition.type,
+          'presence',
+          'decorate a Presence with @SwarmPresence()',
+        );
+      if (!request) {
+        const changes = 'bytes' in body ? parts.codec.decode(body.bytes) : body.value;
+        return message.reply(undefined, { value: topics.presence.apply(changes as MemberChanges) });
+      }
+      topics.presence.subscribe(
+        parts.services.openChannel(from, request.channel, owner.name),
+        request.snapshot,
+      );
+    } catch (error) {
+      return message.reply(error as SwarmError);
+    }
+    return message.reply(undefined, { value: parts.services.node });
   }
 
   /** Returns a function that replies to a dispatched message once the state that it has read is safe to expose. */

@@ -1,11 +1,13 @@
-// An activation's feeds, outputs, and live queries. Decides when held events are committed.
+// An activation's feeds, outputs, presence, and live queries. Decides when held events are committed.
 import { type SwarmError, UnknownPatternError } from '../../../common/errors/index.js';
 import type { StreamEnd } from '../../../protocol/frame.js';
 import { scopeStorage } from '../handlers/call-scope.js';
 import type { FeedDefinition } from '../api/worker-definition.interface.js';
 import { type OutputLog, outputLogOf } from '../collections/output-log.js';
+import { savedMembersOf } from '../collections/saved-members.js';
 import type { Channel } from '../handlers/channel.interface.js';
 import { FeedTopic } from './feed-topic.js';
+import { HostedPresence } from './hosted-presence.js';
 import { LiveQueries } from './live-queries.js';
 import { OutputTopic } from './output-topic.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
@@ -13,6 +15,8 @@ import type { Topic } from './topic.js';
 
 export class Topics {
   readonly queries: LiveQueries;
+  /** Set once a worker with `@SwarmPresence()` has started. */
+  presence: HostedPresence | undefined;
   /** The feeds and outputs that have subscribers, by property name. */
   private readonly feeds = new Map<string, FeedTopic>();
   /** The instance's outputs, by property name. */
@@ -33,10 +37,10 @@ export class Topics {
   }
 
   get size(): number {
-    return this.feeds.size + this.queries.size;
+    return this.feeds.size + this.queries.size + (this.presence?.topic ? 1 : 0);
   }
 
-  /** Starts listening to the instance's feeds and outputs. */
+  /** Starts listening to the instance's feeds, outputs, and presence. */
   listen(instance: object): void {
     const { name, hosted } = this.parts.owner;
     for (const [property, feed] of hosted.definition.feeds ?? []) {
@@ -45,8 +49,11 @@ export class Topics {
         hosted.parts.handlerFailed(hosted.definition.type, name, `${property}.error()`, error);
       this.stopListening.push(feed.listen(instance, emit, failed));
     }
-    for (const { key, isOutput } of hosted.definition.fields ?? [])
+    for (const { key, isOutput, isPresence } of hosted.definition.fields ?? []) {
       if (isOutput) this.listenToOutput(key as string, outputLogOf(Reflect.get(instance, key))!);
+      if (isPresence)
+        this.presence = new HostedPresence(this.parts, savedMembersOf(Reflect.get(instance, key))!);
+    }
   }
 
   private listenToOutput(property: string, log: OutputLog): void {
@@ -106,12 +113,14 @@ export class Topics {
   /** Called when the worker may be able to continue after a pause or the loss of its lease. */
   wake(): void {
     this.queries.wake();
+    this.presence?.members.wake();
     if (this.hasWaitingEvents) this.saveEvents();
   }
 
   /** Ends all subscriptions. Unless `end` is final, the subscribers return for a new snapshot. */
   end(end: StreamEnd, error?: SwarmError): void {
     for (const topic of [...this.feeds.values(), ...this.queries.takeAll()]) topic.end(end, error);
+    this.presence?.topic?.end(end, error);
   }
 
   /** Sends the last events and results, after the registration has ended. Never rejects. */
@@ -123,6 +132,7 @@ export class Topics {
   close(): void {
     for (const stop of this.stopListening) stop();
     this.stopListening = [];
+    this.presence?.close();
   }
 
   private emit(property: string, isImmediate: boolean, value: unknown): void {

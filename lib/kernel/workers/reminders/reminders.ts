@@ -336,11 +336,7 @@ export class Reminders {
   /** Returns a cast from the worker to itself. */
   messageFor(pattern: string): Message {
     const { name, hosted } = this.owner;
-    const { node } = hosted.parts.services;
-    return Message.cast(
-      { name, pattern, body: { value: undefined }, envelope: undefined, from: node },
-      { hops: 0, deadline: Infinity, timeoutMs: 0, replyTo: undefined },
-    );
+    return Message.toSelf(name, hosted.parts.services.node, pattern);
   }
 
   /** Called when the activation stops. */

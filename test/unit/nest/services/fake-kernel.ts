@@ -80,7 +80,7 @@ export function servicesOver(rows: RegistryRow[], more: object = {}) {
         definitions: undefined,
         jobs: undefined,
       });
-      holder.setKernel(kernel as unknown as Kernel, () => ({ type: 'Local' }) as never, monitor);
+      holder.setKernel(kernel as unknown as Kernel, () => ({ type: 'Local' }) as never, monitor, {} as never);
       holder.nodeStarted(runtime);
       return services;
     },

@@ -1,0 +1,129 @@
+// Brings the saved members up to date with those in memory, and calls `onMemberJoin` and `onMemberLeave`. It does so in
+// the mailbox, so a member's entry and its method's changes are saved in one revision, and are applied once.
+//
+// The backlog isn't saved. It's the difference between the two lists, which any activation can find again.
+import type { Member } from '../../../common/presence/member-list.js';
+import type { HandlerEntry } from '../api/worker-definition.interface.js';
+import type { SavedMember, SavedMembers } from '../collections/saved-members.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import { Message } from '../mailbox/message.js';
+
+/**
+ * The number of rollbacks after which a change is applied without its method, which must be what causes them. The first
+ * can be the fault of another handler that finished in the same tick.
+ */
+const MAX_ROLLBACKS = 2;
+
+/** A message and the handler to run it with. */
+export interface MemberTurn {
+  readonly message: Message;
+  readonly handler: HandlerEntry;
+}
+
+export class MemberTurns {
+  /** The message that holds the next change's place in the mailbox. Set only while it's queued. */
+  placeholder: Message | undefined;
+  /** The members that are in only one of the two lists, oldest change first. */
+  private readonly pending = new Set<string>();
+  /** How often each member's change has been rolled back. */
+  private rollbacks = new Map<string, number>();
+
+  constructor(
+    private readonly owner: OwningActivation,
+    private readonly saved: SavedMembers,
+    private readonly live: ReadonlyMap<string, Pick<Member, 'user'>>,
+  ) {}
+
+  memberChanged(id: string): void {
+    this.rollbacks.delete(id);
+    if (this.differs(id)) this.pending.add(id);
+    else this.pending.delete(id);
+    this.requestTurn();
+  }
+
+  /** Called after a rollback, which may have undone changes. */
+  stateReplaced(): void {
+    const { pending, rollbacks: earlier } = this;
+    const ids = new Set([...this.saved.all.map(({ id }) => id), ...this.live.keys()]);
+    this.rollbacks = new Map();
+    for (const id of ids) {
+      if (!this.differs(id)) continue;
+      const count = (earlier.get(id) ?? 0) + (pending.has(id) ? 0 : 1);
+      this.rollbacks.set(id, count);
+      // If it fails even without its method, the state has no room for it.
+      if (count <= MAX_ROLLBACKS + 1) pending.add(id);
+    }
+    this.requestTurn();
+  }
+
+  /** Called when the mailbox dispatches the placeholder. Returns the method to run next, if any. */
+  take(): MemberTurn | undefined {
+    this.placeholder = undefined;
+    const withoutMethod: string[] = [];
+    let turn: MemberTurn | undefined;
+    for (const id of this.pending) {
+      this.pending.delete(id);
+      if (!this.differs(id)) continue;
+      turn = this.turnFor(id);
+      if (turn) break;
+      withoutMethod.push(id);
+    }
+    if (withoutMethod.length > 0) this.applyAlone(withoutMethod);
+    this.requestTurn();
+    return turn;
+  }
+
+  private differs(id: string): boolean {
+    return this.live.has(id) !== this.saved.has(id);
+  }
+
+  private turnFor(id: string): MemberTurn | undefined {
+    const pattern = this.live.has(id) ? 'onMemberJoin' : 'onMemberLeave';
+    const method = this.owner.hosted.definition[pattern];
+    if (!method || (this.rollbacks.get(id) ?? 0) >= MAX_ROLLBACKS) return undefined;
+    const invoke: HandlerEntry['invoke'] = (instance, _, context) =>
+      method(instance, this.apply(id), context);
+    return { message: this.messageFor(pattern), handler: { accepts: 'event', invoke } };
+  }
+
+  /**
+   * Both sides of a network partition see members leave. Such changes stay out of the state's lineage, because losing
+   * them in the conflict loses nothing.
+   */
+  private applyAlone(ids: readonly string[]): void {
+    const { durable, hosted, name, readers } = this.owner;
+    const failed = (error: unknown): void =>
+      hosted.parts.handlerFailed(hosted.definition.type, name, '@SwarmPresence()', error);
+    const applyAll = (): void => {
+      for (const id of ids)
+        try {
+          this.apply(id);
+        } catch (error) {
+          failed(error);
+        }
+    };
+    if (durable) durable.convert(applyAll, failed);
+    else applyAll();
+    readers?.stateSettled();
+  }
+
+  private apply(id: string): SavedMember {
+    const live = this.live.get(id);
+    const member = live ? { id, user: live.user } : this.saved.get(id)!;
+    if (live) this.saved.add(member);
+    else this.saved.remove(id);
+    return member;
+  }
+
+  private requestTurn(): void {
+    if (this.placeholder || this.pending.size === 0 || this.owner.isEnded) return;
+    this.placeholder = this.messageFor('');
+    this.owner.mailbox.push(this.placeholder);
+  }
+
+  private messageFor(pattern: string): Message {
+    const message = Message.toSelf(this.owner.name, this.owner.hosted.parts.services.node, pattern);
+    message.hasNoAuthor = true;
+    return message;
+  }
+}
