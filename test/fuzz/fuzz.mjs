@@ -1,8 +1,9 @@
-// Runs the wire fuzzer: `npm run fuzz -- [--cases 1000000] [--first 1]`. Each case uses the next seed.
+// Runs the fuzzers: `npm run fuzz -- [wire | client] [--cases 1000000] [--first 1]`. Each case uses the next seed.
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 
-const { values } = parseArgs({
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
   options: { cases: { type: 'string', default: '1000000' }, first: { type: 'string', default: '1' } },
 });
 const env = {
@@ -10,8 +11,12 @@ const env = {
   FUZZ_CASES: values.cases,
   FUZZ_FIRST: values.first,
 };
-const { status } = spawnSync('npx', ['vitest', 'run', '--project=unit', 'test/fuzz'], {
-  stdio: 'inherit',
-  env,
-});
+const { status } = spawnSync(
+  'npx',
+  ['vitest', 'run', '--project=unit', `test/fuzz/${positionals[0] ?? ''}`],
+  {
+    stdio: 'inherit',
+    env,
+  },
+);
 process.exit(status ?? 1);

@@ -8,6 +8,7 @@ import { isHiddenType } from '../../protocol/hidden-types.js';
 import { NODE_FAULTS } from '../../protocol/node-info.js';
 import type { Latency } from './activity-report.js';
 import type { FailureCounts } from './failure-counts.js';
+import type { GatewayMeter } from './gateway-meter.js';
 import { BUCKET_BOUNDS_MS } from './histogram.js';
 import { LIBRARY_VERSION } from './library-version.js';
 import type { Meters } from './meters.js';
@@ -31,6 +32,8 @@ export interface MetricsSource {
   readonly runningTasks: ReadonlyMap<object, string>;
   readonly jobs: readonly JobLoad[];
   readonly failures: FailureCounts;
+  /** `undefined` if the node has no gateway. */
+  readonly gateway: GatewayMeter | undefined;
   /** The application's version. */
   readonly version: string | undefined;
 }
@@ -364,6 +367,27 @@ export const METRICS: readonly Metric[] = [
     labels: [],
     help: 'Total size of the replicas that this node stores for other nodes',
     values: ({ vitals }) => [[vitals.copies.bytes]],
+  },
+  {
+    name: 'nestjs_swarm_gateway_connections',
+    type: 'gauge',
+    labels: [],
+    help: "Open connections to this node's gateway",
+    values: ({ gateway }) => (gateway ? [[gateway.connections]] : []),
+  },
+  {
+    name: 'nestjs_swarm_gateway_requests_total',
+    type: 'counter',
+    labels: ['kind'],
+    help: "Requests that clients sent to this node's gateway",
+    values: ({ gateway }) => Array.from(gateway?.requests ?? [], ([kind, count]) => [count, kind]),
+  },
+  {
+    name: 'nestjs_swarm_gateway_refusals_total',
+    type: 'counter',
+    labels: ['reason'],
+    help: "Connections, tickets, and requests that this node's gateway refused",
+    values: ({ gateway }) => Array.from(gateway?.refusals ?? [], ([reason, count]) => [count, reason]),
   },
   {
     name: 'nestjs_swarm_event_loop_delay_seconds',

@@ -11,6 +11,7 @@ import { MAX_LISTED_WORKERS, type StoreReport } from './activity-report.js';
 import { EventLoopDelay } from './event-loop-delay.js';
 import { EventSummaries } from './event-summaries.js';
 import { FailureCounts } from './failure-counts.js';
+import type { GatewayMeter } from './gateway-meter.js';
 import { HourlyCounts } from './hourly-counts.js';
 import { LoadSamples, SAMPLE_INTERVAL_MS } from './load-samples.js';
 import { Meters } from './meters.js';
@@ -31,6 +32,8 @@ export interface NodeMonitorParts {
 export class NodeMonitor {
   /** Pass it to the kernel and the worker host as their observer. */
   readonly meters: Meters;
+  /** Set by the gateway, if the application has one. */
+  gateway: GatewayMeter | undefined;
   private readonly events = new EventSummaries();
   private readonly dropped = new HourlyCounts();
   private readonly conflicts = new HourlyCounts();
@@ -82,6 +85,7 @@ export class NodeMonitor {
       runningTasks: this.observed.monitor.runningTasks(),
       jobs: this.parts.jobs?.() ?? [],
       failures: this.failureCounts,
+      gateway: this.gateway,
       version: this.parts.version,
     });
   }

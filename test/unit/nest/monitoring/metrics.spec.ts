@@ -98,6 +98,7 @@ describe('SwarmCluster.metrics()', () => {
       jobs: [{ name: hostile, runningMs: 1 }],
       failures,
       version: undefined,
+      gateway: undefined,
     });
     for (const input of [application.swarm(0).metrics(), text]) {
       const { status, stdout, stderr, error } = spawnSync('promtool', ['check', 'metrics'], {

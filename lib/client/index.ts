@@ -1,0 +1,12 @@
+export { SwarmClientError } from './client.error.js';
+export type {
+  ClientOptions,
+  RemoteFeedItem,
+  RemoteMember,
+  RemoteSeat,
+  RemoteWorker,
+  Source,
+  SourceObserver,
+  SwarmClient,
+} from './client.interface.js';
+export { createClient } from './create-client.js';

@@ -1,0 +1,82 @@
+// Implements `RemoteWorker` by turning each method into a request of the worker's session.
+import { type MemberBatch, MemberList } from '../common/presence/member-list.js';
+import { reportUncaught } from './callbacks.js';
+import type { RemoteWorker, Source } from './client.interface.js';
+import { encode, MAX_REQUEST_DEPTH } from './codec.js';
+import { MAX_CALL_MS, type RequestKind } from './protocol.js';
+import { enter } from './seat.js';
+import type { Session } from './session.js';
+import { readStream } from './stream.js';
+
+const CALL_MS = 30_000;
+const CAST_MS = 5_000;
+
+/** Returns the function that converts one subscription's items. */
+type Converter = (session: Session) => (item: unknown) => unknown;
+
+/**
+ * @param key identifies the client and the worker
+ * @param sessionOf returns the worker's session, and creates it if necessary
+ */
+export function remoteWorker(key: string, sessionOf: () => Session): RemoteWorker {
+  function source<T>(kind: RequestKind, name: string, payload: unknown, converter?: Converter): Source<T> {
+    const data = encodePayload(payload);
+    return {
+      key: JSON.stringify([key, kind, name, data]),
+      subscribe(observer) {
+        const session = sessionOf();
+        const convert = converter?.(session);
+        const request = session.start({
+          kind,
+          name,
+          data,
+          item: (item) => observer.next((convert ? convert(item) : item) as T),
+          end(error) {
+            if (!error) observer.complete?.();
+            else if (observer.error) observer.error(error);
+            else reportUncaught(error);
+          },
+        });
+        return () => session.cancel(request);
+      },
+    };
+  }
+
+  return {
+    call: (name: string, payload?: unknown, options?: unknown) =>
+      new Promise((resolve, reject) => {
+        const { timeoutMs = CALL_MS } = (options ?? {}) as { timeoutMs?: number };
+        if (!(timeoutMs > 0 && timeoutMs <= MAX_CALL_MS))
+          throw new RangeError(`timeoutMs must be greater than 0 and at most ${MAX_CALL_MS}`);
+        const data = encodePayload(payload);
+        sessionOf().start({
+          kind: 'call',
+          name,
+          data,
+          timeoutMs: Math.ceil(timeoutMs),
+          end: (error, reply) => (error ? reject(error) : resolve(reply)),
+        });
+      }),
+    cast(name: string, payload?: unknown) {
+      const data = encodePayload(payload);
+      sessionOf().start({ kind: 'cast', name, data, timeoutMs: CAST_MS });
+    },
+    live: (name: string, payload?: unknown) => source('live', name, payload),
+    feed: (name: string, payload?: unknown) => source('feed', name, payload),
+    stream: (name: string, payload?: unknown) => readStream(sessionOf, name, encodePayload(payload)),
+    members: () => source('members', '', undefined, listMembers),
+    enter: (data) => enter(sessionOf, data),
+  };
+}
+
+function encodePayload(payload: unknown): string {
+  return encode(payload, MAX_REQUEST_DEPTH);
+}
+
+const listMembers: Converter = ({ ownMembers }) => {
+  const members = new MemberList();
+  return (batch) => {
+    members.apply(batch as MemberBatch);
+    return members.list().map(({ id, user, data }) => ({ id, user, data, isSelf: ownMembers.has(id) }));
+  };
+};

@@ -1,0 +1,17 @@
+/** The types of the requests that a ticket allows, by kind and name. */
+export interface TicketApi {
+  call: Record<string, { args: unknown[]; result: unknown }>;
+  cast: Record<string, { args: unknown[] }>;
+  live: Record<string, { args: unknown[]; result: unknown }>;
+  stream: Record<string, { args: unknown[]; result: unknown }>;
+  feed: Record<string, { args: unknown[]; snapshot: unknown; event: unknown }>;
+  /** `never` if the ticket doesn't allow presence. */
+  presence: { data: unknown; user: unknown };
+}
+
+/** Encrypted permission to use one worker for a limited time. Return it from a controller. */
+export interface Ticket<A extends TicketApi = TicketApi> {
+  readonly ticket: string;
+  /** Never set. It carries the types to the client. */
+  readonly '~api'?: A;
+}

@@ -1,0 +1,189 @@
+// One client's sessions and requests. The gateway keeps nothing that the client can't send again, so the client can
+// continue on any node.
+import type { WebSocket } from 'ws';
+import { CLIENT_PROTOCOL, CloseCode, type Hello } from '../client/protocol.js';
+import { ShuttingDownError } from '../common/errors/index.js';
+import type { CallerSlots } from './caller-slots.js';
+import type { ClientFrame, RequestFrame } from './client-frames.js';
+import { ClientSocket, type SocketListener, type SocketParts } from './client-socket.js';
+import { encodeFailure, isUnexpected, Refusal, tooMany } from './failures.js';
+import type { Limits } from './gateway-options.js';
+import { OpenRequest, type RequestOwner } from './open-request.js';
+import { Session, type SessionParts } from './session.js';
+import type { OpenedTicket, Tickets } from './tickets.js';
+
+/** How long a connection may stay open without a valid ticket. */
+const NO_TICKET_MS = 10_000;
+/** This node buffers up to 1 MiB for a stream that its client doesn't read. */
+const MAX_STREAMS = 16;
+
+export interface ConnectionParts extends SocketParts, SessionParts {
+  readonly limits: Limits;
+  readonly tickets: Tickets;
+  readonly slots: CallerSlots;
+  logError(error: unknown): void;
+  closed(connection: Connection): void;
+}
+
+export class Connection implements SocketListener, RequestOwner {
+  readonly socket: ClientSocket;
+  private readonly sessions = new Map<number, Session>();
+  private readonly requests = new Map<number, OpenRequest>();
+  private readonly callerIds = new Set<string>();
+  private calls = 0;
+  private streams = 0;
+  private ticketTimer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly parts: ConnectionParts,
+    webSocket: WebSocket,
+  ) {
+    this.socket = new ClientSocket(parts, webSocket, this);
+    const hello: Hello = { protocol: CLIENT_PROTOCOL, frameBytes: parts.limits.frameBytes };
+    this.socket.outbox.send(0, 'hello', JSON.stringify(hello));
+    this.awaitTicket();
+  }
+
+  /** Makes the client continue on another node. */
+  shutDown(): void {
+    this.socket.close(CloseCode.restarting, 'the server is shutting down');
+  }
+
+  /** At the limit, a request waits for a call to finish. Waiting for a subscription could take forever. */
+  isReadyFor(frame: ClientFrame): boolean {
+    return !('session' in frame) || this.calls === 0 || this.requests.size < this.parts.limits.requests;
+  }
+
+  received(frame: ClientFrame): void {
+    try {
+      this.dispatch(frame);
+    } catch (error) {
+      // Otherwise, the error would be uncaught, and one client could stop the process.
+      this.parts.logError(error);
+      this.socket.close(CloseCode.failed, 'internal error');
+    }
+  }
+
+  ended(isLost: boolean): void {
+    for (const session of this.sessions.values()) this.closeSession(session, isLost);
+    clearTimeout(this.ticketTimer);
+  }
+
+  closed(): void {
+    for (const callerId of this.callerIds) this.parts.slots.release(callerId);
+    this.parts.closed(this);
+  }
+
+  report(id: number, error: unknown): void {
+    if (error instanceof ShuttingDownError) return this.shutDown();
+    if (error instanceof Refusal && error.reason) this.parts.meter.refused(error.reason);
+    if (isUnexpected(error)) this.parts.logError(error);
+    try {
+      this.socket.outbox.send(id, 'error', encodeFailure(error));
+    } catch (cause) {
+      this.report(id, new Error("an exception's response cannot be serialized", { cause }));
+    }
+  }
+
+  requestEnded({ frame: { id, kind } }: OpenRequest): void {
+    this.requests.delete(id);
+    if (kind === 'stream') this.streams--;
+    if (kind !== 'call') return;
+    this.calls--;
+    this.socket.read();
+  }
+
+  private dispatch(frame: ClientFrame): void {
+    switch (frame.kind) {
+      case 'ping':
+        return this.socket.outbox.beat();
+      case 'open':
+        return this.openSession(frame.id, frame.ticket, frame.clientId);
+      case 'renew':
+        return this.renewSession(frame.id, frame.ticket);
+      case 'close':
+        return this.closeSession(this.sessions.get(frame.id), false);
+      case 'cancel':
+        return this.requests.get(frame.id)?.cancel(false);
+      case 'more':
+        return this.requests.get(frame.id)?.more();
+      case 'update':
+        return this.requests.get(frame.id)?.update(frame.payload);
+      default:
+        return this.startRequest(frame);
+    }
+  }
+
+  private startRequest(frame: RequestFrame): void {
+    const { id, kind } = frame;
+    const session = this.sessions.get(frame.session);
+    // Either the client has been told to send this again in a new session, or the reply to this call is yet to come.
+    if (!session || this.requests.has(id)) return;
+    this.parts.meter.requested(kind);
+    const refusal = this.refusalOf(frame);
+    const request = new OpenRequest(frame, session, this.socket.outbox, this);
+    this.requests.set(id, request);
+    if (kind === 'call') this.calls++;
+    if (kind === 'stream') this.streams++;
+    if (refusal) request.refuse(refusal);
+    else request.start();
+  }
+
+  private refusalOf({ kind }: RequestFrame): Refusal | undefined {
+    const { requests } = this.parts.limits;
+    if (this.requests.size >= requests) return tooMany('unfinished requests', requests);
+    return kind === 'stream' && this.streams >= MAX_STREAMS ? tooMany('streams', MAX_STREAMS) : undefined;
+  }
+
+  private openSession(id: number, text: string, clientId: string): void {
+    if (this.sessions.has(id)) return;
+    const { outbox } = this.socket;
+    const { limits, slots } = this.parts;
+    const ticket = this.readTicket(text);
+    if (!ticket) return outbox.send(id, 'expired');
+    if (this.sessions.size >= limits.requests) return this.report(id, tooMany('workers', limits.requests));
+    const { callerId } = ticket.permit;
+    if (!this.callerIds.has(callerId) && !slots.take(callerId))
+      return this.report(id, tooMany('connections per caller', slots.limit));
+    this.callerIds.add(callerId);
+    const session: Session = new Session(this.parts, id, clientId, ticket, (notice) => {
+      if (notice === 'expired') this.closeSession(session, true);
+      outbox.send(id, notice);
+    });
+    this.sessions.set(id, session);
+    clearTimeout(this.ticketTimer);
+    this.ticketTimer = undefined;
+    outbox.send(id, 'opened');
+  }
+
+  private renewSession(id: number, text: string): void {
+    const session = this.sessions.get(id);
+    if (!session) return;
+    const ticket = this.readTicket(text);
+    if (ticket?.fingerprint === session.fingerprint) return session.extend(ticket);
+    // The client opens a new session, in which every request is checked again.
+    this.closeSession(session, true);
+    this.socket.outbox.send(id, ticket ? 'changed' : 'expired');
+  }
+
+  private readTicket(text: string): OpenedTicket | undefined {
+    const ticket = this.parts.tickets.read(text);
+    if (!ticket) this.parts.meter.refused('ticket');
+    return ticket;
+  }
+
+  private closeSession(session: Session | undefined, isLost: boolean): void {
+    if (!session) return;
+    session.close();
+    this.sessions.delete(session.id);
+    for (const request of this.requests.values()) if (request.session === session) request.cancel(isLost);
+    if (this.sessions.size === 0) this.awaitTicket();
+  }
+
+  private awaitTicket(): void {
+    this.ticketTimer = setTimeout(
+      () => this.socket.close(CloseCode.refused, 'no valid ticket'),
+      NO_TICKET_MS,
+    );
+  }
+}

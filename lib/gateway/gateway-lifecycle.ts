@@ -1,0 +1,60 @@
+import type { Server } from 'node:http';
+import {
+  Inject,
+  Injectable,
+  Logger,
+  type OnApplicationBootstrap,
+  type OnApplicationShutdown,
+} from '@nestjs/common';
+import { HttpAdapterHost } from '@nestjs/core';
+import { createPayloadCodec } from '../common/payload/payload-codec.js';
+import { GuardedLogger } from '../common/runtime/guarded-logger.js';
+import { ClientAccess } from '../nest/services/client-access.js';
+import { KernelHolder } from '../nest/services/kernel-holder.js';
+import { SwarmRegistry } from '../nest/services/swarm-registry.service.js';
+import { WorkerRefs } from '../nest/services/worker-ref.js';
+import { GATEWAY_OPTIONS, type ResolvedGatewayOptions } from './gateway-options.js';
+import { GatewayServer } from './gateway-server.js';
+import { TicketCipher } from './ticket-cipher.js';
+import { Tickets } from './tickets.js';
+
+/** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
+@Injectable()
+export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationShutdown {
+  readonly access: ClientAccess;
+  private builtTickets: Tickets | undefined;
+  private server: GatewayServer | undefined;
+
+  constructor(
+    @Inject(GATEWAY_OPTIONS) readonly options: ResolvedGatewayOptions,
+    private readonly holder: KernelHolder,
+    private readonly swarm: SwarmRegistry,
+    private readonly http: HttpAdapterHost,
+  ) {
+    this.access = new ClientAccess(holder);
+  }
+
+  /** @throws NotStartedError before the node has started */
+  get tickets(): Tickets {
+    const { holder, options } = this;
+    return (this.builtTickets ??= new Tickets(
+      new TicketCipher(options.secrets, holder.kernel.monitor.vitals().cluster),
+      createPayloadCodec({ refs: new WorkerRefs(holder) }),
+      options.limits.frameBytes,
+    ));
+  }
+
+  onApplicationBootstrap(): void {
+    const { swarm, access, tickets } = this;
+    const httpServer = this.http.httpAdapter?.getHttpServer() as Server | undefined;
+    if (!httpServer) return;
+    const logger = new GuardedLogger(new Logger('SwarmGateway'));
+    this.server = new GatewayServer(this.options, { swarm, access, tickets }, logger);
+    this.server.attach(httpServer);
+    this.holder.monitor.gateway = this.server.meter;
+  }
+
+  onApplicationShutdown(): void {
+    this.server?.close();
+  }
+}

@@ -1,0 +1,95 @@
+// One request of a client, from its frame to its last notice.
+import { encode, MAX_REPLY_DEPTH } from '../client/codec.js';
+import type { RequestFrame } from './client-frames.js';
+import type { Controls, Exchange } from './exchange.interface.js';
+import { outcomeUnknown } from './failures.js';
+import type { Outbox } from './outbox.js';
+import { serveRequest } from './serve-request.js';
+import type { Session } from './session.js';
+
+export interface RequestOwner {
+  /** Tells the client that the request or session with this ID has failed. */
+  report(id: number, error: unknown): void;
+  requestEnded(request: OpenRequest): void;
+}
+
+export class OpenRequest implements Exchange {
+  private controls: Controls = {};
+  private isEnded = false;
+
+  constructor(
+    readonly frame: RequestFrame,
+    readonly session: Session,
+    readonly outbox: Outbox,
+    private readonly owner: RequestOwner,
+  ) {}
+
+  start(): void {
+    try {
+      this.controls = serveRequest(this);
+    } catch (error) {
+      return this.refuse(error);
+    }
+    if (this.isEnded) this.controls.cancel?.(true);
+    else if (this.frame.kind === 'cast') this.end(false);
+  }
+
+  /** Fails a request that hasn't been sent to its worker. That says nothing about a call's earlier attempts. */
+  refuse(error: unknown): void {
+    this.fail(this.frame.kind === 'call' && this.frame.isRepeat ? outcomeUnknown() : error);
+  }
+
+  item(value: unknown): number {
+    const text = this.encoded(value);
+    if (text !== undefined) this.outbox.send(this.frame.id, 'item', text);
+    return text?.length ?? 0;
+  }
+
+  done(value?: unknown): void {
+    const text = this.encoded(value);
+    if (text === undefined) return;
+    this.outbox.send(this.frame.id, 'done', text);
+    this.end(false);
+  }
+
+  fail(error: unknown): void {
+    if (this.isEnded) return;
+    this.owner.report(this.frame.id, error);
+    this.end(false);
+  }
+
+  /** Ends the request without a notice. A call continues, and counts toward the limit until it has finished. */
+  cancel(isLost: boolean): void {
+    if (this.frame.kind !== 'call') this.end(isLost);
+  }
+
+  more(): void {
+    this.controls.more?.();
+  }
+
+  update(payload: unknown): void {
+    try {
+      this.controls.update?.(payload);
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** Returns `undefined` if the request has ended, or has just failed because the value can't be serialized. */
+  private encoded(value: unknown): string | undefined {
+    if (this.isEnded) return undefined;
+    try {
+      return encode(value, MAX_REPLY_DEPTH);
+    } catch (error) {
+      this.fail(error);
+      return undefined;
+    }
+  }
+
+  private end(isLost: boolean): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.controls.cancel?.(isLost);
+    this.owner.requestEnded(this);
+  }
+}

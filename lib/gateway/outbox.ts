@@ -1,0 +1,82 @@
+// What the gateway sends to one client. The notices of one tick share a frame.
+import type { WebSocket } from 'ws';
+import type { NoticeKind } from '../client/protocol.js';
+
+/** Above this many unsent bytes, a client is behind: its frames aren't read, and its queries and streams wait. */
+const BEHIND_BYTES = 256 * 1024;
+/** Above this many, it's disconnected. Only replies to calls that were already running can get it there. */
+const MAX_BYTES = 16 * 1024 * 1024;
+
+/** Flushes all outboxes at the end of a tick, with one `setImmediate`. */
+export class Flusher {
+  private readonly due = new Set<Outbox>();
+
+  add(outbox: Outbox): void {
+    if (this.due.size === 0) setImmediate(() => this.flush());
+    this.due.add(outbox);
+  }
+
+  private flush(): void {
+    for (const outbox of this.due) outbox.flush();
+    this.due.clear();
+  }
+}
+
+export class Outbox {
+  /** The next frame, without its closing bracket. */
+  private text = '';
+  private readonly waiters = new Set<() => void>();
+
+  constructor(
+    private readonly socket: WebSocket,
+    private readonly flusher: Flusher,
+    private readonly overflowed: () => void,
+  ) {}
+
+  get unsentBytes(): number {
+    return this.socket.bufferedAmount + this.text.length;
+  }
+
+  get isBehind(): boolean {
+    return this.unsentBytes > BEHIND_BYTES;
+  }
+
+  /** @param value an encoded value */
+  send(id: number, kind: NoticeKind, value?: string): void {
+    if (this.unsentBytes > MAX_BYTES) return this.overflowed();
+    if (this.text === '') this.flusher.add(this);
+    this.text += `${this.text === '' ? '[' : ','}[${id},"${kind}"${value === undefined ? '' : `,${value}`}]`;
+  }
+
+  /** Sends an empty frame, which tells the client that the connection works. Scripts can't see a WebSocket ping. */
+  beat(): void {
+    if (!this.isBehind) this.socket.send('[]', this.written);
+  }
+
+  pong(data: Buffer): void {
+    this.socket.pong(data, false, this.written);
+  }
+
+  /** Calls the function once, when the client is no longer behind. */
+  whenCaughtUp(waiter: () => void): void {
+    this.waiters.add(waiter);
+  }
+
+  stopWaiting(waiter: () => void): void {
+    this.waiters.delete(waiter);
+  }
+
+  flush(): void {
+    const { text } = this;
+    this.text = '';
+    if (text !== '') this.socket.send(`${text}]`, this.written);
+  }
+
+  private readonly written = (): void => {
+    for (const waiter of this.waiters) {
+      if (this.isBehind) return;
+      this.waiters.delete(waiter);
+      waiter();
+    }
+  };
+}

@@ -1,0 +1,46 @@
+import { Injectable, type Type } from '@nestjs/common';
+import type { Ticket } from '../client/ticket.interface.js';
+import { SwarmRegistry } from '../nest/services/swarm-registry.service.js';
+import { GatewayLifecycle } from './gateway-lifecycle.js';
+import type { ApiOf, Grant } from './grant.interface.js';
+import { ClassPermits } from './permit.js';
+
+/** Issues the tickets that let clients use workers. You can inject it anywhere. */
+@Injectable()
+export class SwarmGateway {
+  private readonly classes = new WeakMap<Type, ClassPermits>();
+
+  constructor(
+    private readonly lifecycle: GatewayLifecycle,
+    private readonly swarm: SwarmRegistry,
+  ) {}
+
+  /**
+   * Returns a ticket that lets a client do what the grant lists with one worker. Return it from a controller whose guards
+   * have checked the user. It also carries the current values of the `propagate` option, and does no I/O.
+   *
+   * @throws SwarmConfigurationError if the grant lists something that the class doesn't have, or that must be read-only
+   * @throws NoNodeAvailableError while a node that hosts the class runs a version before 0.5.0
+   * @throws TypeError if `caller.id` isn't a string, or is empty
+   * @throws InvalidNameError, PayloadTooLargeError, or UnserializableError if the name or the grant can't be sent
+   */
+  ticket<W, const G extends Grant<W>>(
+    name: string,
+    worker: Type<W>,
+    grant: G & { readonly [K in Exclude<keyof G, keyof Grant<W>>]: never },
+  ): Ticket<ApiOf<W, G>> {
+    const { access, tickets, options } = this.lifecycle;
+    const { type } = this.swarm.existing(name, worker);
+    const identity = access.identify(grant.caller);
+    const permit = this.permitsOf(worker).permitOf(name, type, grant as Grant<unknown>);
+    access.assertHostsAreCurrent(type);
+    const expiresAt = Math.min(Date.now() + options.ticketTtlMs, grant.expiresAt?.getTime() ?? Infinity);
+    return { ticket: tickets.write({ permit, identity, expiresAt }) };
+  }
+
+  private permitsOf(worker: Type): ClassPermits {
+    const permits = this.classes.get(worker) ?? new ClassPermits(worker);
+    this.classes.set(worker, permits);
+    return permits;
+  }
+}

@@ -1,0 +1,68 @@
+// Writes and reads the content of tickets. Any node may read a ticket, so the content is part of the client protocol.
+import { createHash } from 'node:crypto';
+import { PayloadTooLargeError } from '../common/errors/index.js';
+import type { PayloadCodec } from '../common/payload/payload.interface.js';
+import type { ClientIdentity } from '../nest/services/client-access.js';
+import type { Permit } from './permit.js';
+import type { TicketCipher } from './ticket-cipher.js';
+
+/** The room that a frame needs besides its ticket. */
+const FRAME_OVERHEAD_BYTES = 128;
+
+export interface TicketContent {
+  readonly permit: Permit;
+  readonly identity: ClientIdentity;
+  /** A wall-clock time. */
+  readonly expiresAt: number;
+}
+
+export interface OpenedTicket extends TicketContent {
+  /**
+   * Equal for tickets that allow the same caller to do the same. It ignores the request context, which often has a
+   * request ID.
+   */
+  readonly fingerprint: string;
+}
+
+export class Tickets {
+  constructor(
+    private readonly cipher: TicketCipher,
+    private readonly codec: PayloadCodec,
+    private readonly frameBytes: number,
+  ) {}
+
+  /** @throws UnserializableError, or PayloadTooLargeError if a client couldn't send the ticket */
+  write({ permit, identity, expiresAt }: TicketContent): string {
+    const rules = { root: 'grant', instances: 'flatten', maxBytes: this.frameBytes } as const;
+    const content = [expiresAt, this.codec.encode(permit, rules), identity.caller, identity.context];
+    const ticket = this.cipher.seal(subjectOf(permit), this.codec.encode(content, rules));
+    const maxBytes = this.frameBytes - FRAME_OVERHEAD_BYTES;
+    if (ticket.length > maxBytes) throw new PayloadTooLargeError('the ticket', ticket.length, maxBytes);
+    return ticket;
+  }
+
+  /** Returns `undefined` if the ticket is invalid or has expired. */
+  read(ticket: string): OpenedTicket | undefined {
+    const content = this.cipher.open(ticket);
+    if (!content) return undefined;
+    const [expiresAt, permit, caller, context] = this.codec.decode(content) as [
+      number,
+      Uint8Array,
+      Uint8Array,
+      Uint8Array | undefined,
+    ];
+    if (!(expiresAt > Date.now())) return undefined;
+    return {
+      permit: this.codec.decode(permit) as Permit,
+      identity: { caller, context },
+      expiresAt,
+      fingerprint: createHash('sha256').update(permit).update(caller).digest('base64url'),
+    };
+  }
+}
+
+/** Returns a digest of a permit's worker and caller. It doesn't depend on the secret, so it survives a rotation. */
+export function subjectOf({ name, callerId }: Permit, ...more: readonly unknown[]): string {
+  const text = JSON.stringify([name, callerId, ...more]);
+  return createHash('sha256').update(text).digest('base64url').slice(0, 16);
+}

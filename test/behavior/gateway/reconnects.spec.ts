@@ -1,0 +1,104 @@
+import { describe, expect, it } from 'vitest';
+import { SwarmCluster, SwarmRegistry } from '../../../lib/index.js';
+import { eventually } from '../../support/eventually.js';
+import { Unkeyed } from './support/room.js';
+import { collect, Site, User, watch } from './support/site.js';
+
+const UNKNOWN = { status: 503, code: 'ERR_SWARM_OUTCOME_UNKNOWN' };
+
+describe('after a lost connection, a client', () => {
+  it('gets the first replies of its calls from another node, and keeps their order', async () => {
+    const first = await Site.start();
+    const second = await Site.start({ joins: first });
+    await first.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
+    const user = new User(first);
+    await user.room.call('say', '1');
+    user.isDeaf = true;
+    const calls = [user.room.call('say', '2'), user.room.call('say', '3')];
+    await eventually(async () => expect(await first.room.call('recent')).toHaveLength(3));
+    calls.push(user.room.call('say', '4'));
+    user.site = second;
+    user.disconnect();
+    calls.push(user.room.call('say', '5'));
+    expect(await Promise.all(calls)).toEqual([2, 3, 4, 5]);
+    expect(await first.room.call('recent')).toEqual(['ann:1', 'ann:2', 'ann:3', 'ann:4', 'ann:5']);
+    expect(user.fetches).toBe(1);
+  });
+
+  it('continues on another node when its own shuts down', async () => {
+    const first = await Site.start();
+    const second = await Site.start({ joins: first });
+    await first.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
+    const user = new User(first);
+    const recent = watch(user.room.live('recent'));
+    await user.room.call('say', '1');
+    const closed = new Promise((resolve) => user.sockets[0]!.on('close', resolve));
+    user.site = second;
+    await first.close();
+    expect(await closed).toBe(1012);
+    expect(await user.room.call('say', '2')).toBe(2);
+    await eventually(() => expect(recent.items.at(-1)).toEqual(['ann:1', 'ann:2']));
+  });
+
+  it("doesn't repeat a call to a class that can't have keys", async () => {
+    const site = await Site.start();
+    const grant = { caller: { id: 'ann' }, create: true, call: ['add'] } as const;
+    const user = new User(site, () => site.gateway.ticket('unkeyed', Unkeyed, grant).ticket);
+    await user.room.call('add');
+    user.isDeaf = true;
+    const call = user.room.call('add');
+    await eventually(() => expect(site.metric('requests_total{kind="call"}')).toBe(2));
+    user.disconnect();
+    await expect(call).rejects.toMatchObject(UNKNOWN);
+    expect(await user.room.call('add')).toBe(3);
+  });
+
+  it("doesn't take a refusal of the repeat for the outcome of the call", async () => {
+    const site = await Site.start();
+    const user = new User(site, () => site.ticket({ create: false }));
+    await site.room.call('clear');
+    await user.room.call('echo');
+    user.isDeaf = true;
+    const call = user.room.call('say', 'applied');
+    await eventually(async () => expect(await site.room.call('recent')).toHaveLength(1));
+    await site.app.get(SwarmRegistry).unregister('room');
+    user.disconnect();
+    await expect(call).rejects.toMatchObject(UNKNOWN);
+  });
+
+  it('gets a new snapshot, keeps its member, and fails a stream that had started', async () => {
+    const site = await Site.start();
+    const user = new User(site);
+    const [lines, members] = [watch(user.room.feed('lines')), watch(new User(site).room.members())];
+    const seat = user.room.enter({ x: 1 });
+    const stream = user.room.stream('count', 1e9)[Symbol.asyncIterator]();
+    await stream.next();
+    await eventually(() => expect([lines.items.length, members.items.at(-1)?.length]).toEqual([1, 1]));
+    const [{ id }] = members.items.splice(0).at(-1) as [{ id: string }] & unknown[];
+    user.disconnect();
+    seat.update({ x: 2 });
+    await site.room.call('say', 'missed');
+    await expect(collect({ [Symbol.asyncIterator]: () => stream })).rejects.toMatchObject(UNKNOWN);
+    await eventually(() =>
+      expect(JSON.stringify(lines.items.slice(1))).toMatch(/^\[{"type":"snapshot".*missed/),
+    );
+    await eventually(() => expect(members.items.at(-1)).toMatchObject([{ data: { x: 2 } }]));
+    expect(new Set(members.items.map((list) => list.map((member) => member.id).join()))).toEqual(
+      new Set([id]),
+    );
+  });
+
+  it("doesn't recreate a worker that was deleted meanwhile", async () => {
+    const site = await Site.start();
+    const user = new User(site);
+    const seat = user.room.enter({ x: 1 });
+    const [recent, members] = [watch(user.room.live('recent')), watch(user.room.members())];
+    await eventually(() => expect([recent.items.length, members.items.at(-1)?.length]).toEqual([1, 1]));
+    user.isDeaf = true;
+    await site.app.get(SwarmRegistry).unregister('room');
+    user.disconnect();
+    await eventually(() => expect([recent.isDone, members.isDone]).toEqual([true, true]));
+    expect(await seat.ended).toBeUndefined();
+    expect(site.app.get(SwarmRegistry).count()).toBe(0);
+  });
+});

@@ -1,0 +1,73 @@
+import { once } from 'node:events';
+import { expect, onTestFinished } from 'vitest';
+import { type ClientOptions, WebSocket } from 'ws';
+import { eventually } from '../../../support/eventually.js';
+
+type Notice = [id: number, kind: string, value?: unknown];
+
+export const CLIENT_ID = 'abcdefghijklmnop';
+export const SESSION = 1;
+
+/** Speaks the client protocol frame by frame, so it can send what the real client never would. */
+export class RawClient {
+  readonly notices: Notice[] = [];
+  /** Resolves to the close code. */
+  readonly closed: Promise<number>;
+  private lastId = SESSION;
+
+  private constructor(readonly socket: WebSocket) {
+    socket.on('message', (bytes: Buffer) => this.notices.push(...(JSON.parse(bytes.toString()) as Notice[])));
+    this.closed = new Promise((resolve) => socket.on('close', resolve));
+    onTestFinished(() => socket.terminate());
+  }
+
+  static async connect({ host }: { readonly host: string }, options?: ClientOptions): Promise<RawClient> {
+    const client = new RawClient(new WebSocket(`ws://${host}/swarm`, options));
+    await once(client.socket, 'open');
+    return client;
+  }
+
+  /** Connects, and opens a session. */
+  static async open(
+    site: { readonly host: string; ticket(): string },
+    ticket = site.ticket(),
+  ): Promise<RawClient> {
+    const client = await RawClient.connect(site);
+    expect(await client.present(ticket)).toEqual([SESSION, 'opened']);
+    return client;
+  }
+
+  send(...frame: unknown[]): void {
+    this.socket.send(JSON.stringify(frame));
+  }
+
+  /** Sends a ticket, and resolves to the gateway's notice. */
+  present(ticket: string, id = SESSION): Promise<Notice> {
+    this.send('open', id, ticket, CLIENT_ID);
+    return this.first(id);
+  }
+
+  /** Sends a request, and returns its ID. */
+  start(kind: string, name: string, payload: unknown = null): number {
+    this.send(kind, ++this.lastId, SESSION, name, payload, false, 30_000);
+    return this.lastId;
+  }
+
+  /** Sends a request, and resolves to its first notice. */
+  request(kind: string, name: string, payload?: unknown): Promise<Notice> {
+    return this.first(this.start(kind, name, payload));
+  }
+
+  of(id: number): Notice[] {
+    return this.notices.filter(([other]) => other === id);
+  }
+
+  first(id: number): Promise<Notice> {
+    return eventually(() => this.of(id)[0] ?? expect.fail(`no notice for ${id}`));
+  }
+}
+
+/** Matches an error notice. */
+export function refusal(status: number): unknown {
+  return [expect.any(Number), 'error', expect.objectContaining({ status })];
+}

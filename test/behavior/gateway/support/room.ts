@@ -1,0 +1,125 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { BadRequestException, HttpException, Inject } from '@nestjs/common';
+import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
+import { Subject } from 'rxjs';
+import {
+  Presence,
+  ReadOnly,
+  SwarmContext,
+  SwarmFeed,
+  SwarmOutput,
+  SwarmPresence,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+  TaskOutput,
+} from '../../../../lib/index.js';
+
+export const tenants = new AsyncLocalStorage<string>();
+
+/** Lets a test hold handlers, and see how far they have come. */
+export class Probe {
+  started = 0;
+  produced = 0;
+  release!: () => void;
+  readonly released = new Promise<void>((resolve) => (this.release = resolve));
+}
+
+@SwarmWorker()
+export class Room {
+  @SwarmState() private history: string[] = [];
+  @SwarmFeed() readonly lines = new Subject<string>();
+  @SwarmOutput() readonly answer = new TaskOutput<string>();
+  @SwarmPresence() readonly people = new Presence<{ x: unknown }, string>();
+
+  constructor(
+    @Inject(Probe) private readonly probe: Probe,
+    @Inject(SwarmRegistry) private readonly swarm: SwarmRegistry,
+  ) {}
+
+  @MessagePattern('room.say')
+  say(@Payload() text: string, @Ctx() ctx: SwarmContext): number {
+    const line = `${ctx.caller?.id}:${text}`;
+    this.lines.next(line);
+    return this.history.push(line);
+  }
+
+  @EventPattern('shout')
+  shout(@Payload() bytes: number): void {
+    this.lines.next('x'.repeat(bytes));
+  }
+
+  @MessagePattern('clear')
+  clear(): void {
+    this.history = [];
+  }
+
+  @MessagePattern('write')
+  write(@Payload() words: string[]): void {
+    this.answer.open();
+    for (const word of words) this.answer.write(word);
+    this.answer.close();
+  }
+
+  @MessagePattern('fail')
+  fail(@Payload() how: string): never {
+    if (how === 'http') throw new BadRequestException(['too short']);
+    if (how === 'text') throw new HttpException('slow down', 429);
+    throw Object.assign(new Error('the password is hunter2'), { status: 400, code: 'E_SECRET' });
+  }
+
+  @ReadOnly()
+  @MessagePattern('recent')
+  recent(): string[] {
+    return this.history;
+  }
+
+  @ReadOnly()
+  @MessagePattern('padded')
+  padded(@Payload() bytes: number): { count: number; padding: string } {
+    return { count: this.history.length, padding: 'x'.repeat(bytes) };
+  }
+
+  @ReadOnly()
+  @MessagePattern('echo')
+  echo(@Payload() value: unknown): unknown {
+    return value;
+  }
+
+  @ReadOnly()
+  @MessagePattern('who')
+  who(@Ctx() ctx: SwarmContext): unknown {
+    return { caller: ctx.caller, tenant: tenants.getStore() };
+  }
+
+  @ReadOnly()
+  @MessagePattern('wait')
+  async wait(@Payload() bytes: number): Promise<string> {
+    this.probe.started++;
+    await this.probe.released;
+    return 'x'.repeat(bytes);
+  }
+
+  @ReadOnly()
+  @MessagePattern('count')
+  async *count(@Payload() to: number): AsyncGenerator<number> {
+    for (let n = 0; n < to; n++) yield (this.probe.produced = n);
+  }
+
+  @ReadOnly()
+  @MessagePattern('follow')
+  async *follow(@Ctx() ctx: SwarmContext): AsyncGenerator<string> {
+    yield* this.swarm.existing(ctx.worker.name, Room).follow('answer');
+  }
+}
+
+/** Its `concurrency` rules out idempotency keys. */
+@SwarmWorker({ concurrency: 2 })
+export class Unkeyed {
+  private total = 0;
+
+  @MessagePattern('add')
+  add(): number {
+    return ++this.total;
+  }
+}

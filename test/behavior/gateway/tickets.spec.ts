@@ -1,0 +1,106 @@
+import { describe, expect, it } from 'vitest';
+import { eventually } from '../../support/eventually.js';
+import { RawClient, SESSION } from './support/raw-client.js';
+import { tenants } from './support/room.js';
+import { SECRET, Site, User, watch } from './support/site.js';
+
+const inMs = (ms: number): Date => new Date(Date.now() + ms);
+
+async function accepts(site: Site, ticket: string): Promise<boolean> {
+  const raw = await RawClient.connect(site);
+  const [, notice] = await raw.present(ticket);
+  return notice === 'opened';
+}
+
+describe('a ticket', () => {
+  it("is refused if it's altered, or from another cluster", async () => {
+    const [site, other] = [await Site.start(), await Site.start()];
+    const ticket = site.ticket();
+    const [, body] = ticket.split('.');
+    const [otherSubject] = site.ticket({ caller: { id: 'ben' } }).split('.');
+    expect(await accepts(site, ticket)).toBe(true);
+    for (const wrong of [ticket.slice(0, -4), `${otherSubject}.${body}`, '', other.ticket()])
+      expect(await accepts(site, wrong)).toBe(false);
+    expect(site.metric('refusals_total{reason="ticket"}')).toBe(4);
+  });
+
+  it("ends its session when it expires, and can't be used again", async () => {
+    const site = await Site.start();
+    const raw = await RawClient.open(site);
+    const feed = raw.start('feed', 'lines');
+    await raw.first(feed);
+    const ticket = site.ticket({ expiresAt: inMs(200) });
+    raw.send('renew', SESSION, ticket);
+    await eventually(() => expect(raw.of(SESSION).at(-1)).toEqual([SESSION, 'expired']));
+    await site.room.call('say', 'unseen');
+    const ignored = raw.start('call', 'say', 'late');
+    // A timer can fire slightly before the wall clock has reached its time.
+    await eventually(async () => expect(await accepts(site, ticket)).toBe(false));
+    expect(await raw.present(ticket, 100)).toEqual([100, 'expired']);
+    expect([raw.of(feed).length, raw.of(ignored)]).toEqual([1, []]);
+    expect(await site.room.call('recent')).toHaveLength(1);
+  });
+
+  it('never outlasts ticketTtlMs', async () => {
+    const site = await Site.start({ ticketTtlMs: 1_000 });
+    const ticket = site.ticket({ expiresAt: inMs(3_600_000) });
+    await eventually(async () =>
+      expect(await (await RawClient.connect(site)).present(ticket)).toContain('expired'),
+    );
+  });
+
+  it('survives a rotation of the secret', async () => {
+    const next = 'the secret that replaces the first one';
+    const sites = [];
+    for (const secret of [SECRET, [SECRET, next], [next, `${SECRET}\n`], next])
+      sites.push(await Site.start({ cluster: 'rotation', secret }));
+    const accepted = [];
+    for (const issuer of sites)
+      accepted.push(await Promise.all(sites.map((site) => accepts(site, issuer.ticket()))));
+    const [old, current] = [
+      [true, true, true, false],
+      [false, true, true, true],
+    ];
+    expect(accepted).toEqual([old, old, current, current]);
+  });
+});
+
+describe('a renewal', () => {
+  /** Returns a user whose first ticket is renewed after about a second, and a feed that has started. */
+  async function renewing(next: (site: Site) => string | number) {
+    const site = await Site.start();
+    await site.room.call('say', 'first');
+    const user: User = new User(site, () =>
+      user.fetches === 1 ? site.ticket({ expiresAt: inMs(1_500) }) : next(site),
+    );
+    const lines = watch(user.room.feed('lines'));
+    return { site, user, lines };
+  }
+
+  it('continues the subscriptions, with the new request context', async () => {
+    const site = await Site.start();
+    const raw = await RawClient.open(site);
+    const feed = raw.start('feed', 'lines');
+    await raw.first(feed);
+    raw.send(
+      'renew',
+      SESSION,
+      tenants.run('acme', () => site.ticket()),
+    );
+    expect((await raw.request('call', 'who'))[2]).toMatchObject({ tenant: 'acme' });
+    await site.room.call('say', 'next');
+    await eventually(() =>
+      expect(raw.of(feed).map(([, , item]) => item)).toMatchObject([{}, { type: 'event' }]),
+    );
+  });
+
+  it('ends a subscription that the new ticket lacks', async () => {
+    const { lines } = await renewing((site) => site.ticket({ feed: {} }));
+    await eventually(() => expect(lines.error).toMatchObject({ status: 403, code: 'ERR_SWARM_NOT_ALLOWED' }));
+  });
+
+  it("fails the subscriptions with the route's refusal", async () => {
+    const { lines } = await renewing(() => 401);
+    await eventually(() => expect(lines.error).toMatchObject({ status: 401, code: 'ERR_SWARM_NO_TICKET' }));
+  });
+});
