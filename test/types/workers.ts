@@ -239,3 +239,10 @@ export class RefWorker {
   @OnHandoff('die')
   async close(): Promise<void> {}
 }
+
+/** Release 0.3 passed only the reason, so a hook could have a second parameter for its other callers. */
+@SwarmWorker()
+export class ClosingWorker {
+  @OnHandoff('die')
+  close(_reason: DieReason, _note?: string): void {}
+}

@@ -129,6 +129,10 @@ export class WrongWorker {
   @OnHandoff('die')
   close(_reason: number): void {}
 
+  // @ts-expect-error a required second parameter must accept `{ sleeping }`
+  @OnHandoff('die')
+  closeWithNote(_reason: string, _note: string): void {}
+
   // @ts-expect-error no such phase
   @OnHandoff('start')
   open(): void {}

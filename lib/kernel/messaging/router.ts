@@ -118,9 +118,9 @@ export interface RouterParts extends RemoteMessagesParts {
    * accept new calls only from other workers.
    */
   readonly isFinishing: (() => boolean) | undefined;
-  /** The handlers that nodes have declared safe to retry. */
   /** Implemented by `CalledOrphans`. */
   readonly calledOrphans: { messageWaits(row: Row): void } | undefined;
+  /** The handlers that nodes have declared safe to retry. */
   readonly retryable: RetryableHandlers;
   /** See `CallAttempt.process`. */
   readonly process: number;
@@ -574,8 +574,9 @@ export class Router {
     const { runtime } = this.parts;
     const delayMs = backoffMs(OUTAGE_RETRY_MS, failures, OUTAGE_RETRY_MAX_MS);
     const neededUntil = runtime.now() + 2 * delayMs + OUTAGE_RETRY_MS;
-    const mayWait = (message: Message): boolean =>
-      message.sender !== undefined && message.deadline > neededUntil;
+    // A call from another node has no sender here. It reached this node just as its worker fell asleep.
+    const mayWait = ({ sender, attempt, deadline }: Message): boolean =>
+      (sender ?? attempt) !== undefined && deadline > neededUntil;
     this.parked.refuse(
       name,
       (message) => isEarlier(message) && !mayWait(message),

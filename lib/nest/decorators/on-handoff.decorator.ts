@@ -9,7 +9,10 @@ interface HandoffMethod {
   stay: (state: never) => unknown;
   conflict: (state: never) => unknown;
   sleep: () => unknown;
-  die: (reason: DieReason, details: { readonly sleeping: boolean }) => unknown;
+  /** The second form also accepts a hook that has an optional second parameter of another type. */
+  die:
+    | ((reason: DieReason, details: { readonly sleeping: boolean }) => unknown)
+    | ((reason: DieReason) => unknown);
 }
 
 /**

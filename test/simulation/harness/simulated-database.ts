@@ -27,6 +27,8 @@ export class SimulatedDatabase {
   private lacksReplica = false;
   /** Returns the time that a node's statement waits, as it does in an overloaded database or connection pool. */
   delayMs: (key: string) => number = () => 0;
+  /** Returns when a statement's connection is cut, if it is: before the statement runs, or after it has taken effect. */
+  cut: () => 'before' | 'after' | undefined = () => undefined;
   /** The statements that are held up on their way to the database, by node. */
   private readonly stalled = new Map<string, Array<() => void>>();
   /** The results that are held up on their way back, by node. */
@@ -98,7 +100,8 @@ export class SimulatedDatabase {
         stalled.push(() => this.run(key, runtime, statement, savedRows).then(resolve, reject));
         return;
       }
-      if (this.isAway || this.unreachable.has(key)) {
+      const cut = this.cut();
+      if (this.isAway || this.unreachable.has(key) || cut === 'before') {
         runtime.after(REFUSED_AFTER_MS, () => reject(new Error('the connection was refused')));
         return;
       }
@@ -108,6 +111,7 @@ export class SimulatedDatabase {
         void statement(this.rows).then((result) => {
           const hasWritten = Array.isArray(result) && result.some((row?: Partial<RowResult>) => row?.isDone);
           if (this.unreachable.has(key) || (this.lacksReplica && hasWritten)) return;
+          if (cut) return void runtime.after(way(), () => reject(new Error('the connection was reset')));
           const busyMs = this.occupy(savedRows, result);
           const deliver = (): void => void runtime.after(busyMs + way(), () => resolve(result));
           const held = this.heldResults.get(key);

@@ -193,3 +193,27 @@ it('lets a call to a sleeping worker wait out a short database outage, if it can
   swarm.database.isAway = false;
   expect(await swarm.settle(reply)).toMatchObject({ items: [2, 3] });
 });
+
+it.each(['before', 'after'] as const)(
+  'replies to a retried call that meets a worker falling asleep, if a connection is cut %s a statement',
+  async (when) => {
+    const { swarm, calls, call } = await threeNodes({ isLinearizable: false, retryCalls: true });
+    const errors: string[] = [];
+    // The call must leave its node before the worker's row is gone there, and arrive after the worker has stopped.
+    for (let idleMs = 54; idleMs <= 62; idleMs++) {
+      for (const caller of swarm.nodes) {
+        for (let cutAt = 0; cutAt < 3; cutAt++) {
+          await call(caller, 'Sleepy-0', 'append');
+          await swarm.advance(idleMs);
+          let statements = 0;
+          swarm.database.cut = () => (statements++ === cutAt ? when : undefined);
+          const reply = await call(caller, 'Sleepy-0', 'append');
+          swarm.database.cut = () => undefined;
+          if (reply instanceof Error) errors.push(reply.message);
+        }
+      }
+    }
+    expect(errors).toEqual([]);
+    expect(calls.violations).toEqual([]);
+  },
+);
