@@ -3,7 +3,10 @@ name: CI
 
 on:
   push:
+    # A release tag runs these jobs through release.yml.
+    branches: ['**']
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
