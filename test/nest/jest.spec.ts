@@ -6,7 +6,7 @@ import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { kitSpecs } from '../package/support/kit-specs.js';
-import { codeFiles } from '../package/support/pages.js';
+import { codeFiles, SKILL } from '../package/support/pages.js';
 
 /** Inside the current folder, so that the application resolves that folder's packages. */
 const APP = resolve('jest-app');
@@ -37,9 +37,9 @@ beforeAll(async () => {
   const manifest = await read(`${APP}/package.json`);
   const added = JSON.parse(block) as { readonly jest: Settings };
   await write(`${APP}/package.json`, { ...manifest, jest: { ...manifest['jest'], ...added.jest } });
-  const workers = [...codeFiles(['README.md', 'docs/workers.md', 'docs/sleep.md', 'docs/state.md'])].filter(
-    ([name]) => /^src\/(counters|orders|carts|boards)\/\w+\.worker\.ts$/.test(name),
-  );
+  const workers = [
+    ...codeFiles(['README.md', 'docs/workers.md', 'docs/sleep.md', 'docs/state.md', SKILL]),
+  ].filter(([name]) => /^src\/(counters|orders|carts|boards|checkout)\/\w+\.worker\.ts$/.test(name));
   for (const [name, code] of [...workers, ...SPECS]) {
     await mkdir(dirname(`${APP}/${name}`), { recursive: true });
     await writeFile(`${APP}/${name}`, forJest(code));

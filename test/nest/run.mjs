@@ -93,11 +93,11 @@ async function install() {
 }
 
 function copy() {
-  for (const name of ['build', 'docs', 'lib', 'sample', 'test']) {
+  for (const name of ['build', 'docs', 'lib', 'sample', 'skills', 'test']) {
     rmSync(join(folder, name), { recursive: true, force: true });
   }
   symlinkSync(join(folder, 'node_modules/nestjs-swarm/dist'), join(folder, 'lib'), 'junction');
-  for (const name of ['README.md', 'docs', 'sample', 'test']) {
+  for (const name of ['README.md', 'docs', 'sample', 'skills', 'test']) {
     const filter = (path) => !path.endsWith('node_modules');
     cpSync(join(ROOT, name), join(folder, name), { recursive: true, filter });
   }

@@ -1,11 +1,12 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import * as library from '../../lib/index.js';
 import { resolveOptions } from '../../lib/nest/options/resolve-options.js';
 import { documentedDeployment } from '../soak/deploy/support/manifest.js';
 import { linksOf } from './support/links.js';
-import { PAGES, tableRows } from './support/pages.js';
-import { root } from './support/run.js';
+import { PAGES, SKILL, tableRows, textOf } from './support/pages.js';
+import { root, run } from './support/run.js';
+import { SNIPPET_PAGES, uncheckedSnippetsOf } from './support/snippets.js';
 
 /** Options that contain nested options. */
 const GROUPS = new Set(['node', 'handoff', 'drain']);
@@ -92,7 +93,15 @@ it('lists exactly the event types, with their fields and causes, in docs/events.
 
 it('links only to files and headings that exist', () => {
   const samples = readdirSync(`${root}sample`).map((name) => `sample/${name}/README.md`);
-  const pages = [...PAGES, 'CONTRIBUTING.md', ...samples.filter((page) => existsSync(root + page))];
+  const pages = [
+    ...PAGES,
+    'llms.txt',
+    'CHANGELOG.md',
+    'CONTRIBUTING.md',
+    'test/README.md',
+    'test/simulation/README.md',
+    ...samples.filter((page) => existsSync(root + page)),
+  ];
   const links = pages.flatMap((from) => linksOf(from));
   expect(links.length).toBeGreaterThan(20);
   const broken = links.filter(({ file, anchor }) => {
@@ -100,6 +109,44 @@ it('links only to files and headings that exist', () => {
     return !existsSync(path) || (anchor !== undefined && !anchorsOf(path).has(anchor));
   });
   expect(broken).toEqual([]);
+});
+
+it('generates llms.txt from an index that lists every page', async () => {
+  const text = await run(process.execPath, ['test/package/llms-txt.mjs', '--print'], root);
+  expect(textOf('llms.txt'), 'run `npm run docs:llms`').toBe(text);
+  const listed = new Set(['README.md', 'docs/README.md', ...linksOf('llms.txt').map(({ file }) => file)]);
+  expect(PAGES.filter((page) => !listed.has(page))).toEqual([]);
+});
+
+describe('the skill', () => {
+  it('has the front matter that the Agent Skills format requires', () => {
+    // In YAML, a plain value can't contain a colon that is followed by a space.
+    const [, name, description] =
+      /^---\nname: (.+)\ndescription: (\w(?:(?!: | #).)*)\n/.exec(textOf(SKILL)) ?? [];
+    expect(SKILL).toBe(`skills/${name}/SKILL.md`);
+    expect(description?.length).toBeLessThanOrEqual(1_024);
+  });
+
+  it('has the five rules of docs/concepts.md', () => {
+    const rulesOf = (page: string) =>
+      Array.from(textOf(page).matchAll(/^\d\. \*\*(.+?)\*\*/gm), ([, rule = '']) =>
+        rule.replace(/\[(.+)\]\(.+\)/, '$1'),
+      );
+    expect(rulesOf(SKILL)).toHaveLength(5);
+    expect(rulesOf(SKILL)).toEqual(rulesOf('docs/concepts.md'));
+  });
+
+  // Users copy the skill out of the package, so it can't have relative links.
+  it('names only pages that exist', () => {
+    const pages = Array.from(textOf(SKILL).matchAll(/`([\w-]+\.(?:md|yml))`/g), ([, page]) => page);
+    expect(pages.length).toBeGreaterThan(10);
+    expect(pages.filter((page) => !existsSync(`${root}docs/${page}`))).toEqual([]);
+    expect(linksOf(SKILL)).toEqual([]);
+  });
+});
+
+it('has a type-checked copy of each inline example', () => {
+  expect(SNIPPET_PAGES.flatMap(uncheckedSnippetsOf), 'add these to test/types/snippets.ts').toEqual([]);
 });
 
 it('lists every source folder in docs/architecture.md', () => {

@@ -9,7 +9,7 @@ import { importedBy } from './support/imports.js';
 import { kitSpecs } from './support/kit-specs.js';
 import { linksOf } from './support/links.js';
 import { type Counted, QuickStart } from './support/quick-start.js';
-import { codeFiles, PAGES } from './support/pages.js';
+import { codeFiles, PAGES, READINGS_SERVICE } from './support/pages.js';
 import { run } from './support/run.js';
 import { ServerProcess } from './support/server-process.js';
 
@@ -17,18 +17,6 @@ import { ServerProcess } from './support/server-process.js';
 const ts = createRequire(import.meta.url)('typescript') as typeof import('typescript');
 
 const SPECS = kitSpecs();
-
-/** The first example in docs/workers.md injects this service, but the page doesn't show it. */
-const READINGS_SERVICE = `
-import { Injectable } from '@nestjs/common';
-
-@Injectable()
-export class ReadingsService {
-  async save(device: string, value: number): Promise<number> {
-    return device.length + value;
-  }
-}
-`;
 
 /**
  * An application can emit declarations too, so every type that is inferred from the API must be importable
@@ -101,7 +89,9 @@ describe('the packed library in a fresh application', () => {
     const papers = files.filter((path) => !path.startsWith('dist/')).sort();
     const linked = PAGES.flatMap((page) => linksOf(page)).map(({ file }) => file);
     const assets = new Set(linked.filter((file) => /\.(png|svg|yml|json)$/.test(file)));
-    expect(papers).toEqual(['CHANGELOG.md', 'LICENSE', 'package.json', ...assets, ...PAGES].sort());
+    expect(papers).toEqual(
+      ['CHANGELOG.md', 'LICENSE', 'llms.txt', 'package.json', ...assets, ...PAGES].sort(),
+    );
     const strangers = files.filter((path) => path.startsWith('dist/') && !/\.(js|d\.ts)$/.test(path));
     expect(strangers).toEqual([]);
   });
@@ -194,7 +184,7 @@ describe('the packed library in a fresh application', () => {
     await one.end('SIGTERM');
   });
 
-  it('passes the tests in docs/testing.md', async () => {
+  it('passes the tests in docs/testing.md and the skill', async () => {
     // The application's own Vitest config needs a plugin that isn't installed.
     await app.write([['own.config.mjs', 'export default {};']]);
     const printed = await app.command(

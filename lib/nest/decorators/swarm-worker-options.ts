@@ -2,7 +2,10 @@ import type { SwarmMigration } from '../../kernel/workers/api/swarm-migration.in
 import type { DistributionStrategy } from '../../kernel/distribution/strategy.interface.js';
 import type { RestartPolicy } from '../../kernel/workers/api/restart-policy.js';
 
-/** Options for `@SwarmWorker`. They must be the same on every node that provides the worker class. */
+/**
+ * Options for `@SwarmWorker`. Each node applies its own, so a rolling deploy can change most of them. Keep `type` the
+ * same, because it identifies the class.
+ */
 export interface SwarmWorkerOptions {
   /**
    * The name that identifies this worker class across the cluster. Set it if your bundler renames classes, or

@@ -173,8 +173,8 @@ export interface SwarmModuleOptions {
    */
   readonly discovery?: readonly DiscoveryProvider[] | undefined;
   /**
-   * The strategy that assigns workers to nodes: `ring()`, `staticQuorumRing({ size })`, or your own. It must
-   * be the same on every node. A worker class can override it in `@SwarmWorker`.
+   * The strategy that assigns workers to nodes: `ring()`, `staticQuorumRing({ size })`, or your own. Use the
+   * same one on every node, except while you deploy a change. A worker class can override it in `@SwarmWorker`.
    *
    * @default `ring()`
    */

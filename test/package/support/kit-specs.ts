@@ -1,6 +1,6 @@
-// The specs that a fresh application runs under Vitest and Jest: those from docs/testing.md, and two that
-// use fake timers.
-import { codeFiles } from './pages.js';
+// The specs that a fresh application runs under Vitest and Jest: those from docs/testing.md and the skill,
+// and two that use fake timers.
+import { codeFiles, SKILL } from './pages.js';
 
 const FAKE_TIMERS_SPEC = `
 import { Ctx, MessagePattern } from '@nestjs/microservices';
@@ -100,7 +100,7 @@ it('runs once per night', async () => {
 
 /** Returns the specs by file name, as they're written for Vitest. */
 export function kitSpecs(): Map<string, string> {
-  const documented = [...codeFiles(['docs/testing.md'])].filter(([name]) => name.endsWith('.spec.ts'));
+  const documented = [...codeFiles(['docs/testing.md', SKILL])].filter(([name]) => name.endsWith('.spec.ts'));
   return new Map([
     ...documented,
     ['src/orders/fake-timers.spec.ts', FAKE_TIMERS_SPEC],

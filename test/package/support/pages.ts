@@ -1,9 +1,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { root } from './run.js';
 
-/** The README and the pages in `docs/`, relative to the repository root. */
+export const SKILL = 'skills/nestjs-swarm/SKILL.md';
+
+/** The README, the skill, and the pages in `docs/`, relative to the repository root. */
 export const PAGES: readonly string[] = [
   'README.md',
+  SKILL,
   ...readdirSync(`${root}docs`)
     .filter((file) => file.endsWith('.md'))
     .map((file) => `docs/${file}`),
@@ -87,6 +90,18 @@ declare module 'better-sqlite3' {
     exec(sql: string): this;
     prepare(sql: string): { all(...values: unknown[]): unknown[]; run(...values: unknown[]): unknown };
     close(): this;
+  }
+}
+`;
+
+/** The first example in docs/workers.md injects this service, but the page doesn't show it. */
+export const READINGS_SERVICE = `
+import { Injectable } from '@nestjs/common';
+
+@Injectable()
+export class ReadingsService {
+  async save(device: string, value: number): Promise<number> {
+    return device.length + value;
   }
 }
 `;

@@ -1,31 +1,14 @@
 // Compiles the code blocks of docs/delivery.md, docs/tasks.md, and docs/agents.md. `test/package` type-checks them.
-import { mkdir, mkdtemp, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { rolldown } from 'rolldown';
-import ts from 'typescript';
-import { codeFiles } from '../../../package/support/pages.js';
 import { root } from '../../../package/support/run.js';
+import { transpilePages } from '../../../package/support/transpiled-pages.js';
 
-const compilerOptions = {
-  module: ts.ModuleKind.ESNext,
-  target: ts.ScriptTarget.ES2023,
-  experimentalDecorators: true,
-  emitDecoratorMetadata: true,
-};
-
-/** Writes the page's modules to a new folder, with an `index.js` that exports them all. Returns the folder. */
+/** Writes the pages' modules to a new folder, with an `index.js` that exports them all. Returns the folder. */
 export async function compileRecipes(): Promise<string> {
-  await mkdir(join(root, 'build'), { recursive: true });
-  const folder = await mkdtemp(join(root, 'build/delivery-'));
-  let index = '';
-  for (const [name, code] of codeFiles(['docs/delivery.md', 'docs/tasks.md', 'docs/agents.md'])) {
-    if (name.endsWith('.d.ts')) continue;
-    const file = name.replace(/\.ts$/, '.js');
-    await mkdir(dirname(join(folder, file)), { recursive: true });
-    await writeFile(join(folder, file), ts.transpileModule(code, { compilerOptions }).outputText);
-    index += `export * from './${file}';\n`;
-  }
-  await writeFile(join(folder, 'index.js'), index);
+  const { folder, files } = await transpilePages(['docs/delivery.md', 'docs/tasks.md', 'docs/agents.md']);
+  await writeFile(join(folder, 'index.js'), files.map((file) => `export * from './${file}';\n`).join(''));
   return folder;
 }
 

@@ -1,0 +1,313 @@
+// Runs the manual's code blocks that no spec of their own page covers. package.spec.ts checks their types.
+import { once } from 'node:events';
+import { rm } from 'node:fs/promises';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { Controller, Get, type ModuleMetadata, type Provider, type Type, UseFilters } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
+import {
+  MailboxFullError,
+  SwarmCluster,
+  SwarmGroups,
+  SwarmJobs,
+  SwarmModule,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+} from 'nestjs-swarm';
+import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
+import { Client } from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { whyNoServer } from '../e2e/stores/support/database-server.js';
+import { startServer } from '../e2e/support/databases.js';
+import { PATIENCE_MS } from '../e2e/support/patience.js';
+import { codeBelow, READINGS_SERVICE } from './support/pages.js';
+import { transpilePages } from './support/transpiled-pages.js';
+
+const PAGES =
+  'capacity collections dashboard databases deployment observability partitions recipes schedule sleep state stores workers';
+
+let folder: string;
+
+beforeAll(async () => {
+  const pages = PAGES.split(' ').map((page) => `docs/${page}.md`);
+  ({ folder } = await transpilePages(pages, { 'src/readings.service.ts': READINGS_SERVICE }));
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+/** Returns a class from the code block of `src/<file>.ts`. */
+async function documented(file: string, name: string): Promise<Type<object>> {
+  const exported = (await import(pathToFileURL(join(folder, `src/${file}.js`)).href)) as Record<
+    string,
+    Type<object>
+  >;
+  return exported[name]!;
+}
+
+async function startWorker(type: Type<object>, options?: Parameters<typeof createTestWorker>[1]) {
+  const worker = await createTestWorker(type, options);
+  onTestFinished(() => worker.close());
+  const call = (pattern: string, data?: unknown) => worker.registry.call(worker.ref.name, pattern, data);
+  return { worker, call };
+}
+
+async function startCluster(providers: Provider[]): Promise<SwarmTestCluster> {
+  const cluster = await SwarmTestCluster.create({
+    nodes: 2,
+    logger: false,
+    module: (options) => ({
+      module: class {},
+      imports: [SwarmModule.forRoot({ ...options, callTimeoutMs: PATIENCE_MS })],
+      providers,
+    }),
+  });
+  onTestFinished(() => cluster.close());
+  return cluster;
+}
+
+async function startApp(metadata: ModuleMetadata) {
+  const module = await Test.createTestingModule(metadata).compile();
+  const app = module.createNestApplication({ logger: false });
+  await app.listen(0, '127.0.0.1');
+  onTestFinished(() => app.close());
+  const url = await app.getUrl();
+  return { app, get: (path: string, headers = {}) => fetch(`${url}/${path}`, { headers }) };
+}
+
+function setEnv(name: string, value: string): void {
+  vi.stubEnv(name, value);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
+
+describe('workers', () => {
+  it("adds up a device's readings until its group is reset", async () => {
+    const cluster = await startCluster([
+      await documented('device.worker', 'DeviceWorker'),
+      await documented('readings.service', 'ReadingsService'),
+    ]);
+    const lamp = cluster.app(0).get(SwarmRegistry).ref('lamp', 'DeviceWorker', { model: 'L1' });
+    await lamp.call('record', 2);
+    expect(await lamp.call('record', 3)).toBe(5);
+    await cluster.app(0).get(SwarmGroups).multiCall('model:L1', 'record', 1);
+    cluster.app(0).get(SwarmGroups).publish('model:L1', 'reset');
+    expect(await lamp.call('record', 1)).toBe(1);
+  });
+
+  it("restores a cart's packed sum", async () => {
+    const { worker, call } = await startWorker(await documented('cart.worker', 'Cart'));
+    await call('add', { item: 'tea', cents: 450 });
+    await worker.restart();
+    await call('add', { item: 'milk', cents: 100 });
+    expect(worker.instance).toMatchObject({ items: ['tea', 'milk'], sum: { cents: 550 } });
+  });
+
+  it('wakes a sleeping cart with its items', async () => {
+    const { worker, call } = await startWorker(await documented('carts/cart.worker', 'Cart'));
+    await call('add', 'tea');
+    await worker.advance(11 * 60_000);
+    expect(worker.instance).toBeUndefined();
+    expect(await call('add', 'milk')).toBe(2);
+  });
+
+  it("keeps a room's lines through a crash", async () => {
+    const { worker, call } = await startWorker(await documented('room.worker', 'Room'));
+    const lines = ['hello', 'again'].map((text) => ({ from: 'ann', text }));
+    for (const line of lines) await call('post', line);
+    await worker.restart();
+    expect(await call('latest')).toEqual(lines);
+  });
+
+  it('takes no more from the stock than it has', async () => {
+    const { call } = await startWorker(await documented('stock.worker', 'Stock'));
+    await call('add', 1);
+    expect([await call('take'), await call('take')]).toEqual([true, false]);
+  });
+
+  it('merges the visitors of two activations', async () => {
+    const Visits = await documented('visits.worker', 'Visits');
+    const { worker } = await startWorker(Visits, { state: { visitors: new Set(['ann', 'ben']) } });
+    (worker.instance as { merge(other: object): void }).merge({ visitors: new Set(['ben', 'cy']) });
+    expect(worker.instance).toHaveProperty('visitors', new Set(['ann', 'ben', 'cy']));
+  });
+
+  it('reconnects to a device after a dropped connection and after a move', async () => {
+    const sockets: Socket[] = [];
+    const received: string[] = [];
+    const device = createServer((socket) => {
+      const index = sockets.push(socket) - 1;
+      socket.on('data', (data) => received.push(`${index}: ${String(data)}`));
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => void device.close());
+    await once(device, 'listening');
+    const cluster = await startCluster([await documented('device-link.worker', 'DeviceLink')]);
+    const address = { host: '127.0.0.1', port: (device.address() as AddressInfo).port };
+    const linkAt = (node: number) =>
+      cluster.app(node).get(SwarmRegistry).ref('device', 'DeviceLink', address);
+
+    await linkAt(0).call('send', 'first');
+    await expect.poll(() => received).toEqual(['0: first']);
+    sockets[0]!.destroy();
+    await expect.poll(() => sockets).toHaveLength(2);
+    const host = linkAt(0).node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1;
+    await cluster.stop(host);
+    await linkAt(1 - host).call('send', 'moved');
+    await expect.poll(() => received).toEqual(['0: first', '2: moved']);
+    await expect.poll(() => sockets[1]!.closed).toBe(true);
+  });
+});
+
+describe('jobs', () => {
+  it('sends each customer one report per run', async () => {
+    const sent: string[] = [];
+    const mailer = { customers: async () => ['ann', 'ben'], sendOnce: async (key: string) => sent.push(key) };
+    const cluster = await startCluster([
+      await documented('reports.service', 'ReportsService'),
+      { provide: await documented('reports.service', 'Mailer'), useValue: mailer },
+    ]);
+    await expect.poll(async () => (await cluster.app(0).get(SwarmJobs).list())[0]?.nextAt).toBeDefined();
+    const [{ nextAt } = {}] = await cluster.app(0).get(SwarmJobs).list();
+    await cluster.advance(nextAt!.getTime() - Date.now() + 60_000, { timeoutMs: PATIENCE_MS });
+    expect(sent).toEqual(['ann', 'ben'].map((customer) => `report:${nextAt!.toISOString()}:${customer}`));
+  });
+
+  it('opens the price stream again after it has ended', async () => {
+    const recorded: number[] = [];
+    let streams = 0;
+    const exchange = {
+      async *prices(signal: AbortSignal) {
+        yield ++streams;
+        if (streams > 1 && !signal.aborted) await once(signal, 'abort');
+      },
+      record: async (price: number) => recorded.push(price),
+    };
+    const { app } = await startApp({
+      imports: [SwarmModule.forRoot()],
+      providers: [
+        await documented('price-feed.service', 'PriceFeedService'),
+        { provide: await documented('price-feed.service', 'Exchange'), useValue: exchange },
+      ],
+    });
+    await expect.poll(() => recorded).toEqual([1, 2]);
+    expect(await app.get(SwarmJobs).list()).toMatchObject([{ name: 'price-feed', running: true }]);
+  });
+});
+
+describe('routes', () => {
+  it('serves metrics, and is ready until the node drains', async () => {
+    const { app, get } = await startApp({
+      imports: [SwarmModule.forRoot()],
+      controllers: [
+        await documented('health.controller', 'HealthController'),
+        await documented('metrics.controller', 'MetricsController'),
+      ],
+    });
+    expect(await (await get('metrics')).text()).toContain('nestjs_swarm_info');
+    expect((await get('health/ready')).status).toBe(200);
+    await app.get(SwarmCluster).drain();
+    expect((await get('health/ready')).status).toBe(503);
+  });
+
+  it('passes the delay of a refused call on in Retry-After', async () => {
+    @Controller()
+    @UseFilters(await documented('retry-after.filter', 'RetryAfterFilter'))
+    class Busy {
+      @Get()
+      read(): never {
+        throw new MailboxFullError('cart', 1, undefined, 2_500);
+      }
+    }
+    const { status, headers } = await (await startApp({ controllers: [Busy] })).get('');
+    expect([status, headers.get('retry-after')]).toEqual([429, '3']);
+  });
+
+  it('opens the dashboard only with the password', async () => {
+    setEnv('OPS_PASSWORD', 'sesame');
+    const { get } = await startApp({
+      imports: [SwarmModule.forRoot(), await documented('ops/ops.module', 'OpsModule')],
+    });
+    const statuses = ['', 'Bearer wrong', 'Bearer sesame', `Basic ${btoa('ops:sesame')}`].map(
+      async (authorization) => (await get('swarm', { authorization })).status,
+    );
+    expect(await Promise.all(statuses)).toEqual([401, 401, 200, 200]);
+  });
+});
+
+describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
+  async function connect() {
+    const { host, port } = await startServer('postgres');
+    const url = `postgres://postgres@${host}:${port}/postgres`;
+    setEnv('DATABASE_URL', url);
+    const client = new Client(url);
+    await client.connect();
+    onTestFinished(() => client.end());
+    return async (sql: string, values?: unknown[]) => client.query(sql, values);
+  }
+
+  const statementsBelow = (page: string, heading: string): string[] =>
+    codeBelow(page, heading).flatMap(({ code }) => code.split(';\n').slice(0, -1));
+
+  it('answers the queries of docs/stores.md', async () => {
+    @SwarmWorker()
+    class Cart {
+      @SwarmState() total = 0;
+
+      onWorkerStart() {
+        this.total = 450;
+      }
+    }
+    @SwarmWorker()
+    class Order {
+      @SwarmState() status = 'open';
+      @SwarmState() createdAt?: Date;
+
+      onWorkerStart() {
+        this.createdAt = new Date();
+      }
+    }
+    const query = await connect();
+    const { app } = await startApp({
+      imports: [await documented('stored-swarm.module', 'StoredSwarmModule')],
+      providers: [Cart, Order, await documented('room.worker', 'Room')],
+    });
+    const swarm = app.get(SwarmRegistry);
+    await swarm.register('cart-1', Cart);
+    await swarm.register('order-1', Order);
+    await swarm.ref('room-1', 'Room').call('post', { from: 'ann', text: 'hello' });
+
+    const results: unknown[] = [];
+    for (const heading of ['## Columns', '## Collections', '## Indexing a query'])
+      for (const sql of statementsBelow('docs/stores.md', heading)) results.push((await query(sql)).rows);
+    expect(results).toEqual([
+      [{ name: 'cart-1', total: '450' }],
+      [{ version: '0', count: '1' }],
+      [{ text: 'hello' }],
+      [],
+      [{ name: 'order-1' }],
+    ]);
+  });
+
+  it('rejects the reads and writes of a lower fencing token', async () => {
+    const query = await connect();
+    const [create = '', load = '', write = ''] = statementsBelow(
+      'docs/partitions.md',
+      '## Guarding a database',
+    );
+    await query(create);
+    await query(load, ['a', 1]);
+    await query(write, ['a', 7, 1]);
+    expect((await query(load, ['a', 2])).rows).toEqual([{ total: 7 }]);
+    expect((await query(write, ['a', 8, 1])).rowCount).toBe(0);
+    expect((await query(load, ['a', 1])).rows).toEqual([]);
+  });
+});
+
+it.skipIf(whyNoServer('redis') !== undefined)('stores a cart in Redis', async () => {
+  const { host, port } = await startServer('redis');
+  setEnv('REDIS_URL', `redis://${host}:${port}`);
+  const { app } = await startApp({
+    imports: [await documented('redis-swarm.module', 'RedisSwarmModule')],
+    providers: [await documented('carts/cart.worker', 'Cart')],
+  });
+  expect(await app.get(SwarmRegistry).ref('cart-1', 'Cart').call('add', 'tea')).toBe(1);
+});
