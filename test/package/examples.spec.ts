@@ -4,10 +4,19 @@ import { rm } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Controller, Get, type ModuleMetadata, type Provider, type Type, UseFilters } from '@nestjs/common';
+import {
+  Controller,
+  type DynamicModule,
+  Get,
+  type ModuleMetadata,
+  type Provider,
+  type Type,
+  UseFilters,
+} from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import {
   MailboxFullError,
+  type StateStore,
   SwarmCluster,
   SwarmGroups,
   SwarmJobs,
@@ -18,6 +27,7 @@ import {
 } from 'nestjs-swarm';
 import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
 import { Client } from 'pg';
+import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { whyNoServer } from '../e2e/stores/support/database-server.js';
 import { startServer } from '../e2e/support/databases.js';
@@ -36,12 +46,9 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-/** Returns a class from the code block of `src/<file>.ts`. */
-async function documented(file: string, name: string): Promise<Type<object>> {
-  const exported = (await import(pathToFileURL(join(folder, `src/${file}.js`)).href)) as Record<
-    string,
-    Type<object>
-  >;
+/** Returns an export from the code block of `src/<file>.ts`. */
+async function documented<T = Type<object>>(file: string, name: string): Promise<T> {
+  const exported = (await import(pathToFileURL(join(folder, `src/${file}.js`)).href)) as Record<string, T>;
   return exported[name]!;
 }
 
@@ -302,12 +309,32 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
   });
 });
 
-it.skipIf(whyNoServer('redis') !== undefined)('stores a cart in Redis', async () => {
-  const { host, port } = await startServer('redis');
-  setEnv('REDIS_URL', `redis://${host}:${port}`);
-  const { app } = await startApp({
-    imports: [await documented('redis-swarm.module', 'RedisSwarmModule')],
-    providers: [await documented('carts/cart.worker', 'Cart')],
+describe.skipIf(whyNoServer('redis') !== undefined)('Redis', () => {
+  async function startRedis(): Promise<string> {
+    const { host, port } = await startServer('redis');
+    return `redis://${host}:${port}`;
+  }
+
+  async function addToCart(swarmModule: Type | DynamicModule): Promise<unknown> {
+    const { app } = await startApp({
+      imports: [swarmModule],
+      providers: [await documented('carts/cart.worker', 'Cart')],
+    });
+    return app.get(SwarmRegistry).ref('cart-1', 'Cart').call('add', 'tea');
+  }
+
+  it('stores a cart through ioredis', async () => {
+    setEnv('REDIS_URL', await startRedis());
+    expect(await addToCart(await documented('redis-swarm.module', 'RedisSwarmModule'))).toBe(1);
   });
-  expect(await app.get(SwarmRegistry).ref('cart-1', 'Cart').call('add', 'tea')).toBe(1);
+
+  it('stores a cart through node-redis', async () => {
+    const client = await createClient({ url: await startRedis() }).connect();
+    onTestFinished(() => client.destroy());
+    const storeOf = await documented<(client: object) => StateStore>(
+      'reconnecting-redis.store',
+      'reconnectingRedisStore',
+    );
+    expect(await addToCart(SwarmModule.forRoot({ store: storeOf(client) }))).toBe(1);
+  });
 });
