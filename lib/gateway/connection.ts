@@ -16,6 +16,8 @@ import type { OpenedTicket, Tickets } from './tickets.js';
 const NO_TICKET_MS = 10_000;
 /** This node buffers up to 1 MiB for a stream that its client doesn't read. */
 const MAX_STREAMS = 16;
+/** Per worker, so that one caller can't use up a worker's limit of members. */
+const MAX_SEATS = 4;
 
 export interface ConnectionParts extends SocketParts, SessionParts {
   readonly limits: Limits;
@@ -31,7 +33,6 @@ export class Connection implements SocketListener, RequestOwner {
   private readonly requests = new Map<number, OpenRequest>();
   private readonly callerIds = new Set<string>();
   private calls = 0;
-  private streams = 0;
   private ticketTimer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -87,7 +88,6 @@ export class Connection implements SocketListener, RequestOwner {
 
   requestEnded({ frame: { id, kind } }: OpenRequest): void {
     this.requests.delete(id);
-    if (kind === 'stream') this.streams--;
     if (kind !== 'call') return;
     this.calls--;
     this.socket.read();
@@ -120,19 +120,22 @@ export class Connection implements SocketListener, RequestOwner {
     // Either the client has been told to send this again in a new session, or the reply to this call is yet to come.
     if (!session || this.requests.has(id)) return;
     this.parts.meter.requested(kind);
-    const refusal = this.refusalOf(frame);
+    const refusal = this.refusalOf(frame, session);
     const request = new OpenRequest(frame, session, this.socket.outbox, this);
     this.requests.set(id, request);
     if (kind === 'call') this.calls++;
-    if (kind === 'stream') this.streams++;
     if (refusal) request.refuse(refusal);
     else request.start();
   }
 
-  private refusalOf({ kind }: RequestFrame): Refusal | undefined {
+  private refusalOf({ kind }: RequestFrame, { permit }: Session): Refusal | undefined {
     const { requests } = this.parts.limits;
     if (this.requests.size >= requests) return tooMany('unfinished requests', requests);
-    return kind === 'stream' && this.streams >= MAX_STREAMS ? tooMany('streams', MAX_STREAMS) : undefined;
+    if (kind !== 'stream' && kind !== 'enter') return undefined;
+    const others = [...this.requests.values()].filter(({ frame }) => frame.kind === kind);
+    if (kind === 'stream') return others.length < MAX_STREAMS ? undefined : tooMany('streams', MAX_STREAMS);
+    const seats = others.filter(({ session }) => session.permit.name === permit.name);
+    return seats.length < MAX_SEATS ? undefined : tooMany('seats', MAX_SEATS);
   }
 
   private openSession(id: number, text: string, clientId: string): void {

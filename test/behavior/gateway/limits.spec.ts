@@ -103,14 +103,16 @@ describe('the gateway', () => {
     expect(await room.call('echo', 1)).toBe(1);
   });
 
-  it("limits a connection's streams and workers", async () => {
-    const site = await Site.start({ limits: { requests: 20 } });
+  it("limits a connection's streams, seats, and workers", async () => {
+    const site = await Site.start({ limits: { requests: 25 } });
     const raw = await RawClient.open(site);
     const streams = Array.from({ length: 16 }, () => raw.start('stream', 'count', 1e9));
     expect(await raw.request('stream', 'count', 1)).toEqual(refusal(429));
     raw.send('cancel', streams[0]);
     expect(await raw.request('stream', 'count', 1)).toContain('item');
-    for (let id = 101; id < 120; id++) raw.send('open', id, site.ticket(), CLIENT_ID);
+    for (let seats = 0; seats < 4; seats++) expect(await raw.request('enter', '')).toContain('item');
+    expect(await raw.request('enter', '')).toEqual(refusal(429));
+    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), CLIENT_ID);
     expect(await raw.present(site.ticket(), 120)).toEqual(refusal(429));
     expect(raw.of(119)).toEqual([[119, 'opened']]);
   });
