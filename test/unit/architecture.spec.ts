@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 
@@ -96,7 +96,7 @@ it('loads the optional OpenTelemetry API only from its own entry point', () => {
   expect([...new Set(users.map(({ layer }) => layer))]).toEqual(['opentelemetry']);
 });
 
-it("the main entry doesn't load the stores, the dashboard, the test kit, or OpenTelemetry", () => {
+it("the main entry doesn't load the stores, the dashboard, the test kit, the gateway, or OpenTelemetry", () => {
   const loaded = new Set(['index.ts']);
   for (const path of loaded) {
     const source = allSources.find((other) => other.path === path)!;
@@ -104,7 +104,7 @@ it("the main entry doesn't load the stores, the dashboard, the test kit, or Open
     for (const target of importsOf({ ...source, text })) loaded.add(target.replace(/\.js$/, '.ts'));
   }
   expect(loaded).toContain(join('stores', 'worker-store.ts'));
-  const optional = /^(dashboard|testing|opentelemetry)\b|\b(memory|postgres|redis|sqlite)-store\b/;
+  const optional = /^(dashboard|testing|opentelemetry|gateway|client)\b|\b(memory|postgres|redis|sqlite)-store\b/;
   expect([...loaded].filter((path) => optional.test(path))).toEqual([]);
 });
 
@@ -140,4 +140,18 @@ describe('the kernel', () => {
   ])('has no %s of its own', (_, pattern) => {
     expect(kernel.filter(({ text }) => pattern.test(text)).map(({ path }) => path)).toEqual([]);
   });
+});
+
+it('the client imports nothing but React, not even as types, and only the gateway imports ws', () => {
+  const reached = new Set([join('client', 'index.ts'), join('client', 'react.ts')]);
+  const packages: string[] = [];
+  for (const path of reached) {
+    const source = allSources.find((other) => other.path === path)!;
+    for (const target of importsOf(source)) reached.add(target.replace(/\.js$/, '.ts'));
+    for (const [, name] of source.text.matchAll(/from '([^.'][^']*)'|\b(?:NodeJS|Buffer|process)\./g))
+      packages.push(`${basename(path)} -> ${name}`);
+  }
+  expect(packages).toEqual(['react.ts -> react']);
+  const users = allSources.filter(({ text }) => text.includes("from 'ws'"));
+  expect([...new Set(users.map(({ layer }) => layer))]).toEqual(['gateway']);
 });

@@ -1,0 +1,206 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { advance, failureOf, fakeGateway, reply } from './support/fake-gateway.js';
+
+const UNKNOWN = { status: 503, code: 'ERR_SWARM_OUTCOME_UNKNOWN' };
+const NOT_SENT = { status: 503, code: 'ERR_SWARM_NOT_SENT' };
+const observer = () => ({ next: vi.fn(), error: vi.fn(), complete: vi.fn() });
+
+describe('the connection', () => {
+  it('opens for the first request, and closes 30 seconds after the last', async () => {
+    const { client, room, route, accept } = fakeGateway();
+    const connected = observer();
+    client.connected.subscribe(connected);
+    room.live('stats').subscribe(observer())();
+    await advance(1_000);
+    expect(route).not.toHaveBeenCalled();
+    room.cast('say');
+    const socket = await accept();
+    await advance(29_999);
+    expect(socket.closeCode).toBeUndefined();
+    await advance(1);
+    expect([socket.closeCode, vi.getTimerCount()]).toEqual([1000, 0]);
+    expect(connected.next.mock.calls).toEqual([[false], [true], [false]]);
+  });
+
+  it('is replaced after 35 seconds of silence', async () => {
+    const { room, accept } = fakeGateway();
+    room.live('stats').subscribe(observer());
+    const socket = await accept();
+    await advance(30_000);
+    socket.notify();
+    await advance(35_000);
+    expect(socket.closeCode).toBeUndefined();
+    await advance(4_000);
+    expect(socket.closeCode).toBe(4000);
+    expect((await accept()).idsOf('live')).toEqual(socket.idsOf('live'));
+  });
+
+  it('is probed while a call is pending, and replaced if the probe fails', async () => {
+    const { room, accept } = fakeGateway();
+    const call = room.call('say', 'hi');
+    const first = await accept();
+    await advance(8_000);
+    expect(first.idsOf('ping')).toHaveLength(1);
+    first.notify();
+    await advance(8_000);
+    expect(first.closeCode).toBeUndefined();
+    await advance(4_000);
+    expect(first.closeCode).toBe(4000);
+    const second = await accept();
+    const [, id, , ...rest] = second.sent.at(-1)!;
+    expect([id, ...rest]).toEqual([first.idsOf('call')[0], 'say', 'hi', true, expect.closeTo(10_000, -3)]);
+    first.notify([id, 'done', 'stale']);
+    second.notify([id, 'done', 'current']);
+    expect(await call).toBe('current');
+  });
+
+  it('fails all requests if the gateway uses another protocol', async () => {
+    const { room, greet } = fakeGateway();
+    const call = failureOf(room.call('say'));
+    const socket = await greet(2);
+    expect(await call).toMatchObject({ status: 426, code: 'ERR_SWARM_PROTOCOL' });
+    expect([socket.sent, socket.closeCode, vi.getTimerCount()]).toEqual([[], 1000, 0]);
+  });
+
+  it("says why it can't be created", async () => {
+    const { room } = fakeGateway({ url: '/swarm' });
+    await expect(room.call('say')).rejects.toThrow('cannot connect to /swarm: Invalid URL');
+  });
+});
+
+describe('a call', () => {
+  it('tells at its timeout whether it was sent', async () => {
+    const { room, accept } = fakeGateway();
+    const early = failureOf(room.call('say', 1, { timeoutMs: 100 }));
+    const late = failureOf(room.call('say', 2, { timeoutMs: 200 }));
+    await advance(100);
+    const socket = await accept();
+    await advance(100);
+    expect([await early, await late]).toMatchObject([NOT_SENT, UNKNOWN]);
+    expect(socket.idsOf('call')).toHaveLength(1);
+    await expect(room.call('say', 3, { timeoutMs: 60_001 })).rejects.toThrow(RangeError);
+  });
+
+  it("isn't resent after the computer has slept past its deadline", async () => {
+    const { room, accept } = fakeGateway();
+    const call = failureOf(room.call('say'));
+    (await accept()).dispatchEvent(new Event('close'));
+    vi.setSystemTime(Date.now() + 3_600_000);
+    expect((await accept()).idsOf('call')).toEqual([]);
+    expect(await call).toMatchObject(UNKNOWN);
+  });
+
+  it('is resent with its original payload', async () => {
+    const { room, accept } = fakeGateway();
+    const payload = { text: 'first' };
+    void failureOf(room.call('say', payload));
+    (await accept()).dispatchEvent(new Event('close'));
+    payload.text = 'changed';
+    expect((await accept()).sent.at(-1)).toContainEqual({ text: 'first' });
+  });
+
+  it('is never sent as another user', async () => {
+    const { room, route, accept } = fakeGateway();
+    const sent = failureOf(room.call('say'));
+    room.live('stats').subscribe(observer());
+    const socket = await accept();
+    route.mockResolvedValue(reply(201, { ticket: 'ben.2' }));
+    socket.notify([socket.idsOf('open')[0], 'expired']);
+    const unsent = failureOf(room.call('say'));
+    await advance(0);
+    socket.notify([socket.idsOf('open')[1], 'opened']);
+    expect([await sent, await unsent]).toMatchObject([UNKNOWN, NOT_SENT]);
+    expect([socket.idsOf('call').length, socket.idsOf('live').length]).toEqual([1, 2]);
+  });
+
+  it('ends at close(), like a stream and a subscription', async () => {
+    const { client, room, route, accept } = fakeGateway();
+    const live = observer();
+    room.live('stats').subscribe(live);
+    const ends = [room.call('say'), room.stream('count')[Symbol.asyncIterator]().next()].map(failureOf);
+    await accept();
+    ends.push(failureOf(room.call('say')));
+    client.close();
+    expect(await Promise.all(ends)).toMatchObject([UNKNOWN, UNKNOWN, NOT_SENT]);
+    expect([live.complete.mock.calls.length, vi.getTimerCount()]).toEqual([1, 0]);
+    room.cast('say');
+    expect((await accept()).idsOf('cast')).toHaveLength(1);
+    expect(route).toHaveBeenCalledTimes(2);
+  });
+});
+
+describe('a ticket', () => {
+  it('is requested again after a 5xx, a 429, a network error, or no response', async () => {
+    const { room, route, accept } = fakeGateway();
+    route
+      .mockResolvedValueOnce(reply(502, {}))
+      .mockResolvedValueOnce(reply(429, {}))
+      .mockRejectedValueOnce(new TypeError('offline'))
+      .mockReturnValueOnce(new Promise(() => {}));
+    room.live('stats').subscribe(observer());
+    expect((await accept()).idsOf('live')).toHaveLength(1);
+    expect(route).toHaveBeenCalledTimes(5);
+  });
+
+  it("is missing if the route returns a page, as a development server's fallback does", async () => {
+    const { room, route } = fakeGateway();
+    route.mockResolvedValue({ status: 200, json: async () => JSON.parse('<html>') as unknown });
+    await expect(room.call('say')).rejects.toMatchObject({ status: 500, message: '/ticket returned no ticket' });
+  });
+
+  it('is given up after five refusals in a row', async () => {
+    const { room, route, greet } = fakeGateway();
+    const call = failureOf(room.call('say'));
+    const socket = await greet();
+    for (let refused = 0; refused < 5; refused++) {
+      socket.notify([socket.idsOf('open')[refused], 'expired']);
+      await advance(4_000);
+      socket.notify();
+    }
+    expect(await call).toMatchObject({ status: 401, code: 'ERR_SWARM_TICKET_REFUSED' });
+    expect(route).toHaveBeenCalledTimes(5);
+  });
+});
+
+describe('a subscription', () => {
+  it('waits for an unavailable worker, and fails on any other error', async () => {
+    const { room, accept } = fakeGateway();
+    const live = observer();
+    room.live('stats').subscribe(live);
+    const socket = await accept();
+    const [id] = socket.idsOf('live');
+    socket.notify([id, 'error', { status: 503, message: '' }]);
+    await advance(2_000);
+    expect(socket.idsOf('live')).toEqual([id, id]);
+    socket.notify([id, 'error', { status: 403, message: 'no' }]);
+    expect(live.error.mock.calls).toMatchObject([[{ status: 403, message: 'no' }]]);
+  });
+
+  it("isn't affected by another's callback that throws", async () => {
+    const reportError = vi.fn();
+    vi.stubGlobal('reportError', reportError);
+    onTestFinished(() => void vi.unstubAllGlobals());
+    const { room, accept } = fakeGateway();
+    const live = observer();
+    room.live('stats').subscribe({ next: () => expect.fail('a bug') });
+    room.live('stats').subscribe(live);
+    const socket = await accept();
+    socket.notify(...socket.idsOf('live').map((id) => [id, 'item', 1]));
+    expect([reportError.mock.calls, live.next.mock.calls]).toMatchObject([[[{ message: 'a bug' }]], [[1]]]);
+  });
+});
+
+it('sends at most one update per 50 ms, and repeats the latest after a reconnect', async () => {
+  const { room, accept } = fakeGateway();
+  const seat = room.enter(0);
+  const socket = await accept();
+  const updates = () => socket.sent.filter(([kind]) => kind === 'update').map(([, , data]) => data);
+  for (const data of [1, 2, 3]) seat.update(data);
+  await advance(49);
+  expect(updates()).toEqual([1]);
+  await advance(1);
+  expect(updates()).toEqual([1, 3]);
+  socket.dispatchEvent(new Event('close'));
+  seat.update(4);
+  expect((await accept()).sent.find(([kind]) => kind === 'enter')?.[4]).toBe(4);
+});
