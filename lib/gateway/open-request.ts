@@ -7,6 +7,9 @@ import type { Outbox } from './outbox.js';
 import { serveRequest } from './serve-request.js';
 import type { Session } from './session.js';
 
+/** A node's watchers all get the same batch of members, so it's encoded once. */
+const BATCH_TEXTS = new WeakMap<object, string>();
+
 export interface RequestOwner {
   /** Tells the client that the request or session with this ID has failed. */
   report(id: number, error: unknown): void;
@@ -79,7 +82,10 @@ export class OpenRequest implements Exchange {
   private encoded(value: unknown): string | undefined {
     if (this.isEnded) return undefined;
     try {
-      return encode(value, MAX_REPLY_DEPTH);
+      if (this.frame.kind !== 'members' || !value) return encode(value, MAX_REPLY_DEPTH);
+      const text = BATCH_TEXTS.get(value) ?? encode(value, MAX_REPLY_DEPTH);
+      BATCH_TEXTS.set(value, text);
+      return text;
     } catch (error) {
       this.fail(error);
       return undefined;

@@ -29,6 +29,8 @@ const NEST_FACING = [
   'test/unit/testing/override-provider.spec.ts',
   'test/unit/testing/test-worker.spec.ts',
   'test/behavior/elixir/integration.spec.ts',
+  'test/behavior/gateway/requests.spec.ts',
+  ...(manifest.devDependencies['@nestjs/platform-ws'] ? ['test/behavior/gateway/platforms.spec.ts'] : []),
 ];
 
 const missing = NEST_FACING.filter((path) => !existsSync(join(ROOT, path)));
