@@ -8,7 +8,7 @@ export const REQUEST_KINDS = ['call', 'cast', 'live', 'feed', 'stream', 'members
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 /** What the gateway says about a session. */
-export type SessionNotice = 'opened' | 'expiring' | 'expired' | 'changed' | 'error';
+export type SessionNotice = 'incarnation' | 'opened' | 'expiring' | 'expired' | 'changed' | 'error';
 /** What the gateway says about a request. */
 export type RequestNotice = 'item' | 'done' | 'error';
 export type NoticeKind = 'hello' | SessionNotice | RequestNotice;

@@ -21,6 +21,8 @@ export interface Request extends RequestSpec {
   /** True if the request has to be sent, or sent again. */
   isDue: boolean;
   wasSent?: boolean;
+  /** The worker's incarnation when the request was first sent. */
+  incarnation?: string;
   hasItems?: boolean;
   /** The timeout of a call or cast, or the retry of a subscription. */
   timer?: ReturnType<typeof setTimeout>;

@@ -44,6 +44,9 @@ export class Session {
   private ticket: string | undefined;
   /** The readable part of the latest ticket, which is equal for tickets of the same caller and worker. */
   private subject: string | undefined;
+  /** Identifies the worker from its creation to its ending, or is empty. Only that worker can recognize a resent call. */
+  private incarnation = '';
+  private wasOpen = false;
   private refusals = 0;
   private isFetching = false;
   private isFlushScheduled = false;
@@ -138,10 +141,11 @@ export class Session {
 
   private receiveNotice(kind: NoticeKind, value: unknown): void {
     if (kind === 'opened') {
-      this.isOpen = true;
+      this.isOpen = this.wasOpen = true;
       this.refusals = 0;
       this.flush();
-    } else if (kind === 'expiring') this.renew();
+    } else if (kind === 'incarnation') this.incarnation = value as string;
+    else if (kind === 'expiring') this.renew();
     else if (kind === 'changed') this.reset();
     else if (kind === 'error') this.end(value as Failure);
     else if (kind === 'expired') {
@@ -195,7 +199,8 @@ export class Session {
     if (this.isEnded || this.requests.size === 0) return;
     if (!this.ticket) this.renew();
     else if (!link.isOpen) link.open();
-    else if (!this.id) link.send(['open', (this.id = this.parts.nextId()), this.ticket, clientId]);
+    else if (!this.id)
+      link.send(['open', (this.id = this.parts.nextId()), this.ticket, clientId, this.wasOpen]);
     else for (const request of this.requests.values()) if (this.isOpen && request.isDue) this.send(request);
   }
 
@@ -205,7 +210,8 @@ export class Session {
     const timeoutMs = deadline && deadline - Date.now();
     if (deadline && timeoutMs <= 0) return this.abandon(request);
     const isRepeat = (kind === 'call' ? request.wasSent : request.hasItems) === true;
-    const frame = `["${kind}",${id},${this.id},${JSON.stringify(name)},${data},${isRepeat},${timeoutMs}]`;
+    request.incarnation ??= this.incarnation;
+    const frame = `["${kind}",${id},${this.id},${JSON.stringify(name)},${data},${isRepeat},${timeoutMs},${JSON.stringify(request.incarnation)}]`;
     // The gateway would close the connection, and the request would be resent forever.
     if (exceeds(frame, link.frameBytes)) return this.abandon(request, tooLarge(link.frameBytes));
     link.send(frame);

@@ -12,12 +12,23 @@ export interface RequestFrame {
   readonly isRepeat: boolean;
   /** A call's remaining time. */
   readonly timeoutMs: number;
+  /** The worker's incarnation when a call was first sent, or an empty string if the client knew none. */
+  readonly incarnation: string;
+}
+
+export interface OpenFrame {
+  readonly kind: 'open';
+  readonly id: number;
+  readonly ticket: string;
+  readonly clientId: string;
+  /** True if the client has had this session on an earlier connection, or with an earlier ticket. */
+  readonly isRepeat: boolean;
 }
 
 export type ClientFrame =
   | RequestFrame
   | { readonly kind: 'ping' }
-  | { readonly kind: 'open'; readonly id: number; readonly ticket: string; readonly clientId: string }
+  | OpenFrame
   | { readonly kind: 'renew'; readonly id: number; readonly ticket: string }
   | { readonly kind: 'close' | 'cancel' | 'more'; readonly id: number }
   | { readonly kind: 'update'; readonly id: number; readonly payload: unknown };
@@ -33,15 +44,13 @@ export function parseClientFrame(text: string): ClientFrame | undefined {
     return undefined;
   }
   if (!Array.isArray(fields)) return undefined;
-  const [kind, id, first, second] = fields as unknown[];
+  const [kind, id, first] = fields as unknown[];
   const { length } = fields;
   if (kind === 'ping') return length === 1 ? { kind } : undefined;
   if (!isId(id)) return undefined;
   switch (kind) {
     case 'open':
-      return length === 4 && typeof first === 'string' && typeof second === 'string' && CLIENT_ID.test(second)
-        ? { kind, id, ticket: first, clientId: second }
-        : undefined;
+      return length === 5 ? openOf(id, fields) : undefined;
     case 'renew':
       return length === 3 && typeof first === 'string' ? { kind, id, ticket: first } : undefined;
     case 'close':
@@ -51,14 +60,21 @@ export function parseClientFrame(text: string): ClientFrame | undefined {
     case 'update':
       return length === 3 ? { kind, id, payload: first } : undefined;
     default:
-      return length === 7 ? requestOf(id, fields) : undefined;
+      return length === 8 ? requestOf(id, fields) : undefined;
   }
 }
 
+function openOf(id: number, [, , ticket, clientId, isRepeat]: readonly unknown[]): OpenFrame | undefined {
+  if (typeof ticket !== 'string' || typeof isRepeat !== 'boolean') return undefined;
+  if (typeof clientId !== 'string' || !CLIENT_ID.test(clientId)) return undefined;
+  return { kind: 'open', id, ticket, clientId, isRepeat };
+}
+
 function requestOf(id: number, fields: readonly unknown[]): RequestFrame | undefined {
-  const [given, , session, name, payload, isRepeat, timeoutMs] = fields;
+  const [given, , session, name, payload, isRepeat, timeoutMs, incarnation] = fields;
   const kind = REQUEST_KINDS.find((known) => known === given);
-  if (!kind || !isId(session) || typeof name !== 'string') return undefined;
+  if (!kind || !isId(session) || typeof name !== 'string' || typeof incarnation !== 'string')
+    return undefined;
   if (typeof isRepeat !== 'boolean' || typeof timeoutMs !== 'number') return undefined;
   return {
     kind,
@@ -67,6 +83,7 @@ function requestOf(id: number, fields: readonly unknown[]): RequestFrame | undef
     name,
     payload,
     isRepeat,
+    incarnation,
     timeoutMs: Math.max(1, Math.min(timeoutMs, MAX_CALL_MS)),
   };
 }

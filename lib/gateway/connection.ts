@@ -4,7 +4,7 @@ import type { WebSocket } from 'ws';
 import { CLIENT_PROTOCOL, CloseCode, type Hello } from '../client/protocol.js';
 import { ShuttingDownError } from '../common/errors/index.js';
 import type { CallerSlots } from './caller-slots.js';
-import type { ClientFrame, RequestFrame } from './client-frames.js';
+import type { ClientFrame, OpenFrame, RequestFrame } from './client-frames.js';
 import { ClientSocket, type SocketListener, type SocketParts } from './client-socket.js';
 import { encodeFailure, isUnexpected, Refusal, tooMany } from './failures.js';
 import type { Limits } from './gateway-options.js';
@@ -59,9 +59,7 @@ export class Connection implements SocketListener, RequestOwner {
     try {
       this.dispatch(frame);
     } catch (error) {
-      // Otherwise, the error would be uncaught, and one client could stop the process.
-      this.parts.logError(error);
-      this.socket.close(CloseCode.failed, 'internal error');
+      this.crash(error);
     }
   }
 
@@ -93,12 +91,18 @@ export class Connection implements SocketListener, RequestOwner {
     this.socket.read();
   }
 
+  /** Contains a bug to this connection. If the error were uncaught, one client could stop the process. */
+  private crash(error: unknown): void {
+    this.parts.logError(error);
+    this.socket.close(CloseCode.failed, 'internal error');
+  }
+
   private dispatch(frame: ClientFrame): void {
     switch (frame.kind) {
       case 'ping':
         return this.socket.outbox.beat();
       case 'open':
-        return this.openSession(frame.id, frame.ticket, frame.clientId);
+        return this.openSession(frame);
       case 'renew':
         return this.renewSession(frame.id, frame.ticket);
       case 'close':
@@ -138,7 +142,7 @@ export class Connection implements SocketListener, RequestOwner {
     return seats.length < MAX_SEATS ? undefined : tooMany('seats', MAX_SEATS);
   }
 
-  private openSession(id: number, text: string, clientId: string): void {
+  private openSession({ id, ticket: text, clientId, isRepeat }: OpenFrame): void {
     if (this.sessions.has(id)) return;
     const { outbox } = this.socket;
     const { limits, slots } = this.parts;
@@ -149,14 +153,14 @@ export class Connection implements SocketListener, RequestOwner {
     if (!this.callerIds.has(callerId) && !slots.take(callerId))
       return this.report(id, tooMany('connections per caller', slots.limit));
     this.callerIds.add(callerId);
-    const session: Session = new Session(this.parts, id, clientId, ticket, (notice) => {
+    const session: Session = new Session(this.parts, id, clientId, ticket, (notice, value) => {
       if (notice === 'expired') this.closeSession(session, true);
-      outbox.send(id, notice);
+      outbox.send(id, notice, value);
     });
     this.sessions.set(id, session);
     clearTimeout(this.ticketTimer);
     this.ticketTimer = undefined;
-    outbox.send(id, 'opened');
+    session.open(isRepeat).catch((error: unknown) => this.crash(error));
   }
 
   private renewSession(id: number, text: string): void {

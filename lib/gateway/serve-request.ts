@@ -49,13 +49,17 @@ export function serveRequest(exchange: Exchange): Controls {
 }
 
 function call(exchange: Exchange, data: unknown): Controls {
-  const { id, name, isRepeat, timeoutMs } = exchange.frame;
-  const { permit, callerRef, clientId } = exchange.session;
-  const mode = permit.call.get(name);
+  const { frame, session } = exchange;
+  const { id, name, isRepeat, timeoutMs } = frame;
+  const mode = session.permit.call.get(name);
   if (mode === 'once' && isRepeat) throw outcomeUnknown();
-  const idempotencyKey = mode === 'keyed' ? `${clientId}:${id}` : undefined;
-  callerRef.call(name, data, { idempotencyKey, timeoutMs }).then(
-    (reply) => exchange.done(reply),
+  const idempotencyKey = mode === 'keyed' ? `${session.clientId}:${id}` : undefined;
+  const ref = isRepeat && mode === 'keyed' ? session.repeatRef(frame.incarnation) : session.callerRef;
+  ref.call(name, data, { idempotencyKey, timeoutMs }).then(
+    (reply) => {
+      if (mode === 'keyed') session.checkIncarnation();
+      exchange.done(reply);
+    },
     (error: unknown) =>
       exchange.fail(mode !== 'readOnly' && isUncertain(error, isRepeat) ? outcomeUnknown() : error),
   );
@@ -64,11 +68,11 @@ function call(exchange: Exchange, data: unknown): Controls {
 
 /** True if a call that failed with this error may have been applied. */
 function isUncertain(error: unknown, isRepeat: boolean): boolean {
-  // The worker has looked up the key, or the client will resend the call to another node.
-  if (error instanceof RemoteError || error instanceof IdempotencyError || error instanceof ShuttingDownError)
-    return false;
-  // Any other error says nothing about the earlier attempts.
-  return isRepeat || error instanceof CallTimeoutError || error instanceof NodeUnavailableError;
+  // The first says that it was applied. After the second, the client resends the call to another node.
+  if (error instanceof IdempotencyError || error instanceof ShuttingDownError) return false;
+  if (!isRepeat) return error instanceof CallTimeoutError || error instanceof NodeUnavailableError;
+  // Only a worker that has looked up the key knows about earlier attempts, and its guards run before that.
+  return !(error instanceof RemoteError) || error.status === 401 || error.status === 403;
 }
 
 function enter(exchange: Exchange): Controls {

@@ -67,7 +67,7 @@ function jsonOf(random: Random, depth = 3): string {
 function frameOf(random: Random): string {
   const valid = random.pick([
     ['"ping"'],
-    ['"open"', '1', '"ticket"', '"abcdefghijklmnop"'],
+    ['"open"', '1', '"ticket"', '"abcdefghijklmnop"', 'true'],
     ['"renew"', '1', '"ticket"'],
     [`"${random.pick(['close', 'cancel', 'more'])}"`, '7'],
     ['"update"', '7', jsonOf(random)],
@@ -79,6 +79,7 @@ function frameOf(random: Random): string {
       jsonOf(random),
       'false',
       random.pick(['0', '100', '1e999', '-5']),
+      '""',
     ],
   ]);
   if (random.bool()) valid[random.below(valid.length + 1)] = jsonOf(random, 1);
@@ -93,6 +94,7 @@ function isValid(frame: ClientFrame): boolean {
   if ('ticket' in frame && typeof frame.ticket !== 'string') return false;
   if ('clientId' in frame) return typeof frame.clientId === 'string' && frame.clientId.length <= 32;
   if (!('session' in frame)) return true;
+  if (typeof frame.incarnation !== 'string') return false;
   const { session, name, isRepeat, timeoutMs } = frame;
   const hasTimeout = typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= MAX_CALL_MS;
   return isId(session) && typeof name === 'string' && typeof isRepeat === 'boolean' && hasTimeout;

@@ -104,7 +104,8 @@ it("the main entry doesn't load the stores, the dashboard, the test kit, the gat
     for (const target of importsOf({ ...source, text })) loaded.add(target.replace(/\.js$/, '.ts'));
   }
   expect(loaded).toContain(join('stores', 'worker-store.ts'));
-  const optional = /^(dashboard|testing|opentelemetry|gateway|client)\b|\b(memory|postgres|redis|sqlite)-store\b/;
+  const optional =
+    /^(dashboard|testing|opentelemetry|gateway|client)\b|\b(memory|postgres|redis|sqlite)-store\b/;
   expect([...loaded].filter((path) => optional.test(path))).toEqual([]);
 });
 

@@ -38,6 +38,11 @@ export interface OutgoingCall {
   readonly signal?: AbortSignal | undefined;
   /** The worker applies calls with the same key once. */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * Set if the call repeats an idempotency key, which no other registration than the first call's can know. If it returns
+   * false for the worker's registration, the call fails with `WorkerNotFoundError`.
+   */
+  readonly isFirstRegistration?: ((registration: string) => boolean) | undefined;
   /** The worker's type, if the caller knows it. Only used for monitoring. */
   readonly knownType?: string | undefined;
 }

@@ -10,6 +10,7 @@ import { backoffMs } from '../../common/runtime/backoff.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Body, CallSender, CallTarget, Message, ReplyTarget } from '../workers/mailbox/message.js';
 import { NotHandledError, wasNotHandled } from '../workers/api/not-handled.error.js';
+import type { OutgoingCall } from './outgoing-call.js';
 import type { RetryableHandlers, RetryMode } from './retryable-handlers.js';
 
 /** The delay before the first retry, unless the worker's row changes sooner. It doubles with each retry. */
@@ -80,6 +81,7 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
     private readonly retries: Retries,
     private readonly caller: ReplyTarget,
     private readonly key: string | undefined,
+    private readonly isFirstRegistration: OutgoingCall['isFirstRegistration'],
   ) {}
 
   /** Takes charge of a call's first message, whose reply target leads to this object. */
@@ -91,9 +93,10 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
   prepare(message: Message, row: CallTarget): boolean {
     const { key, lostError, retries } = this;
     const mode = this.modeAt(row, message.pattern);
-    if (lostError && !this.mayRetryAt(row, mode)) {
+    const isReplaced = this.isFirstRegistration?.(row.registration) === false;
+    if (isReplaced || (lostError && !this.mayRetryAt(row, mode))) {
       this.mode = undefined;
-      message.reply(lostError);
+      message.reply(lostError ?? new WorkerNotFoundError(message.name));
       return false;
     }
     if (mode !== this.mode) this.changeMode(message.name, mode);

@@ -256,7 +256,9 @@ export class Router {
     const now = runtime.now();
     const { promise, resolve, reject } = promiseWithResolvers<unknown>();
     const caller = new LocalCaller(this.localCallers, resolve, reject, type, now, signal);
-    const retried = mayRetry ? new RetriedCall(this.retries, caller, key) : undefined;
+    const retried = mayRetry
+      ? new RetriedCall(this.retries, caller, key, outgoing.isFirstRegistration)
+      : undefined;
     const replyTo = starter ? this.revivingCaller(retried ?? caller, starter) : (retried ?? caller);
     const call = Message.call(
       { name, pattern, body, envelope, from: self, chain },

@@ -5,10 +5,12 @@ import { NoNodeAvailableError } from '../../common/errors/index.js';
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import type { PayloadCodec, PayloadRules } from '../../common/payload/payload.interface.js';
 import type { SwarmCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
+import { hashOf } from '../../kernel/workers/handlers/message-id.js';
 import { clientKeyOf } from '../../kernel/workers/retries/client-keys.js';
 import { type ClientIdentity, ContextPropagator } from '../context/context-propagator.js';
 import { durabilityOf, workerOptionsOf } from '../decorators/worker-metadata.js';
 import type { KernelHolder } from './kernel-holder.js';
+import { rowIfRunning } from './send-message.js';
 import type { WorkerRef } from './worker-ref.interface.js';
 import { WorkerRefs, withSender } from './worker-ref.js';
 
@@ -40,8 +42,11 @@ export class ClientAccess {
   /**
    * Returns a copy of a ref whose calls, casts, and streams have a client's caller and request context, in any async
    * context. Its idempotency keys belong to that caller, and go to the clients' pool.
+   *
+   * @param repeatedIn for resent calls, the incarnation that the client knew before it first sent them. No other knows
+   * their keys, so they fail there with `WorkerNotFoundError`.
    */
-  refFor<W>(ref: WorkerRef<W>, identity: ClientIdentity): WorkerRef<W> {
+  refFor<W>(ref: WorkerRef<W>, identity: ClientIdentity, repeatedIn?: string): WorkerRef<W> {
     const { holder } = this;
     const { id } = this.codec.decode(identity.caller) as SwarmCaller;
     return withSender(ref, {
@@ -51,7 +56,24 @@ export class ClientAccess {
       optionWarnings: holder.optionWarnings,
       propagator: (holder.propagator ?? ContextPropagator.CALLERS_ONLY).forClient(identity),
       clientKeyOf: (key) => clientKeyOf(id, key),
+      isFirstRegistration:
+        repeatedIn === undefined ? undefined : (registration) => hashOf(registration) === repeatedIn,
     });
+  }
+
+  /** Returns a digest that identifies a worker from its creation to its ending, without exposing a node's ID. */
+  incarnationOf(registration: string): string {
+    return hashOf(registration);
+  }
+
+  /** Returns a worker's registration, if it's in this node's copy of the registry. */
+  knownRegistration(name: string): string | undefined {
+    return rowIfRunning(this.holder.kernelIfBuilt(), name)?.registration;
+  }
+
+  /** Returns the registration that a ref from `locate()` or `registerOrGet()` was created for. */
+  registrationOf(ref: WorkerRef): string | undefined {
+    return new WorkerRefs(this.holder).describe(ref)?.registration;
   }
 
   /** @throws NoNodeAvailableError if a node that hosts this type is too old for clients' messages */

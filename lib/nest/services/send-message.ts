@@ -16,6 +16,8 @@ export interface Sender extends Pick<KernelHolder, 'kernel' | 'optionWarnings'> 
   readonly propagator?: ContextPropagator | undefined;
   /** Set if the messages are a browser client's. Returns the key to send in place of a call's `idempotencyKey`. */
   readonly clientKeyOf?: (key: string) => string;
+  /** Set if that client is resending its calls. */
+  readonly isFirstRegistration?: OutgoingCall['isFirstRegistration'];
 }
 
 /** Returns the propagator for a message that is sent now, or `undefined` if there is nothing to propagate. */
@@ -37,12 +39,12 @@ export function sendCall(
 ): Promise<unknown> {
   // Inlines `KernelHolder.run` to avoid allocating a closure per call.
   try {
-    const { kernel, clientKeyOf } = holder;
+    const { kernel, clientKeyOf, isFirstRegistration } = holder;
     const propagator = propagatorOf(holder);
     const name = nameOfTarget(target);
     let call = outgoingCall(pattern, data, options, starter, typeOfTarget(target));
     if (clientKeyOf && call.idempotencyKey !== undefined)
-      call = { ...call, idempotencyKey: clientKeyOf(call.idempotencyKey) };
+      call = { ...call, idempotencyKey: clientKeyOf(call.idempotencyKey), isFirstRegistration };
     holder.optionWarnings.check('call', pattern, data, options);
     return yieldIfDue(propagator ? callWithContext(kernel, propagator, name, call) : kernel.call(name, call));
   } catch (error) {

@@ -112,7 +112,7 @@ describe('the gateway', () => {
     expect(await raw.request('stream', 'count', 1)).toContain('item');
     for (let seats = 0; seats < 4; seats++) expect(await raw.request('enter', '')).toContain('item');
     expect(await raw.request('enter', '')).toEqual(refusal(429));
-    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), CLIENT_ID);
+    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), CLIENT_ID, false);
     expect(await raw.present(site.ticket(), 120)).toEqual(refusal(429));
     expect(raw.of(119)).toEqual([[119, 'opened']]);
   });

@@ -1,7 +1,9 @@
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { SwarmCluster, SwarmRegistry } from '../../../lib/index.js';
+import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
-import { Unkeyed } from './support/room.js';
+import { Sleeper, Unkeyed } from './support/room.js';
 import { collect, Site, User, watch } from './support/site.js';
 
 const UNKNOWN = { status: 503, code: 'ERR_SWARM_OUTCOME_UNKNOWN' };
@@ -23,6 +25,30 @@ describe('after a lost connection, a client', () => {
     expect(await Promise.all(calls)).toEqual([2, 3, 4, 5]);
     expect(await first.room.call('recent')).toEqual(['ann:1', 'ann:2', 'ann:3', 'ann:4', 'ann:5']);
     expect(user.fetches).toBe(1);
+  });
+
+  it('keeps the order of many calls while its worker and its gateway move', async () => {
+    const first = await Site.start();
+    const user = new User(first);
+    await user.room.call('echo');
+    const texts = Array.from({ length: 150 }, (_, at) => String(at));
+    const second = await Site.start({ joins: first });
+    await first.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
+    const [host, other] =
+      first.room.node === first.app.get(SwarmCluster).self.id ? [first, second] : [second, first];
+    user.site = host;
+    user.disconnect();
+    await user.room.call('echo');
+    user.site = other;
+    const closed = host.close();
+    const calls = [];
+    for (const text of texts) {
+      calls.push(user.room.call('say', text));
+      await nextTick();
+    }
+    expect(await Promise.all(calls)).toEqual(texts.map((_, at) => at + 1));
+    await closed;
+    expect(await other.room.call('recent')).toEqual(texts.map((text) => `ann:${text}`));
   });
 
   it('continues on another node when its own shuts down', async () => {
@@ -64,6 +90,59 @@ describe('after a lost connection, a client', () => {
     await site.app.get(SwarmRegistry).unregister('room');
     user.disconnect();
     await expect(call).rejects.toMatchObject(UNKNOWN);
+  });
+
+  it("doesn't take a guard's refusal of the repeat for it either", async () => {
+    const site = await Site.start();
+    const user = new User(site);
+    await user.room.call('echo');
+    user.isDeaf = true;
+    const call = user.room.call('lock');
+    await eventually(() => expect(site.probe.isLocked).toBe(true));
+    user.disconnect();
+    await expect(call).rejects.toMatchObject(UNKNOWN);
+    await expect(user.room.call('lock')).rejects.toMatchObject({ status: 403 });
+  });
+
+  it.each([
+    ['is gone', 0],
+    ['has been created again', 1],
+  ])("doesn't repeat a call that ended its worker, which %s", async (_, workers) => {
+    const site = await Site.start();
+    const swarm = site.app.get(SwarmRegistry);
+    const user = new User(site);
+    await user.room.call('say', 'first');
+    user.isDeaf = true;
+    const call = user.room.call('finish');
+    await eventually(() => expect([site.probe.started, swarm.count()]).toEqual([1, 0]));
+    if (workers > 0) await site.room.call('say', 'again');
+    user.disconnect();
+    await expect(call).rejects.toMatchObject(UNKNOWN);
+    expect([site.probe.started, swarm.count()]).toEqual([1, workers]);
+
+    // The client learns about the next worker, so its calls can be resent again.
+    const length = await user.room.call('say', 'next');
+    user.isDeaf = true;
+    const last = user.room.call('say', 'last');
+    await eventually(async () => expect(await site.room.call('recent')).toContain('ann:last'));
+    user.disconnect();
+    expect(await last).toBe(Number(length) + 1);
+  });
+
+  it('gets the reply of its first call, whether that created or woke a worker that has since slept', async () => {
+    const site = await Site.start({ store: memoryStore(), module: { providers: [Sleeper] } });
+    const swarm = site.app.get(SwarmRegistry);
+    const grant = { caller: { id: 'ann' }, create: true, call: ['add'] } as const;
+    for (const total of [1, 2]) {
+      const user = new User(site, () => site.gateway.ticket('sleeper', Sleeper, grant).ticket);
+      const call = user.room.call('add');
+      user.deafAfter = 'opened';
+      await eventually(() => expect(site.metric('requests_total{kind="call"}')).toBe(2 * total - 1));
+      await eventually(() => expect(swarm.count()).toBe(0));
+      user.disconnect();
+      expect(await call).toBe(total);
+      await eventually(() => expect(swarm.count()).toBe(0));
+    }
   });
 
   it('gets a new snapshot, keeps its member, and fails a stream that had started', async () => {

@@ -103,4 +103,3 @@ export class Tutorial {
 function patternOf(text: string): string {
   return text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&').replaceAll('…', '[^{}]+');
 }
-

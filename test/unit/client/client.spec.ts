@@ -48,7 +48,14 @@ describe('the connection', () => {
     expect(first.closeCode).toBe(4000);
     const second = await accept();
     const [, id, , ...rest] = second.sent.at(-1)!;
-    expect([id, ...rest]).toEqual([first.idsOf('call')[0], 'say', 'hi', true, expect.closeTo(10_000, -3)]);
+    expect([id, ...rest]).toEqual([
+      first.idsOf('call')[0],
+      'say',
+      'hi',
+      true,
+      expect.closeTo(10_000, -3),
+      '',
+    ]);
     first.notify([id, 'done', 'stale']);
     second.notify([id, 'done', 'current']);
     expect(await call).toBe('current');
@@ -145,7 +152,10 @@ describe('a ticket', () => {
   it("is missing if the route returns a page, as a development server's fallback does", async () => {
     const { room, route } = fakeGateway();
     route.mockResolvedValue({ status: 200, json: async () => JSON.parse('<html>') as unknown });
-    await expect(room.call('say')).rejects.toMatchObject({ status: 500, message: '/ticket returned no ticket' });
+    await expect(room.call('say')).rejects.toMatchObject({
+      status: 500,
+      message: '/ticket returned no ticket',
+    });
   });
 
   it('is given up after five refusals in a row', async () => {

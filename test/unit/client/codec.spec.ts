@@ -4,7 +4,16 @@ import { encode, fromTagged } from '../../../lib/client/codec.js';
 const copyOf = (value: unknown): unknown => fromTagged(JSON.parse(encode(value, 8)), 8);
 
 it('writes the tags of protocol 1', () => {
-  const value = [undefined, NaN, 12n, new Date(5), ['$'], new Set([1]), new Map([[1, [2]]]), Buffer.from('a')];
+  const value = [
+    undefined,
+    NaN,
+    12n,
+    new Date(5),
+    ['$'],
+    new Set([1]),
+    new Map([[1, [2]]]),
+    Buffer.from('a'),
+  ];
   expect(encode(value, 8)).toBe(
     '[["$u"],["$n","NaN"],["$i","12"],["$d","5"],["$a",["$"]],["$s",[1]],["$m",[1,[2]]],["$b","Uint8Array","YQ=="]]',
   );

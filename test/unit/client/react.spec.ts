@@ -11,7 +11,10 @@ async function render<T>(useHook: (id: string) => T) {
   vi.stubGlobal('IS_REACT_NATIVE_TEST_ENVIRONMENT', true);
   onTestFinished(() => void vi.unstubAllGlobals());
   const results: T[] = [];
-  const Probe = ({ id }: { id: string }): null => void results.push(useHook(id)) ?? null;
+  const Probe = ({ id }: { id: string }): null => {
+ results.push(useHook(id));
+ return null;
+};
   const element = (id: string) => createElement(StrictMode, null, createElement(Probe, { id }));
   let renderer!: ReactTestRenderer;
   await act(async () => (renderer = create(element('a'), { unstable_isConcurrent: true } as never)));

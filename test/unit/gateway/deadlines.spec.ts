@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { Logger } from '@nestjs/common';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
 import { resolveGatewayOptions } from '../../../lib/gateway/gateway-options.js';
@@ -10,19 +11,23 @@ import { GatewayServer } from '../../../lib/gateway/gateway-server.js';
 /** Connects to a gateway that takes the text "valid" for a ticket that lasts 100 seconds. */
 async function connect(options?: ClientOptions) {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date'] });
-  const ticket = { permit: { callerId: 'ann' }, expiresAt: Date.now() + 100_000 };
+  const ticket = { permit: { callerId: 'ann', call: new Map() }, expiresAt: Date.now() + 100_000 };
   const services = {
     swarm: { existing() {} },
     access: { refFor() {} },
     tickets: { read: (text: string) => (text === 'valid' ? ticket : undefined) },
   };
   const server = createServer();
-  new GatewayServer(resolveGatewayOptions({ secret: 'x'.repeat(32) }), services as never, console).attach(server);
+  new GatewayServer(resolveGatewayOptions({ secret: 'x'.repeat(32) }), services as never, new Logger()).attach(
+    server,
+  );
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const socket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/swarm`, options);
   const closed = once(socket, 'close').then(([code]) => code as number);
   const notices: unknown[] = [];
-  socket.on('message', (bytes) => notices.push(...(JSON.parse(String(bytes)) as unknown[][]).map(([, kind]) => kind)));
+  socket.on('message', (bytes) =>
+    notices.push(...(JSON.parse(String(bytes)) as unknown[][]).map(([, kind]) => kind)),
+  );
   onTestFinished(() => {
     vi.useRealTimers();
     server.close();
@@ -32,9 +37,12 @@ async function connect(options?: ClientOptions) {
   /** Sends a ticket, and waits for the notice. */
   async function present(text: string): Promise<void> {
     const count = notices.filter((kind) => kind === 'opened' || kind === 'expired').length;
-    socket.send(JSON.stringify(['open', count + 1, text, 'abcdefghijklmnop']));
+    socket.send(JSON.stringify(['open', count + 1, text, 'abcdefghijklmnop', false]));
     while (notices.filter((kind) => kind === 'opened' || kind === 'expired').length === count)
-      await Promise.race([once(socket, 'message'), closed.then((code) => expect.fail(`closed with ${code}`))]);
+      await Promise.race([
+        once(socket, 'message'),
+        closed.then((code) => expect.fail(`closed with ${code}`)),
+      ]);
   }
   return { socket, closed, notices, present };
 }

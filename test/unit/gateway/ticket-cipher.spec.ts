@@ -16,13 +16,19 @@ it('refuses a ticket in which any character was changed, added, or removed', () 
   const ticket = cipher.seal('ann', content);
   const altered = [...ticket].flatMap((_, at) => [
     ticket.slice(0, at),
-    ...['', 'A', 'B', '.', '=', ' ', `${ticket[at]}A`].map((text) => ticket.slice(0, at) + text + ticket.slice(at + 1)),
+    ...['', 'A', 'B', '.', '=', ' ', `${ticket[at]}A`].map(
+      (text) => ticket.slice(0, at) + text + ticket.slice(at + 1),
+    ),
   ]);
   expect(altered.filter((other) => other !== ticket && cipher.open(other))).toEqual([]);
 });
 
 it('binds a ticket to the secret, the cluster, and the protocol', () => {
   const ticket = cipher.seal('ann', content);
-  const others = [new TicketCipher([`${SECRET}!`], 'shop'), new TicketCipher([SECRET], 'shop2'), new TicketCipher([SECRET], 'shop', 2)];
+  const others = [
+    new TicketCipher([`${SECRET}!`], 'shop'),
+    new TicketCipher([SECRET], 'shop2'),
+    new TicketCipher([SECRET], 'shop', 2),
+  ];
   expect(others.filter((other) => other.open(ticket))).toEqual([]);
 });

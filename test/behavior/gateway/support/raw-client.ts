@@ -43,13 +43,13 @@ export class RawClient {
 
   /** Sends a ticket, and resolves to the gateway's notice. */
   present(ticket: string, id = SESSION): Promise<Notice> {
-    this.send('open', id, ticket, CLIENT_ID);
+    this.send('open', id, ticket, CLIENT_ID, false);
     return this.first(id);
   }
 
   /** Sends a request, and returns its ID. */
   start(kind: string, name: string, payload: unknown = null): number {
-    this.send(kind, ++this.lastId, SESSION, name, payload, false, 30_000);
+    this.send(kind, ++this.lastId, SESSION, name, payload, false, 30_000, '');
     return this.lastId;
   }
 
@@ -59,7 +59,7 @@ export class RawClient {
   }
 
   of(id: number): Notice[] {
-    return this.notices.filter(([other]) => other === id);
+    return this.notices.filter(([other, kind]) => other === id && kind !== 'incarnation');
   }
 
   first(id: number): Promise<Notice> {

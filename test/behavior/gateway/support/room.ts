@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { BadRequestException, HttpException, Inject } from '@nestjs/common';
+import { BadRequestException, ForbiddenException, HttpException, Inject, UseGuards } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
 import { Subject } from 'rxjs';
 import {
@@ -20,9 +20,19 @@ export const tenants = new AsyncLocalStorage<string>();
 /** Lets a test hold handlers, and see how far they have come. */
 export class Probe {
   started = 0;
+  isLocked = false;
   produced = 0;
   release!: () => void;
   readonly released = new Promise<void>((resolve) => (this.release = resolve));
+}
+
+class LockGuard {
+  constructor(@Inject(Probe) private readonly probe: Probe) {}
+
+  canActivate(): boolean {
+    if (this.probe.isLocked) throw new ForbiddenException();
+    return true;
+  }
 }
 
 @SwarmWorker()
@@ -52,6 +62,18 @@ export class Room {
   @MessagePattern('clear')
   clear(): void {
     this.history = [];
+  }
+
+  @MessagePattern('finish')
+  finish(@Ctx() ctx: SwarmContext): void {
+    this.probe.started++;
+    ctx.worker.stop();
+  }
+
+  @UseGuards(LockGuard)
+  @MessagePattern('lock')
+  lock(): void {
+    this.probe.isLocked = true;
   }
 
   @MessagePattern('write')
@@ -117,6 +139,17 @@ export class Room {
 @SwarmWorker({ concurrency: 2 })
 export class Unkeyed {
   private total = 0;
+
+  @MessagePattern('add')
+  add(): number {
+    return ++this.total;
+  }
+}
+
+/** Needs a store. */
+@SwarmWorker({ idleMs: 50 })
+export class Sleeper {
+  @SwarmState() private total = 0;
 
   @MessagePattern('add')
   add(): number {

@@ -21,6 +21,7 @@ import {
   type SwarmGatewayOptions,
 } from '../../../../lib/gateway/index.js';
 import {
+  type StateStore,
   staticPeers,
   SwarmCluster,
   SwarmModule,
@@ -34,7 +35,7 @@ export const SECRET = 'a secret that is only for these tests';
 const GRANT: Grant<Room> = {
   caller: { id: 'ann' },
   create: true,
-  call: ['say', 'echo', 'fail', 'who', 'wait', 'padded'],
+  call: ['say', 'echo', 'fail', 'who', 'wait', 'padded', 'finish', 'lock'],
   cast: ['shout', 'say'],
   live: ['recent', 'padded'],
   stream: ['count', 'follow'],
@@ -45,6 +46,7 @@ const GRANT: Grant<Room> = {
 export interface SiteOptions extends Partial<SwarmGatewayOptions> {
   readonly cluster?: string;
   readonly joins?: Site;
+  readonly store?: StateStore;
   readonly adapter?: AbstractHttpAdapter;
   readonly module?: ModuleMetadata;
   beforeListen?(app: INestApplication): void;
@@ -65,6 +67,7 @@ export class Site {
     const {
       joins,
       cluster = joins?.cluster ?? randomUUID(),
+      store,
       adapter,
       module,
       beforeListen,
@@ -74,6 +77,7 @@ export class Site {
     const swarm = SwarmModule.forRoot({
       cluster,
       node: { host: '127.0.0.1', port: 0 },
+      store,
       propagate: { tenant: tenants },
       ...(peer ? { discovery: [staticPeers([peer])] } : { discovery: [], aloneAfterMs: 1 }),
     });
@@ -141,6 +145,8 @@ export class User {
   fetches = 0;
   /** While true, the gateway's frames are lost. */
   isDeaf = false;
+  /** The notice after which to become deaf, once. */
+  deafAfter: string | undefined;
 
   /** @param route returns a ticket or an HTTP status */
   constructor(
@@ -177,6 +183,10 @@ export class User {
     const emit = socket.emit.bind(socket);
     socket.emit = (event: string, ...args: unknown[]) =>
       (event === 'message' && this.isDeaf) || emit(event, ...args);
+    socket.on('message', (bytes) => {
+      if (this.deafAfter && String(bytes).includes(this.deafAfter))
+        [this.isDeaf, this.deafAfter] = [true, undefined];
+    });
     this.sockets.push(socket);
     return socket;
   }
