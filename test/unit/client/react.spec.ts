@@ -12,9 +12,9 @@ async function render<T>(useHook: (id: string) => T) {
   onTestFinished(() => void vi.unstubAllGlobals());
   const results: T[] = [];
   const Probe = ({ id }: { id: string }): null => {
- results.push(useHook(id));
- return null;
-};
+    results.push(useHook(id));
+    return null;
+  };
   const element = (id: string) => createElement(StrictMode, null, createElement(Probe, { id }));
   let renderer!: ReactTestRenderer;
   await act(async () => (renderer = create(element('a'), { unstable_isConcurrent: true } as never)));

@@ -18,9 +18,11 @@ async function connect(options?: ClientOptions) {
     tickets: { read: (text: string) => (text === 'valid' ? ticket : undefined) },
   };
   const server = createServer();
-  new GatewayServer(resolveGatewayOptions({ secret: 'x'.repeat(32) }), services as never, new Logger()).attach(
-    server,
-  );
+  new GatewayServer(
+    resolveGatewayOptions({ secret: 'x'.repeat(32) }),
+    services as never,
+    new Logger(),
+  ).attach(server);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const socket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/swarm`, options);
   const closed = once(socket, 'close').then(([code]) => code as number);

@@ -14,12 +14,11 @@ it('hides the content, and never produces the same ticket twice', () => {
 
 it('refuses a ticket in which any character was changed, added, or removed', () => {
   const ticket = cipher.seal('ann', content);
-  const altered = [...ticket].flatMap((_, at) => [
-    ticket.slice(0, at),
-    ...['', 'A', 'B', '.', '=', ' ', `${ticket[at]}A`].map(
-      (text) => ticket.slice(0, at) + text + ticket.slice(at + 1),
-    ),
-  ]);
+  const altered = [...ticket].flatMap((character, at) =>
+    ['', 'A', 'B', '.', '=', ' ', `${character}A`]
+      .map((text) => ticket.slice(0, at) + text + ticket.slice(at + 1))
+      .concat(ticket.slice(0, at)),
+  );
   expect(altered.filter((other) => other !== ticket && cipher.open(other))).toEqual([]);
 });
 
