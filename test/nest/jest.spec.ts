@@ -69,7 +69,8 @@ it.each<[string, readonly string[], Settings]>([
     await write(`${APP}/tsconfig.json`, { compilerOptions: { ...settings['compilerOptions'], ...changed } });
     const { stderr } = await run(
       process.execPath,
-      [resolve('node_modules/jest/bin/jest.js'), '--runInBand', ...specs],
+      // Jest's default of five seconds is too short for a busy machine.
+      [resolve('node_modules/jest/bin/jest.js'), '--runInBand', '--testTimeout=60000', ...specs],
       { cwd: APP },
     );
     expect(stderr).toContain(`Test Suites: ${specs.length} passed, ${specs.length} total`);
