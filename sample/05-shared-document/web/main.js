@@ -1,27 +1,39 @@
-// An ordinary Yjs client. Only the status line at the end knows about the swarm.
 import { defaultKeymap } from '@codemirror/commands';
 import { EditorView, keymap, placeholder } from '@codemirror/view';
+import { createClient } from 'nestjs-swarm/client';
 import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
-import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
+import { colorOf, PresenceAwareness } from './awareness.js';
 
-const NAMES = ['Otter', 'Heron', 'Lynx', 'Marten', 'Puffin', 'Badger', 'Ibex', 'Wren'];
 const $ = (id) => document.getElementById(id);
 const id = location.hash.slice(1) || 'notes';
 
 const doc = new Y.Doc();
-// Without `disableBc`, tabs of one browser would also sync directly, and hide what the server does.
-const provider = new WebsocketProvider(`${location.origin.replace('http', 'ws')}/documents`, id, doc, {
-  disableBc: true,
-});
-const { awareness } = provider;
+const client = createClient();
+const worker = client.worker(`/documents/${id}/ticket?guest=${doc.clientID}`);
 
-const color = `oklch(0.5 0.13 ${doc.clientID % 360}`;
-awareness.setLocalStateField('user', {
-  name: NAMES[doc.clientID % NAMES.length],
-  color: `${color})`,
-  colorLight: `${color} / 0.25)`,
-});
+// A snapshot comes first, and again after a move or a crash. Yjs ignores the parts that it already has.
+worker.feed('edits').subscribe({ next: ({ data }) => Y.applyUpdate(doc, data, worker), error: stop });
+doc.on('update', (update, origin) => origin === worker || send(update));
+
+function send(update) {
+  // The client gives up on a call after 30 seconds. Yjs updates are idempotent and commute, so keep trying while offline.
+  worker
+    .call('edit', update)
+    .catch((error) => (isRefusal(error) ? stop(error) : setTimeout(send, 1_000, update)));
+}
+
+const isRefusal = ({ status }) => status >= 400 && status < 500 && status !== 429;
+
+/** Later edits would depend on a refused one, so the page can't continue. */
+function stop({ message }) {
+  client.close();
+  showConnection(`Stopped: ${message}`);
+}
+
+function showConnection(state) {
+  $('connection').textContent = $('connection').dataset.state = state;
+}
 
 const editor = new EditorView({
   parent: $('editor'),
@@ -30,32 +42,29 @@ const editor = new EditorView({
     EditorView.lineWrapping,
     EditorView.contentAttributes.of({ 'aria-labelledby': 'title' }),
     placeholder('Start typing. Everyone on this page sees it.'),
-    yCollab(doc.getText(), awareness),
+    yCollab(doc.getText(), new PresenceAwareness(doc, worker)),
   ],
 });
 editor.focus();
 
-function showPeople() {
-  const people = [...awareness.getStates()].map(([client, { user }]) => {
-    const item = document.createElement('li');
-    item.textContent = client === doc.clientID ? `${user?.name} (you)` : user?.name;
-    item.style.backgroundColor = user?.color;
-    return item;
-  });
-  $('people').replaceChildren(...people);
-}
+worker.members().subscribe({
+  next(members) {
+    const people = members.map(({ user, isSelf }) => {
+      const item = document.createElement('li');
+      item.textContent = isSelf ? `${user.name} (you)` : user.name;
+      item.style.backgroundColor = colorOf(user);
+      return item;
+    });
+    $('people').replaceChildren(...people);
+  },
+});
+worker.live('status').subscribe({
+  next({ node, updates }) {
+    $('host').textContent = node.split('@')[0];
+    $('updates').textContent = updates;
+  },
+});
+client.connected.subscribe({ next: (isConnected) => showConnection(isConnected ? 'Live' : 'Connecting') });
 
 $('title').textContent = id;
-showPeople();
-awareness.on('change', showPeople);
-provider.on('sync', (isSynced) => {
-  $('connection').textContent = $('connection').dataset.state = isSynced ? 'Live' : 'Reconnecting';
-});
-addEventListener('pagehide', () => awareness.setLocalState(null));
 addEventListener('hashchange', () => location.reload());
-
-new EventSource(`/documents/${id}/status`).addEventListener('message', ({ data }) => {
-  const { node, updates } = JSON.parse(data);
-  $('host').textContent = node.split('@')[0];
-  $('updates').textContent = updates;
-});

@@ -1,7 +1,8 @@
 // Runs `npm run demo:editor` as its README describes, with the sample's page in Chromium.
 import { once } from 'node:events';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
+import { createClient } from '../../../lib/client/index.js';
 import { Browser, hasBrowser, type Page } from '../dashboard/support/browser.js';
 import { Demo, type DemoNode, expectAccessible, shows } from '../support/demo.js';
 
@@ -26,7 +27,8 @@ describe.skipIf(!hasBrowser())('the shared document demo', () => {
     const page = await browser.open();
     await page.send('Page.addScriptToEvaluateOnNewDocument', { source: RECORDER });
     await page.send('Emulation.setFocusEmulationEnabled', { enabled: true });
-    await page.show(url, "document.getElementById('connection').innerText === 'Live'");
+    await page.show(url, "document.getElementById('updates').innerText !== '…'");
+    await shows(page, 'connection', 'Live');
     return page;
   }
 
@@ -44,14 +46,20 @@ describe.skipIf(!hasBrowser())('the shared document demo', () => {
   });
 
   it.each([
-    ['a malformed update', 'other', Uint8Array.of(0, 2, 3, 9, 9, 9)],
-    ['a truncated message', 'other', Uint8Array.of(0, 2, 100)],
-    ['an invalid ID', 'a%20b', Uint8Array.of(0, 2, 2, 0, 0)],
-  ])('disconnects a client after %s, and saves nothing', async (_, id, message) => {
-    const socket = new WebSocket(`${first.url}/documents/${id}`);
-    socket.on('open', () => socket.send(message));
-    expect((await once(socket, 'close'))[0]).toBe(1013);
+    ['a malformed update', 'other', Uint8Array.of(9, 9, 9)],
+    ['an update of another type', 'other', [0, 0]],
+    ['an invalid ID', 'a%20b', Uint8Array.of(0, 0)],
+  ])('refuses %s, and saves nothing', async (_, id, update) => {
+    const client = createClient({ url: `${first.url}/swarm`, WebSocket });
+    onTestFinished(() => client.close());
+    const document = client.worker(`${first.url}/documents/${id}/ticket?guest=1`);
+    await expect(document.call('edit', update)).rejects.toMatchObject({ status: 400 });
     expect(await (await fetch(`${second.url}/documents/other`)).json()).toMatchObject({ updates: 0 });
+  });
+
+  it('refuses a page from another origin', async () => {
+    const socket = new WebSocket(`${first.url}/swarm`, { origin: 'https://elsewhere.example' });
+    expect(String(await once(socket, 'error'))).toContain('403');
   });
 
   it('shows who else is on the page, and is accessible', async () => {
@@ -59,6 +67,7 @@ describe.skipIf(!hasBrowser())('the shared document demo', () => {
     for (const page of [one, two]) await page.until("document.querySelectorAll('#people li').length === 2");
     await one.type('W'.repeat(200));
     await hasLines(two, ['W'.repeat(200)]);
+    await two.until("document.querySelector('.cm-ySelectionCaret')");
     await expectAccessible(two);
     await two.send('Page.navigate', { url: 'about:blank' });
     await one.until("document.querySelectorAll('#people li').length === 1");

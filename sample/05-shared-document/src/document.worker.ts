@@ -1,16 +1,19 @@
 import { BadRequestException } from '@nestjs/common';
-import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import {
   type OnWorkerStart,
+  Presence,
   ReadOnly,
   SwarmContext,
   SwarmFeed,
   SwarmList,
+  SwarmPresence,
   SwarmState,
   SwarmWorker,
 } from 'nestjs-swarm';
 import { Subject } from 'rxjs';
 import * as Y from 'yjs';
+import { type Cursor, parseCursor } from './cursor.js';
 
 /** A longer list of updates is replaced with one update that has the whole document. */
 const MAX_UPDATES = 200;
@@ -22,13 +25,15 @@ export interface DocumentStatus {
 }
 
 /** One Yjs document. A keystroke saves one small entry, however large the document is. */
-@SwarmWorker({ type: 'document', retryCalls: true })
+@SwarmWorker({ type: 'document' })
 export class DocumentWorker implements OnWorkerStart {
   @SwarmState() private readonly updates = new SwarmList<Uint8Array>();
   /** Sends each update to the editors on every node, once it's saved. */
   @SwarmFeed() readonly edits = new Subject<Uint8Array>();
-  /** Messages about cursors and names, which aren't saved. */
-  @SwarmFeed({ immediate: true }) readonly presence = new Subject<Uint8Array>();
+  /** Who has the document open, with their cursors. */
+  @SwarmPresence() readonly people = new Presence<Cursor, { name: string; hue: number }>({
+    parse: parseCursor,
+  });
   /** Derived from `updates`. */
   private doc = new Y.Doc();
 
@@ -38,6 +43,7 @@ export class DocumentWorker implements OnWorkerStart {
 
   @MessagePattern('edit')
   edit(@Payload() update: Uint8Array): void {
+    if (!(update instanceof Uint8Array)) throw new BadRequestException('An update is a Uint8Array');
     try {
       // Apply it first, because a malformed update in the list would make every later start fail.
       Y.applyUpdate(this.doc, update);
@@ -48,12 +54,6 @@ export class DocumentWorker implements OnWorkerStart {
     }
     this.edits.next(update);
     if (this.updates.length > MAX_UPDATES) this.compact();
-  }
-
-  @ReadOnly()
-  @EventPattern<string>('announce')
-  announce(@Payload() message: Uint8Array): void {
-    this.presence.next(message);
   }
 
   /** The snapshot of `edits`: the whole document as one update. */
