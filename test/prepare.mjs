@@ -20,7 +20,10 @@ const TOOLS = [
   { tool: 'chromium', args: ['--version'], name: 'chromium', use: 'tests of the dashboard in a browser' },
   ...(isQuick
     ? []
-    : [{ tool: 'mariadb-install-db', args: ['--help'], name: 'mariadb-server', use: 'tests with MariaDB' }]),
+    : [
+        { tool: 'mariadb-install-db', args: ['--help'], name: 'mariadb-server', use: 'tests with MariaDB' },
+        { tool: 'nginx', args: ['-v'], name: 'nginx-light', use: 'tests behind a reverse proxy' },
+      ]),
 ];
 /** Debian has neither, so they come from conda-forge. These are the oldest major versions that the stores support. */
 const SERVERS = [

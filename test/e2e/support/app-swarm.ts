@@ -54,7 +54,9 @@ export interface AppEnvironment {
   readonly LOCK?: string;
   /** The release that `migrations.app` stands for. */
   readonly RELEASE?: string;
-  /** The application type of `load.app`: `context`, `http`, or `hybrid`. */
+  /** The port of `room.app`'s HTTP server. */
+  readonly HTTP_PORT?: string;
+  /** The application type of `load.app`: `context`, `http`, or `hybrid`. For `room.app`, `express` or `fastify`. */
   readonly KIND?: string;
 }
 
