@@ -1,7 +1,7 @@
 // The long version of `test/e2e/sleep/sleep.spec.ts`. It also measures the memory and latency of sleeping workers.
 import { Pool } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
-import { databaseKinds, startDatabase, startServer } from '../e2e/support/databases.js';
+import { currentDatabaseKinds, databaseKinds, startDatabase, startServer } from '../e2e/support/databases.js';
 import { type CallTimes, Sleepers } from '../e2e/support/sleepers.js';
 import { waitUntil } from '../support/wait-until.js';
 
@@ -25,7 +25,7 @@ it(`handles each message exactly once during ${VISITS_MS / 60_000} minutes of ra
   await sleepers.visitAll(VISITS_MS);
 });
 
-it.each(databaseKinds)(
+it.each(currentDatabaseKinds)(
   `runs 1,000 reminders in %s that came due during a ${STOPPED_MS / 1_000}-second full cluster outage`,
   async (kind) => {
     const sleepers = new Sleepers(await startDatabase(kind));

@@ -1,13 +1,13 @@
 // The long version of `test/e2e/stores/restarts.spec.ts`: persisted state survives node crashes and database outages.
 import { setTimeout as passed } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { databaseKinds, startDatabase, startServer } from '../e2e/support/databases.js';
+import { currentDatabaseKinds, databaseKinds, startDatabase, startServer } from '../e2e/support/databases.js';
 import { Tallies } from '../e2e/support/tallies.js';
 
 const KILLS = 20;
 const AWAY_MS = 60_000;
 
-it.each(databaseKinds)(
+it.each(currentDatabaseKinds)(
   `keeps acknowledged changes in %s through ${KILLS} node crashes and a full cluster crash`,
   async (kind) => {
     const tallies = new Tallies({ DATABASE: await startDatabase(kind) });

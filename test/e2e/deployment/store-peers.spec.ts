@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { Client, Pool } from 'pg';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { AppSwarm } from '../support/app-swarm.js';
-import { databaseKinds, startDatabase, startServer } from '../support/databases.js';
+import { currentDatabaseKinds, databaseKinds, startDatabase, startServer } from '../support/databases.js';
 import { PATIENCE_MS, PATIENT } from '../support/patience.js';
 
 const OPTIONS = JSON.stringify({ ...PATIENT, suspectAfterMs: 6_000, heartbeatMs: 500, linearizable: true });
@@ -14,17 +14,20 @@ function swarmOf(env: { DATABASE: string; STORE_PEERS?: string }): AppSwarm {
   return swarm;
 }
 
-it.each(databaseKinds)('forms one cluster with %s, also after all nodes have crashed', async (kind) => {
-  const swarm = swarmOf({ DATABASE: await startDatabase(kind), STORE_PEERS: 'true' });
-  for (const round of ['first start', 'after the crash']) {
-    await Promise.all([swarm.add(), swarm.add(), swarm.add()]);
-    await swarm.all('ready', 3);
-    const outputs = swarm.apps.map(({ output }) => output).join('\n');
-    expect(outputs, round).not.toMatch(/standing by|was declared down/);
-    expect((await swarm.all<number>('visit', round)).toSorted()).toEqual([1, 2, 3]);
-    await Promise.all([...swarm.apps].map((app) => swarm.kill(app)));
-  }
-});
+it.each(currentDatabaseKinds)(
+  'forms one cluster with %s, also after all nodes have crashed',
+  async (kind) => {
+    const swarm = swarmOf({ DATABASE: await startDatabase(kind), STORE_PEERS: 'true' });
+    for (const round of ['first start', 'after the crash']) {
+      await Promise.all([swarm.add(), swarm.add(), swarm.add()]);
+      await swarm.all('ready', 3);
+      const outputs = swarm.apps.map(({ output }) => output).join('\n');
+      expect(outputs, round).not.toMatch(/standing by|was declared down/);
+      expect((await swarm.all<number>('visit', round)).toSorted()).toEqual([1, 2, 3]);
+      await Promise.all([...swarm.apps].map((app) => swarm.kill(app)));
+    }
+  },
+);
 
 it.runIf(databaseKinds.includes('postgres'))(
   'keeps renewing the roster after its row was locked',
