@@ -33,6 +33,7 @@ interface Manifest {
   readonly bin?: string | Record<string, string>;
   dependencies?: Record<string, string>;
   devDependencies?: Record<string, string>;
+  overrides?: Record<string, string>;
 }
 
 /**
@@ -65,7 +66,7 @@ export class FreshApp {
 
   /** Runs a shell command in the application's folder, and returns its output. */
   async command(line: string): Promise<string> {
-    return runShell(await pinned(line), this.path, NPM_SETTINGS);
+    return runShell(line, this.path, NPM_SETTINGS);
   }
 
   async write(files: Iterable<readonly [string, string]>): Promise<void> {
@@ -124,6 +125,8 @@ async function newApplication(folder: string, name: string): Promise<void> {
   manifest.dependencies = await versionsOf(packages);
   // Installed instead of linked, because it must use the application's own copy of Nest.
   manifest.devDependencies = await versionsOf(['@nestjs/testing']);
+  // Pin the peer dependency that npm installs along with the library.
+  manifest.overrides = await versionsOf(['@nestjs/microservices']);
   await writeFile(path, JSON.stringify(manifest, null, 2));
 }
 
@@ -137,14 +140,6 @@ async function provide(name: string, folder: string): Promise<void> {
   for (const [command, file] of Object.entries(commands)) {
     await symlink(join(path, file), join(folder, '.bin', command));
   }
-}
-
-/** Makes `npm install` use this repository's versions, so that a new release of a package can't fail the test. */
-async function pinned(line: string): Promise<string> {
-  const [, names] = /^npm install ([@\w][@\w/ -]*)$/.exec(line) ?? [];
-  if (names === undefined) return line;
-  const versions = Object.entries(await versionsOf(names.split(' ')));
-  return `npm install ${versions.map((entry) => entry.join('@')).join(' ')}`;
 }
 
 /** Returns the installed version of each package. */

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { expect } from 'vitest';
 import { waitUntil } from '../../support/wait-until.js';
-import { type FreshApp } from './fresh-app.js';
+import { type FreshApp, versionsOf } from './fresh-app.js';
 import { codeBelow, type CodeBlock, textOf } from './pages.js';
 import { cleanEnv } from './run.js';
 import { ServerProcess } from './server-process.js';
@@ -50,7 +50,7 @@ export class Tutorial {
 
     const lines = code.trimEnd().split('\n');
     const servers = lines.filter((line) => line.startsWith('PORT='));
-    for (const line of lines) if (!servers.includes(line)) await this.app.command(line);
+    for (const line of lines) if (!servers.includes(line)) await this.app.command(await pinned(line));
     await Promise.all(servers.map((line) => this.start(line)));
     if (servers.length > 1)
       for (const node of this.nodes.values()) await node.printed(new RegExp(`\\b${servers.length} node`));
@@ -102,4 +102,12 @@ export class Tutorial {
 /** Returns a regular expression's source that matches the text, with "…" as a wildcard inside one JSON object. */
 function patternOf(text: string): string {
   return text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&').replaceAll('…', '[^{}]+');
+}
+
+/** Makes `npm install` use this repository's versions, so that a new release of a package can't fail the test. */
+async function pinned(line: string): Promise<string> {
+  const [, names] = /^npm install ([@\w][@\w/ -]*)$/.exec(line) ?? [];
+  if (names === undefined) return line;
+  const versions = Object.entries(await versionsOf(names.split(' ')));
+  return `npm install ${versions.map((entry) => entry.join('@')).join(' ')}`;
 }
