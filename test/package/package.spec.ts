@@ -89,8 +89,9 @@ describe('the packed library in a fresh application', () => {
     const papers = files.filter((path) => !path.startsWith('dist/')).sort();
     const linked = PAGES.flatMap((page) => linksOf(page)).map(({ file }) => file);
     const assets = new Set(linked.filter((file) => /\.(png|svg|yml|json)$/.test(file)));
+    const toCopy = ['src/ai-sdk.ts', 'web/use-durable-chat.ts'].map((file) => `sample/06-agent-chat/${file}`);
     expect(papers).toEqual(
-      ['CHANGELOG.md', 'LICENSE', 'llms.txt', 'package.json', ...assets, ...PAGES].sort(),
+      ['CHANGELOG.md', 'LICENSE', 'llms.txt', 'package.json', ...toCopy, ...assets, ...PAGES].sort(),
     );
     const strangers = files.filter((path) => path.startsWith('dist/') && !/\.(js|d\.ts)$/.test(path));
     expect(strangers).toEqual([]);
