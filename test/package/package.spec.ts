@@ -61,9 +61,14 @@ describe('the packed library in a fresh application', () => {
 
   beforeAll(async () => {
     app = await FreshApp.create();
-    // test/e2e compiles and runs docs/realtime.md and docs/context.md, which need other packages.
+    // test/e2e compiles and runs these pages, which need other packages.
     // tutorial.spec.ts follows docs/tutorial.md, whose files change from step to step.
-    const testedElsewhere = new Set(['docs/realtime.md', 'docs/context.md', 'docs/tutorial.md']);
+    const testedElsewhere = new Set([
+      'docs/realtime.md',
+      'docs/endpoints.md',
+      'docs/context.md',
+      'docs/tutorial.md',
+    ]);
     const files = codeFiles(PAGES.filter((page) => !testedElsewhere.has(page)));
     // The quick start writes its own files. All other code in the docs is compiled along with them.
     const others = [...files].filter(([name]) => !name.startsWith('src/counters/'));

@@ -1,9 +1,10 @@
-// Builds an application from the code blocks in docs/realtime.md, plus the files that the page doesn't show.
+// Builds an application from the code blocks in docs/realtime.md and docs/endpoints.md, plus the files that they don't show.
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'rolldown';
 import { compilePage } from '../../../package/support/compiled-page.js';
+import { codeFiles } from '../../../package/support/pages.js';
 
 /** A stand-in for a model. It echoes the conversation, and never finishes a reply to "endless". */
 const LANGUAGE_MODEL = `
@@ -142,7 +143,7 @@ console.log('listening on port ' + app.getHttpServer().address().port);
 /** One of the page's browser functions. It returns a function that disconnects. */
 export type Watch<T> = (origin: string, id: string, render: (value: T) => void) => () => void;
 
-/** The compiled application and browser code of docs/realtime.md. */
+/** The compiled application and browser code of those pages. */
 export class ChatApp {
   private constructor(readonly folder: string) {}
 
@@ -154,7 +155,12 @@ export class ChatApp {
       'src/chat/answer.controller.ts': ANSWER_CONTROLLER,
       'src/main.ts': MAIN,
     };
-    return new ChatApp(await compilePage('docs/realtime.md', otherFiles));
+    return new ChatApp(
+      await compilePage('docs/endpoints.md', {
+        ...Object.fromEntries(codeFiles(['docs/realtime.md'])),
+        ...otherFiles,
+      }),
+    );
   }
 
   /** Imports a function from one of the page's `web/` files. */
