@@ -270,7 +270,7 @@ class CollectionsLoad {
   private ensureClientKeys(): ClientKeys {
     // The function must not keep this object, and the saved state with it, in memory.
     const collections = this.collections!;
-    return (this.clientKeys ??= new ClientKeys(collections.codec, () => collections));
+    return (this.clientKeys ??= new ClientKeys(this.owner.hosted.parts, () => collections));
   }
 
   /** Takes over the keys that a plain state has kept as a field. */

@@ -7,6 +7,8 @@ import type {
   HandlerEntry,
   WorkerDefinition,
 } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { clientKeyOf } from '../../../lib/kernel/workers/retries/client-keys.js';
+import { isClientKey } from '../../../lib/protocol/call-attempt.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import type { SimulatedBuild } from './builds.js';
 import { type Ledger, type LedgerForm, PLAIN_LEDGER } from './ledger-forms.js';
@@ -18,6 +20,8 @@ export const LEDGER_TYPES = ['Retried', 'Keyed'] as const;
 export type LedgerType = (typeof LEDGER_TYPES)[number];
 const WRITES = ['add', 'slowAdd', 'addAndThrow'] as const;
 const LONGEST_HANDLER_MS = 30;
+/** How long a browser client resends a call. */
+const CLIENT_RESENDS_MS = 60_000;
 
 /** One change to a ledger. With a key, any number of calls can ask for it. */
 export interface Change {
@@ -41,6 +45,8 @@ export class RetriedLedgers {
   keepsPositions = true;
   /** True while the disruptions are of the kind that retries must hide from callers. */
   hidesFailures = false;
+  /** True if half of the keys are those of browser clients. Every node must run the current build. */
+  hasClients = false;
   readonly changes: Change[] = [];
   readonly operations: Operations;
   private readonly found: string[] = [];
@@ -78,7 +84,8 @@ export class RetriedLedgers {
 
   newChange(caller: SimulatedNode, name: string, pattern: Change['pattern'], hasKey: boolean): Change {
     const entry = this.changes.length;
-    const key = hasKey ? `key-${entry}` : undefined;
+    let key = hasKey ? `key-${entry}` : undefined;
+    if (key && this.hasClients && entry % 4 >= 2) key = clientKeyOf(`user-${entry % 5}`, key);
     const calledAt = this.swarm.now;
     const change = {
       entry,
@@ -102,6 +109,7 @@ export class RetriedLedgers {
     failed?: (error: SwarmError) => void,
   ): void {
     const { name, pattern, entry, key } = change;
+    if (isClientKey(key) && this.swarm.now - change.calledAt > CLIENT_RESENDS_MS) return;
     const call = { pattern, data: entry, timeoutMs, ...(key !== undefined && { idempotencyKey: key }) };
     // A 0.2.0 node sends only plain calls.
     const isRetried =

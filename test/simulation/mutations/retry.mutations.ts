@@ -8,6 +8,7 @@ import { Pace } from '../../../lib/kernel/workers/mailbox/pace.js';
 import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
 import { CallRecords } from '../../../lib/kernel/workers/retries/call-records.js';
 import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';
+import { ClientKeys } from '../../../lib/kernel/workers/retries/client-keys.js';
 import { Checkpoint } from '../../../lib/kernel/workers/fields/checkpoint.js';
 import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
 import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
@@ -17,6 +18,7 @@ import { replaceGetter, replaceMethod, type Mutation } from './mutation.interfac
 import { overloadedLedger } from '../runs/overloaded-ledger.run.js';
 import { repeatedKeys } from '../runs/repeated-keys.run.js';
 import { retriedCalls, type RetryFailure, type RetrySetup } from '../runs/retried-calls.run.js';
+import { rivals } from '../runs/rival-activations.run.js';
 import { keyAcrossRollback } from '../runs/key-across-rollback.run.js';
 import type { PackedFields } from '../../../lib/kernel/workers/worker-host.interface.js';
 
@@ -110,6 +112,31 @@ export const retryMutations: readonly Mutation[] = [
     history: under({}, 'breakLinks'),
     withinSeeds: 10,
     plant: () => replaceMethod(KeyRecords, KeyRecords.prototype['find'], () => undefined),
+  },
+  {
+    name: "doesn't restore clients' keys",
+    promise: APPLIED_TWICE,
+    history: under({ hasStore: true }, 'crashHosts'),
+    withinSeeds: 2,
+    plant: () =>
+      replaceMethod(ClientKeys, ClientKeys.prototype.correctDates, (keys: ClientKeys) =>
+        keys.expire(Infinity),
+      ),
+  },
+  {
+    name: "doesn't merge clients' keys in a conflict",
+    promise: APPLIED_TWICE,
+    history: {
+      name: 'a partition with a conflict hook',
+      run: (seed) => rivals(seed, 'bothSidesWrite', true),
+    },
+    withinSeeds: 4,
+    plant: () =>
+      replaceMethod(
+        CallRecords,
+        CallRecords.prototype.merge,
+        (_self, merge: (saved: unknown) => void, saved) => merge(saved),
+      ),
   },
   {
     name: "records an aborted handler's result as its key's reply",

@@ -122,7 +122,7 @@ export class CallRecords implements RevisionRecords {
    */
   restore(saved = NO_CALLERS, keys?: KeyRecords, clientKeys?: ClientKeys): void {
     this.keys ??= keys;
-    if (clientKeys) this.clientKeys = clientKeys;
+    if (clientKeys) (this.clientKeys = clientKeys).correctDates();
     const reader = new RecordReader(saved);
     const { calendar } = this.owner.hosted.parts.runtime;
     this.callers = this.callers.concat(readCallers(reader, calendar.now(), calendar.wallClock()));
@@ -139,7 +139,7 @@ export class CallRecords implements RevisionRecords {
     for (const other of readCallers(reader, now, calendar.wallClock()))
       this.callerOf(other.node, other.process).merge(other);
     if (!reader.isDone) this.ownKeys().merge(reader, this.keyTime());
-    if (clientKeys) this.ownClientKeys().merge(clientKeys, this.keyTime());
+    if (clientKeys) this.ownClientKeys().merge(clientKeys, this.ownClientKeys().now);
     this.mustSave = true;
     this.sweepBy(now, now);
   }
@@ -234,10 +234,11 @@ export class CallRecords implements RevisionRecords {
   addTo(fields: StateBytes): StateBytes {
     for (const caller of this.callers) if (caller.isTouched) caller.save();
     const used = this.newKey ?? this.renewedKey;
-    if (used) (isClientKey(used.key) ? this.ownClientKeys() : this.ownKeys()).add(used);
+    if (used && isClientKey(used.key)) this.ownClientKeys().use(used);
+    else if (used) this.ownKeys().add(used);
     this.newKey = this.renewedKey = undefined;
     if (this.keys) this.pruneKeys(this.keys);
-    if (this.clientKeys) this.withRoom(this.clientKeys, fields).prune(this.keyTime());
+    if (this.clientKeys) this.withRoom(this.clientKeys, fields).prune(this.clientKeys.now);
     this.mustSave = false;
     const callers = this.savedCallers();
     const keys = this.keys?.save() ?? '';
@@ -249,7 +250,7 @@ export class CallRecords implements RevisionRecords {
   /** Called before the worker sleeps. Makes the next capture delete expired records, even if the state hasn't changed. */
   dropExpired(): void {
     this.callers = CallerRecords.beforeSleep(this.callers, this.owner.hosted.parts.runtime.calendar.now());
-    if (this.expire() || this.clientKeys?.hasExpiredKeys) this.mustSave = true;
+    if (this.expire() || this.clientKeys?.hasChanges) this.mustSave = true;
   }
 
   captured(): void {
@@ -318,8 +319,8 @@ export class CallRecords implements RevisionRecords {
     const savedKeys = savedKeysOf(key, message.keyScope);
     const { name, hosted } = this.owner;
     const { codec, clockBounds, services } = hosted.parts;
-    const now = this.keyTime();
     const keys = isClientKey(key) ? this.clientKeys : this.keys;
+    const now = keys instanceof ClientKeys ? keys.now : this.keyTime();
     const record = savedKeys.map((saved) => keys?.find(saved, now)).find(Boolean);
     if (!record) {
       if (message.overload) return this.refusalOf(message);
@@ -346,7 +347,7 @@ export class CallRecords implements RevisionRecords {
     if (!isClientKey(key)) return this.keys?.rejectsNewKey(now) ? keysFullError(name) : undefined;
     // The worker gets its pool only with the first recorded key, so that a rejected call changes nothing.
     const keys = this.clientKeys ?? this.newClientKeys();
-    return this.withRoom(keys, this.durable.fields).refusalOf(name, key, now);
+    return this.withRoom(keys, this.durable.fields).refusalOf(name, key);
   }
 
   /** Returns the outcome of a call that was only dispatched in case it had a record. It gets no record either. */
@@ -407,7 +408,7 @@ export class CallRecords implements RevisionRecords {
   }
 
   private newClientKeys(): ClientKeys {
-    return new ClientKeys(this.owner.hosted.parts.codec, () => this.serializer.ensureCollections());
+    return new ClientKeys(this.owner.hosted.parts, () => this.serializer.ensureCollections());
   }
 
   /** Applies the class's limits to the application's keys. */
@@ -450,7 +451,7 @@ export class CallRecords implements RevisionRecords {
     // A touched caller has a call that is still running, or that no revision includes yet.
     this.callers = this.callers.filter((caller) => caller.isTouched || !caller.expire(now));
     this.keys?.expire(this.keyTime());
-    this.clientKeys?.expire(this.keyTime());
+    this.clientKeys?.expire(this.clientKeys.now);
     return isStored && this.savedCallers().length + (this.keys?.length ?? 0) < this.savedLength;
   }
 
@@ -462,13 +463,16 @@ export class CallRecords implements RevisionRecords {
     const now = parts.runtime.calendar.now();
     const quietMs = this.expire() ? Math.min(ttlMs, QUIET_MS) : Infinity;
     const saveAt =
-      this.savedAt + Math.min(quietMs, this.clientKeys?.hasExpiredKeys ? CLIENT_KEY_TTL_MS : Infinity);
+      this.savedAt + Math.min(quietMs, this.clientKeys?.hasChanges ? CLIENT_KEY_TTL_MS : Infinity);
     if (saveAt <= now && !owner.runsHandler && owner.mayDispatch(parts.runtime.now())) {
       this.mustSave = true;
       this.durable.captureSoon((error) => parts.handlerFailed(definition.type, owner.name, 'save()', error));
     }
-    const keyExpiry = Math.min(this.keys?.nextExpiry ?? Infinity, this.clientKeys?.nextExpiry ?? Infinity);
-    const next = Math.min(saveAt, now + keyExpiry - this.keyTime());
+    const next = Math.min(
+      saveAt,
+      now + (this.keys?.nextExpiry ?? Infinity) - this.keyTime(),
+      this.clientKeys ? now + this.clientKeys.nextExpiry - this.clientKeys.now : Infinity,
+    );
     this.sweepBy(
       this.callers.reduce((first, { nextExpiry }) => Math.min(first, nextExpiry), next),
       now,

@@ -3,18 +3,21 @@
 //
 // They're saved as a list that no class declares, and not with the other keys, where release 0.4 would count them toward
 // the class's limits. That release keeps the list like any unknown field, so the keys also survive a move there and back.
+//
+// Keys expire by the monotonic clock, because a wall clock that is wrong by a few minutes would either expire all of
+// them or keep the pool full. The wall clock only tells a new activation how old they are.
 import type { Buffer } from 'node:buffer';
 import { CLIENT_KEYS, markHead, summaryOf, versionOf } from '../../../common/entries/index.js';
 import type { SwarmError } from '../../../common/errors/index.js';
-import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { CLIENT_KEY_PREFIX } from '../../../protocol/call-attempt.js';
 import type { KeyLimits } from '../api/worker-definition.interface.js';
 import type { WorkerCollections } from '../collections/worker-collections.js';
+import type { ActivationParts } from '../handlers/hosted-type.js';
 import { hashOf } from '../handlers/message-id.js';
 import { RecordReader } from '../state/record-format.js';
 import { keysFullError } from './idempotency-key.js';
-import { KeyRecords } from './key-records.js';
+import { type KeyRecord, KeyRecords } from './key-records.js';
 import type { KeyEntry } from './key-texts.js';
 import { type KeyLog, LoggedKeyTexts } from './logged-key-texts.js';
 
@@ -50,10 +53,12 @@ export class ClientKeys extends KeyRecords {
   private readonly counted: CountedKeyTexts;
   /** The keys in the latest revision. */
   readonly saved: KeyLog['keys'];
+  /** The earliest possible wall-clock time minus the monotonic time, when the pool was created. */
+  private readonly offsetMs: number;
 
   /** @param ensureCollections creates the worker's entry log, if it has none yet */
   constructor(
-    private readonly codec: PayloadCodec,
+    private readonly parts: Pick<ActivationParts, 'codec' | 'runtime' | 'clockBounds'>,
     ensureCollections: () => WorkerCollections,
   ) {
     const saved = { count: 0, bytes: 0 };
@@ -69,11 +74,32 @@ export class ClientKeys extends KeyRecords {
     super(LIMITS, Infinity, counted);
     this.counted = counted;
     this.saved = saved;
+    this.offsetMs = parts.clockBounds.read().earliest - parts.runtime.calendar.now();
   }
 
-  /** True if the latest revision has keys that have expired since. */
-  get hasExpiredKeys(): boolean {
-    return this.size < this.saved.count;
+  /** The time by which the keys expire. */
+  get now(): number {
+    return Math.floor(this.parts.runtime.calendar.now() + this.offsetMs);
+  }
+
+  protected override startOf(at: number): number {
+    return Math.min(at, this.now);
+  }
+
+  /** Adds a key that a call has just used. */
+  use(record: KeyRecord): void {
+    this.add({ ...record, at: Math.max(record.at, this.now) });
+  }
+
+  /** Corrects the keys that a clock far ahead has dated, which would otherwise look new to every activation. */
+  correctDates(): void {
+    const at = Math.floor(this.parts.clockBounds.read().latest);
+    for (const record of this.records()) if (record.at > at + CLIENT_KEY_TTL_MS) this.add({ ...record, at });
+  }
+
+  /** True if keys have expired or changed since the latest revision. */
+  get hasChanges(): boolean {
+    return this.counted.hasChanges;
   }
 
   /** Limits the size of the keys' entries, which are less than twice as long as the keys. */
@@ -82,8 +108,8 @@ export class ClientKeys extends KeyRecords {
   }
 
   /** Returns the error for a call with an unused key, or `undefined` if the pool has room for it. */
-  refusalOf(name: string, key: string, now: number): SwarmError | undefined {
-    const isFull = this.rejectsNewKey(now);
+  refusalOf(name: string, key: string): SwarmError | undefined {
+    const isFull = this.rejectsNewKey(this.now);
     if (this.counted.countFor(key) >= MAX_KEYS_PER_CALLER)
       return keysFullError(name, 'recent calls from one caller', 429);
     return isFull ? keysFullError(name, 'recent calls from clients') : undefined;
@@ -96,11 +122,12 @@ export class ClientKeys extends KeyRecords {
   saveWith(fields: StateBytes): StateBytes {
     this.save();
     if (this.size === 0) return fields;
-    const head = this.codec.decode(bytesOf(fields)) as Record<string, unknown>;
+    const { codec } = this.parts;
+    const head = codec.decode(bytesOf(fields)) as Record<string, unknown>;
     const { changes = 0, fields: others } = summaryOf(head) ?? {};
     const list = { kind: 'list', size: this.size } as const;
     markHead(head, versionOf(head), { changes, fields: { ...others, [CLIENT_KEYS]: list } });
-    return this.codec.encodeState(head, RULES);
+    return codec.encodeState(head, RULES);
   }
 }
 

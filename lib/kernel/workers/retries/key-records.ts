@@ -107,6 +107,11 @@ export class KeyRecords {
     for (const record of [...records.values()].sort((one, other) => one.at - other.at)) this.add(record);
   }
 
+  /** Yields the records of the current keys, oldest first. The keys can be changed meanwhile. */
+  protected *records(): Iterable<KeyRecord> {
+    for (const reader = new RecordReader(this.text); !reader.isDone;) yield readKey(reader);
+  }
+
   /** True if a key has a record, which may have expired. */
   has(key: string): boolean {
     return this.byKey.has(key);
@@ -124,10 +129,15 @@ export class KeyRecords {
     this.remove(key);
     const head = `${sizedName(key)}${at},${sized(fingerprint)}`;
     const text = head + sized(outcome);
-    this.newest = { at, length: text.length, headLength: head.length };
+    this.newest = { at: this.startOf(at), length: text.length, headLength: head.length };
     this.texts.add(this.newest, text, savedId);
     this.byKey.set(key, this.newest);
     this.replyBytes += replyBytesOf(this.newest);
+  }
+
+  /** Returns the time from which the lifetime of a key with this date is counted. */
+  protected startOf(at: number): number {
+    return at;
   }
 
   /** True if a new key must be rejected, because only evicting another key could make room for it. */

@@ -33,6 +33,11 @@ export class LoggedKeyTexts implements KeyTexts {
     this.nextId = place.firstId;
   }
 
+  /** True if the keys differ from the log. */
+  get hasChanges(): boolean {
+    return this.changed.size > 0;
+  }
+
   save(): string {
     const { log, keys: totals } = this.collections;
     for (const [key, exists] of this.changed) {

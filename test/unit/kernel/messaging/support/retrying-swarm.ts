@@ -1,5 +1,6 @@
 // A cluster in virtual time with one counter, and a client-only node that calls it.
 import { bytesOf } from '../../../../../lib/common/payload/state-bytes.js';
+import type { VirtualClocks } from '../../../../../lib/common/runtime/virtual-runtime.js';
 import type { OutgoingCall } from '../../../../../lib/kernel/messaging/outgoing-call.js';
 import type { SwarmContext } from '../../../../../lib/kernel/workers/api/swarm-context.js';
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
@@ -14,12 +15,14 @@ export interface Counter {
 export interface RetryingOptions {
   readonly hosts?: number;
   readonly store?: StateStore | undefined;
+  /** The clocks of all nodes. */
+  readonly clocks?: VirtualClocks;
   readonly definition?: Partial<WorkerDefinition>;
 }
 
 const RECORDED = ['add', 'slowAdd', 'peek', 'addAndThrow', 'checkpoint', 'fail', 'reply'];
 
-export async function retryingSwarm({ hosts = 3, store, definition }: RetryingOptions = {}) {
+export async function retryingSwarm({ hosts = 3, store, definition, clocks = {} }: RetryingOptions = {}) {
   const swarm = new KernelSwarm();
   /** Every run of a handler, on any node. */
   const runs: Array<{ readonly pattern: string; readonly id: string; readonly ctx: SwarmContext }> = [];
@@ -64,7 +67,7 @@ export async function retryingSwarm({ hosts = 3, store, definition }: RetryingOp
     }),
     ...definition,
   });
-  const options = { types: [type], store };
+  const options = { types: [type], store, clocks };
   await swarm.form(hosts, options);
   const client = swarm.boot({ ...options, hosting: false });
   await swarm.settle(client.started);

@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { CLIENT_KEYS, headOf, summaryOf } from '../../../../../lib/common/entries/index.js';
+import type { RemoteError } from '../../../../../lib/common/errors/index.js';
+import { ClockBounds } from '../../../../../lib/common/runtime/clock-bounds.js';
+import type { Runtime } from '../../../../../lib/common/runtime/runtime.interface.js';
 import { createPayloadCodec } from '../../../../../lib/common/payload/payload-codec.js';
 import {
   CLIENT_KEY_TTL_MS,
@@ -76,34 +79,75 @@ it('replicates only the new key, and deletes expired keys without a further mess
   expect([saves.length, keyCountOf(saves.at(-1)!)]).toEqual([101, 0]);
 });
 
-describe('a full pool', () => {
-  const newPool = () =>
-    new ClientKeys(codec, () => {
+it('lets keys from a wrong clock expire in a worker that is never awake for long', async () => {
+  const clocks = { wallAheadMs: 3_600_000 };
+  const definition = { idleMs: 1_000 };
+  const { call, advance } = await retryingSwarm({ store: memoryStore(), hosts: 1, definition, clocks });
+  for (const key of [1, 2, 3]) await call('add', 'a', from('ada', key));
+  clocks.wallAheadMs = 0;
+  for (let times = 0; times < 5; times++) {
+    await advance(40_000);
+    expect(await call('peek')).toHaveLength(3);
+  }
+  expect(await call('add', 'a', from('ada', 1))).toBe(4);
+});
+
+describe('a pool', () => {
+  const DAY_MS = 24 * 3_600_000;
+  function newPool() {
+    const time = { now: 0, aheadMs: DAY_MS };
+    const calendar = { now: () => time.now, wallClock: () => time.now + time.aheadMs };
+    const parts = { codec, runtime: { calendar } as Runtime, clockBounds: new ClockBounds(calendar) };
+    const keys = new ClientKeys(parts, () => {
       throw new Error('nothing is saved');
     });
-  const fill = (keys: ClientKeys, caller: string, count: number, outcome = 'r'): void => {
-    const prefix = clientKeyOf(caller, '').slice(0, 9);
-    for (let index = 0; index < count; index++)
-      keys.add({ key: prefix + `${index}`.padStart(22), at: 0, fingerprint: 'f'.repeat(12), outcome });
-  };
-  const statusFor = (keys: ClientKeys, caller: string, now = 0) => {
-    const error = keys.refusalOf('room', clientKeyOf(caller, 'new'), now);
-    return (error as { remote?: { statusCode: number } } | undefined)?.remote?.statusCode;
-  };
+    const recordOf = (key: string, at = calendar.wallClock(), outcome = 'r') => ({
+      key,
+      at,
+      fingerprint: 'f'.repeat(12),
+      outcome,
+    });
+    return {
+      keys,
+      time,
+      recordOf,
+      fill(caller: string, count: number, outcome?: string): void {
+        const prefix = clientKeyOf(caller, '').slice(0, 9);
+        for (let index = 0; index < count; index++)
+          keys.use(recordOf(prefix + `${index}`.padStart(22), undefined, outcome));
+      },
+      statusFor: (caller: string) =>
+        (keys.refusalOf('room', clientKeyOf(caller, 'new')) as RemoteError | undefined)?.remote.statusCode,
+    };
+  }
 
   it('rejects one busy caller before the others, and all of them only until keys expire', () => {
-    const keys = newPool();
-    fill(keys, 'ada', 12_500);
-    expect([statusFor(keys, 'ada'), statusFor(keys, 'bob')]).toEqual([429, undefined]);
-    for (const caller of ['bob', 'cy', 'di']) fill(keys, caller, 10_000);
-    expect([statusFor(keys, 'eve'), keys.prune(0).keys]).toEqual([503, 0]);
-    expect(statusFor(keys, 'ada', CLIENT_KEY_TTL_MS)).toBeUndefined();
+    const { keys, time, fill, statusFor } = newPool();
+    fill('ada', 12_500);
+    expect([statusFor('ada'), statusFor('bob')]).toEqual([429, undefined]);
+    for (const caller of ['bob', 'cy', 'di']) fill(caller, 9_200);
+    expect([statusFor('eve'), keys.prune(keys.now).keys]).toEqual([503, 0]);
+    time.now = CLIENT_KEY_TTL_MS;
+    expect(statusFor('ada')).toBeUndefined();
   });
 
   it('evicts large replies instead of rejecting calls', () => {
-    const keys = newPool();
-    fill(keys, 'ada', 100, 'r'.repeat(100_000));
-    expect(keys.prune(0)).toMatchObject({ keys: 0 });
-    expect([keys.size, keys.length < 4.3e6, statusFor(keys, 'bob')]).toEqual([100, true, undefined]);
+    const { keys, fill, statusFor } = newPool();
+    fill('ada', 100, 'r'.repeat(100_000));
+    keys.prune(keys.now);
+    expect([keys.size, keys.length < 4.3e6, statusFor('bob')]).toEqual([100, true, undefined]);
+  });
+
+  it.each([DAY_MS, -DAY_MS])('keeps a key for two minutes if the clock jumps by %i ms', (jumpMs) => {
+    const { keys, time, recordOf } = newPool();
+    keys.use(recordOf('before'));
+    time.aheadMs += jumpMs;
+    keys.use(recordOf('after'));
+    const sizeAt = (now: number): number => {
+      time.now = now;
+      keys.expire(keys.now);
+      return keys.size;
+    };
+    expect([sizeAt(CLIENT_KEY_TTL_MS - 1), sizeAt(CLIENT_KEY_TTL_MS)]).toEqual([2, 0]);
   });
 });
