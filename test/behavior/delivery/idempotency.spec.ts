@@ -386,6 +386,31 @@ describe('idempotencyKey', () => {
     expect(metrics()).toContain('idempotency_evictions_total{type="Wallet",kind="key"} 3\n');
   });
 
+  it.each([
+    { incremental: false, count: 1 },
+    { incremental: true, count: 0 },
+  ])(
+    'warns $count times about the cost of keys with incremental: $incremental',
+    async ({ incremental, count }) => {
+      @SwarmWorker({ idempotency: { incremental } })
+      class Printer {
+        @MessagePattern('print')
+        print() {
+          return 'x'.repeat(6_000);
+        }
+      }
+      const warnings: string[] = [];
+      const { registry } = await startCluster(1, [Printer], {}, warnings);
+      const warningsAfter = async (keys: string) => {
+        for (const name of keys)
+          for (const worker of ['one', 'other'])
+            await registry(0).ref(worker, Printer).call('print', undefined, key(name));
+        return warnings.filter((line) => line.includes('incremental: true')).length;
+      };
+      expect([await warningsAfter('ab'), await warningsAfter('cd')]).toEqual([0, count]);
+    },
+  );
+
   it("evicts a large reply instead of other keys, and doesn't apply its repeat", async () => {
     const { cluster, registry } = await startCluster(2, [Wallet]);
     const ref = (node: number) => registry(node).ref('w', Wallet);

@@ -55,6 +55,9 @@ const LONGEST_TIMER_MS = 24 * 60 * 60_000;
 /** How long expired records wait for the next revision, so that deleting them costs an active worker no write. */
 const QUIET_MS = 10 * 60_000;
 
+/** If every save repeats more keys than this, and they outweigh the state, the class should use `incremental`. */
+const COSTLY_KEYS_BYTES = 16 * 1024;
+
 const NO_CALLERS = `${RECORDS_VERSION},0,`;
 
 const SKIP_HANDLER: HandlerEntry['invoke'] = () => undefined;
@@ -242,6 +245,7 @@ export class CallRecords implements RevisionRecords {
     this.mustSave = false;
     const callers = this.savedCallers();
     const keys = this.keys?.save() ?? '';
+    if (keys.length > Math.max(COSTLY_KEYS_BYTES, fields.length)) this.warnAboutCost(keys.length);
     this.noteSaved(callers);
     const records = callers === NO_CALLERS && keys === '' ? undefined : callers + keys;
     return withRecords(this.clientKeys?.saveWith(fields) ?? fields, records, this.collections?.keys.count);
@@ -258,6 +262,7 @@ export class CallRecords implements RevisionRecords {
       caller.captured();
       caller.isTouched &&= this.owner.isMidHandler;
     }
+    if (!this.owner.runsHandler) this.scope = this.fieldsAtStart = undefined;
   }
 
   rollBack(): void {
@@ -360,7 +365,8 @@ export class CallRecords implements RevisionRecords {
   private callerOf(node: string, process: number): CallerRecords {
     for (const caller of this.callers) if (caller.process === process && caller.node === node) return caller;
     const caller = new CallerRecords(node, process);
-    this.callers.push(caller);
+    // `push` would reserve room for 16 more.
+    this.callers = this.callers.concat(caller);
     return caller;
   }
 
@@ -425,6 +431,15 @@ export class CallRecords implements RevisionRecords {
         : 'the replies of idempotency keys before they expired, so a repeated call may fail with IdempotencyError. Raise idempotency.maxBytes';
     if (evictionWarnings.allows(type + loss, runtime.now()))
       logger.warn(`${type} "${name}" evicted ${loss} in @SwarmWorker, or lower idempotency.ttlMs`);
+  }
+
+  private warnAboutCost(bytes: number): void {
+    const { name, hosted } = this.owner;
+    const { type } = hosted.definition;
+    hosted.parts.warnOnce(
+      `${type}\nkeys`,
+      `${type} "${name}" writes ${Math.round(bytes / 1024)} KiB of idempotency keys with every save, which is more than its state. To write only the new key, set idempotency: { incremental: true } in @SwarmWorker`,
+    );
   }
 
   /** Returns the saved form of the records up to the keys. */
