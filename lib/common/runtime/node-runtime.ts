@@ -24,6 +24,15 @@ function inMicrotask(task: () => void): void {
   else queueMicrotask(task);
 }
 
+/** A class is much smaller than a closure, and an idle worker can have several timers. */
+class NodeTimer implements Timer {
+  constructor(private readonly handle: NodeJS.Timeout) {}
+
+  cancel(): void {
+    clearTimeout(this.handle);
+  }
+}
+
 /** The production `Runtime`, backed by the real clock, timers, and event loop. */
 export class NodeRuntime implements Runtime {
   readonly calendar: Clock = this;
@@ -57,7 +66,7 @@ export class NodeRuntime implements Runtime {
   after(ms: number, task: () => void): Timer {
     // Clamp the delay, because it can be a multiple of an option that is already at the maximum.
     const handle = this.context.runInAsyncScope(setTimeout, undefined, task, Math.min(ms, MAX_TIMER_MS));
-    return { cancel: () => clearTimeout(handle) };
+    return new NodeTimer(handle);
   }
 
   event(work: () => void): void {

@@ -1,6 +1,7 @@
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SwarmCluster, SwarmRegistry } from 'nestjs-swarm';
-import { SleepingWorker } from './kept.worker.js';
+import { OrdinaryWorker, SleepingWorker } from './kept.worker.js';
 import { rateOf, timeFor } from './load.js';
 
 export type KeptType = 'backup' | 'moves' | 'retried' | 'store';
@@ -41,6 +42,13 @@ export function keptOperations(
         registry.ref(`${prefix}${index}`, SleepingWorker, 0).call('add', { add: 1 });
       return (count / (await timeFor(count, width, add))) * 1000;
     },
+    addToOrdinary: (prefix: string, count: number, width: number) =>
+      timeFor(count, width, (index) => registry.ref(`${prefix}${index}`, OrdinaryWorker).call('add')),
+    /** Changes a worker `count` times, each time with a new UUID as the key. */
+    addWithKeys: (name: string, type: string, count: number, width: number) =>
+      timeFor(count, width, () =>
+        registry.ref(name, type, 0).call('add', { add: 1 }, { idempotencyKey: randomUUID() }),
+      ),
     allAsleep: async (prefix: string) => {
       while (!registry.registered({ prefix }).next().done) await sleep(100);
     },

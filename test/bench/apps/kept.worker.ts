@@ -1,6 +1,14 @@
 // Workers that differ only in their options. Comparing them shows the cost of saving state, and of `retryCalls`.
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import { type OnWorkerStart, ReadOnly, SwarmState, SwarmWorker, type WorkerContext } from 'nestjs-swarm';
+import {
+  DurableTask,
+  type OnWorkerStart,
+  ReadOnly,
+  SwarmState,
+  SwarmTask,
+  SwarmWorker,
+  type WorkerContext,
+} from 'nestjs-swarm';
 import { payloadOf } from './payload.js';
 
 abstract class KeptWorker implements OnWorkerStart<number> {
@@ -40,3 +48,23 @@ export class StoredWorker extends KeptWorker {}
 /** Requires a store. */
 @SwarmWorker({ type: 'sleeping', idleMs: 1_500 })
 export class SleepingWorker extends KeptWorker {}
+
+/** Requires a store. */
+@SwarmWorker({ type: 'incremental', durability: 'store', idempotency: { incremental: true } })
+export class IncrementalWorker extends KeptWorker {}
+
+/** Deletes a key with each new one, as a worker does once its keys expire. Requires a store. */
+@SwarmWorker({ type: 'evicting', durability: 'store', idempotency: { incremental: true, maxKeys: 1_000 } })
+export class EvictingWorker extends KeptWorker {}
+
+/** Has the features that most applications use. Requires a store. */
+@SwarmWorker({ type: 'ordinary', retryCalls: true, idleMs: 3_600_000 })
+export class OrdinaryWorker {
+  @SwarmState() private total = 0;
+  @SwarmTask() readonly reset = new DurableTask((task) => task.update('reset', () => (this.total = 0)));
+
+  @MessagePattern('add')
+  add(): number {
+    return ++this.total;
+  }
+}

@@ -1,5 +1,6 @@
 import 'reflect-metadata';
 import { createHash } from 'node:crypto';
+import type { Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Injectable, Module, type OnModuleInit } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -13,7 +14,7 @@ import {
   type WorkerRef,
 } from 'nestjs-swarm';
 import { postgresStore } from 'nestjs-swarm/postgres';
-import { Pool } from 'pg';
+import { type Client, Pool } from 'pg';
 import { urlStore } from '../../e2e/apps/support/url-store.js';
 import { bareUpdates } from './bare-updates.js';
 import { BenchWorker } from './bench.worker.js';
@@ -21,7 +22,16 @@ import { collectionOperations } from './collection-operations.js';
 import { ReplicatedCollectionWorker, StoredCollectionWorker } from './collection.worker.js';
 import { deliveries } from './deliveries.js';
 import { keptOperations } from './kept-operations.js';
-import { BackedUpWorker, MovedWorker, RetriedWorker, SleepingWorker, StoredWorker } from './kept.worker.js';
+import {
+  BackedUpWorker,
+  IncrementalWorker,
+  EvictingWorker,
+  OrdinaryWorker,
+  MovedWorker,
+  RetriedWorker,
+  SleepingWorker,
+  StoredWorker,
+} from './kept.worker.js';
 import { rateOf, sharedNow, timeFor } from './load.js';
 import { LoopDelayMeter } from './loop-delay.js';
 import { checkEcho, payloadOf, type PayloadKind } from './payload.js';
@@ -42,6 +52,8 @@ const pool =
   database === undefined
     ? undefined
     : new Pool({ host: '127.0.0.1', port: Number(database), user: 'postgres', database: 'postgres' });
+const storeSockets = new Set<Socket>();
+pool?.on('connect', (client) => storeSockets.add((client as Client).connection.stream as Socket));
 const storeUrl = process.env['STORE_URL'];
 const store = storeUrl === undefined ? pool && postgresStore(pool) : await urlStore(storeUrl);
 /** The number of lookups between clock reads. */
@@ -79,7 +91,16 @@ class MeterFromStart implements OnModuleInit {
     RetriedWorker,
     StreamingWorker,
     ReplicatedCollectionWorker,
-    ...(store ? [StoredWorker, SleepingWorker, StoredCollectionWorker] : []),
+    ...(store
+      ? [
+          StoredWorker,
+          SleepingWorker,
+          IncrementalWorker,
+          EvictingWorker,
+          OrdinaryWorker,
+          StoredCollectionWorker,
+        ]
+      : []),
     MeterFromStart,
   ],
 })
@@ -346,6 +367,7 @@ serve(cluster.self.id, {
   },
   multiCall,
   ...keptOperations(registry, cluster, reach),
+  bytesSentToStore: () => [...storeSockets].reduce((sum, { bytesWritten }) => sum + bytesWritten, 0),
   ...collectionOperations(registry),
   ...streamingOperations(registry),
   ...rowOperations(Number(database)),

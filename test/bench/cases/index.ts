@@ -21,6 +21,7 @@ import { retriesCase } from './b19-retries.case.js';
 import { collectionsCase } from './b20-collections.case.js';
 import { otherStoresCase } from './b21-other-stores.case.js';
 import { overloadCase } from './b22-overload.case.js';
+import { storedSizesCase } from './b23-stored-sizes.case.js';
 
 /** All cases, in the order in which they run. */
 export const cases: readonly BenchCase[] = [
@@ -46,4 +47,5 @@ export const cases: readonly BenchCase[] = [
   collectionsCase,
   otherStoresCase,
   overloadCase,
+  storedSizesCase,
 ];

@@ -37,14 +37,14 @@ export interface TaskControl {
  */
 export class DurableTask<D = void, N = unknown> {
   /** `TaskField` reads the function, and sets `control` when the worker starts. */
-  private readonly binding: { readonly run: TaskFunction; control?: TaskControl };
+  private readonly binding: { readonly run: TaskFunction; control: TaskControl | undefined };
 
   /**
    * @param run runs from the top after each wait, retry, move, or crash. It must start the same operations in the same
    * order each time, so put I/O, time, and randomness in steps.
    */
   constructor(run: (task: TaskContext<N>, data: D) => Promise<unknown>) {
-    this.binding = { run: run as TaskFunction };
+    this.binding = { run: run as TaskFunction, control: undefined };
   }
 
   /**

@@ -51,14 +51,11 @@ export class CallerRecords {
   private deadline = -Infinity;
   /** The monotonic time by which the restored calls have timed out, whatever the wall clocks say. */
   private restoredUntil = -Infinity;
-  private readonly head: string;
 
   constructor(
     readonly node: NodeId,
     readonly process: number,
-  ) {
-    this.head = `${sizedName(node)}${process},`;
-  }
+  ) {}
 
   static read(reader: RecordReader): CallerRecords {
     const caller = new CallerRecords(reader.name(), reader.number());
@@ -87,7 +84,7 @@ export class CallerRecords {
 
   /** The saved form of this caller. */
   get text(): string {
-    return `${this.head}${this.oldestPending},${this.expiresAt},${sized(this.savedEntries)}`;
+    return `${sizedName(this.node)}${this.process},${this.oldestPending},${this.expiresAt},${sized(this.savedEntries)}`;
   }
 
   /** The monotonic time at which `expire` next has something to do. */
@@ -114,7 +111,9 @@ export class CallerRecords {
   /** Adds a record in memory. It becomes part of the revisions with the next `save()`. */
   add(sequence: number, outcome: string): void {
     const entry = `${sequence},${sized(outcome)}`;
-    this.records.push({ sequence, entry });
+    // `push` would reserve room for 16 more, and an idle worker has only one.
+    if (this.records.length === 0) this.records = [{ sequence, entry }];
+    else this.records.push({ sequence, entry });
     this.size += entry.length;
     this.highest = Math.max(this.highest, sequence);
   }

@@ -479,6 +479,8 @@ export class DurableState implements SavedStateSource {
       this.outboxMessageCount -= batch.messages.length;
       for (const message of batch.messages) message.send();
     }
+    // An array keeps its capacity, which an idle worker doesn't need.
+    if (this.outbox.length === 0) this.outbox = [];
     this.checkClaimIfDue();
     if (this.isSaved) this.owner.stateSaved();
   }

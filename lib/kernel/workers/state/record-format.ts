@@ -70,7 +70,7 @@ export function sized(text: string): string {
 
 /** Like `sized`, but for any well-formed string. */
 export function sizedName(name: string): string {
-  return sized(Buffer.from(name).toString('latin1'));
+  return sized(Buffer.byteLength(name) === name.length ? name : Buffer.from(name).toString('latin1'));
 }
 
 /** Reads the numbers and texts of saved records. Its methods throw `TypeError` if the records are corrupt. */

@@ -38,7 +38,7 @@ export class TaskField implements TaskControl {
   readonly pattern: string;
   readonly run: TaskFunction;
   readonly version: number;
-  private readonly place: string;
+  private readonly key: TaskDefinition['key'];
 
   /** @throws SwarmConfigurationError if the field has no `DurableTask` of its own */
   constructor(
@@ -50,7 +50,7 @@ export class TaskField implements TaskControl {
   ) {
     this.version = version;
     this.pattern = TASK_PREFIX + name;
-    this.place = `${owner.hosted.definition.type}.${String(key)}`;
+    this.key = key;
     const value: unknown = Reflect.get(instance, key);
     const binding = value instanceof DurableTask ? value['binding'] : undefined;
     if (typeof binding?.run !== 'function' || binding.control)
@@ -62,6 +62,10 @@ export class TaskField implements TaskControl {
       );
     this.run = binding.run;
     binding.control = this;
+  }
+
+  private get place(): string {
+    return `${this.owner.hosted.definition.type}.${String(this.key)}`;
   }
 
   start(data: unknown, key: string | undefined): boolean {

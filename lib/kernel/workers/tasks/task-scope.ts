@@ -1,7 +1,7 @@
 // Keeps a task away from its worker's state, except in `update` and `withState`. The check follows the async context.
 // A step's context also reaches other code, through shared sockets and emitters, so there the check only warns.
 import type { WorkerContext } from '../api/worker-context.js';
-import { placeOf } from '../api/worker-definition.interface.js';
+import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { Effect } from '../leases/stale-activation.js';
@@ -132,6 +132,16 @@ export function assertMaySave(owner: OwningActivation): void {
     );
 }
 
+/** The property of an instance that leads its accessors to the values of its state fields. */
+const GUARDED = Symbol('swarm.guarded');
+
+interface GuardedInstance {
+  readonly [GUARDED]: { readonly owner: OwningActivation; readonly values: Record<PropertyKey, unknown> };
+}
+
+/** All instances of a class share their accessors, which would otherwise take more memory than most fields. */
+const accessors = new WeakMap<StateField, PropertyDescriptor>();
+
 /**
  * Replaces an instance's state fields with accessors that check for tasks. Returns the object that now holds their
  * values, which the swarm can serialize from any async context.
@@ -139,25 +149,32 @@ export function assertMaySave(owner: OwningActivation): void {
 export function guardStateFields(owner: OwningActivation, instance: object): object {
   const { type, fields = [] } = owner.hosted.definition;
   const values: Record<PropertyKey, unknown> = {};
+  Object.defineProperty(instance, GUARDED, { configurable: true, value: { owner, values } });
   for (const field of fields) {
     const { key } = field;
-    const place = placeOf(type, field);
     // A collection's field already has an accessor, which rejects assignments.
     Object.defineProperty(values, key, Object.getOwnPropertyDescriptor(instance, key) ?? { writable: true });
     // A step needs an output's field for `pipe()`, so the output's other members do the check.
     if (field.isOutput) continue;
-    Object.defineProperty(instance, key, {
-      configurable: true,
-      enumerable: true,
-      get() {
-        assertStateAccess(owner, place);
-        return values[key];
-      },
-      set(value: unknown) {
-        assertStateAccess(owner, place);
-        values[key] = value;
-      },
-    });
+    if (!accessors.has(field)) accessors.set(field, accessorOf(key, placeOf(type, field)));
+    Object.defineProperty(instance, key, accessors.get(field)!);
   }
   return values;
+}
+
+function accessorOf(key: StateField['key'], place: string): PropertyDescriptor {
+  const valuesOf = ({ [GUARDED]: { owner, values } }: GuardedInstance): Record<PropertyKey, unknown> => {
+    assertStateAccess(owner, place);
+    return values;
+  };
+  return {
+    configurable: true,
+    enumerable: true,
+    get(this: GuardedInstance) {
+      return valuesOf(this)[key];
+    },
+    set(this: GuardedInstance, value: unknown) {
+      valuesOf(this)[key] = value;
+    },
+  };
 }

@@ -29,13 +29,14 @@ const MAX_FAILED_TASKS = 10_000;
 /** The requests that run no application code, so they can join the turn whose changes have caused them. */
 const JOINING: ReadonlySet<TaskRequest['kind']> = new Set(['finish', 'wait', 'failure', 'poll']);
 
+const NO_RUNS: ReadonlyMap<string, TaskRun> = new Map();
+
 export class Tasks implements TaskListener, TurnRuns, FieldRuns {
   /** The message that holds the next turn's place in the mailbox. Set only while it's queued or running. */
   placeholder: Message | undefined;
-  /** The class's task fields, by pattern. */
-  private readonly fields = new Map<string, TaskField>();
-  /** The runs by task ID. A run that has failed stays until its failure is recorded. */
-  private readonly runs = new Map<string, TaskRun>();
+  private readonly fields: readonly TaskField[];
+  /** The runs by task ID. A run that has failed stays until its failure is recorded. Most workers have none. */
+  private ownRuns: Map<string, TaskRun> | undefined;
   private requests: Array<readonly [TaskRun, TaskRequest]> = [];
   /** The turns that were saved while the worker couldn't run code, for example because it had no lease. */
   private readonly held: TaskTurn[] = [];
@@ -51,10 +52,16 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
     instance: object,
     private readonly isMove: boolean,
   ) {
-    for (const definition of owner.hosted.definition.tasks ?? []) {
-      const field = new TaskField(owner, state, this, instance, definition);
-      this.fields.set(field.pattern, field);
-    }
+    const { tasks = [] } = owner.hosted.definition;
+    this.fields = tasks.map((definition) => new TaskField(owner, state, this, instance, definition));
+  }
+
+  private get runs(): ReadonlyMap<string, TaskRun> {
+    return this.ownRuns ?? NO_RUNS;
+  }
+
+  private fieldOf({ pattern }: SavedReminder): TaskField | undefined {
+    return this.fields.find((field) => field.pattern === pattern);
   }
 
   get isRunning(): boolean {
@@ -94,7 +101,7 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
   }
 
   owns(reminder: SavedReminder): reminder is SavedTask {
-    return this.fields.has(reminder.pattern) && isSavedTask(reminder);
+    return this.fieldOf(reminder) !== undefined && isSavedTask(reminder);
   }
 
   adopt(found: SavedTask): SavedTask {
@@ -207,7 +214,8 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
   }
 
   remove(run: TaskRun, cause: EndCause): void {
-    if (this.runs.get(run.task.data.id) === run) this.runs.delete(run.task.data.id);
+    if (this.runs.get(run.task.data.id) === run) this.ownRuns?.delete(run.task.data.id);
+    if (!this.isRunning) this.ownRuns = undefined;
     this.owner.hosted.parts.runningTasks.delete(run.actor);
     run.end(cause);
   }
@@ -276,26 +284,26 @@ export class Tasks implements TaskListener, TurnRuns, FieldRuns {
 
   /** Suspends the runs that only wait, and gives each task without a run a run or a timer. */
   private matchRuns(turn: TaskTurn): void {
-    const { owner, runs } = this;
-    for (const run of runs.values()) turn.suspendIfIdle(run);
+    const { owner } = this;
+    for (const run of this.runs.values()) turn.suspendIfIdle(run);
     for (const saved of this.state.reminders.all) {
-      if (!this.owns(saved) || runs.has(saved.data.id)) continue;
+      if (!this.owns(saved) || this.runs.has(saved.data.id)) continue;
       const task = turn.takeIfDue(saved);
       if (!task) {
         // The task has no timer if it looked due by another reading of the clock, for example in this turn's update.
         this.state.reminders.findDueAt(saved.due.getTime());
         continue;
       }
-      const run = new TaskRun(owner, task, this.gate, this.queue);
-      runs.set(task.data.id, run);
+      const run = new TaskRun(owner, task, this.gate, (...request) => this.queue(request));
+      (this.ownRuns ??= new Map()).set(task.data.id, run);
       owner.hosted.parts.runningTasks.set(run.actor, owner.hosted.definition.type);
-      const field = this.fields.get(task.pattern)!;
+      const field = this.fieldOf(task)!;
       turn.save(run, task, () => run.start(field.run, field.version));
     }
   }
 
-  private readonly queue = (run: TaskRun, request: TaskRequest): void => {
-    this.requests.push([run, request]);
+  private queue(request: readonly [TaskRun, TaskRequest]): void {
+    this.requests.push(request);
     this.requestTurn();
-  };
+  }
 }
