@@ -15,6 +15,7 @@ const SLOW = [
   'test/soak/overload.spec.ts',
   'test/fuzz/',
   'test/behavior/elixir/quorum-cluster.spec.ts',
+  'test/behavior/realtime/presence-failures.spec.ts',
   'test/behavior/stores/entries.spec.ts',
   'test/behavior/workers/last-messages.spec.ts',
   'test/unit/common/runtime/process-memory.spec.ts',
@@ -31,6 +32,7 @@ const SLOW = [
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
   'test/released/api.spec.ts',
   'test/released/outputs.spec.ts',
+  'test/released/presence.spec.ts',
   'test/released/task',
 ];
 const QUICK = [

@@ -65,6 +65,7 @@ describe('the packed library in a fresh application', () => {
     // tutorial.spec.ts follows docs/tutorial.md, whose files change from step to step.
     const testedElsewhere = new Set([
       'docs/realtime.md',
+      'docs/presence.md',
       'docs/endpoints.md',
       'docs/context.md',
       'docs/tutorial.md',

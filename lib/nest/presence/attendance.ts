@@ -8,10 +8,10 @@ import type { WorkerStarter } from '../../kernel/messaging/outgoing-call.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
 import { PRESENCE, type PresenceEvent, type PresenceSnapshot } from '../../protocol/presence.js';
 import type { Participant, PresenceParts } from './presence-parts.js';
-import { type DroppableSeat, type NewSeat, Seats } from './seats.js';
+import { type DroppableSeat, type NewSeat, Seats, type SeatsOwner } from './seats.js';
 import { type Watcher, Watchers } from './watchers.js';
 
-export class Attendance implements StreamObserver {
+export class Attendance implements StreamObserver, SeatsOwner {
   private readonly seats: Seats;
   private readonly watchers: Watchers;
   private subscription: StreamHandle | undefined;
@@ -24,7 +24,7 @@ export class Attendance implements StreamObserver {
     readonly name: string,
     private readonly closed: () => void,
   ) {
-    this.seats = new Seats(parts, name, () => this.closeIfUnused());
+    this.seats = new Seats(parts, name, this);
     this.watchers = new Watchers(parts);
   }
 
@@ -104,7 +104,7 @@ export class Attendance implements StreamObserver {
     return this.seats.size + this.watchers.size === 0;
   }
 
-  private closeIfUnused(): void {
+  closeIfUnused(): void {
     if (!this.isUnused) return;
     this.unsubscribe();
     this.closed();

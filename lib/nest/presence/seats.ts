@@ -1,6 +1,6 @@
 // This node's members of one worker. It sends their changes in one call at a time, so a newer position replaces one
 // that is still waiting, and repeats each call until the worker has accepted it.
-import { MailboxFullError } from '../../common/errors/index.js';
+import { MailboxFullError, PayloadTooLargeError } from '../../common/errors/index.js';
 import { copyMemberValue } from '../../common/payload/member-value.js';
 import { MAX_MEMBERS } from '../../common/presence/presence-limits.js';
 import { emptyAsyncContext } from '../../common/runtime/node-async-context.js';
@@ -37,6 +37,12 @@ export interface NewSeat extends SeatIdentity, Pick<Participant, 'starter'> {
   readonly data: unknown;
 }
 
+export interface SeatsOwner {
+  closeIfUnused(): void;
+  /** Ends all seats and watchers. */
+  error(error: Error): void;
+}
+
 interface HeldSeat extends NewSeat, Participant {
   data: unknown;
   hasStarted: boolean;
@@ -56,11 +62,10 @@ export class Seats {
   private session: { readonly id: string; isSending: boolean } | undefined;
   private retryTimer: Timer | undefined;
 
-  /** @param emptied called when the last seat may be gone */
   constructor(
     private readonly parts: PresenceParts,
     private readonly name: string,
-    private readonly emptied: () => void,
+    private readonly owner: SeatsOwner,
   ) {}
 
   get all(): Participant[] {
@@ -93,6 +98,8 @@ export class Seats {
       if (!this.isSeated(seat)) return;
       resolve(undefined);
       seat.next = how;
+      // If the worker ends first, this must not create another one.
+      seat.hasStarted = true;
       if (seat.wasSent) this.queue(seat);
       else this.forget(seat);
     };
@@ -150,7 +157,7 @@ export class Seats {
   private forget(seat: HeldSeat): void {
     this.unsent.delete(seat);
     if (this.held.get(seat.id) === seat) this.held.delete(seat.id);
-    if (this.held.size === 0) this.emptied();
+    if (this.held.size === 0) this.owner.closeIfUnused();
   }
 
   private queue(seat: HeldSeat): void {
@@ -189,7 +196,7 @@ export class Seats {
     return batch;
   }
 
-  /** Resolves to `null` if the changes must be sent again. The subscription reports any failure that lasts. */
+  /** Resolves to `null` if the changes must be sent again. The subscription reports other failures that last. */
   private send(data: MemberChanges): Promise<ChangesOutcome | null> {
     const reply = this.parts.kernel.call(this.name, {
       pattern: PRESENCE,
@@ -197,7 +204,11 @@ export class Seats {
       timeoutMs: undefined,
       chain: [],
     });
-    return (reply as Promise<ChangesOutcome | null>).catch(() => null);
+    return (reply as Promise<ChangesOutcome | null>).catch((error: unknown) => {
+      // With such a low `maxPayloadBytes`, a snapshot of these members wouldn't fit either.
+      if (error instanceof PayloadTooLargeError && this.session?.id === data.session) this.owner.error(error);
+      return null;
+    });
   }
 
   private settle(seat: HeldSeat, [kind, id, , data]: MemberChange, outcome: ChangesOutcome | null): void {

@@ -1,8 +1,12 @@
 // Presence through moves, crashes, and partitions.
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { MessagePattern } from '@nestjs/microservices';
 import { describe, expect, it, vi } from 'vitest';
+import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import {
+  PayloadTooLargeError,
   Presence,
+  type Seat,
   ShuttingDownError,
   type SwarmModuleOptions,
   SwarmPresence,
@@ -13,7 +17,8 @@ import { presenceOf } from '../../../lib/nest/presence/node-presence.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { PATIENCE_MS } from '../../e2e/support/patience.js';
 import { eventually } from '../../support/eventually.js';
-import { Board, watchMembers } from '../support/boards.js';
+import { seeds } from '../../support/seeds.js';
+import { Board, textOf, watchMembers } from '../support/boards.js';
 import { startCluster } from '../support/readers.js';
 import { TappedStore } from '../support/tapped-store.js';
 
@@ -55,6 +60,55 @@ describe.each([
       expect(errors).toEqual([]);
     },
   );
+
+  it.each(seeds(1))('random changes and node failures leave the right members (seed %i)', async (seed) => {
+    const { cluster, registry, swarm, errors } = await startCluster(5, [Board], options());
+    const random = seededRandom(seed);
+    const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!;
+    const board = (node: number) => registry(node).ref(`board-${seed}`, Board);
+    let nodes = [0, 1, 2, 3, 4];
+    const views = nodes.map((node) => watchMembers(board(node)));
+    const present = new Map<string, { node: number; data: number; seat: Seat<number> }>();
+    await cluster.advance(0, PATIENT);
+    for (let round = 0; round < 3; round++) {
+      const failsAt = Math.floor(random() * 40);
+      const host = nodes.find((node) => swarm(node).self.id === board(node).node)!;
+      let failing: Promise<void> | undefined;
+      for (let step = 0; step < 40; step++) {
+        const [user, member] = pick([...present]) ?? [];
+        const [node, roll] = [pick(nodes), random()];
+        if (step === failsAt) {
+          const victim = roll < 0.7 ? host : node;
+          // A third crash would be reported as a crash loop.
+          failing = cluster[round === seed % 3 ? 'stop' : 'kill'](victim);
+          nodes = nodes.filter((other) => other !== victim);
+          for (const [lost, seated] of present) if (seated.node === victim) present.delete(lost);
+        } else if (!member || roll < 0.4) {
+          const name = `${round}.${step}`;
+          present.set(`u${name}`, { node, data: 0, seat: board(node).enter(`u${name}`, 0) });
+        } else if (roll < 0.6) {
+          member.seat.leave();
+          present.delete(user!);
+        } else member.seat.update((member.data = step));
+        for (let ticks = random() * 5; ticks > 1; ticks--) await nextTick();
+      }
+      await failing;
+      await cluster.advance(5_000, PATIENT);
+
+      const expected = textOf(Array.from(present, ([user, { data }]) => ({ id: '', user, data })));
+      const { log, people } = await board(nodes[0]!).call('read');
+      expect(people).toBe(expected);
+      for (const node of nodes) {
+        expect(views[node]!.last).toBe(expected);
+        expect([...present.keys()].flatMap((user) => views[node]!.flickersOf(user))).toEqual([]);
+      }
+      for (const user of new Set([...log.map((line) => line.slice(1)), ...present.keys()]))
+        expect(log.filter((line) => line.slice(1) === user)).toEqual(
+          present.has(user) ? [`+${user}`] : [`+${user}`, `-${user}`],
+        );
+    }
+    expect(errors).toEqual([]);
+  });
 
   it('a partition ends with all members', async () => {
     const { cluster, seats, view, advance, board, swarm } = await startBoard(3, options());
@@ -130,6 +184,16 @@ it("ignores a member's earlier connection on another node", async () => {
   await advance(60_000);
   expect(view.last).toBe('bob:0 cat:0');
   expect((await log(1)).filter((line) => line.endsWith('dan'))).toEqual(['+dan', '-dan']);
+});
+
+it("fails a node's seats if their changes exceed maxPayloadBytes", async () => {
+  const { board, view, advance } = await startBoard(2, { maxPayloadBytes: 65_536 });
+  const other = watchMembers(board(0));
+  const seats = Array.from({ length: 100 }, () => board(1).enter('x'.repeat(1_000), 0));
+  expect(await seats[0]!.ended).toBeInstanceOf(PayloadTooLargeError);
+  await advance(5_000);
+  expect(view.end).toBeInstanceOf(PayloadTooLargeError);
+  expect(other.last).toBe('ann:0');
 });
 
 it('reports no lost state if only members differ between the sides of a partition', async () => {

@@ -1,4 +1,5 @@
 // Presence on one node, with the test kit's clock.
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { UseGuards } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -168,6 +169,19 @@ describe('a lost connection', () => {
     await lobby.advance(30_000);
     expect(view.last).toBe('');
     expect(lobby.instance!.people.size).toBe(0);
+  });
+
+  it('leaves no timer behind at shutdown', async () => {
+    const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
+    const before = timers();
+    const lobby = await start(lobbyWith({ graceMs: 600_000 }));
+    const [ann] = ['ann', 'bob'].map((user) => presenceOf(lobby.ref).enter(user, 1));
+    await lobby.advance(0);
+    ann!.drop();
+    await lobby.advance(0);
+    await lobby.close();
+    await nextTick();
+    expect(timers()).toBeLessThanOrEqual(before);
   });
 
   it('stays if its ID enters again', async () => {

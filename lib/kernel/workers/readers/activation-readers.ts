@@ -97,6 +97,7 @@ export class ActivationReaders implements ReadMailboxParts {
     const { endReason } = this.owner;
     const waiting = this.reads.end(endsRegistration);
     this.barrier.end(isFinal);
+    this.topics.presence?.close();
     // A streaming handler that ends its own worker may still finish its stream.
     const isOwnEnding = endsRegistration && (endReason === 'stopped' || endReason === 'unregistered');
     const stopper = isOwnEnding ? scopeStorage.getStore() : undefined;

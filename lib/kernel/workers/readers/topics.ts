@@ -132,7 +132,6 @@ export class Topics {
   close(): void {
     for (const stop of this.stopListening) stop();
     this.stopListening = [];
-    this.presence?.close();
   }
 
   private emit(property: string, isImmediate: boolean, value: unknown): void {
