@@ -19,7 +19,6 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set([
   KEYS,
   CLIENT_KEYS,
   JOURNALS,
-  MEMBERS,
   VERSION,
 ]);
 

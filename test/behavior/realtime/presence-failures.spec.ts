@@ -227,6 +227,39 @@ it('reports no lost state if only members differ between the sides of a partitio
   expect(events).not.toContain('state-lost');
 });
 
+it('keeps the saved members while the class has no presence, until they are listed in removedFields', async () => {
+  const store = new TappedStore();
+  async function deployWithoutPresence(removedFields: string[]) {
+    @SwarmWorker({ type: 'Board', removedFields })
+    class Earlier {
+      @SwarmState() private readonly log: string[] = [];
+
+      @MessagePattern('write')
+      write() {
+        this.log.push('earlier');
+      }
+    }
+    const { cluster, registry } = await startCluster(1, [Earlier], { store: store.backend });
+    await registry(0).existing(name, Earlier).call('write');
+    await cluster.close();
+  }
+  const first = await startBoard(1, { store: store.backend });
+  const { name } = first.board(0);
+  await first.cluster.close();
+  await deployWithoutPresence([]);
+
+  const { cluster, registry } = await startCluster(1, [Board], { store: store.backend });
+  const board = registry(0).existing(name, Board);
+  board.enter('bob', 0);
+  await cluster.advance(0, PATIENT);
+  await cluster.advance(5_000, PATIENT);
+  expect((await board.call('read')).log).toEqual(['+ann', 'earlier', '+bob', '-ann']);
+  await cluster.close();
+  expect(store.rows.get(name)!.state).toContain('swarm.members');
+  await deployWithoutPresence(['@swarm.members']);
+  expect(store.rows.get(name)!.state).not.toContain('swarm.members');
+});
+
 it.each([false, true])(
   'sends no statement for a move of a cursor (linearizable: %s)',
   async (linearizable) => {
