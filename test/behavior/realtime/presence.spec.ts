@@ -1,8 +1,8 @@
 // Presence on one node, with the test kit's clock.
-import { setImmediate as nextTick } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { UseGuards } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_DEPTH } from '../../../lib/common/payload/payload-tag.js';
 import { MAX_MEMBERS } from '../../../lib/common/presence/presence-limits.js';
 import {
@@ -25,6 +25,7 @@ import {
 import { presenceOf } from '../../../lib/nest/presence/node-presence.js';
 import { PRESENCE } from '../../../lib/protocol/presence.js';
 import { createTestWorker, type TestWorker, type TestWorkerOptions } from '../../../lib/testing/index.js';
+import { TestCalendar } from '../../../lib/testing/test-calendar.js';
 import { eventually } from '../../support/eventually.js';
 import { Board, watchMembers } from '../support/boards.js';
 import { watch } from '../support/readers.js';
@@ -172,16 +173,15 @@ describe('a lost connection', () => {
   });
 
   it('leaves no timer behind at shutdown', async () => {
-    const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
-    const before = timers();
+    const after = vi.spyOn(TestCalendar.prototype, 'after');
+    onTestFinished(() => after.mockRestore());
     const lobby = await start(lobbyWith({ graceMs: 600_000 }));
     const [ann] = ['ann', 'bob'].map((user) => presenceOf(lobby.ref).enter(user, 1));
     await lobby.advance(0);
     ann!.drop();
     await lobby.advance(0);
     await lobby.close();
-    await nextTick();
-    expect(timers()).toBeLessThanOrEqual(before);
+    expect((after.mock.contexts[0] as TestCalendar).nextAt).toBe(Infinity);
   });
 
   it('stays if its ID enters again', async () => {
@@ -275,7 +275,8 @@ describe('onMemberJoin and onMemberLeave', () => {
     @SwarmState() readonly log: unknown[] = [];
 
     async onMemberJoin({ user }: { user: string }, ctx: SwarmContext) {
-      await Promise.resolve();
+      // Stands for I/O, during which the nodes repeat their members after a rollback.
+      await sleep(10);
       this.log.push(user === 'unserializable' ? () => undefined : [user, ctx.pattern, this.people.size]);
       if (user === 'thrower') throw new Error('oops');
     }

@@ -25,8 +25,8 @@ export class MemberTurns {
   placeholder: Message | undefined;
   /** The members that are in only one of the two lists, oldest change first. */
   private readonly pending = new Set<string>();
-  /** How often each member's change has been rolled back. */
-  private rollbacks = new Map<string, number>();
+  /** How often each member's latest join or leave has been rolled back. */
+  private rollbacks = new Map<string, { readonly isJoin: boolean; readonly count: number }>();
 
   constructor(
     private readonly owner: OwningActivation,
@@ -35,10 +35,10 @@ export class MemberTurns {
   ) {}
 
   memberChanged(id: string): void {
-    this.rollbacks.delete(id);
-    if (this.differs(id)) this.pending.add(id);
+    // A rollback makes the nodes repeat their members, which must not reset the count.
+    if (this.rollbacks.get(id)?.isJoin !== this.live.has(id)) this.rollbacks.delete(id);
+    if (this.differs(id)) this.enqueue(id);
     else this.pending.delete(id);
-    this.requestTurn();
   }
 
   /** Called after a rollback, which may have undone changes. */
@@ -48,12 +48,10 @@ export class MemberTurns {
     this.rollbacks = new Map();
     for (const id of ids) {
       if (!this.differs(id)) continue;
-      const count = (earlier.get(id) ?? 0) + (pending.has(id) ? 0 : 1);
-      this.rollbacks.set(id, count);
-      // If it fails even without its method, the state has no room for it.
-      if (count <= MAX_ROLLBACKS + 1) pending.add(id);
+      const count = (earlier.get(id)?.count ?? 0) + (pending.has(id) ? 0 : 1);
+      this.rollbacks.set(id, { isJoin: this.live.has(id), count });
+      this.enqueue(id);
     }
-    this.requestTurn();
   }
 
   /** Called when the mailbox dispatches the placeholder. Returns the method to run next, if any. */
@@ -73,6 +71,17 @@ export class MemberTurns {
     return turn;
   }
 
+  private enqueue(id: string): void {
+    // If it has failed even without its method, the state has no room for it.
+    if (this.rollbacksOf(id) > MAX_ROLLBACKS + 1) return;
+    this.pending.add(id);
+    this.requestTurn();
+  }
+
+  private rollbacksOf(id: string): number {
+    return this.rollbacks.get(id)?.count ?? 0;
+  }
+
   private differs(id: string): boolean {
     return this.live.has(id) !== this.saved.has(id);
   }
@@ -80,7 +89,7 @@ export class MemberTurns {
   private turnFor(id: string): MemberTurn | undefined {
     const pattern = this.live.has(id) ? 'onMemberJoin' : 'onMemberLeave';
     const method = this.owner.hosted.definition[pattern];
-    if (!method || (this.rollbacks.get(id) ?? 0) >= MAX_ROLLBACKS) return undefined;
+    if (!method || this.rollbacksOf(id) >= MAX_ROLLBACKS) return undefined;
     const invoke: HandlerEntry['invoke'] = (instance, _, context) =>
       method(instance, this.apply(id), context);
     return { message: this.messageFor(pattern), handler: { accepts: 'event', invoke } };
