@@ -1,51 +1,42 @@
+import { createClient } from 'nestjs-swarm/client';
 import { $, action, auctionUrl, element, request } from './common.js';
 
 const dollars = (amount) => `$${amount.toLocaleString('en-US')}`;
 const nodeName = (id) => id.split('@')[0];
 const rowOf = ({ bidder, amount }) =>
   element('li', '', element('span', '', bidder), element('b', '', dollars(amount)));
+const visitorOf = ({ user, data: name, isSelf }) =>
+  element('li', isSelf ? 'self' : '', name || user, isSelf ? ' (you)' : '');
 let status;
 
-// If the auction's node crashes, this connection stays open, so the page needs no recovery code.
-const events = new EventSource(`${auctionUrl}/events`);
-const on = (type, listener) => events.addEventListener(type, ({ data }) => listener(JSON.parse(data)));
+// The client reconnects, and resends what was in flight, so the page needs no recovery code.
+const client = createClient();
+const guest = (sessionStorage.guest ??= Math.random().toString(36).slice(2, 6));
+const auction = client.worker(`${auctionUrl}/ticket?guest=${guest}`);
+const watch = (source, next) => source.subscribe({ next, error: showEnd, complete: showEnd });
 
-// A snapshot can arrive at any time, and replaces everything before it.
-on('snapshot', (bids) => $('bids').replaceChildren(...bids.map(rowOf).toReversed()));
-on('event', (bid) => $('bids').prepend(rowOf(bid)));
-on('status', showStatus);
-on('end', () => {
-  events.close();
-  showConnection('Closed');
-  showMissing();
+watch(auction.live('status'), showStatus);
+watch(auction.feed('accepted'), ({ type, data }) => {
+  // A snapshot can arrive at any time, and replaces everything before it.
+  if (type === 'snapshot') $('bids').replaceChildren(...data.map(rowOf).toReversed());
+  else $('bids').prepend(rowOf(data));
 });
+watch(auction.members(), (members) => $('visitors').replaceChildren(...members.map(visitorOf)));
 
-events.addEventListener(
-  'open',
-  action(async () => {
-    showConnection('Live');
-    const { node } = await (await request('/cluster')).json();
-    $('server').textContent = nodeName(node);
-  }),
-);
-
-// The browser reconnects automatically, unless the server responded with an error status.
-events.addEventListener(
-  'error',
-  action(async () => {
-    if (events.readyState !== EventSource.CLOSED) return showConnection('Reconnecting');
-    showConnection('Closed');
-    if ((await fetch(auctionUrl)).status !== 404) throw new Error('The connection failed. Reload the page.');
-    showMissing();
-  }),
-);
+const seat = auction.enter($('bidder').value.trim());
+$('bidder').addEventListener('input', () => seat.update($('bidder').value.trim()));
 
 $('bid-form').addEventListener(
   'submit',
-  action(() =>
-    request(`${auctionUrl}/bids`, { bidder: $('bidder').value, amount: $('amount').valueAsNumber }),
-  ),
+  action(() => auction.call('bid', { bidder: $('bidder').value, amount: $('amount').valueAsNumber })),
 );
+
+const stopShowingConnection = client.connected.subscribe({
+  next(isConnected) {
+    showConnection(isConnected ? 'Live' : 'Connecting');
+    if (isConnected) void action(showServer)();
+  },
+});
 
 for (const button of document.querySelectorAll('.new-auction')) {
   button.addEventListener(
@@ -80,14 +71,23 @@ function showStatus(latest) {
 /** Shows the countdown. Only the server closes the auction, because the browser's clock may be wrong. */
 function showClock() {
   if (status === undefined) return;
-  const seconds = Math.max(0, Math.ceil((new Date(status.closesAt) - Date.now()) / 1_000));
+  const seconds = Math.max(0, Math.ceil((status.closesAt - Date.now()) / 1_000));
   const left = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
   $('clock').textContent = status.isClosed ? 'Closed' : `Closes in ${left}`;
 }
 
-function showMissing() {
+async function showServer() {
+  const { node } = await (await request('/cluster')).json();
+  $('server').textContent = nodeName(node);
+}
+
+/** A subscription completes if the auction is deleted, and fails with status 404 if it never existed. */
+function showEnd(error) {
+  stopShowingConnection();
+  showConnection('Closed');
   $('auction').hidden = true;
-  $('missing').hidden = false;
+  if (!error || error.status === 404) $('missing').hidden = false;
+  else $('error').textContent = error.message;
 }
 
 function showConnection(state) {

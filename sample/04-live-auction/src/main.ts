@@ -7,7 +7,11 @@ import { AppModule } from './app.module.js';
 const app = await NestFactory.create<NestExpressApplication>(AppModule, { logger: ['error', 'warn', 'log'] });
 // The path is relative to the compiled file, which is in the repository's `build` folder.
 app.useStaticAssets(fileURLToPath(new URL('../../../../sample/04-live-auction/public', import.meta.url)));
-// On SIGTERM, the node hands off its workers and ends its subscriptions, so that browsers can reconnect.
+// The page has no bundler, so it imports the client's modules from the library's build.
+app.useStaticAssets(fileURLToPath(new URL('.', import.meta.resolve('nestjs-swarm'))), {
+  prefix: '/nestjs-swarm',
+});
+// On SIGTERM, the node hands off its workers and closes its connections, so that browsers can reconnect.
 app.enableShutdownHooks();
 // Port 0 picks a free port, so that several processes can run on one machine.
 await app.listen(Number(process.env['PORT'] ?? 0), '127.0.0.1');

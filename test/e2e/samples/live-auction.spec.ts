@@ -2,20 +2,37 @@
 import { randomUUID } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import { createClient, type RemoteWorker, type SwarmClientError } from '../../../lib/client/index.js';
 import { waitUntil } from '../../support/wait-until.js';
 import { Browser, hasBrowser, type Page } from '../dashboard/support/browser.js';
 import { Demo, expectAccessible, post, shows } from '../support/demo.js';
 
 const LOT = { title: 'Lamp', startingPrice: 10, seconds: 600 };
 
-/** Runs before the page's own scripts, and records what happens to its SSE connections. */
+/** Runs before the page's own scripts. Records its connections, the snapshots of its feed, and each list of visitors. */
 const RECORDER = `window.recorded = [];
-  window.EventSource = class extends EventSource {
+  window.visitorLists = [];
+  window.WebSocket = class extends WebSocket {
     constructor(url) {
       super(url);
-      for (const type of ['open', 'error', 'snapshot']) this.addEventListener(type, () => recorded.push(type));
+      for (const type of ['open', 'close']) this.addEventListener(type, () => recorded.push(type));
+      this.addEventListener('message', ({ data }) => {
+        for (const [id, , item] of JSON.parse(data))
+          if (id === this.feed && item?.type === 'snapshot') recorded.push('snapshot');
+      });
     }
-  };`;
+    send(frame) {
+      const [kind, id] = JSON.parse(frame);
+      if (kind === 'feed') this.feed = id;
+      super.send(frame);
+    }
+  };
+  addEventListener('DOMContentLoaded', () => {
+    const list = document.getElementById('visitors');
+    const record = () => visitorLists.push([...list.children].map(({ textContent }) => textContent).sort().join());
+    new MutationObserver(record).observe(list, { childList: true });
+  });`;
 /** A page expression that returns the bids on the page, oldest first. */
 const BIDS = `[...document.querySelectorAll('#bids li')].reverse().map(({ children: [bidder, amount] }) =>
   ({ bidder: bidder.textContent, amount: Number(amount.textContent.replace(/\\D/g, '')) }))`;
@@ -25,11 +42,31 @@ interface Bid {
   readonly amount: number;
 }
 
-async function placeBid(page: Page, bid: Bid): Promise<void> {
-  for (const [id, value] of Object.entries(bid)) {
+/** Uses an auction like its page does, but from this process. */
+function connect(origin: string, id: string): RemoteWorker {
+  const client = createClient({ url: `${origin.replace('http', 'ws')}/swarm`, WebSocket });
+  onTestFinished(() => client.close());
+  return client.worker(`${origin}/auctions/${id}/ticket?guest=test`);
+}
+
+function statusOf(call: Promise<unknown>): Promise<{ status: number }> {
+  return call.then(
+    () => ({ status: 200 }),
+    ({ status }: SwarmClientError) => ({ status }),
+  );
+}
+
+const listsVisitors = (page: Page, names: string) => page.until(`visitorLists.at(-1) === '${names}'`);
+
+async function fillIn(page: Page, fields: Partial<Bid>): Promise<void> {
+  for (const [id, value] of Object.entries(fields)) {
     await page.evaluate(`document.getElementById('${id}').focus(), document.activeElement.select()`);
     await page.type(String(value));
   }
+}
+
+async function placeBid(page: Page, bid: Bid): Promise<void> {
+  await fillIn(page, bid);
   await page.click('Place bid');
 }
 
@@ -67,16 +104,19 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
   });
 
   it('rejects invalid input, and keeps the auction unchanged', async () => {
-    const auction = `${first}/auctions/${await openAuction()}`;
-    const bids = [{}, [], { bidder: ' ', amount: 20 }, { bidder: 'a'.repeat(31), amount: 20 }];
+    const id = await openAuction();
+    const auction = `${first}/auctions/${id}`;
+    const bids = [undefined, {}, [], { bidder: ' ', amount: 20 }, { bidder: 'a'.repeat(31), amount: 20 }];
     const amounts = ['20', 20.5, -20, 1e21, null].map((amount) => ({ bidder: 'Ada', amount }));
+    const worker = connect(first, id);
     const responses = await Promise.all([
-      ...[...bids, ...amounts].map((bid) => post(`${auction}/bids`, bid)),
-      fetch(`${auction}/bids`, { method: 'POST' }),
+      ...[...bids, ...amounts].map((bid) => statusOf(worker.call('bid', bid))),
+      post(`${auction}/ticket`, {}),
       post(`${first}/auctions/other`, { ...LOT, seconds: 0 }),
       fetch(`${first}/auctions/a%00b`),
     ]);
     expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 400));
+    expect(await statusOf(worker.call('close'))).toEqual({ status: 403 });
     expect((await post(auction, { ...LOT, title: 'Vase' })).status).toBe(409);
     expect(await (await fetch(auction)).json()).toMatchObject({ title: 'Lamp', minimumBid: 10 });
   });
@@ -85,10 +125,9 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
     const auction = `${first}/auctions/unknown`;
     const responses = await Promise.all([
       fetch(auction),
-      fetch(`${auction}/events`),
-      post(`${auction}/bids`, { bidder: 'Ada', amount: 20 }),
+      statusOf(connect(first, 'unknown').call('bid', { bidder: 'Ada', amount: 20 })),
     ]);
-    expect(responses.map(({ status }) => status)).toEqual([404, 404, 404]);
+    expect(responses.map(({ status }) => status)).toEqual([404, 404]);
 
     const page = await visit(`${first}/#unknown`, "!document.getElementById('missing').hidden");
     await page.click('Start a new auction');
@@ -119,50 +158,66 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
     await shows(two, 'error', 'The minimum bid is $202');
   });
 
+  it('lists the visitors by the names that they type, until they leave', async () => {
+    const id = await openAuction();
+    const [one, two] = [await visit(`${first}/#${id}`), await visit(`${second}/#${id}`)];
+    await one.until('/^Guest .+,Guest /.test(visitorLists.at(-1))');
+    await fillIn(one, { bidder: '<b>Ada</b>' });
+    await fillIn(two, { bidder: 'Bo' });
+    await listsVisitors(one, '<b>Ada</b> (you),Bo');
+    await listsVisitors(two, '<b>Ada</b>,Bo (you)');
+    await two.send('Page.navigate', { url: 'about:blank' });
+    await listsVisitors(one, '<b>Ada</b> (you)');
+  });
+
   it('is accessible and fits the screen in both color schemes', async () => {
     const id = await openAuction({ ...LOT, title: 'W'.repeat(80) });
-    await post(`${first}/auctions/${id}/bids`, { bidder: 'W'.repeat(30), amount: 1e9 });
+    const auction = connect(first, id);
+    auction.enter('W'.repeat(30));
+    await auction.call('bid', { bidder: 'W'.repeat(30), amount: 1e9 });
     const page = await visit(
       `${first}/#${id}`,
-      `${BIDS}.length && document.getElementById('title').innerText`,
+      `${BIDS}.length && document.getElementById('title').innerText && visitorLists.at(-1).includes('you')`,
     );
     await expectAccessible(page);
   });
 
   it('closes the auction on time, and rejects later bids', async () => {
     const id = await openAuction({ ...LOT, seconds: 20 });
-    const bids = `${first}/auctions/${id}/bids`;
-    expect((await post(bids, { bidder: 'Ada', amount: 20 })).status).toBe(201);
+    const auction = connect(first, id);
+    await auction.call('bid', { bidder: 'Ada', amount: 20 });
     const page = await visit(`${second}/#${id}`);
     expect(await page.text('#leader')).toBe('Highest bid by Ada');
     await shows(page, 'leader', 'Sold to Ada');
     expect(await page.text('#clock')).toBe('Closed');
-    const late = await post(bids, { bidder: 'Bo', amount: 30 });
-    expect(await late.json()).toMatchObject({ statusCode: 409, message: 'The auction has closed' });
+    const late = auction.call('bid', { bidder: 'Bo', amount: 30 });
+    await expect(late).rejects.toMatchObject({ status: 409, message: 'The auction has closed' });
   });
 
-  it("keeps the connection and shows every acknowledged bid once when the auction's node is killed", async () => {
+  it("keeps the connection and the visitors, and applies every bid once, when the auction's node is killed", async () => {
     const { host } = await demo.nodes(3);
     const pages = [await visit(`${first}/`), await visit(`${second}/`)];
     for (const page of pages) {
       await shows(page, 'host', host.name);
       await page.until("recorded.includes('snapshot')");
     }
+    await fillIn(pages[0]!, { bidder: 'Bo' });
+    await fillIn(pages[1]!, { bidder: 'Ada' });
+    await listsVisitors(pages[0]!, 'Ada,Bo (you)');
+    await pages[0]!.evaluate('visitorLists.length = 0');
 
     const acknowledged: Bid[] = [];
-    /** Bids that failed during the crash. The auction may or may not have accepted them. */
-    const uncertain: Bid[] = [];
     let amount = 100;
     async function bidUntil(count: number, url: string): Promise<void> {
+      const auction = connect(url, 'typewriter');
       while (acknowledged.length < count) {
         const bid = { bidder: `Bidder ${amount}`, amount: (amount = Math.ceil(amount * 1.02)) };
-        const { status } = await post(`${url}/auctions/typewriter/bids`, bid);
+        const { status } = await statusOf(auction.call('bid', bid));
         // A bid that another bid overtook gets a 409.
-        expect([201, 409, 503, 504]).toContain(status);
-        if (status === 201) acknowledged.push(bid);
-        if (status > 500) uncertain.push(bid);
+        expect([200, 409]).toContain(status);
+        if (status === 200) acknowledged.push(bid);
         // The other bidder has a request in flight at this moment.
-        if (status === 201 && acknowledged.length === 40) process.kill(host.pid, 'SIGKILL');
+        if (status === 200 && acknowledged.length === 40) process.kill(host.pid, 'SIGKILL');
       }
     }
     await Promise.all([bidUntil(80, first), bidUntil(80, second)]);
@@ -174,9 +229,7 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
     expect(successor.name).not.toBe(host.name);
     const fresh = await visit(`${first}/`, `${BIDS}.at(-1).bidder === 'Ada'`);
     const history = await fresh.evaluate<Bid[]>(BIDS);
-    expect(history.filter((bid) => !uncertain.some((other) => other.amount === bid.amount))).toEqual(
-      expected,
-    );
+    expect(history).toEqual(expected);
     for (const page of pages) {
       await shows(page, 'host', successor.name);
       await shows(page, 'leader', 'Highest bid by Ada');
@@ -186,6 +239,9 @@ describe.skipIf(!hasBrowser())('the live auction demo', () => {
       expect(recorded.join(' ')).toMatch(/^open snapshot( snapshot)+$/);
       expect(page.complaints).toEqual([]);
     }
+    await pages[0]!.until("visitorLists.at(-1).includes('Guest')");
+    const lists = await pages[0]!.evaluate<string[]>('visitorLists');
+    expect(lists.filter((list) => !list.startsWith('Ada,Bo (you)'))).toEqual([]);
   });
 
   it('stops its processes and deletes its files on Ctrl+C', async () => {

@@ -2,14 +2,22 @@ import { ConflictException } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
 import {
   type OnWorkerStart,
+  Presence,
   ReadOnly,
   SwarmContext,
   SwarmFeed,
+  SwarmPresence,
   SwarmState,
   SwarmWorker,
   type WorkerContext,
 } from 'nestjs-swarm';
 import { Subject } from 'rxjs';
+import { IntegerPipe, ObjectPipe, TextPipe } from '../common/validation.pipes.js';
+
+export const MAX_PRICE = 1_000_000_000;
+
+const namePipe = new TextPipe(30);
+const bidPipe = new ObjectPipe({ bidder: namePipe, amount: new IntegerPipe(MAX_PRICE) });
 
 /** The item for sale, and the auction's start arguments. Prices are in whole dollars. */
 export interface Lot {
@@ -31,16 +39,20 @@ export interface AuctionStatus extends Lot {
   readonly node: string;
 }
 
-/**
- * One auction. It handles one bid at a time, so two bidders can't both win. If its node crashes during a bid, the bid
- * is retried.
- */
-@SwarmWorker({ type: 'auction', retryCalls: true })
+/** Returns the name that a visitor has typed, which may still be empty. */
+function parseName(name: unknown): string {
+  return name === '' ? '' : namePipe.transform(name, { type: 'custom', data: 'name' });
+}
+
+/** One auction. It handles one bid at a time, so two bidders can't both win. */
+@SwarmWorker({ type: 'auction' })
 export class AuctionWorker implements OnWorkerStart<Lot> {
   @SwarmState() private bids: Bid[] = [];
   @SwarmState() private isClosed = false;
   /** Sends each bid to subscribers on every node, once the bid is saved. */
   @SwarmFeed() readonly accepted = new Subject<Bid>();
+  /** The open pages. Each has the guest name from its ticket as its user, and the typed name as its data. */
+  @SwarmPresence() readonly visitors = new Presence<string, string>({ parse: parseName });
   private lot!: Lot;
 
   /** Runs again after every move or crash. The closing time is fixed, so the reminder is never postponed. */
@@ -49,8 +61,9 @@ export class AuctionWorker implements OnWorkerStart<Lot> {
     if (!this.isClosed) worker.remind('close', { at: lot.closesAt });
   }
 
+  /** Browsers call this directly, so the pipe checks what they send. */
   @MessagePattern('bid')
-  bid(@Payload() bid: Bid, @Ctx() ctx: SwarmContext): Bid {
+  bid(@Payload(bidPipe) bid: Bid, @Ctx() ctx: SwarmContext): Bid {
     // A reminder can be overdue, for example during a failover, so check the time too.
     const isLate = this.isClosed || ctx.worker.now() >= this.lot.closesAt.getTime();
     if (isLate) throw new ConflictException('The auction has closed');

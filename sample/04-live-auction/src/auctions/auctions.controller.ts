@@ -1,20 +1,9 @@
-import {
-  Body,
-  Controller,
-  Delete,
-  Get,
-  type MessageEvent,
-  NotFoundException,
-  Param,
-  Post,
-  Sse,
-} from '@nestjs/common';
-import { SwarmRegistry, type WorkerRef } from 'nestjs-swarm';
-import { endWith, map, merge, type Observable } from 'rxjs';
+import { Body, Controller, Delete, Get, NotFoundException, Param, Post, Query } from '@nestjs/common';
+import { SwarmRegistry } from 'nestjs-swarm';
+import { SwarmGateway } from 'nestjs-swarm/gateway';
 import { IntegerPipe, TextPipe } from '../common/validation.pipes.js';
-import { type AuctionStatus, AuctionWorker, type Bid } from './auction.worker.js';
+import { type AuctionStatus, AuctionWorker, MAX_PRICE } from './auction.worker.js';
 
-const MAX_PRICE = 1_000_000_000;
 const MAX_SECONDS = 30 * 24 * 60 * 60;
 
 /** Returns an auction's worker name. All worker classes share one namespace, so the name has a prefix. */
@@ -23,7 +12,10 @@ const auctionName = (id: string): string => `auction:${id}`;
 /** Serves every auction, whichever node hosts it. */
 @Controller('auctions/:id')
 export class AuctionsController {
-  constructor(private readonly swarm: SwarmRegistry) {}
+  constructor(
+    private readonly swarm: SwarmRegistry,
+    private readonly gateway: SwarmGateway,
+  ) {}
 
   /** Responds with 409 if the ID is taken, so it uses `register()`. `ref()` would return the existing auction. */
   @Post()
@@ -42,9 +34,10 @@ export class AuctionsController {
     return auction.call('status');
   }
 
+  /** `existing()` never creates the worker, so an unknown auction results in a 404. */
   @Get()
   status(@Param('id') id: string): Promise<AuctionStatus> {
-    return this.auction(id).call('status');
+    return this.swarm.existing(auctionName(id), AuctionWorker).call('status');
   }
 
   /** Deletes the auction, which ends the subscriptions to it. */
@@ -53,30 +46,16 @@ export class AuctionsController {
     if (!(await this.swarm.unregister(auctionName(id)))) throw new NotFoundException();
   }
 
-  /** Responds with 409 if the bid is too low or too late. */
-  @Post('bids')
-  bid(
-    @Param('id') id: string,
-    @Body('bidder', new TextPipe(30)) bidder: string,
-    @Body('amount', new IntegerPipe(MAX_PRICE)) amount: number,
-  ): Promise<Bid> {
-    return this.auction(id).call('bid', { bidder, amount });
-  }
-
-  /** Both subscriptions share one response, because a browser opens only six HTTP/1.1 connections per host. */
-  @Sse('events')
-  async events(@Param('id') id: string): Promise<Observable<MessageEvent>> {
-    const auction = this.auction(id);
-    // Respond with 404 before the stream can send status 200.
-    if (!(await this.swarm.locate(auction.name))) throw new NotFoundException();
-    return merge(
-      auction.feed('accepted', { snapshot: 'history' }),
-      auction.live('status').pipe(map((data) => ({ type: 'status', data }))),
-    ).pipe(endWith({ type: 'end', data: {} })); // Without this, the browser would reconnect to a deleted auction.
-  }
-
-  /** Never creates the worker, so a call to an unknown auction results in a 404. */
-  private auction(id: string): WorkerRef<AuctionWorker> {
-    return this.swarm.existing(auctionName(id), AuctionWorker);
+  /** Allows a page to bid, follow the auction, and be listed as a visitor. It can't create an auction. */
+  @Post('ticket')
+  ticket(@Param('id', new TextPipe(64)) id: string, @Query('guest', new TextPipe(8)) guest: string) {
+    return this.gateway.ticket(auctionName(id), AuctionWorker, {
+      // A real application takes the user from its authentication guard.
+      caller: { id: guest },
+      call: ['bid'],
+      live: ['status'],
+      feed: { accepted: 'history' },
+      presence: `Guest ${guest}`,
+    });
   }
 }
