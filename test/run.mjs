@@ -117,8 +117,8 @@ async function tests(project, { title = project, files = specs, options = [], st
     failures.push(...testResults.flatMap(failedTestsOf));
     // A file that fails to load, or an error outside a test, fails the run without failing any test.
     if (!ok && numFailedTests === 0) {
-      const files = testResults.filter(({ status }) => status === 'failed');
-      const causes = files.map(({ name, message }) => `${relative('.', name)}: ${message}`);
+      const failed = testResults.filter(({ status }) => status === 'failed');
+      const causes = failed.map(({ name, message }) => `${relative('.', name)}: ${message}`);
       failures.push([`${title} tests: an error outside a test`, ...causes].join('\n'));
     }
   } catch (error) {

@@ -12,7 +12,11 @@ function restored(graceMs: number) {
   const saved = new SavedMembers({}, undefined, graceMs);
   saved.add({ id: 'tab', user: 'ann' });
   const listener = { memberChanged() {}, dataChanged() {}, seatReplaced() {} };
-  return { scheduler, mayRead, members: new LiveMembers(owner as unknown as OwningActivation, saved, listener) };
+  return {
+    scheduler,
+    mayRead,
+    members: new LiveMembers(owner as unknown as OwningActivation, saved, listener),
+  };
 }
 
 it('gives nodes time to repeat their members, even without a grace period', async () => {
