@@ -1,5 +1,4 @@
 // Presence on one node, with the test kit's clock.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { UseGuards } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -275,8 +274,7 @@ describe('onMemberJoin and onMemberLeave', () => {
     @SwarmState() readonly log: unknown[] = [];
 
     async onMemberJoin({ user }: { user: string }, ctx: SwarmContext) {
-      // Stands for I/O, during which the nodes repeat their members after a rollback.
-      await sleep(10);
+      await Promise.resolve();
       this.log.push(user === 'unserializable' ? () => undefined : [user, ctx.pattern, this.people.size]);
       if (user === 'thrower') throw new Error('oops');
     }
@@ -314,6 +312,25 @@ describe('onMemberJoin and onMemberLeave', () => {
     expect(people.size).toBe(2);
     expect(log.map((entry) => (entry as string[])[0])).toEqual(user === 'thrower' ? [user, 'ann'] : ['ann']);
     expect(worker.logs).toContainEqual(expect.stringContaining('onMemberJoin'));
+  });
+
+  it('give up after two rollbacks, although each makes the node repeat its member', async () => {
+    let [entries, attempts] = [0, 0];
+    @SwarmWorker()
+    class Spoiler {
+      @SwarmPresence() readonly people = new Presence<undefined, string>({ parse: () => void entries++ });
+      @SwarmState() value: unknown;
+
+      async onMemberJoin() {
+        if (++attempts > 2) return;
+        await eventually(() => expect(entries).toBe(attempts));
+        this.value = () => undefined;
+      }
+    }
+    const worker = await start(Spoiler);
+    worker.ref.enter('ann');
+    await worker.advance(0);
+    expect([attempts, worker.instance!.people.size]).toEqual([2, 1]);
   });
 
   it('can stop the worker', async () => {
