@@ -26,6 +26,9 @@ export class Board {
 
 export class Lobby {
   @SwarmPresence() readonly people = new Presence<undefined, string>();
+  /** These would absorb the presence in a union of all members. */
+  readonly anything: unknown;
+  readonly parsed = JSON.parse('1');
 }
 
 export class WithoutPresence {

@@ -13,7 +13,7 @@ interface AnyPresence {
 
 /** The type arguments of the public `Presence` of worker class `W`, or `never` if it has none. */
 export type PresenceOf<W> = Extract<
-  { [K in keyof W]-?: IsAny<W[K]> extends true ? never : W[K] }[keyof W],
+  { [K in keyof W]-?: IsUnknown<W[K]> extends true ? never : W[K] }[keyof W],
   AnyPresence
 >['~presence'];
 
