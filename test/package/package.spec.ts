@@ -9,8 +9,8 @@ import { importedBy } from './support/imports.js';
 import { kitSpecs } from './support/kit-specs.js';
 import { linksOf } from './support/links.js';
 import { type Counted, QuickStart } from './support/quick-start.js';
-import { codeFiles, PAGES, READINGS_SERVICE } from './support/pages.js';
-import { run } from './support/run.js';
+import { codeBelow, codeFiles, PAGES, READINGS_SERVICE } from './support/pages.js';
+import { root, run } from './support/run.js';
 import { ServerProcess } from './support/server-process.js';
 
 /** Loaded with `require`, because `import` would first scan the whole file for exports. */
@@ -207,6 +207,37 @@ describe('the packed library in a fresh application', () => {
       await import('nestjs-swarm/opentelemetry').catch((error) => console.log(error.message));`;
     const printed = await run(process.execPath, ['--input-type=module', '-e', code], app.path);
     expect(printed).toContain("Cannot find package '@opentelemetry/api'");
+  });
+
+  it("compiles the React example in docs/client.md against the server's declarations", async () => {
+    const [{ code = '' } = {}] = codeBelow('docs/client.md', '## Using it from React');
+    const compilerOptions = {
+      module: 'esnext',
+      moduleResolution: 'bundler',
+      lib: ['ES2022', 'DOM'],
+      types: [],
+      paths: { 'react/jsx-runtime': [join(root, 'node_modules/@types/react/jsx-runtime.d.ts')] },
+      jsx: 'react-jsx',
+      strict: true,
+      skipLibCheck: true,
+      noEmit: true,
+    };
+    const unlisted = `// @ts-expect-error
+      void client.worker<LobbyTicket>('').call('stats');`;
+    await app.write([
+      ['web/tsconfig.json', JSON.stringify({ compilerOptions })],
+      ['web/src/chat.tsx', code + unlisted],
+    ]);
+    await app.command('npx tsc -p web');
+  });
+
+  it('installs in a frontend without Nest', async () => {
+    await app.write([['../frontend/package.json', '{}']]);
+    const printed = await app.command(
+      `cd ../frontend && npm install ../nestjs-swarm/*.tgz && npm ls --all --parseable && node -e "import('nestjs-swarm/client')"`,
+    );
+    expect(printed).toContain('nestjs-swarm');
+    expect(printed).not.toMatch(/@nestjs|rxjs/);
   });
 
   it('gives require and import the same module instance', async () => {
