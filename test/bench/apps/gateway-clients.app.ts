@@ -32,7 +32,9 @@ function swarmClient(): Client {
     read: () => board.call('read'),
     subscribe: () =>
       new Promise((resolve, error) => {
-        board.feed('moves').subscribe({ next: ({ type }) => (type === 'event' ? deliver() : resolve()), error });
+        board
+          .feed('moves')
+          .subscribe({ next: ({ type }) => (type === 'event' ? deliver() : resolve()), error });
       }),
     close: client.close,
   };

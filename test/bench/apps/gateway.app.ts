@@ -43,7 +43,10 @@ class TicketsController {
       cluster: process.env['CLUSTER'] ?? '',
       node: { hosting: process.env['HOSTING'] !== 'false' },
     }),
-    SwarmGatewayModule.forRoot({ secret: 'a secret that is only for benchmarks', limits: { framesPerSecond: 1e6 } }),
+    SwarmGatewayModule.forRoot({
+      secret: 'a secret that is only for benchmarks',
+      limits: { framesPerSecond: 1e6 },
+    }),
   ],
   controllers: [TicketsController],
   providers: [Board],
@@ -66,7 +69,9 @@ plain.on('connection', (socket) => {
 });
 await once(plain, 'listening');
 
-const ports = [app.getHttpServer().address(), plain.address()].map((address) => (address as AddressInfo).port);
+const ports = [app.getHttpServer().address(), plain.address()].map(
+  (address) => (address as AddressInfo).port,
+);
 serve(ports.join(), {
   ready: async () => {
     await app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 60_000 });

@@ -22,7 +22,9 @@ export const gatewayCase: BenchCase = {
   run: async (bench) => {
     const started: BenchProcess[] = [];
     const start = async (app: string, env: Record<string, string>): Promise<BenchProcess> => {
-      started.push(await BenchProcess.start(app, { CLUSTER: `bench-${process.pid}-gateway`, ...env }, bench.execArgv));
+      started.push(
+        await BenchProcess.start(app, { CLUSTER: `bench-${process.pid}-gateway`, ...env }, bench.execArgv),
+      );
       return started.at(-1)!;
     };
     try {
@@ -41,7 +43,9 @@ export const gatewayCase: BenchCase = {
 
 function rowOf(what: string, kind: GatewayKind): RowHead {
   const baseline = `${what}, hand-written ws gateway`;
-  return kind === 'plain' ? { title: baseline, unit: 'µs' } : { title: `${what}, gateway`, unit: 'µs', beside: baseline };
+  return kind === 'plain'
+    ? { title: baseline, unit: 'µs' }
+    : { title: `${what}, gateway`, unit: 'µs', beside: baseline };
 }
 
 function reading(all: Processes, kind: GatewayKind): Plan {

@@ -22,6 +22,7 @@ import { collectionsCase } from './b20-collections.case.js';
 import { otherStoresCase } from './b21-other-stores.case.js';
 import { overloadCase } from './b22-overload.case.js';
 import { storedSizesCase } from './b23-stored-sizes.case.js';
+import { gatewayCase } from './b24-gateway.case.js';
 
 /** All cases, in the order in which they run. */
 export const cases: readonly BenchCase[] = [
@@ -48,4 +49,5 @@ export const cases: readonly BenchCase[] = [
   otherStoresCase,
   overloadCase,
   storedSizesCase,
+  gatewayCase,
 ];
