@@ -89,10 +89,14 @@ export interface RemoteWorker<A extends TicketApi = TicketApi> {
     name: K,
     ...message: A['feed'][K]['args']
   ): Source<RemoteFeedItem<A['feed'][K]['snapshot'], A['feed'][K]['event']>>;
-  /** Iterates over the items of a read-only handler. It fails if the connection is lost after the first item. */
+  /**
+   * Iterates over the items of a read-only handler. It fails if the connection is lost after the first item.
+   *
+   * @param message the payload, followed by options. Aborting `signal` cancels the stream, and ends the loop without an error.
+   */
   stream<K extends keyof A['stream'] & string>(
     name: K,
-    ...message: A['stream'][K]['args']
+    ...message: [...A['stream'][K]['args'], options?: { readonly signal?: AbortSignal | undefined }]
   ): AsyncIterable<A['stream'][K]['result']>;
   /** Emits the worker's members now, and whenever they change. */
   members(): Source<Array<RemoteMember<A['presence']['data'], A['presence']['user']>>>;

@@ -42,6 +42,9 @@ export class Link {
   private failures = 0;
   private heardAt = 0;
   private isProbing = false;
+  /** The gateway's clock, minus each of this computer's clocks, when it was last heard. */
+  private wallOffset = 0;
+  private monotonicOffset = 0;
 
   constructor(
     private readonly options: ClientOptions,
@@ -50,6 +53,14 @@ export class Link {
 
   get isOpen(): boolean {
     return this.frameBytes > 0;
+  }
+
+  /**
+   * The time on the gateway's clock, which is at least this late. A wall clock can be set back, and a monotonic one can
+   * stop during sleep, so the later one counts.
+   */
+  get time(): number {
+    return Math.round(Math.max(Date.now() + this.wallOffset, performance.now() + this.monotonicOffset));
   }
 
   /** Starts connecting, unless the link is already in use. */
@@ -108,6 +119,7 @@ export class Link {
       // A callback may have closed the client.
       if (this.socket !== socket) return;
       if (kind === 'hello') this.greeted(json as Hello);
+      else if (kind === 'time') this.setTime(json as number);
       else this.listener.received(id, kind, fromTagged(json, MAX_REPLY_DEPTH));
     }
   }
@@ -118,8 +130,14 @@ export class Link {
       return this.listener.failed({ status: 426, code: 'ERR_SWARM_PROTOCOL', message });
     }
     this.frameBytes = frameBytes;
+    this.setTime(0);
     this.checkSilence();
     this.listener.changed();
+  }
+
+  private setTime(time: number): void {
+    this.wallOffset = time - Date.now();
+    this.monotonicOffset = time - performance.now();
   }
 
   private checkSilence(): void {

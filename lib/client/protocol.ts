@@ -11,7 +11,7 @@ export type RequestKind = (typeof REQUEST_KINDS)[number];
 export type SessionNotice = 'incarnation' | 'opened' | 'expiring' | 'expired' | 'changed' | 'error';
 /** What the gateway says about a request. */
 export type RequestNotice = 'item' | 'done' | 'error';
-export type NoticeKind = 'hello' | SessionNotice | RequestNotice;
+export type NoticeKind = 'hello' | 'time' | SessionNotice | RequestNotice;
 
 /** The value of the gateway's first notice. */
 export interface Hello {
@@ -54,6 +54,12 @@ export const OUTCOME_UNKNOWN: Failure = {
   status: 503,
   code: 'ERR_SWARM_OUTCOME_UNKNOWN',
   message: 'the request was interrupted, and may or may not have been handled',
+};
+
+export const NOT_SENT: Failure = {
+  status: 503,
+  code: 'ERR_SWARM_NOT_SENT',
+  message: "the request wasn't sent in time",
 };
 
 export function tooLarge(maxBytes: number): Failure {

@@ -63,7 +63,11 @@ export function remoteWorker(key: string, sessionOf: () => Session): RemoteWorke
     },
     live: (name: string, payload?: unknown) => source('live', name, payload),
     feed: (name: string, payload?: unknown) => source('feed', name, payload),
-    stream: (name: string, payload?: unknown) => readStream(sessionOf, name, encodePayload(payload)),
+    stream(name: string, payload?: unknown, options?: unknown) {
+      const data = encodePayload(payload);
+      const { signal } = (options ?? {}) as { signal?: AbortSignal };
+      return { [Symbol.asyncIterator]: () => readStream(sessionOf(), name, data, signal) };
+    },
     members: () => source('members', '', undefined, listMembers),
     enter: (data) => enter(sessionOf, data),
   };

@@ -8,7 +8,7 @@ import { SwarmClientError } from './client.error.js';
 import type { ClientOptions } from './client.interface.js';
 import { fetchTicket } from './fetch-ticket.js';
 import type { Link } from './link.js';
-import { type Failure, type NoticeKind, OUTCOME_UNKNOWN, tooLarge } from './protocol.js';
+import { type Failure, NOT_SENT, type NoticeKind, OUTCOME_UNKNOWN, tooLarge } from './protocol.js';
 import type { Request, RequestSpec } from './request.js';
 
 /** How long a session without requests stays open. */
@@ -16,7 +16,6 @@ const IDLE_MS = 30_000;
 /** If the gateway refuses this many tickets in a row, the nodes' secrets or clocks differ. */
 const MAX_REFUSALS = 5;
 
-const NOT_SENT: Failure = { status: 503, code: 'ERR_SWARM_NOT_SENT', message: "the request wasn't sent" };
 const TICKET_REFUSED: Failure = {
   status: 401,
   code: 'ERR_SWARM_TICKET_REFUSED',
@@ -144,7 +143,7 @@ export class Session {
       this.isOpen = this.wasOpen = true;
       this.refusals = 0;
       this.flush();
-    } else if (kind === 'incarnation') this.incarnation = value as string;
+    } else if (kind === 'incarnation') this.setIncarnation(value as string);
     else if (kind === 'expiring') this.renew();
     else if (kind === 'changed') this.reset();
     else if (kind === 'error') this.end(value as Failure);
@@ -153,6 +152,14 @@ export class Session {
       if (++this.refusals === MAX_REFUSALS) this.end(TICKET_REFUSED);
       else this.reset();
     }
+  }
+
+  private setIncarnation(incarnation: string): void {
+    // While the session is open, the gateway reports a worker's ending itself.
+    const hasEnded = !this.isOpen && this.incarnation !== '' && this.incarnation !== incarnation;
+    this.incarnation = incarnation;
+    if (hasEnded)
+      for (const request of this.requests.values()) if (request.hasItems) this.finish(request, undefined);
   }
 
   private renew(): void {
@@ -169,7 +176,9 @@ export class Session {
   private async fetch(failures: number): Promise<void> {
     const result = await fetchTicket(this.url, this.parts.options);
     if (this.isEnded) return;
-    if (result === undefined) return this.fetchAfter(failures);
+    // A route that has worked before and now returns a page, such as a captive portal's, will work again.
+    if (result === undefined || (typeof result === 'object' && result.status === 500 && this.subject))
+      return this.fetchAfter(failures);
     this.isFetching = false;
     if (typeof result !== 'string') return this.end(result);
     const [subject] = result.split('.');
@@ -178,8 +187,10 @@ export class Session {
     this.ticket = result;
     if (this.id) this.parts.link.send(['renew', this.id, result]);
     // A message must never be sent as another user, or to another worker.
-    if (hasChanged)
+    if (hasChanged) {
+      this.incarnation = '';
       for (const request of [...this.requests.values()]) if (request.deadline) this.abandon(request);
+    }
     this.scheduleFlush();
   }
 
@@ -211,7 +222,7 @@ export class Session {
     if (deadline && timeoutMs <= 0) return this.abandon(request);
     const isRepeat = (kind === 'call' ? request.wasSent : request.hasItems) === true;
     request.incarnation ??= this.incarnation;
-    const frame = `["${kind}",${id},${this.id},${JSON.stringify(name)},${data},${isRepeat},${timeoutMs},${JSON.stringify(request.incarnation)}]`;
+    const frame = `["${kind}",${id},${this.id},${JSON.stringify(name)},${data},${isRepeat},${deadline && link.time + timeoutMs},${JSON.stringify(request.incarnation)}]`;
     // The gateway would close the connection, and the request would be resent forever.
     if (exceeds(frame, link.frameBytes)) return this.abandon(request, tooLarge(link.frameBytes));
     link.send(frame);

@@ -1,20 +1,40 @@
-/** Limits each caller's connections to this node. A connection holds its slots until its socket has closed. */
+/** A connection that holds a slot until its socket has closed. */
+export interface SlotHolder {
+  /** Called when the same client has opened a newer connection. */
+  superseded(): void;
+}
+
+interface Slot {
+  readonly holder: SlotHolder;
+  /** The ID of the holder's first session. A client's later connections have higher ones. */
+  readonly session: number;
+}
+
+/**
+ * Limits each caller's connections to this node. A client has one slot, so the connections that it has given up on
+ * don't count, even if their ends never arrived.
+ */
 export class CallerSlots {
-  private readonly counts = new Map<string, number>();
+  /** By caller ID, and then by client ID. */
+  private readonly slots = new Map<string, Map<string, Slot>>();
 
   constructor(readonly limit: number) {}
 
   /** Returns false if the caller has no free slot. */
-  take(callerId: string): boolean {
-    const count = this.counts.get(callerId) ?? 0;
-    if (count >= this.limit) return false;
-    this.counts.set(callerId, count + 1);
+  take(callerId: string, clientId: string, slot: Slot): boolean {
+    const clients = this.slots.get(callerId) ?? new Map<string, Slot>();
+    const other = clients.get(clientId);
+    if (!other && clients.size >= this.limit) return false;
+    if (other?.holder === slot.holder) return true;
+    const [older, newer] = other && other.session > slot.session ? [slot, other] : [other, slot];
+    this.slots.set(callerId, clients.set(clientId, newer));
+    older?.holder.superseded();
     return true;
   }
 
-  release(callerId: string): void {
-    const count = this.counts.get(callerId) ?? 0;
-    if (count > 1) this.counts.set(callerId, count - 1);
-    else this.counts.delete(callerId);
+  release(callerId: string, holder: SlotHolder): void {
+    const clients = this.slots.get(callerId);
+    for (const [clientId, slot] of clients ?? []) if (slot.holder === holder) clients?.delete(clientId);
+    if (clients?.size === 0) this.slots.delete(callerId);
   }
 }

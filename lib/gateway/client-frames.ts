@@ -1,6 +1,6 @@
 // Parses the frames that clients send. Anyone can send them, so every field is checked. A payload stays in its tagged
 // form, because an invalid one fails only its own request.
-import { MAX_CALL_MS, REQUEST_KINDS, type RequestKind } from '../client/protocol.js';
+import { REQUEST_KINDS, type RequestKind } from '../client/protocol.js';
 
 export interface RequestFrame {
   readonly kind: RequestKind;
@@ -10,8 +10,8 @@ export interface RequestFrame {
   readonly payload: unknown;
   /** True for a call that has been sent before, or a subscription that has had an item. */
   readonly isRepeat: boolean;
-  /** A call's remaining time. */
-  readonly timeoutMs: number;
+  /** The time on the connection's clock after which a call or a cast must not start. */
+  readonly deadline: number;
   /** The worker's incarnation when a call was first sent, or an empty string if the client knew none. */
   readonly incarnation: string;
 }
@@ -71,11 +71,11 @@ function openOf(id: number, [, , ticket, clientId, isRepeat]: readonly unknown[]
 }
 
 function requestOf(id: number, fields: readonly unknown[]): RequestFrame | undefined {
-  const [given, , session, name, payload, isRepeat, timeoutMs, incarnation] = fields;
+  const [given, , session, name, payload, isRepeat, deadline, incarnation] = fields;
   const kind = REQUEST_KINDS.find((known) => known === given);
   if (!kind || !isId(session) || typeof name !== 'string' || typeof incarnation !== 'string')
     return undefined;
-  if (typeof isRepeat !== 'boolean' || typeof timeoutMs !== 'number') return undefined;
+  if (typeof isRepeat !== 'boolean' || typeof deadline !== 'number') return undefined;
   return {
     kind,
     id,
@@ -84,7 +84,7 @@ function requestOf(id: number, fields: readonly unknown[]): RequestFrame | undef
     payload,
     isRepeat,
     incarnation,
-    timeoutMs: Math.max(1, Math.min(timeoutMs, MAX_CALL_MS)),
+    deadline,
   };
 }
 

@@ -38,6 +38,8 @@ type Incoming = ClientFrame | { readonly kind: 'socket'; readonly pingData?: Buf
 
 export class ClientSocket {
   readonly outbox: Outbox;
+  /** True once no more frames will be read. */
+  isEnded = false;
   private readonly inbox: Incoming[] = [];
   /** The number of frames that may be read now. */
   private allowance: number;
@@ -45,7 +47,6 @@ export class ClientSocket {
   private silentBeats = 0;
   private timer: NodeJS.Timeout | undefined;
   private isReading = false;
-  private isEnded = false;
 
   constructor(
     private readonly parts: SocketParts,

@@ -3,7 +3,7 @@
 import type { WebSocket } from 'ws';
 import { CLIENT_PROTOCOL, CloseCode, type Hello } from '../client/protocol.js';
 import { ShuttingDownError } from '../common/errors/index.js';
-import type { CallerSlots } from './caller-slots.js';
+import type { CallerSlots, SlotHolder } from './caller-slots.js';
 import type { ClientFrame, OpenFrame, RequestFrame } from './client-frames.js';
 import { ClientSocket, type SocketListener, type SocketParts } from './client-socket.js';
 import { encodeFailure, isUnexpected, Refusal, tooMany } from './failures.js';
@@ -27,8 +27,8 @@ export interface ConnectionParts extends SocketParts, SessionParts {
   closed(connection: Connection): void;
 }
 
-export class Connection implements SocketListener, RequestOwner {
-  readonly socket: ClientSocket;
+export class Connection implements SocketListener, RequestOwner, SlotHolder {
+  private readonly socket: ClientSocket;
   private readonly sessions = new Map<number, Session>();
   private readonly requests = new Map<number, OpenRequest>();
   private readonly callerIds = new Set<string>();
@@ -50,6 +50,15 @@ export class Connection implements SocketListener, RequestOwner {
     this.socket.close(CloseCode.restarting, 'the server is shutting down');
   }
 
+  superseded(): void {
+    this.socket.close(CloseCode.reconnecting, 'the client has a newer connection', 0);
+  }
+
+  heartbeat(): void {
+    this.socket.heartbeat();
+    for (const session of this.sessions.values()) session.checkIncarnation();
+  }
+
   /** At the limit, a request waits for a call to finish. Waiting for a subscription could take forever. */
   isReadyFor(frame: ClientFrame): boolean {
     return !('session' in frame) || this.calls === 0 || this.requests.size < this.parts.limits.requests;
@@ -69,7 +78,7 @@ export class Connection implements SocketListener, RequestOwner {
   }
 
   closed(): void {
-    for (const callerId of this.callerIds) this.parts.slots.release(callerId);
+    for (const callerId of this.callerIds) this.parts.slots.release(callerId, this);
     this.parts.closed(this);
   }
 
@@ -150,8 +159,9 @@ export class Connection implements SocketListener, RequestOwner {
     if (!ticket) return outbox.send(id, 'expired');
     if (this.sessions.size >= limits.requests) return this.report(id, tooMany('workers', limits.requests));
     const { callerId } = ticket.permit;
-    if (!this.callerIds.has(callerId) && !slots.take(callerId))
+    if (!slots.take(callerId, clientId, { holder: this, session: id }))
       return this.report(id, tooMany('connections per caller', slots.limit));
+    if (this.socket.isEnded) return;
     this.callerIds.add(callerId);
     const session: Session = new Session(this.parts, id, clientId, ticket, (notice, value) => {
       if (notice === 'expired') this.closeSession(session, true);

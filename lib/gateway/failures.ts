@@ -4,7 +4,7 @@ import { HttpException } from '@nestjs/common';
 import { encode, MAX_REPLY_DEPTH } from '../client/codec.js';
 import { type Failure, OUTCOME_UNKNOWN } from '../client/protocol.js';
 import { httpResponseOf } from '../common/errors/http-exception.js';
-import { SwarmError } from '../common/errors/index.js';
+import { RemoteError, SwarmError } from '../common/errors/index.js';
 import type { GatewayRefusal } from '../nest/monitoring/gateway-meter.js';
 
 /** Thrown when the gateway itself fails a request. */
@@ -63,7 +63,10 @@ function failureOf(error: unknown): Failure {
   }
   if (!(error instanceof SwarmError)) return { status: 500, message: statusText(500) };
   const { status, code, message, expose } = error;
-  return expose ? { status, code, message } : { status, message: statusText(status) };
+  if (expose) return { status, code, message };
+  // The code of a 503 or a 504 is always one of the swarm's, and tells a timeout from an outage.
+  const cause = error instanceof RemoteError ? String(error.remote.code) : code;
+  return { status, code: status > 500 ? cause : undefined, message: statusText(status) };
 }
 
 function statusText(status: number): string {

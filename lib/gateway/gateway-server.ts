@@ -74,7 +74,7 @@ export class GatewayServer {
       const connection = new Connection(this.parts, webSocket);
       this.connections.set(
         connection,
-        setInterval(() => connection.socket.heartbeat(), HEARTBEAT_MS),
+        setInterval(() => connection.heartbeat(), HEARTBEAT_MS),
       );
       this.meter.connections = this.connections.size;
     });

@@ -1,4 +1,5 @@
 // What the gateway sends to one client. The notices of one tick share a frame.
+import { performance } from 'node:perf_hooks';
 import type { WebSocket } from 'ws';
 import type { NoticeKind } from '../client/protocol.js';
 
@@ -25,6 +26,7 @@ export class Flusher {
 export class Outbox {
   /** The next frame, without its closing bracket. */
   private text = '';
+  private readonly startedAt = performance.now();
   private readonly waiters = new Set<() => void>();
 
   constructor(
@@ -48,9 +50,14 @@ export class Outbox {
     this.text += `${this.text === '' ? '[' : ','}[${id},"${kind}"${value === undefined ? '' : `,${value}`}]`;
   }
 
-  /** Sends an empty frame, which tells the client that the connection works. Scripts can't see a WebSocket ping. */
+  /** The connection's clock, which starts with the hello. */
+  get time(): number {
+    return Math.floor(performance.now() - this.startedAt);
+  }
+
+  /** Sends the time, which also tells the client that the connection works. Scripts can't see a WebSocket ping. */
   beat(): void {
-    if (!this.isBehind) this.socket.send('[]', this.written);
+    if (!this.isBehind) this.send(0, 'time', String(this.time));
   }
 
   pong(data: Buffer): void {

@@ -1,6 +1,7 @@
 // Checks a request against its session's permit, and sends it to the worker. Nothing else in the gateway reaches a
 // worker, so this file decides everything that a client can do.
 import { fromTagged, MAX_REQUEST_DEPTH } from '../client/codec.js';
+import { MAX_CALL_MS, NOT_SENT } from '../client/protocol.js';
 import {
   CallTimeoutError,
   IdempotencyError,
@@ -12,7 +13,7 @@ import {
 import { presenceOf } from '../nest/presence/node-presence.js';
 import type { WorkerRef } from '../nest/services/worker-ref.interface.js';
 import type { Controls, Exchange } from './exchange.interface.js';
-import { invalidPayload, notAllowed, outcomeUnknown } from './failures.js';
+import { invalidPayload, notAllowed, outcomeUnknown, Refusal } from './failures.js';
 import { relayStream } from './stream-relay.js';
 import { FEED_BACKLOG_BYTES, SubscriptionRelay } from './subscription-relay.js';
 import { subjectOf } from './tickets.js';
@@ -27,6 +28,7 @@ export function serveRequest(exchange: Exchange): Controls {
 
   if (kind === 'call' && permit.call.has(name)) return call(exchange, dataFor(name));
   if (kind === 'cast' && permit.cast.has(name)) {
+    timeLeftFor(exchange);
     callerRef.cast(name, dataFor(name));
     return {};
   }
@@ -50,7 +52,8 @@ export function serveRequest(exchange: Exchange): Controls {
 
 function call(exchange: Exchange, data: unknown): Controls {
   const { frame, session } = exchange;
-  const { id, name, isRepeat, timeoutMs } = frame;
+  const { id, name, isRepeat } = frame;
+  const timeoutMs = timeLeftFor(exchange);
   const mode = session.permit.call.get(name);
   if (mode === 'once' && isRepeat) throw outcomeUnknown();
   const idempotencyKey = mode === 'keyed' ? `${session.clientId}:${id}` : undefined;
@@ -64,6 +67,13 @@ function call(exchange: Exchange, data: unknown): Controls {
       exchange.fail(mode !== 'readOnly' && isUncertain(error, isRepeat) ? outcomeUnknown() : error),
   );
   return {};
+}
+
+/** @throws Refusal if the frame was delayed past its deadline, because the client may have acted on its failure since */
+function timeLeftFor({ frame, outbox }: Exchange): number {
+  const leftMs = Math.min(frame.deadline - outbox.time, MAX_CALL_MS);
+  if (leftMs < 1) throw new Refusal(NOT_SENT);
+  return leftMs;
 }
 
 /** True if a call that failed with this error may have been applied. */

@@ -3,6 +3,7 @@
 //
 // A worker's idempotency keys end with it, so a resent call must not reach the next worker with that name. The session
 // therefore tells the client the worker's incarnation before any call, and a repeat names the one that it was sent to.
+// If a reconnect finds another incarnation, the client also completes its subscriptions.
 import type { SessionNotice } from '../client/protocol.js';
 import { SwarmError } from '../common/errors/index.js';
 import type { ClientAccess, ClientIdentity } from '../nest/services/client-access.js';
@@ -55,9 +56,8 @@ export class Session {
    * @param isRepeat true if the client has had this session before, so that opening it must not recreate the worker
    */
   async open(isRepeat: boolean): Promise<void> {
-    const { name, call } = this.permit;
-    if ([...call.values()].includes('keyed'))
-      this.announce(this.parts.access.knownRegistration(name) ?? (await this.findRegistration(isRepeat)));
+    const known = this.parts.access.knownRegistration(this.permit.name);
+    this.announce(known ?? (await this.findRegistration(isRepeat)));
     if (!this.isClosed) this.notify('opened');
   }
 

@@ -49,6 +49,8 @@ export class SubscriptionRelay implements Controls {
     const { exchange, backlogBytes } = this;
     const { outbox } = exchange;
     this.hasStarted = true;
+    if (backlogBytes === undefined || (item as { type: string }).type === 'snapshot')
+      exchange.session.checkIncarnation();
     if (
       backlogBytes === undefined ? outbox.isBehind : outbox.unsentBytes > backlogBytes + this.largestBytes
     ) {

@@ -2,7 +2,7 @@
 import { deepStrictEqual, ok } from 'node:assert';
 import { expect, it } from 'vitest';
 import { encode, fromTagged, MAX_REPLY_DEPTH, MAX_REQUEST_DEPTH } from '../../lib/client/codec.js';
-import { MAX_CALL_MS, REQUEST_KINDS } from '../../lib/client/protocol.js';
+import { REQUEST_KINDS } from '../../lib/client/protocol.js';
 import { createPayloadCodec } from '../../lib/common/payload/payload-codec.js';
 import { type ClientFrame, parseClientFrame } from '../../lib/gateway/client-frames.js';
 import type { Random } from '../unit/transport/support/random.js';
@@ -95,9 +95,13 @@ function isValid(frame: ClientFrame): boolean {
   if ('clientId' in frame) return typeof frame.clientId === 'string' && frame.clientId.length <= 32;
   if (!('session' in frame)) return true;
   if (typeof frame.incarnation !== 'string') return false;
-  const { session, name, isRepeat, timeoutMs } = frame;
-  const hasTimeout = typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= MAX_CALL_MS;
-  return isId(session) && typeof name === 'string' && typeof isRepeat === 'boolean' && hasTimeout;
+  const { session, name, isRepeat, deadline } = frame;
+  return (
+    isId(session) &&
+    typeof name === 'string' &&
+    typeof isRepeat === 'boolean' &&
+    deadline === Number(deadline)
+  );
 }
 
 it('decodes every value to what was encoded', { timeout: TIMEOUT_MS }, () => {

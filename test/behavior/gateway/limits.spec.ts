@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { SwarmCluster } from '../../../lib/index.js';
 import { eventually } from '../../support/eventually.js';
-import { CLIENT_ID, RawClient, refusal } from './support/raw-client.js';
+import { RawClient, refusal } from './support/raw-client.js';
 import { Site, User, watch } from './support/site.js';
 
 const MIB = 1024 * 1024;
@@ -112,9 +112,24 @@ describe('the gateway', () => {
     expect(await raw.request('stream', 'count', 1)).toContain('item');
     for (let seats = 0; seats < 4; seats++) expect(await raw.request('enter', '')).toContain('item');
     expect(await raw.request('enter', '')).toEqual(refusal(429));
-    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), CLIENT_ID, false);
+    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), raw.clientId, false);
     expect(await raw.present(site.ticket(), 120)).toEqual(refusal(429));
     expect(raw.of(119)).toEqual([[119, 'opened']]);
+  });
+
+  it("doesn't count the connections that a client has given up on, and closes them", async () => {
+    const site = await Site.start({ limits: { connectionsPerCaller: 1 } });
+    const [first, second, delayed] = [
+      await RawClient.open(site),
+      await RawClient.connect(site),
+      await RawClient.connect(site),
+    ];
+    second.clientId = delayed.clientId = first.clientId;
+    expect(await second.present(site.ticket(), 9)).toEqual([9, 'opened']);
+    delayed.send('open', 5, site.ticket(), delayed.clientId, true);
+    await Promise.all([first.closed, delayed.closed]);
+    await eventually(() => expect(site.metric('connections')).toBe(1));
+    expect(await (await RawClient.connect(site)).present(site.ticket())).toEqual(refusal(429));
   });
 
   it("limits a caller's connections", async () => {

@@ -167,7 +167,10 @@ describe('after a lost connection, a client', () => {
     );
   });
 
-  it("doesn't recreate a worker that was deleted meanwhile", async () => {
+  it.each([
+    ['deleted', 0],
+    ['deleted and created again', 1],
+  ])('completes its subscriptions and seats if the worker was %s meanwhile', async (_, workers) => {
     const site = await Site.start();
     const user = new User(site);
     const seat = user.room.enter({ x: 1 });
@@ -175,9 +178,10 @@ describe('after a lost connection, a client', () => {
     await eventually(() => expect([recent.items.length, members.items.at(-1)?.length]).toEqual([1, 1]));
     user.isDeaf = true;
     await site.app.get(SwarmRegistry).unregister('room');
+    if (workers > 0) await site.room.call('say', 'again');
     user.disconnect();
     await eventually(() => expect([recent.isDone, members.isDone]).toEqual([true, true]));
     expect(await seat.ended).toBeUndefined();
-    expect(site.app.get(SwarmRegistry).count()).toBe(0);
+    expect([site.app.get(SwarmRegistry).count(), recent.items]).toEqual([workers, [[]]]);
   });
 });

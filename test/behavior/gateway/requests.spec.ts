@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { SwarmRegistry } from '../../../lib/index.js';
 import { eventually } from '../../support/eventually.js';
-import { RawClient, refusal } from './support/raw-client.js';
+import { RawClient, refusal, SESSION } from './support/raw-client.js';
 import { Room, tenants } from './support/room.js';
 import { collect, Site, User, watch } from './support/site.js';
 
@@ -70,7 +70,11 @@ describe('a client', () => {
   it("can't replace another user's member, even with the same client ID", async () => {
     const site = await Site.start();
     const tickets = ['ann', 'ben'].map((id) => site.ticket({ caller: { id } }));
-    const clients = await Promise.all(tickets.map((ticket) => RawClient.open(site, ticket)));
+    const clients = [await RawClient.connect(site), await RawClient.connect(site)];
+    for (const [at, client] of clients.entries()) {
+      client.clientId = 'abcdefghijklmnop';
+      await client.present(tickets[at]!);
+    }
     const [ann, ben] = await Promise.all(clients.map((client) => client.request('enter', '', { x: 0 })));
     expect(ann?.[0]).toBe(ben?.[0]);
     expect(ann?.[2]).not.toBe(ben?.[2]);
@@ -124,6 +128,17 @@ describe('the gateway', () => {
     expect(ids.map((id) => raw.of(id))).toEqual(ids.map(() => [refusal(403)]));
     expect(site.metric('refusals_total{reason="forbidden"}')).toBe(ids.length);
     expect(await site.room.call('recent')).toHaveLength(1);
+  });
+
+  it("doesn't start a call or a cast that arrives after its deadline", async () => {
+    const site = await Site.start();
+    const raw = await RawClient.open(site);
+    raw.send('ping');
+    const time = await eventually(() => raw.of(0).find(([, kind]) => kind === 'time')![2]);
+    raw.send('cast', 100, SESSION, 'say', 'late', false, time, '');
+    raw.send('call', 101, SESSION, 'say', 'late', false, time, '');
+    expect((await raw.first(101))[2]).toMatchObject({ code: 'ERR_SWARM_NOT_SENT' });
+    expect((await raw.request('call', 'say', 'first'))[2]).toBe(1);
   });
 
   it("shows an HttpException's response, and nothing of any other error", async () => {

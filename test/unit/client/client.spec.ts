@@ -136,7 +136,42 @@ describe('a call', () => {
   });
 });
 
+it("sends a call's deadline on the gateway's clock, even if its own is set back", async () => {
+  const { room, accept } = fakeGateway();
+  room.live('stats').subscribe(observer());
+  const socket = await accept();
+  socket.notify([0, 'time', 500_000]);
+  await advance(2_000);
+  vi.setSystemTime(Date.now() - 3_600_000);
+  void failureOf(room.call('say', 1, { timeoutMs: 100 }));
+  await advance(0);
+  expect(socket.sent.at(-1)?.[6]).toBe(502_100);
+});
+
+it('cancels a stream that is waiting for an item', async () => {
+  const { room, accept } = fakeGateway();
+  const abort = new AbortController();
+  const streams = [room.stream('follow'), room.stream('follow', undefined, abort)];
+  const iterators = streams.map((stream) => stream[Symbol.asyncIterator]());
+  const reads = iterators.map((iterator) => iterator.next());
+  const socket = await accept();
+  await iterators[0]?.return?.();
+  abort.abort();
+  expect(await Promise.all(reads)).toMatchObject([{ done: true }, { done: true }]);
+  expect(socket.idsOf('cancel')).toEqual([1, 2]);
+});
+
 describe('a ticket', () => {
+  it('is requested again if a renewal returns a page', async () => {
+    const { room, route, accept } = fakeGateway();
+    room.live('stats').subscribe(observer());
+    const socket = await accept();
+    route.mockResolvedValueOnce({ status: 200, json: async () => JSON.parse('<html>') as unknown });
+    socket.notify([socket.idsOf('open')[0], 'expiring']);
+    await advance(250);
+    expect(socket.idsOf('renew')).toHaveLength(1);
+  });
+
   it('is requested again after a 5xx, a 429, a network error, or no response', async () => {
     const { room, route, accept } = fakeGateway();
     route

@@ -11,10 +11,10 @@ import { GatewayServer } from '../../../lib/gateway/gateway-server.js';
 /** Connects to a gateway that takes the text "valid" for a ticket that lasts 100 seconds. */
 async function connect(options?: ClientOptions) {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date'] });
-  const ticket = { permit: { callerId: 'ann', call: new Map() }, expiresAt: Date.now() + 100_000 };
+  const ticket = { permit: { callerId: 'ann' }, expiresAt: Date.now() + 100_000 };
   const services = {
     swarm: { existing() {} },
-    access: { refFor() {} },
+    access: { refFor() {}, knownRegistration: () => 'first', incarnationOf: String },
     tickets: { read: (text: string) => (text === 'valid' ? ticket : undefined) },
   };
   const server = createServer();

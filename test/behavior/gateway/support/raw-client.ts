@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { expect, onTestFinished } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
@@ -5,7 +6,6 @@ import { eventually } from '../../../support/eventually.js';
 
 type Notice = [id: number, kind: string, value?: unknown];
 
-export const CLIENT_ID = 'abcdefghijklmnop';
 export const SESSION = 1;
 
 /** Speaks the client protocol frame by frame, so it can send what the real client never would. */
@@ -13,6 +13,7 @@ export class RawClient {
   readonly notices: Notice[] = [];
   /** Resolves to the close code. */
   readonly closed: Promise<number>;
+  clientId = randomBytes(12).toString('base64');
   private lastId = SESSION;
 
   private constructor(readonly socket: WebSocket) {
@@ -43,13 +44,13 @@ export class RawClient {
 
   /** Sends a ticket, and resolves to the gateway's notice. */
   present(ticket: string, id = SESSION): Promise<Notice> {
-    this.send('open', id, ticket, CLIENT_ID, false);
+    this.send('open', id, ticket, this.clientId, false);
     return this.first(id);
   }
 
   /** Sends a request, and returns its ID. */
   start(kind: string, name: string, payload: unknown = null): number {
-    this.send(kind, ++this.lastId, SESSION, name, payload, false, 30_000, '');
+    this.send(kind, ++this.lastId, SESSION, name, payload, false, 3_600_000, '');
     return this.lastId;
   }
 

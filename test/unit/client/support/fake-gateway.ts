@@ -26,7 +26,7 @@ export class FakeSocket extends EventTarget {
 }
 
 export function fakeGateway(options: ClientOptions = {}) {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'] });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'performance'] });
   const sockets: FakeSocket[] = [];
   const route = vi.fn(async (_url: string) => reply(201, { ticket: 'ann.1' }));
   const client = createClient({
