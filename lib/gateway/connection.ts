@@ -3,6 +3,7 @@
 import type { WebSocket } from 'ws';
 import { CLIENT_PROTOCOL, CloseCode, type Hello } from '../client/protocol.js';
 import { ShuttingDownError } from '../common/errors/index.js';
+import { CallQueues } from './call-queues.js';
 import type { CallerSlots, SlotHolder } from './caller-slots.js';
 import type { ClientFrame, OpenFrame, RequestFrame } from './client-frames.js';
 import { ClientSocket, type SocketListener, type SocketParts } from './client-socket.js';
@@ -32,6 +33,8 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   private readonly sessions = new Map<number, Session>();
   private readonly requests = new Map<number, OpenRequest>();
   private readonly callerIds = new Set<string>();
+  /** Created by the first writing call. */
+  private queues: CallQueues | undefined;
   private calls = 0;
   private ticketTimer: NodeJS.Timeout | undefined;
 
@@ -93,11 +96,14 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     }
   }
 
-  requestEnded({ frame: { id, kind } }: OpenRequest): void {
+  requestEnded(request: OpenRequest): void {
+    const { id, kind } = request.frame;
     this.requests.delete(id);
     if (kind !== 'call') return;
     this.calls--;
-    this.socket.read();
+    this.queues?.remove(request);
+    // The connection may be in the middle of closing a session.
+    queueMicrotask(this.socket.read);
   }
 
   /** Contains a bug to this connection. If the error were uncaught, one client could stop the process. */
@@ -138,6 +144,8 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     this.requests.set(id, request);
     if (kind === 'call') this.calls++;
     if (refusal) request.refuse(refusal);
+    else if (kind === 'call' && session.permit.call.get(frame.name) === 'keyed')
+      (this.queues ??= new CallQueues()).add(request);
     else request.start();
   }
 

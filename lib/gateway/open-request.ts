@@ -18,6 +18,7 @@ export interface RequestOwner {
 
 export class OpenRequest implements Exchange {
   private controls: Controls = {};
+  private isStarted = false;
   private isEnded = false;
 
   constructor(
@@ -27,7 +28,10 @@ export class OpenRequest implements Exchange {
     private readonly owner: RequestOwner,
   ) {}
 
+  /** Does nothing if the request has already started or ended. */
   start(): void {
+    if (this.isStarted || this.isEnded) return;
+    this.isStarted = true;
     try {
       this.controls = serveRequest(this);
     } catch (error) {
@@ -61,9 +65,9 @@ export class OpenRequest implements Exchange {
     this.end(false);
   }
 
-  /** Ends the request without a notice. A call continues, and counts toward the limit until it has finished. */
+  /** Ends the request without a notice. A running call continues, and counts toward the limit until it has finished. */
   cancel(isLost: boolean): void {
-    if (this.frame.kind !== 'call') this.end(isLost);
+    if (this.frame.kind !== 'call' || !this.isStarted) this.end(isLost);
   }
 
   more(): void {

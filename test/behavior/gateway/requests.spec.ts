@@ -141,6 +141,23 @@ describe('the gateway', () => {
     expect((await raw.request('call', 'say', 'first'))[2]).toBe(1);
   });
 
+  it('sends a writing call only after the previous one, even across sessions, and only while its session lasts', async () => {
+    const site = await Site.start();
+    const raw = await RawClient.open(site);
+    raw.start('call', 'hold');
+    const dropped = raw.start('call', 'say', 'dropped');
+    raw.send('close', SESSION);
+    await raw.present(site.ticket(), 100);
+    for (const id of [101, 102]) raw.send('call', id, 100, 'say', String(id), false, 3_600_000, '');
+    raw.send('call', 103, 100, 'echo', null, false, 3_600_000, '');
+    await raw.first(103);
+    const overtaking = site.room.call('say', 'server');
+    site.probe.release();
+    await Promise.all([overtaking, raw.first(102)]);
+    expect(await site.room.call('recent')).toEqual(['undefined:server', 'ann:101', 'ann:102']);
+    expect(raw.of(dropped)).toEqual([]);
+  });
+
   it("shows an HttpException's response, and nothing of any other error", async () => {
     const site = await Site.start();
     const raw = await RawClient.open(site);

@@ -64,6 +64,12 @@ export class Room {
     this.history = [];
   }
 
+  @MessagePattern('hold')
+  async hold(): Promise<void> {
+    this.probe.started++;
+    await this.probe.released;
+  }
+
   @MessagePattern('finish')
   finish(@Ctx() ctx: SwarmContext): void {
     this.probe.started++;

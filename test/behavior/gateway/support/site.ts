@@ -35,7 +35,7 @@ export const SECRET = 'a secret that is only for these tests';
 const GRANT: Grant<Room> = {
   caller: { id: 'ann' },
   create: true,
-  call: ['say', 'echo', 'fail', 'who', 'wait', 'padded', 'finish', 'lock'],
+  call: ['say', 'echo', 'fail', 'who', 'wait', 'padded', 'hold', 'finish', 'lock'],
   cast: ['shout', 'say'],
   live: ['recent', 'padded'],
   stream: ['count', 'follow'],
