@@ -42,7 +42,7 @@ export const CloseCode = {
   refused: 1008,
   /** The gateway threw an unexpected error. */
   failed: 1011,
-  /** The gateway is shutting down. */
+  /** The gateway is shutting down, or its clock is wrong. */
   restarting: 1012,
   /** The client has too many unread bytes. */
   tooSlow: 1013,

@@ -24,6 +24,8 @@ export interface ConnectionParts extends SocketParts, SessionParts {
   readonly limits: Limits;
   readonly tickets: Tickets;
   readonly slots: CallerSlots;
+  /** True if this node can't tell whether a ticket has expired, and another can. */
+  hasWrongClock(): boolean;
   logError(error: unknown): void;
   closed(connection: Connection): void;
 }
@@ -113,6 +115,8 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   }
 
   private dispatch(frame: ClientFrame): void {
+    if ('ticket' in frame && this.parts.hasWrongClock())
+      return this.socket.close(CloseCode.restarting, 'the server is unavailable');
     switch (frame.kind) {
       case 'ping':
         return this.socket.outbox.beat();

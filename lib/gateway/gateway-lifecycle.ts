@@ -1,4 +1,5 @@
 import type { Server } from 'node:http';
+import { performance } from 'node:perf_hooks';
 import {
   Inject,
   Injectable,
@@ -18,11 +19,14 @@ import { GatewayServer } from './gateway-server.js';
 import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
+const CLOCK_CHECK_MS = 1_000;
+
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
 export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationShutdown {
   readonly access: ClientAccess;
   private builtTickets: Tickets | undefined;
+  private clock = { checkedAt: -Infinity, isWrong: false };
   private server: GatewayServer | undefined;
 
   constructor(
@@ -49,12 +53,26 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     const httpServer = this.http.httpAdapter?.getHttpServer() as Server | undefined;
     if (!httpServer) return;
     const logger = new GuardedLogger(new Logger('SwarmGateway'));
-    this.server = new GatewayServer(this.options, { swarm, access, tickets }, logger);
+    this.server = new GatewayServer(
+      this.options,
+      { swarm, access, tickets, hasWrongClock: () => this.hasWrongClock() },
+      logger,
+    );
     this.server.attach(httpServer);
     this.holder.monitor.gateway = this.server.meter;
   }
 
   onApplicationShutdown(): void {
     this.server?.close();
+  }
+
+  /** Clients decide how often this is asked, so the answer is reused. */
+  private hasWrongClock(): boolean {
+    const now = performance.now();
+    if (now - this.clock.checkedAt > CLOCK_CHECK_MS) {
+      const { unfit } = this.holder.kernel.monitor.vitals();
+      this.clock = { checkedAt: now, isWrong: unfit?.isReplaced === true && unfit.faults.includes('clock') };
+    }
+    return this.clock.isWrong;
   }
 }

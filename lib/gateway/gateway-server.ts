@@ -30,7 +30,7 @@ export class GatewayServer {
 
   constructor(
     private readonly options: ResolvedGatewayOptions,
-    services: Pick<ConnectionParts, 'swarm' | 'access' | 'tickets'>,
+    services: Pick<ConnectionParts, 'swarm' | 'access' | 'tickets' | 'hasWrongClock'>,
     private readonly logger: KernelLogger,
   ) {
     const { limits } = options;

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { SwarmCluster, SwarmRegistry } from '../../../lib/index.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
+import { RawClient } from './support/raw-client.js';
 import { Sleeper, Unkeyed } from './support/room.js';
 import { collect, Site, User, watch } from './support/site.js';
 
@@ -51,7 +52,10 @@ describe('after a lost connection, a client', () => {
     expect(await other.room.call('recent')).toEqual(texts.map((text) => `ann:${text}`));
   });
 
-  it('continues on another node when its own shuts down', async () => {
+  it.each([
+    ['shuts down', (site: Site) => site.close()],
+    ['has drained', (site: Site) => site.app.get(SwarmCluster).drain()],
+  ])('continues on another node when its own %s', async (_, stop) => {
     const first = await Site.start();
     const second = await Site.start({ joins: first });
     await first.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
@@ -60,10 +64,20 @@ describe('after a lost connection, a client', () => {
     await user.room.call('say', '1');
     const closed = new Promise((resolve) => user.sockets[0]!.on('close', resolve));
     user.site = second;
-    await first.close();
-    expect(await closed).toBe(1012);
+    await stop(first);
     expect(await user.room.call('say', '2')).toBe(2);
+    expect(await closed).toBe(1012);
+    expect(second.logs.filter((line) => line.includes('request failed'))).toEqual([]);
     await eventually(() => expect(recent.items.at(-1)).toEqual(['ann:1', 'ann:2']));
+  });
+
+  it('is sent away from a node that has drained before it connected', async () => {
+    const site = await Site.start();
+    const ticket = site.ticket();
+    await site.app.get(SwarmCluster).drain();
+    const raw = await RawClient.open(site, ticket);
+    raw.start('call', 'say', 'hi');
+    expect(await raw.closed).toBe(1012);
   });
 
   it("doesn't repeat a call to a class that can't have keys", async () => {

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
 import { eventually } from '../../support/eventually.js';
 import { RawClient, SESSION } from './support/raw-client.js';
 import { tenants } from './support/room.js';
@@ -47,6 +48,16 @@ describe('a ticket', () => {
     await eventually(async () =>
       expect(await (await RawClient.connect(site)).present(ticket)).toContain('expired'),
     );
+  });
+
+  it("isn't judged by a node whose clock is wrong, which sends the client elsewhere", async () => {
+    const site = await Site.start();
+    const { monitor } = site.app.get(KernelHolder).kernel;
+    const unfit = { faults: ['clock'], reason: 'its clock is ahead', isReplaced: true } as const;
+    vi.spyOn(monitor, 'vitals').mockReturnValue({ ...monitor.vitals(), unfit });
+    const raw = await RawClient.connect(site);
+    raw.send('open', SESSION, site.ticket(), raw.clientId, false);
+    expect([await raw.closed, raw.of(SESSION)]).toEqual([1012, []]);
   });
 
   it('survives a rotation of the secret', async () => {
