@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FailureCounts } from '../../../../lib/nest/monitoring/failure-counts.js';
+import { GatewayMeter } from '../../../../lib/nest/monitoring/gateway-meter.js';
 import { Meters } from '../../../../lib/nest/monitoring/meters.js';
 import { METRICS, prometheusText } from '../../../../lib/nest/monitoring/metrics.js';
 import { LIBRARY_VERSION } from '../../../../lib/nest/monitoring/index.js';
@@ -98,7 +99,7 @@ describe('SwarmCluster.metrics()', () => {
       jobs: [{ name: hostile, runningMs: 1 }],
       failures,
       version: undefined,
-      gateway: undefined,
+      gateway: new GatewayMeter(['call']),
     });
     for (const input of [application.swarm(0).metrics(), text]) {
       const { status, stdout, stderr, error } = spawnSync('promtool', ['check', 'metrics'], {
