@@ -72,6 +72,10 @@ export default defineConfig({
       },
       {
         oxc,
+        test: { name: 'leaks', include: ['test/soak/leaks.spec.ts'], testTimeout: 3_600_000 },
+      },
+      {
+        oxc,
         test: { name: 'schedule', include: ['test/soak/schedule.spec.ts'], testTimeout: 1_800_000 },
       },
       {

@@ -210,7 +210,7 @@ export const SECTIONS: readonly Section[] = [
       of(
         'B8',
         'registry and worker, node that runs them: heap',
-        'Memory per name on its host, including the worker',
+        'Memory per name on its host, including a worker without state',
       ),
     ],
   },
