@@ -134,4 +134,5 @@ export async function tests(line: string, worker: WorkerContext): Promise<void> 
   worker.remind('tick', { at: new Date(Date.now() + 1000) });
   const room = await createTestWorker(Room, { state: { lines: [line] } });
   await room.advance(0);
+  room.as({ id: 'ada' });
 }

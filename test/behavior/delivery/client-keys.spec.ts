@@ -22,7 +22,7 @@ async function start(store: StateStore, worker: SwarmWorkerOptions = {}, more: S
   @SwarmWorker({ type: 'Poll', ...worker })
   class Poll {
     @SwarmState() private votes = 0;
-    @SwarmState() private notes = '';
+    @SwarmState() protected notes = '';
 
     @MessagePattern('vote')
     vote() {
