@@ -67,7 +67,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   }
 
   /** Clients decide how often this is asked, so the answer is reused. */
-  private hasWrongClock(): boolean {
+  hasWrongClock(): boolean {
     const now = performance.now();
     if (now - this.clock.checkedAt > CLOCK_CHECK_MS) {
       const { unfit } = this.holder.kernel.monitor.vitals();

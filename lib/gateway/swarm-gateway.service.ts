@@ -1,5 +1,6 @@
 import { Injectable, type Type } from '@nestjs/common';
 import type { Ticket } from '../client/ticket.interface.js';
+import { NoNodeAvailableError } from '../common/errors/index.js';
 import { SwarmRegistry } from '../nest/services/swarm-registry.service.js';
 import { GatewayLifecycle } from './gateway-lifecycle.js';
 import type { ApiOf, Grant } from './grant.interface.js';
@@ -20,7 +21,8 @@ export class SwarmGateway {
    * have checked the user. It also carries the current values of the `propagate` option, and does no I/O.
    *
    * @throws SwarmConfigurationError if the grant lists something that the class doesn't have, or that must be read-only
-   * @throws NoNodeAvailableError while a node that hosts the class runs a version before 0.5.0
+   * @throws NoNodeAvailableError while a node that hosts the class runs a version before 0.5.0, or this node is unfit
+   * because of its clock
    * @throws TypeError if `caller.id` isn't a string, or is empty
    * @throws InvalidNameError, PayloadTooLargeError, or UnserializableError if the name or the grant can't be sent
    */
@@ -34,6 +36,8 @@ export class SwarmGateway {
     const identity = access.identify(grant.caller);
     const permit = this.permitsOf(worker).permitOf(name, type, grant as Grant<unknown>);
     access.assertHostsAreCurrent(type);
+    if (this.lifecycle.hasWrongClock())
+      throw new NoNodeAvailableError("this node can't issue tickets, because its clock is wrong");
     const expiresAt = Math.min(Date.now() + options.ticketTtlMs, grant.expiresAt?.getTime() ?? Infinity);
     return { ticket: tickets.write({ permit, identity, expiresAt }) };
   }

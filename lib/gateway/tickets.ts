@@ -8,6 +8,8 @@ import type { TicketCipher } from './ticket-cipher.js';
 
 /** The room that a frame needs besides its ticket. */
 const FRAME_OVERHEAD_BYTES = 128;
+/** How far ahead a ticket's issuer may be. A node whose clock is off by more is unfit. */
+const MAX_SKEW_MS = 60_000;
 
 export interface TicketContent {
   readonly permit: Permit;
@@ -34,28 +36,36 @@ export class Tickets {
   /** @throws UnserializableError, or PayloadTooLargeError if a client couldn't send the ticket */
   write({ permit, identity, expiresAt }: TicketContent): string {
     const rules = { root: 'grant', instances: 'flatten', maxBytes: this.frameBytes } as const;
-    const content = [expiresAt, this.codec.encode(permit, rules), identity.caller, identity.context];
+    const content = [
+      Date.now(),
+      expiresAt,
+      this.codec.encode(permit, rules),
+      identity.caller,
+      identity.context,
+    ];
     const ticket = this.cipher.seal(subjectOf(permit), this.codec.encode(content, rules));
     const maxBytes = this.frameBytes - FRAME_OVERHEAD_BYTES;
     if (ticket.length > maxBytes) throw new PayloadTooLargeError('the ticket', ticket.length, maxBytes);
     return ticket;
   }
 
-  /** Returns `undefined` if the ticket is invalid or has expired. */
+  /** Returns `undefined` if the ticket is invalid, has expired, or is from the future. */
   read(ticket: string): OpenedTicket | undefined {
     const content = this.cipher.open(ticket);
     if (!content) return undefined;
-    const [expiresAt, permit, caller, context] = this.codec.decode(content) as [
+    const [issuedAt, expiresAt, permit, caller, context] = this.codec.decode(content) as [
+      number,
       number,
       Uint8Array,
       Uint8Array,
       Uint8Array | undefined,
     ];
-    if (!(expiresAt > Date.now())) return undefined;
+    const now = Date.now();
+    if (expiresAt <= now || issuedAt > now + MAX_SKEW_MS) return undefined;
     return {
       permit: this.codec.decode(permit) as Permit,
       identity: { caller, context },
-      expiresAt,
+      expiresAt: expiresAt - Math.max(0, issuedAt - now),
       fingerprint: createHash('sha256').update(permit).update(caller).digest('base64url'),
     };
   }

@@ -50,14 +50,29 @@ describe('a ticket', () => {
     );
   });
 
-  it("isn't judged by a node whose clock is wrong, which sends the client elsewhere", async () => {
+  it('is neither issued nor judged by a node whose clock is wrong, which sends the client elsewhere', async () => {
     const site = await Site.start();
+    const ticket = site.ticket();
     const { monitor } = site.app.get(KernelHolder).kernel;
     const unfit = { faults: ['clock'], reason: 'its clock is ahead', isReplaced: true } as const;
     vi.spyOn(monitor, 'vitals').mockReturnValue({ ...monitor.vitals(), unfit });
+    await eventually(() => expect(() => site.ticket()).toThrow(expect.objectContaining({ status: 503 })));
     const raw = await RawClient.connect(site);
-    raw.send('open', SESSION, site.ticket(), raw.clientId, false);
+    raw.send('open', SESSION, ticket, raw.clientId, false);
     expect([await raw.closed, raw.of(SESSION)]).toEqual([1012, []]);
+  });
+
+  it("doesn't give a longer session if its issuer's clock is ahead", async () => {
+    const site = await Site.start({ ticketTtlMs: 1_000 });
+    const [slightly, far] = [50_000, 3_600_000].map((aheadMs) => {
+      const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + aheadMs);
+      const ticket = site.ticket();
+      now.mockRestore();
+      return ticket;
+    });
+    expect(await accepts(site, far!)).toBe(false);
+    const raw = await RawClient.open(site, slightly);
+    await eventually(() => expect(raw.of(SESSION).at(-1)).toEqual([SESSION, 'expired']));
   });
 
   it('survives a rotation of the secret', async () => {
