@@ -65,7 +65,7 @@ export class PostgresQueries {
     const timeoutMs = Math.min(pool?.options?.query_timeout || Infinity, limitMs);
     const result = await (pool
       ? pool.query({ name, text: this.tag + text, values, query_timeout: timeoutMs })
-      : this.client.query(text, values));
+      : this.client.query(this.tag + text, values));
     return (Array.isArray(result) ? result : result.rows) as R[];
   }
 
@@ -85,13 +85,15 @@ export class PostgresQueries {
     }
   }
 
-  /** See `StoreBackend.countStalled`. A statement that waits for its client doesn't count, because that can take hours. */
+  /**
+   * See `StoreBackend.countStalled`. A statement that waits for its client doesn't count, because that can take hours. Neither does one
+   * that waits for the table, because the next statement finds that lock, reports it, and fails without waiting.
+   */
   async countStalled(ageMs: number): Promise<number> {
-    if (!this.pool) return 0;
     const [row] = await this.run<{ readonly count: string }>(
       `select count(*)::text as count from pg_stat_activity
 where datname = current_database() and state = 'active' and wait_event_type is distinct from 'Client'
-  and starts_with(query, $1::text) and pid <> pg_backend_pid()
+  and wait_event is distinct from 'relation' and starts_with(query, $1::text) and pid <> pg_backend_pid()
   and query_start <= now() - $2::text::interval`,
       [this.tag, `${Math.floor(ageMs)} ms`],
     );

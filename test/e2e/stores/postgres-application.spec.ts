@@ -239,10 +239,11 @@ describe.skipIf(whyNoServer('postgres') !== undefined).concurrent('PostgreSQL in
     expect(await registry.unregister(NAMES[0]!)).toBe(true);
   });
 
-  it('uses at most four connections while the table is locked', async (test) => {
+  it('uses at most four connections, and one for the roster, while the table is locked', async (test) => {
     const db = database(test);
     const pool = db.pool();
-    const { addToAll, swarm } = await db.application({ query: (text, values) => pool.query(text, values) });
+    const query = vi.fn((text: string, values: unknown[]) => pool.query(text, values));
+    const { addToAll, swarm } = await db.application({ query });
     const rollBack = await db.uncommitted(`lock table ${db.table}`);
     const totals = addToAll(1);
     try {
@@ -250,7 +251,10 @@ describe.skipIf(whyNoServer('postgres') !== undefined).concurrent('PostgreSQL in
         () => expect(swarm.isHealthy().swarm.reason).toContain('has locked the table'),
         PATIENCE,
       );
-      expect(await db.waitingForLocks()).toBeLessThanOrEqual(4);
+      // The node has time to retry before it has sent this many more statements, of any kind.
+      query.mockClear();
+      await vi.waitUntil(() => query.mock.calls.length >= 5, PATIENCE);
+      expect(await db.waitingForLocks()).toBeLessThanOrEqual(4 + 1);
     } finally {
       await rollBack();
     }
