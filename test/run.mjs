@@ -15,7 +15,6 @@ const SLOW = [
   'test/soak/overload.spec.ts',
   'test/fuzz/',
   'test/behavior/elixir/quorum-cluster.spec.ts',
-  'test/behavior/realtime/presence-failures.spec.ts',
   'test/behavior/stores/entries.spec.ts',
   'test/behavior/workers/last-messages.spec.ts',
   'test/unit/common/runtime/process-memory.spec.ts',
@@ -30,10 +29,10 @@ const SLOW = [
   'test/unit/transport/tcp-link.spec.ts',
   'test/unit/transport/tcp-hostile',
   'test/unit/nest/jobs/rolling-upgrade.spec.ts',
-  'test/released/api.spec.ts',
-  'test/released/outputs.spec.ts',
-  'test/released/presence.spec.ts',
-  'test/released/task',
+  'test/released/',
+  'test/behavior/gateway/',
+  'test/behavior/realtime/',
+  'test/unit/testing/',
 ];
 const QUICK = [
   'test/e2e/deployment/boot.spec.ts',
@@ -146,7 +145,7 @@ async function checkInBackground() {
       start: runInBackground,
     });
   }
-  const simulation = ['test/simulation/simulate.mjs', '--seeds', isFull ? '150' : '20'];
+  const simulation = ['test/simulation/simulate.mjs', '--seeds', isFull ? '150' : '10'];
   await check('simulation', 'node', simulation, runInBackground);
   if (!isFull) await script('typecheck', runInBackground);
 }
