@@ -39,6 +39,7 @@ const QUICK = [
   'test/e2e/state/replicas.spec.ts',
   'test/e2e/stores/memory.spec.ts',
   'test/e2e/stores/postgres.spec.ts',
+  'test/fuzz/client.fuzz.spec.ts',
   'test/package/docs.spec.ts',
 ];
 
