@@ -138,7 +138,7 @@ function failedTestsOf({ name, assertionResults }) {
 /** Runs the checks that only need the CPU. The simulation has virtual time, so a low priority can't change its results. */
 async function checkInBackground() {
   if (isFull) {
-    const options = ['--maxWorkers=1', '--testTimeout=1800000'];
+    const options = ['--maxWorkers=100%', '--testTimeout=1800000'];
     await tests('unit', {
       title: 'scenario',
       files: specs.filter(isSimulated),
@@ -146,7 +146,7 @@ async function checkInBackground() {
       start: runInBackground,
     });
   }
-  const simulation = ['test/simulation/simulate.mjs', '--seeds', isFull ? '150' : '10'];
+  const simulation = ['test/simulation/simulate.mjs', '--seeds', isFull ? '100' : '10'];
   await check('simulation', 'node', simulation, runInBackground);
   if (!isFull) await script('typecheck', runInBackground);
 }

@@ -22,9 +22,14 @@ const NPM = ['--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', 
 const NEST_FACING = [
   'test/nest/version.spec.ts',
   ...(manifest.devDependencies.jest ? ['test/nest/jest.spec.ts'] : []),
-  ...['common/errors', 'nest/pipeline', 'nest/module', 'nest/internals', 'kernel/workers'].map(
-    (name) => `test/unit/${name}/`,
-  ),
+  ...['common/errors', 'nest/pipeline', 'nest/module', 'nest/internals'].map((name) => `test/unit/${name}/`),
+  ...[
+    'collections/values',
+    'collections/worker-collections',
+    'handlers/dispatch-channel',
+    'handlers/remote-failure',
+    'reminders/reminders',
+  ].map((name) => `test/unit/kernel/workers/${name}.spec.ts`),
   'test/unit/nest/jobs/job-explorer.spec.ts',
   'test/unit/testing/override-provider.spec.ts',
   'test/unit/testing/test-worker.spec.ts',

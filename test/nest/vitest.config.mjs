@@ -5,8 +5,6 @@ export default defineConfig({
   oxc: { decorator: { legacy: true, emitDecoratorMetadata: true } },
   test: {
     include: ['test/{unit,behavior,nest}/**/*.spec.ts'],
-    // It replaces functions of the library's modules, which only works with the source.
-    exclude: ['**/node_modules/**', 'test/unit/kernel/workers/tasks/parallel-model.spec.ts'],
     setupFiles: ['reflect-metadata', 'test/support/patient-test-kit.ts'],
     isolate: false,
     expect: { poll: { timeout: 20_000 } },
