@@ -142,7 +142,7 @@ export class CallRecords implements RevisionRecords {
     for (const other of readCallers(reader, now, calendar.wallClock()))
       this.callerOf(other.node, other.process).merge(other);
     if (!reader.isDone) this.ownKeys().merge(reader, this.keyTime());
-    if (clientKeys) this.ownClientKeys().merge(clientKeys, this.ownClientKeys().now);
+    if (clientKeys) this.ownClientKeys().merge(clientKeys, -Infinity);
     this.mustSave = true;
     this.sweepBy(now, now);
   }
@@ -254,6 +254,7 @@ export class CallRecords implements RevisionRecords {
   /** Called before the worker sleeps. Makes the next capture delete expired records, even if the state hasn't changed. */
   dropExpired(): void {
     this.callers = CallerRecords.beforeSleep(this.callers, this.owner.hosted.parts.runtime.calendar.now());
+    this.clientKeys?.expireByDate();
     if (this.expire() || this.clientKeys?.hasChanges) this.mustSave = true;
   }
 

@@ -82,8 +82,16 @@ export class ClientKeys extends KeyRecords {
     return Math.floor(this.parts.runtime.calendar.now() + this.offsetMs);
   }
 
+  /** Either clock may be wrong, so however old a restored key looks, it stays for as long as a client resends a call. */
   protected override startOf(at: number): number {
-    return Math.min(at, this.now);
+    const { now } = this;
+    return Math.max(now - CLIENT_KEY_TTL_MS / 2, Math.min(at, now));
+  }
+
+  /** Called before the worker sleeps. Without it, a worker that is never awake for long would keep all of its keys. */
+  expireByDate(): void {
+    const { now } = this;
+    for (const { key, at } of this.records()) if (now - at >= CLIENT_KEY_TTL_MS) this.remove(key);
   }
 
   /** Adds a key that a call has just used. */

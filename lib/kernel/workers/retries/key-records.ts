@@ -205,7 +205,7 @@ export class KeyRecords {
     }
   }
 
-  private remove(key: string): void {
+  protected remove(key: string): void {
     const entry = this.byKey.get(key);
     if (!entry) return;
     this.texts.remove(entry, this.byKey.values());

@@ -79,6 +79,17 @@ it('replicates only the new key, and deletes expired keys without a further mess
   expect([saves.length, keyCountOf(saves.at(-1)!)]).toEqual([101, 0]);
 });
 
+it('applies a call once if its worker restarts under a clock that is ahead', async () => {
+  const clocks = { wallAheadMs: 0 };
+  const { call, crashHost, advance } = await retryingSwarm({ store: memoryStore(), hosts: 3, clocks });
+  expect(await call('add', 'a', from('ada', 1))).toBe(1);
+  clocks.wallAheadMs = 3_600_000;
+  await advance(10_000);
+  await crashHost();
+  await advance(30_000);
+  expect(await call('add', 'a', from('ada', 1))).toBe(1);
+});
+
 it('lets keys from a wrong clock expire in a worker that is never awake for long', async () => {
   const clocks = { wallAheadMs: 3_600_000 };
   const definition = { idleMs: 1_000 };
