@@ -79,17 +79,6 @@ it('replicates only the new key, and deletes expired keys without a further mess
   expect([saves.length, keyCountOf(saves.at(-1)!)]).toEqual([101, 0]);
 });
 
-it('applies a call once if its worker restarts under a clock that is ahead', async () => {
-  const clocks = { wallAheadMs: 0 };
-  const { call, crashHost, advance } = await retryingSwarm({ store: memoryStore(), hosts: 3, clocks });
-  expect(await call('add', 'a', from('ada', 1))).toBe(1);
-  clocks.wallAheadMs = 3_600_000;
-  await advance(10_000);
-  await crashHost();
-  await advance(30_000);
-  expect(await call('add', 'a', from('ada', 1))).toBe(1);
-});
-
 it('lets keys from a wrong clock expire in a worker that is never awake for long', async () => {
   const clocks = { wallAheadMs: 3_600_000 };
   const definition = { idleMs: 1_000 };
@@ -147,6 +136,16 @@ describe('a pool', () => {
     fill('ada', 100, 'r'.repeat(100_000));
     keys.prune(keys.now);
     expect([keys.size, keys.length < 4.3e6, statusFor('bob')]).toEqual([100, true, undefined]);
+  });
+
+  it('keeps a restored key for one minute, however old it looks', () => {
+    const { keys, time, recordOf } = newPool();
+    keys.add(recordOf('restored', 0));
+    const isKnownAt = (now: number): boolean => {
+      time.now = now;
+      return keys.find('restored', keys.now) !== undefined;
+    };
+    expect([isKnownAt(59_999), isKnownAt(60_000)]).toEqual([true, false]);
   });
 
   it.each([DAY_MS, -DAY_MS])('keeps a key for two minutes if the clock jumps by %i ms', (jumpMs) => {
