@@ -52,7 +52,8 @@ if (!isTroubled)
   console.log(`only ${troubles.size} kinds of disruption occurred: ${[...troubles].sort().join(', ')}`);
 const isKept = failures.length === 0 && played === seeds && isTroubled;
 if (isKept) console.log('all runs kept all guarantees');
-process.exit(isKept ? 0 : 1);
+// A pipe is written asynchronously, and a failed run's story is long.
+process.stdout.write('', () => process.exit(isKept ? 0 : 1));
 
 /** Runs seeds until there are none left, or until one has failed and all lower seeds are done. */
 async function work() {
