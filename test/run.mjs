@@ -12,7 +12,6 @@ const SLOW = [
   'test/package/',
   'test/network/',
   'test/history/history.spec.ts',
-  'test/soak/overload.spec.ts',
   'test/fuzz/',
   'test/behavior/elixir/quorum-cluster.spec.ts',
   'test/behavior/stores/entries.spec.ts',
@@ -168,8 +167,6 @@ if (
     await tests('history');
   } else await script('lint');
   await background;
-  // It overloads the nodes itself, with the default timeouts, so nothing else runs beside it.
-  if (isFull) await tests('overload');
 }
 rmSync(results, { recursive: true, force: true });
 

@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [deploy, upgrade, state, retries, collections, schedule, history]
+        suite: [deploy, upgrade, state, retries, collections, schedule, history, overload]
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
