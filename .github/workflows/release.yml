@@ -50,11 +50,13 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24 # Trusted publishing needs npm 11.5.1 or later.
-          registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v7
         with:
           name: package
-      - run: npm publish ./nestjs-swarm-*.tgz --provenance --access public
+      - run: |
+          registry=$(npm config get registry)
+          npm config set "${registry#https:}:_authToken" "$NODE_AUTH_TOKEN"
+          npm publish ./nestjs-swarm-*.tgz --provenance --access public
         env:
           # Needed only until the package has a trusted publisher.
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
