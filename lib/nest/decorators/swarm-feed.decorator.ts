@@ -1,4 +1,4 @@
-import { type DecoratedField, FEED_METADATA } from './worker-metadata.js';
+import { addDecoratedField, type DecoratedField, FEED_METADATA } from './worker-metadata.js';
 
 /** Options for `@SwarmFeed()`. */
 export interface SwarmFeedOptions {
@@ -29,7 +29,6 @@ export interface SwarmFeedOptions {
 export function SwarmFeed(options: SwarmFeedOptions = {}): PropertyDecorator {
   return (target, key, parameter?: unknown) => {
     const field: DecoratedField = { key, isParameter: typeof parameter === 'number', options };
-    const others = (Reflect.getOwnMetadata(FEED_METADATA, target) ?? []) as readonly DecoratedField[];
-    Reflect.defineMetadata(FEED_METADATA, [...others, field], target);
+    addDecoratedField(FEED_METADATA, target, field);
   };
 }

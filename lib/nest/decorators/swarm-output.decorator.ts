@@ -1,4 +1,4 @@
-import { type DecoratedField, STATE_METADATA } from './worker-metadata.js';
+import { addDecoratedField, type DecoratedField, STATE_METADATA } from './worker-metadata.js';
 
 /**
  * Marks a public field that holds a `TaskOutput`. The output is saved with the worker's state, and every node can read
@@ -17,7 +17,6 @@ export function SwarmOutput(): PropertyDecorator {
       options: {},
       isOutput: true,
     };
-    const others = (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
-    Reflect.defineMetadata(STATE_METADATA, [...others, field], target);
+    addDecoratedField(STATE_METADATA, target, field);
   };
 }

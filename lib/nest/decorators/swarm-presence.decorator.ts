@@ -1,4 +1,4 @@
-import { type DecoratedField, STATE_METADATA } from './worker-metadata.js';
+import { addDecoratedField, type DecoratedField, STATE_METADATA } from './worker-metadata.js';
 
 /**
  * Marks the public field that holds a worker's `Presence`. A class can have one. No guard runs for `ref.enter()` or
@@ -20,7 +20,6 @@ export function SwarmPresence(): PropertyDecorator {
       options: {},
       isPresence: true,
     };
-    const others = (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
-    Reflect.defineMetadata(STATE_METADATA, [...others, field], target);
+    addDecoratedField(STATE_METADATA, target, field);
   };
 }

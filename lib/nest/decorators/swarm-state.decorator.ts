@@ -1,5 +1,5 @@
 import { SwarmConfigurationError } from '../../common/errors/index.js';
-import { STATE_METADATA, type DecoratedField } from './worker-metadata.js';
+import { addDecoratedField, STATE_METADATA, type DecoratedField } from './worker-metadata.js';
 
 /** Options for `@SwarmState`. */
 export interface SwarmStateOptions {
@@ -66,8 +66,7 @@ export function SwarmState(options: DecoratedField['options'] = {}): FieldDecora
       isParameter: typeof parameter === 'number',
       options,
     };
-    const others = (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
-    Reflect.defineMetadata(STATE_METADATA, [...others, field], target);
+    addDecoratedField(STATE_METADATA, target, field);
   };
 }
 

@@ -1,4 +1,4 @@
-import { type DecoratedField, TASK_METADATA } from './worker-metadata.js';
+import { addDecoratedField, type DecoratedField, TASK_METADATA } from './worker-metadata.js';
 
 /** Options for `@SwarmTask()`. */
 export interface SwarmTaskOptions {
@@ -32,7 +32,6 @@ export interface SwarmTaskOptions {
 export function SwarmTask(options: SwarmTaskOptions = {}): PropertyDecorator {
   return (target, key, parameter?: unknown) => {
     const field: DecoratedField = { key, isParameter: typeof parameter === 'number', options };
-    const others = (Reflect.getOwnMetadata(TASK_METADATA, target) ?? []) as readonly DecoratedField[];
-    Reflect.defineMetadata(TASK_METADATA, [...others, field], target);
+    addDecoratedField(TASK_METADATA, target, field);
   };
 }

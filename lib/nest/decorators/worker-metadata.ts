@@ -27,6 +27,12 @@ export interface DecoratedField {
   readonly isPresence?: true;
 }
 
+/** Records one use of a field decorator under a metadata key. */
+export function addDecoratedField(metadataKey: string, target: object, field: DecoratedField): void {
+  const others = (Reflect.getOwnMetadata(metadataKey, target) ?? []) as readonly DecoratedField[];
+  Reflect.defineMetadata(metadataKey, [...others, field], target);
+}
+
 /**
  * Returns a class's `@SwarmWorker` options, or `undefined` if it isn't a worker. The decorator isn't
  * inherited, so a subclass needs its own.
