@@ -57,7 +57,9 @@ export class ClientAccess {
       propagator: (holder.propagator ?? ContextPropagator.CALLERS_ONLY).forClient(identity),
       clientKeyOf: (key) => clientKeyOf(id, key),
       isFirstRegistration:
-        repeatedIn === undefined ? undefined : (registration) => hashOf(registration) === repeatedIn,
+        repeatedIn === undefined
+          ? undefined
+          : (registration) => this.incarnationOf(registration) === repeatedIn,
     });
   }
 
