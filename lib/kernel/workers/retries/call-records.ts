@@ -142,6 +142,7 @@ export class CallRecords implements RevisionRecords {
     for (const other of readCallers(reader, now, calendar.wallClock()))
       this.callerOf(other.node, other.process).merge(other);
     if (!reader.isDone) this.ownKeys().merge(reader, this.keyTime());
+    // The other side's clock may be wrong, so none of its keys is dropped as expired here.
     if (clientKeys) this.ownClientKeys().merge(clientKeys, -Infinity);
     this.mustSave = true;
     this.sweepBy(now, now);
