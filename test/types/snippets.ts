@@ -34,6 +34,7 @@ export class Room {
   @SwarmTask({ version: 2 }) readonly changed = new DurableTask(async () => {});
   @SwarmTask({ name: 'old' }) readonly renamed = new DurableTask(async () => {});
 
+  @MessagePattern(['old', 'new'])
   @MessagePattern(['new', 'old'])
   add(@Payload('field') line: string): void {
     this.lines.push(line);

@@ -171,7 +171,7 @@ export class WorkerCompiler {
     const table = new Map<string, HandlerEntry>();
     for (const { name, accepts, isReadOnly, patterns, messageNames } of methods.handlers) {
       const entry: HandlerEntry = {
-        name: patterns[0] ?? name,
+        names: [...new Set([...patterns, name])],
         accepts,
         isReadOnly,
         invoke: compileHandler(cls, name, source, isReadOnly),

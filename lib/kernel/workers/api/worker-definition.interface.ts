@@ -70,8 +70,11 @@ export interface HandlerEntry {
    * publishes.
    */
   readonly accepts: 'message' | 'event';
-  /** The name that all of the handler's patterns stand for. Defaults to the message's pattern. */
-  readonly name?: string | undefined;
+  /**
+   * Every name of the handler. An idempotency key is recorded under the first, and recognized under any, because
+   * another release may have had another first one. Defaults to the message's pattern.
+   */
+  readonly names?: readonly string[] | undefined;
   /** True if the handler has `@ReadOnly()`, so it bypasses the mailbox. */
   readonly isReadOnly?: boolean | undefined;
   /**

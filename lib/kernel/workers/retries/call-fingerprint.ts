@@ -6,26 +6,33 @@ import type { PayloadCodec } from '../../../common/payload/payload.interface.js'
 const FINGERPRINT_BYTES = 12;
 const RULES = { root: 'data', instances: 'flatten', maxBytes: Infinity } as const;
 
+/** Returns the hashes of a handler's name and one payload, as Latin-1 strings. */
+export type Fingerprints = (handler: string) => string[];
+
 /**
- * Returns the hashes of a handler's name and a decoded payload, as Latin-1 strings. Deeply equal payloads have the
- * same hashes, whatever the order of their properties, map entries, and set items.
+ * Returns the fingerprints of a decoded payload as it is now. Deeply equal payloads have the same hashes, whatever
+ * the order of their properties, map entries, and set items.
  *
  * The first hash ignores properties whose value is `undefined`, which a DTO has for each optional field. The last is
  * the one that release 0.3 saves, which doesn't. For most payloads, there is only one.
  */
-export function fingerprintsOf(codec: PayloadCodec, handler: string, payload: unknown): string[] {
-  const hashOf = (keepsUndefined: () => boolean): string =>
-    createHash('sha256')
-      .update(`${handler}\n`)
-      .update(codec.encode(sorted(codec, payload, keepsUndefined), RULES))
-      .digest()
-      .toString('latin1', 0, FINGERPRINT_BYTES);
+export function fingerprintsOf(codec: PayloadCodec, payload: unknown): Fingerprints {
+  const encode = (keepsUndefined: () => boolean): Uint8Array =>
+    codec.encode(sorted(codec, payload, keepsUndefined), RULES);
   let hasUndefined = false;
-  const hash = hashOf(() => {
+  const bytes = encode(() => {
     hasUndefined = true;
     return false;
   });
-  return hasUndefined ? [hash, hashOf(() => true)] : [hash];
+  const forms = hasUndefined ? [bytes, encode(() => true)] : [bytes];
+  return (handler) =>
+    forms.map((form) =>
+      createHash('sha256')
+        .update(`${handler}\n`)
+        .update(form)
+        .digest()
+        .toString('latin1', 0, FINGERPRINT_BYTES),
+    );
 }
 
 /**

@@ -18,7 +18,7 @@ import {
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import { type CallAttempt, isClientKey } from '../../../protocol/call-attempt.js';
-import { fingerprintsOf } from './call-fingerprint.js';
+import { type Fingerprints, fingerprintsOf } from './call-fingerprint.js';
 import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
 import { CallerRecords, NO_NODE, readCallers, timeoutEntryOf } from './caller-records.js';
 import { CLIENT_KEY_TTL_MS, ClientKeys } from './client-keys.js';
@@ -309,11 +309,11 @@ export class CallRecords implements RevisionRecords {
     const { definition, parts } = this.owner.hosted;
     return (instance, payload, context) => {
       // Guards and pipes may change the payload.
-      const fingerprints = fingerprintsOf(parts.codec, handler.name ?? message.pattern, payload);
+      const fingerprints = fingerprintsOf(parts.codec, payload);
       const isNew = (): boolean => {
         // A client's key already has its caller as its scope.
         if (!isClientKey(key)) message.keyScope = keyScopeOf(definition);
-        this.replay = this.useKey(message, key, fingerprints);
+        this.replay = this.useKey(message, key, handler.names ?? [message.pattern], fingerprints);
         return this.replay === undefined;
       };
       if (handler.invokeIf) return handler.invokeIf(isNew, instance, payload, context);
@@ -322,7 +322,12 @@ export class CallRecords implements RevisionRecords {
   }
 
   /** Looks up the running call's key. Returns the call's outcome, or `undefined` if its handler must run. */
-  private useKey(message: Message, key: string, fingerprints: string[]): CallOutcome | undefined {
+  private useKey(
+    message: Message,
+    key: string,
+    names: readonly string[],
+    fingerprintsFor: Fingerprints,
+  ): CallOutcome | undefined {
     const savedKeys = savedKeysOf(key, message.keyScope);
     const { name, hosted } = this.owner;
     const { codec, clockBounds, services } = hosted.parts;
@@ -333,11 +338,13 @@ export class CallRecords implements RevisionRecords {
       if (message.overload) return this.refusalOf(message);
       const error = this.fullError(key, now);
       if (error) return { error };
+      const fingerprints = fingerprintsFor(names[0]!);
       const form = savedKeys.length + fingerprints.length > 2 && services.hasOlderHosts() ? -1 : 0;
       this.unusedKey = { key: savedKeys.at(form)!, fingerprint: fingerprints.at(form)! };
       return undefined;
     }
-    if (!fingerprints.includes(record.fingerprint)) return { error: new IdempotencyError(name, key) };
+    if (!names.some((handler) => fingerprintsFor(handler).includes(record.fingerprint)))
+      return { error: new IdempotencyError(name, key) };
     // The reply waits until the renewal is saved, because its sender will count on it.
     const at = Math.floor(clockBounds.read().latest);
     if (at > record.at) {

@@ -382,7 +382,7 @@ describe('withRecords', () => {
 });
 
 describe('fingerprintsOf', () => {
-  const of = (payload: unknown, handler = 'pay') => fingerprintsOf(codec, handler, payload)[0];
+  const of = (payload: unknown, handler = 'pay') => fingerprintsOf(codec, payload)(handler)[0];
 
   it('ignores undefined properties at any depth, but no other undefined', () => {
     const nested = (item: object) => ({ list: [item], map: new Map([[1, item]]), set: new Set([item]) });
