@@ -153,7 +153,7 @@ class CollectionsLoad {
     Reflect.deleteProperty(values, KEYS);
     Reflect.deleteProperty(values, COLLECTIONS);
     for (const [name, plain] of this.undeclared) values[name] = plain;
-    if (this.migrates) migrateState(owner, values);
+    if (this.migrates) this.migrate();
     else this.assertFieldsTakeCollections();
     const newCollections = [...(collections?.tables ?? [])].flatMap(([field, table]) =>
       this.isSaved(table) || isInternalKey(field.name) || Object.hasOwn(values, field.name) ? [] : field,
@@ -193,6 +193,19 @@ class CollectionsLoad {
     collections.commit();
     collections.assertRoom(0, 0);
     collections.foundPosition = this.isConverted ? undefined : this.log.position;
+  }
+
+  /** Runs the migrations. An `undefined` that they assign to a collection is most likely a misspelled field. */
+  private migrate(): void {
+    const { values } = this;
+    const tables = [...(this.collections?.tables.values() ?? [])];
+    for (const { field } of tables) if (values[field] === undefined) Reflect.deleteProperty(values, field);
+    migrateState(this.owner, values);
+    const unset = tables.find(({ field }) => Object.hasOwn(values, field) && values[field] === undefined);
+    if (unset)
+      throw new UnreadableStateError(
+        `${unset.place} is a collection, but a migration has set it to undefined. Check the name of the field that the migration reads, and assign nothing if that field was never saved`,
+      );
   }
 
   private assertFieldsTakeCollections(): void {

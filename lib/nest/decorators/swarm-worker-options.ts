@@ -109,7 +109,7 @@ export interface SwarmWorkerOptions {
    *
    * @example
    * ```ts
-   * migrations: [{ up(state) { state.scores = new Map(Object.entries(state.scores)); } }]
+   * migrations: [{ up(state) { state.tags = state.tags?.split(',') ?? []; } }]
    * ```
    *
    * @default none

@@ -4,6 +4,7 @@ import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   DurableTask,
+  IdempotencyError,
   OnHandoff,
   type StateStore,
   SwarmConfigurationError,
@@ -23,9 +24,11 @@ import {
 } from '../../../lib/index.js';
 import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
 
+/** The example in docs/state.md. */
 const TO_MAP: SwarmMigration = {
   up(state) {
-    state['scores'] = new Map(Object.entries(state['scores'] as object));
+    if (state['scores'] instanceof Map) return;
+    state['scores'] = new Map(Object.entries((state['scores'] ?? {}) as object));
   },
   down(state) {
     state['scores'] = Object.fromEntries(state['scores'] as Map<string, number>);
@@ -100,6 +103,25 @@ describe('migrations', () => {
     expect(await addWith(plainBoard(), store, 1)).toBe(113);
   });
 
+  it('converts a state whose field is missing, or had become a collection without a migration', async () => {
+    @SwarmWorker({ type: 'Board' })
+    class WithoutScores {
+      @SwarmTask() private readonly chore = new DurableTask((task) => task.sleep(60_000));
+
+      @MessagePattern('add')
+      add(): void {
+        this.chore.start();
+      }
+    }
+    const totals: unknown[] = [];
+    for (const earlier of [mapBoard({}), WithoutScores]) {
+      const store = memoryStore();
+      await addWith(earlier, store, 100);
+      totals.push(await addWith(mapBoard(), store, 1).catch(String));
+    }
+    expect(totals).toEqual([101, 1]);
+  });
+
   it("refuses a newer state if a down is missing, and doesn't change it", async () => {
     const store = memoryStore();
     await addWith(mapBoard(), store, 10);
@@ -116,6 +138,7 @@ describe('migrations', () => {
     ['returns a promise', () => Promise.reject(new Error('late')), 'must be synchronous'],
     ['leaves a class instance', (state) => void (state['at'] = new URL('a:b')), 'the migrated state.at'],
     ['leaves an array for a map', (state) => void (state['scores'] = []), 'Board.scores is a SwarmMap'],
+    ['leaves undefined for a map', (state) => void (state['scores'] = state['scors']), 'set it to undefined'],
   ])('keeps the saved state if a migration %s', async (_, up, reason) => {
     const store = memoryStore();
     await addWith(plainBoard(), store, 100);
@@ -123,6 +146,15 @@ describe('migrations', () => {
     await expect(failure).rejects.toThrow(WorkerStartError);
     await expect(failure).rejects.toThrow(reason);
     expect(await addWith(plainBoard(), store, 0)).toBe(100);
+  });
+
+  it.each<[string, SwarmMigration['up'], Record<string, unknown>]>([
+    ['deletes it', (state) => void delete state['scores'], { scores: { ann: 1 } }],
+    ['finds it undefined', () => {}, { scores: undefined }],
+  ])('starts with an empty collection if a migration %s', async (_, up, state) => {
+    const board = await createTestWorker(mapBoard({ migrations: [{ up }] }), { version: 0, state });
+    onTestFinished(() => board.close());
+    expect(board.instance?.scores.size).toBe(0);
   });
 
   it('runs the migrations in order, before unpack, and never for a new worker', async () => {
@@ -336,6 +368,49 @@ describe('changes without a migration', () => {
       ),
     ]);
     expect(await warningsOf(release('points', ['scores']), ['c'])).toEqual([]);
+  });
+
+  it("doesn't advise a saved name for a renamed output", async () => {
+    @SwarmWorker()
+    class Board {
+      @SwarmOutput() readonly reply = new TaskOutput<string>();
+    }
+    const warnings: string[] = [];
+    const logger = { log() {}, error() {}, warn: (text: string) => void warnings.push(text) };
+    const board = await createTestWorker(Board, { logger, state: { answer: [] } });
+    await board.close();
+    expect(warnings).toEqual([expect.stringContaining('If you renamed an output, restore its name')]);
+    expect(warnings[0]).not.toContain('@SwarmState');
+  });
+
+  it('recognizes repeated idempotency keys while a pattern is renamed', async () => {
+    const release = (patterns: string[]) => {
+      @SwarmWorker({ type: 'Board' })
+      class Board {
+        @SwarmState() private total = 0;
+
+        @MessagePattern(patterns)
+        add(@Payload() points: number): number {
+          return (this.total += points);
+        }
+
+        @MessagePattern('other')
+        other(): void {}
+      }
+      return Board;
+    };
+    const store = memoryStore();
+    const steps = [['old'], ['old', 'new'], ['old'], ['new', 'old'], ['old', 'new'], ['new', 'old'], ['new']];
+    for (const [step, patterns] of steps.entries()) {
+      const { cluster, ref } = await deploy([release(patterns)], store);
+      const call = (pattern: string, key: number, points = 1) =>
+        ref('board').call(pattern, points, { idempotencyKey: `key-${key}` });
+      expect(await call(patterns.at(-1)!, step)).toBe(step + 1);
+      if (step > 0) for (const pattern of patterns) expect(await call(pattern, step - 1)).toBe(step);
+      await expect(call('other', step)).rejects.toThrow(IdempotencyError);
+      await expect(call(patterns[0]!, step, 2)).rejects.toThrow(IdempotencyError);
+      await cluster.close();
+    }
   });
 
   it('rejects a collection with unpack at bootstrap', async () => {

@@ -59,10 +59,13 @@ export function warnAboutMismatches(
     (key) => !isInternalKey(key) && !plainFields.some((field) => field.name === key),
   );
   if (unknown.length === 0) return;
+  const ifRenamed = unsaved.every(({ isOutput }) => isOutput)
+    ? 'If you renamed an output, restore its name to keep its items'
+    : `If you renamed a field, keep its saved name with @SwarmState({ name: '${unknown[0]}' })`;
   warnOnce(
     `${type} was renamed`,
     `"${name}" has saved ${unknown.map((key) => `"${key}"`).join(' and ')}, which ${type} doesn't declare, and nothing for ${unsaved.map((field) => placeOf(type, field)).join(' and ')}. ` +
-      `If you renamed a field, keep its saved name with @SwarmState({ name: '${unknown[0]}' }). If you removed it, list it in removedFields`,
+      `${ifRenamed}. If you removed it, list it in removedFields`,
   );
 }
 
