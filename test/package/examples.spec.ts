@@ -4,16 +4,7 @@ import { rm } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import {
-  Controller,
-  type DynamicModule,
-  Get,
-  type ModuleMetadata,
-  type Provider,
-  type Type,
-  UseFilters,
-} from '@nestjs/common';
-import { Test } from '@nestjs/testing';
+import { Controller, type DynamicModule, Get, type Type, UseFilters } from '@nestjs/common';
 import {
   MailboxFullError,
   type StateStore,
@@ -25,14 +16,14 @@ import {
   SwarmState,
   SwarmWorker,
 } from 'nestjs-swarm';
-import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
 import { Client } from 'pg';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { whyNoServer } from '../e2e/stores/support/database-server.js';
 import { startServer } from '../e2e/support/databases.js';
 import { PATIENCE_MS } from '../e2e/support/patience.js';
 import { codeBelow, READINGS_SERVICE } from './support/pages.js';
+import { setEnv, startApp, startCluster, startWorker } from './support/start.js';
 import { transpilePages } from './support/transpiled-pages.js';
 
 const PAGES =
@@ -50,41 +41,6 @@ afterAll(() => rm(folder, { recursive: true, force: true }));
 async function documented<T = Type<object>>(file: string, name: string): Promise<T> {
   const exported = (await import(pathToFileURL(join(folder, `src/${file}.js`)).href)) as Record<string, T>;
   return exported[name]!;
-}
-
-async function startWorker(type: Type<object>, options?: Parameters<typeof createTestWorker>[1]) {
-  const worker = await createTestWorker(type, options);
-  onTestFinished(() => worker.close());
-  const call = (pattern: string, data?: unknown) => worker.registry.call(worker.ref.name, pattern, data);
-  return { worker, call };
-}
-
-async function startCluster(providers: Provider[]): Promise<SwarmTestCluster> {
-  const cluster = await SwarmTestCluster.create({
-    nodes: 2,
-    logger: false,
-    module: (options) => ({
-      module: class {},
-      imports: [SwarmModule.forRoot({ ...options, callTimeoutMs: PATIENCE_MS })],
-      providers,
-    }),
-  });
-  onTestFinished(() => cluster.close());
-  return cluster;
-}
-
-async function startApp(metadata: ModuleMetadata) {
-  const module = await Test.createTestingModule(metadata).compile();
-  const app = module.createNestApplication({ logger: false });
-  await app.listen(0, '127.0.0.1');
-  onTestFinished(() => app.close());
-  const url = await app.getUrl();
-  return { app, get: (path: string, headers = {}) => fetch(`${url}/${path}`, { headers }) };
-}
-
-function setEnv(name: string, value: string): void {
-  vi.stubEnv(name, value);
-  onTestFinished(() => void vi.unstubAllEnvs());
 }
 
 describe('workers', () => {

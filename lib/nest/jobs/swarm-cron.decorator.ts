@@ -56,7 +56,9 @@ export interface SwarmCronOptions {
  * @example
  * ```ts
  * @SwarmCron('0 3 * * *', { timeZone: 'Europe/Berlin' })
- * async sendReports({ at, signal }: SwarmTick) { … }
+ * async sendReports({ at, signal }: SwarmTick) {
+ *   await this.reports.send(at, { signal });
+ * }
  * ```
  */
 export function SwarmCron(expression: string, options?: SwarmCronOptions): Runs<SwarmTick> {

@@ -24,19 +24,24 @@ const TSCONFIG = {
  *
  * @param otherFiles the files that the page doesn't show, by name
  */
-export async function compilePage(
-  page: string,
-  otherFiles: Readonly<Record<string, string>>,
-): Promise<string> {
-  await mkdir(join(PACKAGES, 'build'), { recursive: true });
-  const folder = await mkdtemp(join(PACKAGES, 'build', `${basename(page, '.md')}-`));
+export function compilePage(page: string, otherFiles: Readonly<Record<string, string>>): Promise<string> {
   const files = new Map([...codeFiles([page]), ...Object.entries(otherFiles)]);
   files.delete('src/other-packages.d.ts');
-  files.set('tsconfig.json', JSON.stringify(TSCONFIG));
-  for (const [name, code] of files) {
+  return compileFiles(basename(page, '.md'), files);
+}
+
+/** Like `compilePage`, for any files. TypeScript 7 is several times faster, but applications use 6. */
+export async function compileFiles(
+  title: string,
+  files: Iterable<readonly [name: string, code: string]>,
+  compiler: 'typescript' | 'typescript-7' = 'typescript',
+): Promise<string> {
+  await mkdir(join(PACKAGES, 'build'), { recursive: true });
+  const folder = await mkdtemp(join(PACKAGES, 'build', `${title}-`));
+  for (const [name, code] of [...files, ['tsconfig.json', JSON.stringify(TSCONFIG)] as const]) {
     await mkdir(dirname(join(folder, name)), { recursive: true });
     await writeFile(join(folder, name), code);
   }
-  await run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc')], folder);
+  await run(process.execPath, [join(root, `node_modules/${compiler}/bin/tsc`)], folder);
   return folder;
 }
