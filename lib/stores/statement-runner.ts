@@ -1,5 +1,6 @@
 // Runs a node's statements on the application's client: a few at a time, each with a deadline, and outside of any request's async
 // context.
+import { Deadlines, DeadlineTask } from '../common/runtime/deadlines.js';
 import { NodeAsyncContext } from '../common/runtime/node-async-context.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { StalledStatements } from './stalled-statements.js';
@@ -26,7 +27,7 @@ export type StatementWrapper = <R>(statement: () => Promise<R>) => Promise<R>;
 
 interface QueuedStatement {
   start(): void;
-  restartTimeout(): void;
+  restartTimeout(now: number): void;
 }
 
 export class StatementRunner {
@@ -41,6 +42,7 @@ export class StatementRunner {
   private running = 0;
   private abandoned = 0;
   private readonly stalled: StalledStatements;
+  private readonly deadlines: Deadlines;
   /** The statements that wait for their turn, oldest first. */
   private readonly queue = new Set<QueuedStatement>();
 
@@ -49,6 +51,7 @@ export class StatementRunner {
     private readonly runtime: Runtime,
     private readonly wrap: StatementWrapper = (statement) => statement(),
   ) {
+    this.deadlines = new Deadlines(runtime);
     const count = backend.countStalled?.bind(backend);
     const countOutsideRequests =
       count && ((ageMs: number) => this.context.runInAsyncScope(() => wrap(() => count(ageMs))));
@@ -60,72 +63,79 @@ export class StatementRunner {
    * with the client's error. If it's still pending after `timeoutMs`, rejects with a `StatementTimeoutError`. Waiting for its turn
    * counts only since the last reply to another statement.
    */
-  async run<R>(statement: () => Promise<R>, timeoutMs: number): Promise<R> {
+  run<R>(statement: () => Promise<R>, timeoutMs: number): Promise<R> {
     const { runtime, backend } = this;
     const deadline = runtime.now() + timeoutMs;
-    for (;;) {
-      const delayMs = BUSY_DELAY_MS * (1 + runtime.random());
-      try {
-        return await this.runOnce(statement, deadline, timeoutMs);
-      } catch (error) {
-        if (!backend.isBusy(error) || backend.isRowError(error) || runtime.now() + delayMs >= deadline)
-          throw error;
-      }
-      await new Promise<void>((resolve) => {
-        runtime.after(delayMs, resolve);
-      });
-    }
-  }
-
-  private runOnce<R>(statement: () => Promise<R>, deadline: number, timeoutMs: number): Promise<R> {
     return new Promise((resolve, reject) => {
-      let isAbandoned = false;
-      const timedOut = (): void => {
-        reject(new StatementTimeoutError(`timed out after ${Math.round(timeoutMs)} ms`));
-        if (this.queue.delete(queued)) return;
-        isAbandoned = true;
-        this.running--;
-        this.abandoned++;
-        this.stalled.add();
-        this.backend.statementTimedOut();
-        this.startQueued();
+      const attempt = (): void => {
+        const delayMs = BUSY_DELAY_MS * (1 + runtime.random());
+        this.runOnce(statement, deadline, timeoutMs, resolve, (error) => {
+          if (backend.isBusy(error) && !backend.isRowError(error) && runtime.now() + delayMs < deadline)
+            runtime.after(delayMs, attempt);
+          else reject(error);
+        });
       };
-      let timer = this.runtime.after(Math.max(0, deadline - this.runtime.now()), timedOut);
-      const settled = (): void => {
-        timer.cancel();
-        if (isAbandoned) this.abandoned--;
-        else this.running--;
-        this.startQueued();
-      };
-      const queued: QueuedStatement = {
-        start: () => {
-          this.running++;
-          const startedAt = this.runtime.now();
-          const failed = (error: unknown): never => {
-            // The client gives up on the connection at its own time, which can be before or after the store's timeout.
-            if (this.runtime.now() - startedAt >= STALLED_MS) this.stalled.add();
-            throw error;
-          };
-          this.context
-            .runInAsyncScope(() => this.wrap(statement))
-            .then((result) => this.replied(result), failed)
-            .finally(settled)
-            .then(resolve, reject);
-        },
-        restartTimeout: () => {
-          timer.cancel();
-          timer = this.runtime.after(timeoutMs, timedOut);
-        },
-      };
-      this.queue.add(queued);
-      this.startQueued();
+      attempt();
     });
   }
 
-  private replied<R>(result: R): R {
+  /** Takes callbacks, because every promise between the database's reply and the caller's delays each save. */
+  private runOnce<R>(
+    statement: () => Promise<R>,
+    deadline: number,
+    timeoutMs: number,
+    succeeded: (result: R) => void,
+    failed: (error: unknown) => void,
+  ): void {
+    const { runtime, deadlines } = this;
+    let isAbandoned = false;
+    const timeout = new DeadlineTask(() => {
+      failed(new StatementTimeoutError(`timed out after ${Math.round(timeoutMs)} ms`));
+      if (this.queue.delete(queued)) return;
+      isAbandoned = true;
+      this.running--;
+      this.abandoned++;
+      this.stalled.add();
+      this.backend.statementTimedOut();
+      this.startQueued();
+    });
+    const settled = (): void => {
+      deadlines.clear(timeout);
+      if (isAbandoned) this.abandoned--;
+      else this.running--;
+      this.startQueued();
+    };
+    const queued: QueuedStatement = {
+      start: () => {
+        this.running++;
+        const startedAt = runtime.now();
+        this.context.runInAsyncScope(this.wrap<R>, undefined, statement).then(
+          (result) => {
+            this.replied();
+            settled();
+            if (!isAbandoned) succeeded(result);
+          },
+          (error: unknown) => {
+            // The client gives up on the connection at its own time, which can be before or after the store's timeout.
+            if (runtime.now() - startedAt >= STALLED_MS) this.stalled.add();
+            settled();
+            if (!isAbandoned) failed(error);
+          },
+        );
+      },
+      restartTimeout: (now) => {
+        deadlines.clear(timeout);
+        deadlines.set(timeout, now + timeoutMs, now);
+      },
+    };
+    deadlines.set(timeout, deadline, runtime.now());
+    this.queue.add(queued);
+    this.startQueued();
+  }
+
+  private replied(): void {
     this.repliedAt = this.runtime.now();
-    for (const queued of this.queue) queued.restartTimeout();
-    return result;
+    for (const queued of this.queue) queued.restartTimeout(this.repliedAt);
   }
 
   private startQueued(): void {

@@ -204,7 +204,8 @@ export class WorkerStore {
 
   /** Persists each worker's state, provided that the requester still has the claim. */
   async save(requests: readonly SaveRequest[], timeoutMs: number): Promise<Array<StoreOutcome<SaveResult>>> {
-    const rows = await this.convert(requests, rowSaveOf);
+    const converted = this.convert(requests, rowSaveOf);
+    const rows = converted instanceof Promise ? await converted : converted;
     const results = await this.run('save', rows, timeoutMs, (batch, limitMs) =>
       this.backend.save(this.cluster, batch, limitMs),
     );

@@ -24,6 +24,11 @@ interface PgPool {
   }): ReturnType<PostgresClient['query']>;
 }
 
+interface PreparedStatement {
+  readonly name: string;
+  readonly text: string;
+}
+
 /**
  * The error codes for a prepared statement that is missing or already exists. Either way, the statement
  * didn't run. This happens behind a pooler such as PgBouncer, which may use a different connection for each
@@ -35,7 +40,7 @@ const NAME_ERRORS: ReadonlySet<unknown> = new Set(['26000', '42P05']);
 const SIZE_CHECK = { intervalMs: 1_000, statements: 16 } as const;
 
 export class PostgresQueries {
-  private readonly names = new Map<string, string>();
+  private readonly prepared = new Map<string, PreparedStatement>();
   private mayPrepare = true;
   /**
    * The logarithm of the table's size, which is part of each prepared statement's name. PostgreSQL keeps a plan until the next ANALYZE,
@@ -60,13 +65,8 @@ export class PostgresQueries {
     return this.mayPrepare && this.pool !== undefined;
   }
 
-  async run<R>(text: string, values: unknown[], limitMs = STATEMENT_TIMEOUT_MS, name?: string): Promise<R[]> {
-    const { pool } = this;
-    const timeoutMs = Math.min(pool?.options?.query_timeout || Infinity, limitMs);
-    const result = await (pool
-      ? pool.query({ name, text: this.tag + text, values, query_timeout: timeoutMs })
-      : this.client.query(this.tag + text, values));
-    return (Array.isArray(result) ? result : result.rows) as R[];
+  async run<R>(text: string, values: unknown[], limitMs?: number): Promise<R[]> {
+    return rowsOf(await this.query(this.tag + text, values, limitMs));
   }
 
   /** Like `run`, for a frequent statement with few variants of its text. */
@@ -76,8 +76,9 @@ export class PostgresQueries {
       ++this.preparedSinceSizeRead > SIZE_CHECK.statements &&
       performance.now() - this.sizeReadAt >= SIZE_CHECK.intervalMs;
     if (isDue) await this.readSize();
+    const statement = this.preparedOf(text);
     try {
-      return await this.run(text, values, limitMs, `${this.nameOf(text)}_${this.sizeClass}`);
+      return rowsOf(await this.query(statement.text, values, limitMs, statement.name));
     } catch (error) {
       if (!NAME_ERRORS.has(sqlStateOf(error))) throw error;
       this.mayPrepare = false;
@@ -117,12 +118,26 @@ where datname = current_database() and state = 'active' and wait_event_type is d
     return [];
   }
 
+  private query(
+    text: string,
+    values: unknown[],
+    limitMs = STATEMENT_TIMEOUT_MS,
+    name?: string,
+  ): ReturnType<PostgresClient['query']> {
+    const { pool } = this;
+    if (!pool) return this.client.query(text, values);
+    const timeoutMs = Math.min(pool.options?.query_timeout || Infinity, limitMs);
+    return pool.query({ name, text, values, query_timeout: timeoutMs });
+  }
+
   private async readSize(): Promise<void> {
     this.sizeReadAt = performance.now();
     this.preparedSinceSizeRead = 0;
     const [row] = await this.run<{ readonly bytes: string | null }>(this.statements.tableSize, []);
     // A plan stays good until the table has grown fourfold.
-    this.sizeClass = Math.floor(Math.log2(1 + Number(row?.bytes)) / 2);
+    const sizeClass = Math.floor(Math.log2(1 + Number(row?.bytes)) / 2);
+    if (sizeClass !== this.sizeClass) this.prepared.clear();
+    this.sizeClass = sizeClass;
   }
 
   /**
@@ -138,14 +153,20 @@ where datname = current_database() and state = 'active' and wait_event_type is d
   }
 
   /**
-   * Returns a prepared statement's name. It's a hash of the SQL, because other library versions or tables may
-   * share the connections.
+   * Returns the same strings each time, because `pg` compares the text with that of the statement it has prepared. The name is a hash of
+   * the SQL, because other library versions or tables may share the connections.
    */
-  private nameOf(text: string): string {
-    const known = this.names.get(text);
+  private preparedOf(untagged: string): PreparedStatement {
+    const known = this.prepared.get(untagged);
     if (known !== undefined) return known;
-    const name = `swarm_${(finalizeHash(hashString(HASH_SEED, this.tag + text)) >>> 0).toString(36)}`;
-    this.names.set(text, name);
-    return name;
+    const text = this.tag + untagged;
+    const hash = (finalizeHash(hashString(HASH_SEED, text)) >>> 0).toString(36);
+    const statement = { name: `swarm_${hash}_${this.sizeClass}`, text };
+    this.prepared.set(untagged, statement);
+    return statement;
   }
+}
+
+function rowsOf<R>(result: Awaited<ReturnType<PostgresClient['query']>>): R[] {
+  return (Array.isArray(result) ? result : result.rows) as R[];
 }

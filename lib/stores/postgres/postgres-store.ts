@@ -117,7 +117,7 @@ class PostgresBackend extends StoreBackend {
     );
   }
 
-  async save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
+  save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
     const changes = requests.map(saveColumnsOf);
     if (!requests.some(({ entries }) => entries))
       return this.saveWith(this.statements.save, cluster, changes, { timeoutMs });
@@ -251,11 +251,15 @@ class PostgresBackend extends StoreBackend {
     changes: readonly RowRemoval[],
     options: RunOptions,
   ): Promise<RowResult[]> {
-    if (changes.length === 1) return this.write(statement, cluster, changes, options);
     // Saves are rarely refused or locked, so only those that were skipped need the statement that says why.
-    const saved = await this.run<ChangedRow>(statement.doneOnly, cluster, changes, options);
+    const quickText = changes.length === 1 ? statement.quickText : undefined;
+    const done = await this.rowsOf<ChangedRow>(statement.doneOnly, cluster, changes, options, quickText);
+    if (done.length === changes.length) return done.map(writeResultOf);
+    const saved = new Map(done.map((row) => [row.name, row]));
     const skipped = changes.filter(({ name }) => !saved.has(name));
-    const explained = await this.run<ChangedRow>(statement, cluster, skipped, options);
+    const explained = await (quickText === undefined
+      ? this.run<ChangedRow>(statement, cluster, skipped, options)
+      : this.explain(statement, cluster, skipped[0]!, options));
     return changes.map(({ name }) => writeResultOf(saved.get(name) ?? explained.get(name)));
   }
 
@@ -279,29 +283,43 @@ class PostgresBackend extends StoreBackend {
     requests: ReadonlyArray<{ readonly name: string }>,
     options?: RunOptions,
   ): Promise<Map<string, ChangedRow>> {
-    const [first] = requests;
-    if (first && requests.length === 1) {
-      const rows = await this.run<ChangedRow>(statement, cluster, requests, options, statement.quickText);
-      if (rows.size > 0) return rows;
-      const [known] = await this.find(cluster, [first.name]);
-      if (!known) return new Map();
-    }
-    return this.run(statement, cluster, requests, options);
+    if (requests.length !== 1) return this.run(statement, cluster, requests, options);
+    const rows = await this.run<ChangedRow>(statement, cluster, requests, options, statement.quickText);
+    return rows.size > 0 ? rows : this.explain(statement, cluster, requests[0]!, options);
+  }
+
+  /** Finds out why `quickText` skipped a request. Usually it has no row, which a read shows sooner than the batch statement. */
+  private async explain(
+    statement: ChangeStatement,
+    cluster: string,
+    request: { readonly name: string },
+    options: RunOptions | undefined,
+  ): Promise<Map<string, ChangedRow>> {
+    const [known] = await this.find(cluster, [request.name]);
+    return known ? this.run(statement, cluster, [request], options) : new Map();
+  }
+
+  /** Like `rowsOf`, but returns the rows by name. */
+  private async run<R extends StoreRow>(
+    ...args: Parameters<PostgresBackend['rowsOf']>
+  ): Promise<Map<string, R>> {
+    const rows = await this.rowsOf<R>(...args);
+    return new Map(rows.map((row) => [row.name, withNumbers(row)]));
   }
 
   /**
-   * Runs a statement for a batch of requests, and returns the resulting rows by name.
+   * Runs a statement for a batch of requests.
    *
    * @param quickText the single-request variant to run instead
    */
-  private async run<R extends StoreRow>(
+  private rowsOf<R>(
     statement: BatchStatement,
     cluster: string,
     requests: readonly object[],
     { timeoutMs, isUnprepared }: RunOptions = {},
     quickText?: string,
-  ): Promise<Map<string, R>> {
-    if (requests.length === 0) return new Map();
+  ): Promise<R[]> {
+    if (requests.length === 0) return Promise.resolve([]);
     const { queries } = this;
     const preparedSize =
       isUnprepared || !queries.prepares ? undefined : PREPARED_SIZES.find((size) => size >= requests.length);
@@ -312,12 +330,11 @@ class PostgresBackend extends StoreBackend {
       for (const column of statement.columns) values.push(textOrNull(request?.[column]));
     }
     const text = quickText ?? statement.textFor(size);
-    const rows = await this.table.use(() =>
+    return this.table.use(() =>
       preparedSize === undefined
         ? queries.run<R>(text, values, timeoutMs)
         : queries.runPrepared<R>(text, values, timeoutMs),
     );
-    return new Map(rows.map((row) => [row.name, withNumbers(row)]));
   }
 }
 

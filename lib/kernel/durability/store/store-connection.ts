@@ -4,6 +4,7 @@ import { messageOf } from '../../../common/errors/thrown.js';
 import type { SwarmEventContent } from '../../../common/events/index.js';
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import { jitteredDelay, backoffMs } from '../../../common/runtime/backoff.js';
+import { Deadlines, DeadlineTask } from '../../../common/runtime/deadlines.js';
 import { PromiseQueue } from '../../../common/runtime/promise-queue.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
 import {
@@ -101,6 +102,7 @@ export class StoreConnection implements StoreStatus {
   private readonly rowFailures = new Map<string, string>();
   /** When each kind of statement was first found too large since its last success. */
   private readonly shrunkAt = { claim: Infinity, save: Infinity, remove: Infinity, find: Infinity };
+  private readonly deadlines: Deadlines;
   private isProbing = false;
   private recoveredAt = -Infinity;
   /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
@@ -112,6 +114,7 @@ export class StoreConnection implements StoreStatus {
     private readonly parts: StoreConnectionParts,
     private readonly store: WorkerStore,
   ) {
+    this.deadlines = new Deadlines(parts.runtime);
     this.claims = this.coalesced(
       'claim',
       (claims) => store.claim(claims, STATEMENT_TIMEOUT_MS),
@@ -314,15 +317,16 @@ export class StoreConnection implements StoreStatus {
     const { runtime, observer } = this.parts;
     const sentAt = runtime.now();
     let isSlow = false;
-    const timer = runtime.after(SLOW_MS, () => {
+    const slow = new DeadlineTask(() => {
       isSlow = true;
       this.slowStatements++;
       this.parts.statementSlowed();
       // A reply tells `wasTooLarge` that the database is still working.
       if (canShrink && this.outage === undefined) void this.probeDirectly();
     });
+    this.deadlines.set(slow, sentAt + SLOW_MS, sentAt);
     const ended = (isFailed: boolean): void => {
-      timer.cancel();
+      this.deadlines.clear(slow);
       if (isSlow) this.slowStatements--;
       observer?.statementEnded(operation, runtime.now() - sentAt, isFailed);
     };
