@@ -81,7 +81,7 @@ function isUncertain(error: unknown, isRepeat: boolean): boolean {
   // The first says that it was applied. After the second, the client resends the call to another node.
   if (error instanceof IdempotencyError || error instanceof ShuttingDownError) return false;
   if (!isRepeat) return error instanceof CallTimeoutError || error instanceof NodeUnavailableError;
-  // Only a worker that has looked up the key knows about earlier attempts, and its guards run before that.
+  // Only a worker that has looked up the key knows about earlier attempts. On release 0.4, a guard can prevent that.
   return !(error instanceof RemoteError) || error.status === 401 || error.status === 403;
 }
 

@@ -106,7 +106,7 @@ describe('after a lost connection, a client', () => {
     await expect(call).rejects.toMatchObject(UNKNOWN);
   });
 
-  it("doesn't take a guard's refusal of the repeat for it either", async () => {
+  it('reports that a call was applied if a guard refuses its repeat', async () => {
     const site = await Site.start();
     const user = new User(site);
     await user.room.call('echo');
@@ -114,8 +114,8 @@ describe('after a lost connection, a client', () => {
     const call = user.room.call('lock');
     await eventually(() => expect(site.probe.isLocked).toBe(true));
     user.disconnect();
-    await expect(call).rejects.toMatchObject(UNKNOWN);
-    await expect(user.room.call('lock')).rejects.toMatchObject({ status: 403 });
+    await expect(call).rejects.toMatchObject({ status: 422, code: 'ERR_SWARM_IDEMPOTENCY' });
+    await expect(user.room.call('lock')).rejects.toMatchObject({ status: 423 });
   });
 
   it.each([

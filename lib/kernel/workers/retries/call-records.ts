@@ -23,7 +23,13 @@ import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
 import { CallerRecords, NO_NODE, readCallers, timeoutEntryOf } from './caller-records.js';
 import { CLIENT_KEY_TTL_MS, ClientKeys } from './client-keys.js';
 import type { DurableState, RevisionRecords } from '../state/durable-state.js';
-import { evictedReplyError, keyScopeOf, keysFullError, savedKeysOf } from './idempotency-key.js';
+import {
+  evictedReplyError,
+  keyScopeOf,
+  keysFullError,
+  refusedRepeatError,
+  savedKeysOf,
+} from './idempotency-key.js';
 import { DEFAULT_KEY_LIMITS, type KeyRecord, KeyRecords } from './key-records.js';
 import type { Message } from '../mailbox/message.js';
 import {
@@ -316,8 +322,10 @@ export class CallRecords implements RevisionRecords {
         this.replay = this.useKey(message, key, handler.names ?? [message.pattern], fingerprints);
         return this.replay === undefined;
       };
-      if (handler.invokeIf) return handler.invokeIf(isNew, instance, payload, context);
-      return isNew() ? handler.invoke(instance, payload, context) : undefined;
+      if (!handler.invokeIf) return isNew() ? handler.invoke(instance, payload, context) : undefined;
+      // A browser resends calls automatically, and would take a guard's error to mean that nothing was applied.
+      if (this.clientKeys?.has(key)) this.replay = { error: refusedRepeatError(this.owner.name, key) };
+      return handler.invokeIf(isNew, instance, payload, context);
     };
   }
 

@@ -34,6 +34,11 @@ export function evictedReplyError(name: string, key: string): IdempotencyError {
   return new IdempotencyError(name, key, reason);
 }
 
+export function refusedRepeatError(name: string, key: string): IdempotencyError {
+  const reason = `the call to "${name}" was already applied, but a guard refused its repeat, so its reply isn't available; don't send it again`;
+  return new IdempotencyError(name, key, reason);
+}
+
 const HTTP_ERRORS = {
   429: { name: 'HttpException', error: 'Too Many Requests' },
   503: { name: 'ServiceUnavailableException', error: 'Service Unavailable' },

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { BadRequestException, ForbiddenException, HttpException, Inject, UseGuards } from '@nestjs/common';
+import { BadRequestException, HttpException, Inject, UseGuards } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
 import { Subject } from 'rxjs';
 import {
@@ -30,7 +30,7 @@ class LockGuard {
   constructor(@Inject(Probe) private readonly probe: Probe) {}
 
   canActivate(): boolean {
-    if (this.probe.isLocked) throw new ForbiddenException();
+    if (this.probe.isLocked) throw new HttpException('locked', 423);
     return true;
   }
 }
