@@ -1,7 +1,12 @@
-// Generates the tables and charts from saved results, without measuring: `node test/peers/publish.mjs results.json page.md`.
+// Generates the docs' tables and charts from saved results, without measuring: `node test/peers/publish.mjs results.json`.
 import { readFileSync } from 'node:fs';
-import { writeReport } from './report/write-report.mjs';
+import { join } from 'node:path';
+import { ROOT } from './harness/install.mjs';
+import { headlinesOf } from './report/headlines.mjs';
+import { writeReport, writeSection } from './report/write-report.mjs';
 
-const [results, page] = process.argv.slice(2);
-if (page === undefined) throw new Error('pass a results file and a Markdown page');
-writeReport(JSON.parse(readFileSync(results, 'utf8')), page);
+const [file] = process.argv.slice(2);
+if (file === undefined) throw new Error('pass a results file');
+const results = JSON.parse(readFileSync(file, 'utf8'));
+writeSection(join(ROOT, 'README.md'), headlinesOf(results));
+writeReport(results, join(ROOT, 'docs/performance.md'));

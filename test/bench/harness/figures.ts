@@ -24,15 +24,11 @@ function of(id: string, title: string, label: string, baseline?: string): Figure
 
 const MOVES = "`durability: 'moves'`";
 const BARE_UPDATE = 'one bare update per call';
-const replicated = (width: number): string =>
-  `calls that change 200 B of replicated state, ${width} in flight`;
 const failover = (durability: string): string =>
   `10 k workers with durability '${durability}' answer after SIGKILL of their node`;
 
 /** The README's table. */
 export const HEADLINES: readonly Figure[] = [
-  of('B14', replicated(64), 'Calls that change the state of remote workers, 64 in flight'),
-  of('B14', replicated(1), 'The same calls, one at a time'),
   of(
     'B6',
     'called workers reply after SIGKILL of a node with 50 k',
@@ -119,7 +115,8 @@ export const SECTIONS: readonly Section[] = [
           of('B15', `${width} in flight: calls that ${what}`, `Calls that ${what}, ${width} in flight`),
         ),
       ),
-      ...[1, 8, 64, 256].map((width) =>
+      // The comparison with other systems has the rates for 1 and 64.
+      ...[8, 256].map((width) =>
         of(
           'B15',
           `${width} in flight: calls that change workers`,

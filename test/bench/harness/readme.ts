@@ -25,7 +25,7 @@ export const FIGURES_OF: ReadonlyMap<string, (results: Results) => string[]> = n
 
 function headlines({ before, rows }: Results): string[] {
   return [
-    `With the default durability, which replicates each change before the reply, and 200 B of state per worker. Measured with \`npm run bench\` on ${before.cpu} with ${before.cores} cores and Node.js ${before.versions['node']}:`,
+    `These are failovers and deploys with the default durability, from \`npm run bench\` on ${before.cores} cores and Node.js ${before.versions['node']}:`,
     '',
     ...tableOf(HEADLINES, rows),
   ];
