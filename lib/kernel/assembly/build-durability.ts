@@ -69,6 +69,7 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
     {
       ...{ ...below, quorumReplicas, acks, logger: below.limitedLogger, sender: below.replicaSender },
       mustWait: (name) => stall.isStalled || node().conflicts.holdsSaves(name),
+      copied: () => runtime.defer(idleWaiters.recheck),
     },
     new ReplicaNodeChoice(members, placements, runtime, Math.max(acks, 1), quorumReplicas, () =>
       node().replicaSaver.membersChanged(),
@@ -79,6 +80,9 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
     {
       ...{ ...below, missedQuorums, stall, recentFailures, acks, sender: below.replicaSender },
       silentNodes: () => lostNodes.silentQuorumHosts([...members.peers()]),
+      stateRefused: (spec, replica) => {
+        if (!node().isStored(spec.type)) replicaSaver.stateRefused(spec, replica);
+      },
     },
     hostedReplicas,
   );

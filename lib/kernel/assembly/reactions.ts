@@ -120,6 +120,7 @@ export function peerCaughtUp(node: Assembly, peer: NodeId): void {
 
 export function leasesChanged(node: Assembly, lost: readonly string[], regained: readonly string[]): void {
   node.starts.leaseLost(lost);
+  node.replicaSaver.leaseLost(lost);
   node.quorumSupervisor.leasesChanged(lost, regained);
   if (regained.length > 0) node.conflicts.leaseRegained();
   membershipChanged(node);
@@ -144,6 +145,7 @@ export function rowChanged(node: Assembly, name: string, row: Row | undefined, i
   node.storedNames?.nameSeen(name);
   node.coordinator.rowChanged(name);
   node.hostedReplicas.rowChanged(name);
+  node.replicaSaver.rowChanged(name);
   node.waiters.wake(name);
   node.router.retry(name);
   if (isVisible) node.watch.rowChanged(name, row);

@@ -120,6 +120,11 @@ export class DurabilityRouter {
     this.parts.replicaSaver.resume(name);
   }
 
+  /** See `ReplicaSaver.isCopying`. */
+  isCopying(name: string): boolean {
+    return this.parts.replicaSaver.isCopying(name);
+  }
+
   /** Makes a replica the state from which a stopped local worker restarts. */
   retain({ name, registration }: Row, replica: FoundReplica): void {
     this.parts.hostedReplicas.retain(name, { ...replica, registration });

@@ -36,6 +36,7 @@ export interface DrainParts extends Pick<
   | 'logPublisher'
   | 'host'
   | 'hostedReplicas'
+  | 'durability'
   | 'logger'
   | 'idleWaiters'
   | 'emit'
@@ -148,13 +149,21 @@ export class Drain {
    * Returns true if other nodes still depend on replicas stored here, either for workers that moved away or
    * for the peers' own workers. Replicas of workers left behind don't count, because those workers can't
    * restart until this node is gone. Neither do replicas of a type without a quorum, because too few nodes
-   * remain to take them over.
+   * remain to take them over, nor those that a suspended worker's node has rebuilt elsewhere.
    */
   private areReplicasNeeded(): boolean {
-    const { hostedReplicas, membership, rows, index, placements } = this.parts;
+    const { hostedReplicas, membership, rows, index, placements, durability } = this.parts;
     const isLeftBehind = (name: string): boolean => {
       const row = rows.get(name);
-      return row !== undefined && hostedReplicas.find(name, row.registration)?.owner === row.node;
+      if (!row || durability.isCopying(name)) return false;
+      return hostedReplicas.find(name, row.registration)?.owner === row.node;
+    };
+    const isReplaced = (name: string): boolean => {
+      const row = index.get(name);
+      if (!row?.isSuspended || row.orphaned || row.lacksReplicas || index.hasSeveralRows(name)) return false;
+      if (rows.has(row) || row.replicaNodes.includes(membership.members.self.info.id)) return false;
+      const replica = hostedReplicas.find(name, row.registration);
+      return replica?.owner === row.node || replica?.fetchedBy?.has(row.node) === true;
     };
     const lacksQuorum = (name: string): boolean => {
       const type = index.get(name)?.type;
@@ -162,7 +171,8 @@ export class Drain {
     };
     // If every node is leaving, no worker will restart.
     if (!membership.members.ring().some(({ info }) => info.hosting)) return false;
-    for (const name of hostedReplicas.names()) if (!isLeftBehind(name) && !lacksQuorum(name)) return true;
+    for (const name of hostedReplicas.names())
+      if (!isLeftBehind(name) && !isReplaced(name) && !lacksQuorum(name)) return true;
     return false;
   }
 

@@ -1,9 +1,10 @@
 // Mutations in how a node refuses a state, and finds a node that can read it (guarantee P17).
+import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-saver.js';
 import { CapableHosts } from '../../../lib/kernel/registration/capable-hosts.js';
 import { WorkerStarts } from '../../../lib/kernel/registration/worker-starts.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
 import * as migrations from '../../../lib/kernel/workers/fields/migrate-state.js';
-import { rollback, type Setup } from '../runs/state-versions.run.js';
+import { replacedWhileRefused, rollback, type Setup } from '../runs/state-versions.run.js';
 import type { SimulatedHistory } from './histories.js';
 import { type Mutation, replaceFunction, replaceMethod } from './mutation.interface.js';
 
@@ -25,6 +26,16 @@ export const versionMutations: readonly Mutation[] = [
     history: rolledBack('store', 'packed'),
     withinSeeds: 1,
     plant: () => replaceMethod(CapableHosts, CapableHosts.prototype.startFailed, () => false),
+  },
+  {
+    name: "doesn't replicate a state that it has refused",
+    promise: /^P10: /,
+    history: {
+      name: 'a replacement of all nodes while none can read the state',
+      run: (seed) => replacedWhileRefused(seed, 'replicas', 'new'),
+    },
+    withinSeeds: 1,
+    plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype.stateRefused, () => undefined),
   },
   {
     name: "fails the wake of a worker whose state it can't read",

@@ -18,6 +18,8 @@ const CALL_TIMEOUT_MS = 15_000;
 const CALL_EVERY_MS = 50;
 /** Longer than the longest backoff of a move. */
 const QUIET_MS = 35_000;
+/** A drain that takes this long has waited for its timeout. */
+const SLOW_DRAIN_MS = 20_000;
 
 interface ClusterOptions {
   /** The release of the library on the nodes with the `old` code. Defaults to the current one. */
@@ -29,8 +31,8 @@ export class VersionedCluster {
   readonly swarm: SimulatedSwarm;
   readonly calls: ListCalls;
   readonly names: readonly string[];
-  /** The number of times that a worker without `idleMs` has started, and that a move has failed. */
-  readonly counts = { starts: 0, failedMoves: 0 };
+  /** The number of times that a worker without `idleMs` has started, that a move has failed, and that a loss was reported. */
+  readonly counts = { starts: 0, failedMoves: 0, losses: 0 };
   private readonly codes: Code[] = [];
   private readonly found: string[] = [];
 
@@ -60,6 +62,7 @@ export class VersionedCluster {
       node.kernel.onEvent((event) => {
         this.counts.starts += Number(event.type === 'worker-started' && event.workerType === 'List');
         this.counts.failedMoves += Number(event.type === 'handoff-failed');
+        this.counts.losses += Number(event.type === 'state-lost');
       });
       return { node, started };
     });
@@ -120,7 +123,7 @@ export class VersionedCluster {
     this.check(!(outcome instanceof Error), `a call to "${name}" failed: ${String(outcome)}`);
   }
 
-  private check(isOk: boolean, violation: string): void {
+  check(isOk: boolean, violation: string): void {
     if (!isOk) this.found.push(`P17: ${violation}`);
   }
 
@@ -189,5 +192,44 @@ export function brokenMigration(seed: number, setup: Exclude<Setup, 'quorum'>): 
     await cluster.appendToAll(old!);
     await cluster.expectQuiet(true);
     await cluster.appendToAll(old!);
+  });
+}
+
+/**
+ * A rollback completes, so no node can read the state. All nodes are then replaced one by one, some after a crash,
+ * before the newer code returns.
+ */
+export function replacedWhileRefused(
+  seed: number,
+  setup: Exclude<Setup, 'store'>,
+  code: 'new' | 'packed',
+): Promise<Outcome> {
+  const cluster = new VersionedCluster(seed, setup);
+  const { swarm } = cluster;
+  return cluster.run(async () => {
+    const count = setup === 'quorum' ? 4 : 1 + Math.floor(swarm.random() * 3);
+    const nodes = await cluster.boot(...Array.from({ length: count }, () => code));
+    await cluster.appendToAll(nodes[0]!);
+    let crashes = 0;
+    for (let step = 0; step <= 2 * count; step++) {
+      nodes.push(...(await cluster.boot('old')));
+      const { now } = swarm;
+      const replaced = nodes.shift()!;
+      if (swarm.random() < 0.25) {
+        crashes++;
+        swarm.crash(replaced);
+        await swarm.advance(12_000);
+      } else {
+        await swarm.settle(swarm.stop(replaced));
+        cluster.check(step < count || swarm.now - now < SLOW_DRAIN_MS, `a drain took ${swarm.now - now} ms`);
+      }
+    }
+    await cluster.boot(code);
+    await cluster.appendToAll(nodes[0]!);
+    // After several crashes, a restart may report a possible loss.
+    cluster.check(
+      crashes > 1 || cluster.counts.losses === 0,
+      `${cluster.counts.losses} losses were reported`,
+    );
   });
 }

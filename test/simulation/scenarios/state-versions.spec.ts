@@ -4,6 +4,7 @@ import type { SimulatedNode } from '../harness/simulated-swarm.js';
 import type { Outcome } from '../runs/outcome.js';
 import {
   brokenMigration,
+  replacedWhileRefused,
   reversibleDeploy,
   rollback,
   SETUPS,
@@ -34,6 +35,14 @@ describe.each(SETUPS)('with %s', (setup) => {
   it('runs a worker on a node whose unpack accepts its state', () =>
     expectClean((seed) => rollback(seed, setup, 'packed')));
 });
+
+it.each([
+  ['replicas', 'new'],
+  ['replicas', 'packed'],
+  ['quorum', 'new'],
+] as const)('keeps a state that no node can read while all nodes are replaced (%s, %s)', (setup, code) =>
+  expectClean((seed) => replacedWhileRefused(seed, setup, code)),
+);
 
 describe.each(WITHOUT_QUORUM)('with %s', (setup) => {
   it('keeps every change through a deploy and its rollback', () =>

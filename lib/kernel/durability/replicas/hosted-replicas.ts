@@ -37,6 +37,8 @@ export interface Replica {
   readonly incarnation: number;
   /** The last node that fetched this replica, or compared it with its own worker's state. */
   seenBy: NodeId | undefined;
+  /** All other nodes that have fetched this replica. */
+  fetchedBy?: Set<NodeId>;
   /** The next older replica of the same name. */
   next: Replica | undefined;
 }
@@ -208,7 +210,7 @@ export class HostedReplicas {
   /** Adds a replica, replacing any earlier one from the same owner. */
   private keep(name: string, replica: Replica): void {
     const others = this.replicasOf(name).filter(({ owner }) => owner !== replica.owner);
-    this.replace(name, [...others, replica].sort(newestFirst));
+    this.replace(name, [replica, ...others].sort(newestFirst));
   }
 
   /** Returns the names that have a replica on this node. */

@@ -27,6 +27,7 @@ import type { RegistryCompleteness } from '../../tracker/registry-completeness.j
 import type { RegistryIndex } from '../../tracker/registry-index.js';
 import type { Row } from '../../tracker/row.js';
 import type { ActivationSpec, WorkerHost } from '../../workers/worker-host.interface.js';
+import { UnreadableStateError } from '../../workers/fields/unreadable-state.error.js';
 import type { HostedReplicas } from './hosted-replicas.js';
 import type { MissedQuorums } from './missed-quorums.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
@@ -63,6 +64,8 @@ export interface ReplicaRecoveryParts extends StateLossParts {
   readonly recentFailures: Pick<RecentFailures, 'list'>;
   /** Returns the hosts of quorum types that went silent and may still return. */
   silentNodes(): readonly NodeId[];
+  /** Called when this node's code can't read the replica that a worker was to start from. */
+  stateRefused(spec: ActivationSpec, replica: FoundReplica): void;
 }
 
 export class ReplicaRecovery {
@@ -181,9 +184,15 @@ export class ReplicaRecovery {
     if (newest) clock.observe(newest.fence);
     if (isLost)
       reportPossibleLoss(this.parts, spec, "it restarted without a replica that's known to be current");
-    await host.start(
-      replica ? withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }) : spec,
-    );
+    if (!replica) return await host.start(spec);
+    try {
+      return await host.start(
+        withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }),
+      );
+    } catch (error) {
+      if (error instanceof UnreadableStateError) this.parts.stateRefused(spec, replica);
+      throw error;
+    }
   }
 
   /** Returns true if this node has a replica that may have been superseded without its knowledge. */
@@ -201,7 +210,10 @@ export class ReplicaRecovery {
     const isCurrent = takesEntries(this.parts.transport.protocolOf(from));
     for (const [name, registration] of workers) {
       const replica = this.replicas.find(name, registration);
-      if (replica) replica.seenBy = from;
+      if (replica) {
+        replica.seenBy = from;
+        (replica.fetchedBy ??= new Set()).add(from);
+      }
       this.replies.add(
         from,
         replica

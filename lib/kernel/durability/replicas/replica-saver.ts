@@ -28,6 +28,9 @@ import type { WorkerHost } from '../../workers/worker-host.interface.js';
 import { ReplicaWindow, type SaveEnd } from './replica-window.js';
 import type { ReplicaNodeChoice } from './replica-node-choice.js';
 import type { HostedReplicas } from './hosted-replicas.js';
+import type { FoundReplica } from './found-replicas.js';
+import { refusedState, type ReplicatedState } from './refused-state.js';
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { InSyncList } from './in-sync-list.js';
 import type { QuorumReplicas } from './quorum-replicas.js';
 import { runSliced } from '../../../common/runtime/slices.js';
@@ -58,7 +61,9 @@ interface Backup {
   readonly name: string;
   readonly type: string;
   readonly registration: string;
-  readonly state: SavedStateSource;
+  readonly state: ReplicatedState;
+  /** Set if the worker isn't running, because this node has refused its state. The backup ends with this row. */
+  readonly refusedRow: Row | undefined;
   /** The fencing token sent with the replicas, which makes them supersede earlier activations' replicas. */
   fence: number;
   /**
@@ -96,6 +101,7 @@ type SentState = readonly [replicaNode: ReplicaNode, revision: number, position:
 export interface ReplicaSaverParts {
   readonly self: NodeId;
   readonly runtime: Runtime;
+  readonly codec: PayloadCodec;
   readonly transport: Transport;
   readonly members: Members;
   readonly rows: OwnRows;
@@ -109,6 +115,8 @@ export interface ReplicaSaverParts {
   readonly quorumReplicas: QuorumReplicas;
   /** Returns true if a worker must neither replicate nor acknowledge, because it may have been replaced. */
   mustWait(name: string): boolean;
+  /** Called when a refused state's replicas may have caught up. */
+  copied(): void;
 }
 
 export class ReplicaSaver {
@@ -165,18 +173,53 @@ export class ReplicaSaver {
     }
     const row = this.parts.rows.get(name);
     // A worker that is moving here is saved once the source node releases it.
-    if (!row || row.isPrepared) return;
-    const { type, registration, fence, lacksReplicas } = row;
+    if (row && !row.isPrepared) this.addBackup(row, state, row.fence);
+  }
+
+  /**
+   * Called when this node's code has refused the replica that a worker was to start from. Keeps it replicated, under its
+   * own fencing token, until the next attempt.
+   */
+  stateRefused({ name, fence }: Pick<Row, 'name' | 'fence'>, replica: FoundReplica): void {
+    const { rows, codec, copied } = this.parts;
+    const row = rows.get(name);
+    // If the start was aborted, the replica may be outdated. If it was a move, the source keeps the state.
+    if (row?.fence !== fence || rows.phaseOf(row) !== 'restarting') return;
+    this.replicas.retain(name, { ...replica, registration: row.registration });
+    this.addBackup(row, refusedState(codec, replica, copied), replica.fence, row);
+  }
+
+  /** Called when a name's rows have changed. */
+  rowChanged(name: string): void {
+    const backup = this.backups.get(name);
+    if (backup?.refusedRow && !this.parts.rows.has(backup.refusedRow)) this.removeBackup(backup);
+  }
+
+  /** Stops replicating the refused states of these types, because another node may take their workers over. */
+  leaseLost(types: readonly string[]): void {
+    if (types.length === 0) return;
+    for (const backup of this.backups.values())
+      if (backup.refusedRow && types.includes(backup.type)) this.removeBackup(backup);
+  }
+
+  /** Returns true if a local worker's replicas are being rebuilt. */
+  isCopying(name: string): boolean {
+    return this.backups.get(name)?.isCopying === true;
+  }
+
+  private addBackup(row: Row, state: ReplicatedState, fence: number, refusedRow?: Row): void {
+    const { name, type, registration, lacksReplicas } = row;
     const backup: Backup = {
       name,
       type,
       registration,
       state,
+      refusedRow,
       fence,
       replicaNodes: [],
       chosen: [],
       acknowledgedAtChoice: 0,
-      acknowledged: lacksReplicas ? state.revision : 0,
+      acknowledged: lacksReplicas || refusedRow ? state.revision : 0,
       isAlone: false,
       isLacking: false,
       isCopying: false,
@@ -201,16 +244,20 @@ export class ReplicaSaver {
    */
   stateEnded(name: string, endsRegistration: boolean): void {
     const backup = this.backups.get(name);
-    if (!backup) return;
-    this.backups.delete(name);
-    this.held.delete(backup);
-    backup.awaitsTransfer = false;
-    backup.inSync?.close();
-    this.setLacking(backup, false, false);
+    if (!backup || backup.refusedRow) return;
+    this.removeBackup(backup);
     if (endsRegistration) return;
     const { registration, fence, state } = backup;
     const bytes = state.replicaBytes(state.isRejected);
     this.replicas.retain(name, { registration, fence, revision: state.revision, state: bytes });
+  }
+
+  private removeBackup(backup: Backup): void {
+    this.backups.delete(backup.name);
+    this.held.delete(backup);
+    backup.awaitsTransfer = false;
+    backup.inSync?.close();
+    this.setLacking(backup, false, false);
   }
 
   /** Continues the saves of one worker, or of all workers, that `ReplicaSaverParts.mustWait` has held up. */
