@@ -519,7 +519,8 @@ export class OutgoingMoves {
         if (row.status !== RowStatus.suspended)
           current = rows.replace(row, { ...rowContentOf(row), fence: move.fenceAfterAbort ?? clock.next() });
       }
-      const staysPaused = outcome.kind === 'busy' && move.rules.isNodeLeaving;
+      // Resuming a worker that is stopping would end the wait for its last handler.
+      const staysPaused = rows.isStopping(current) || (outcome.kind === 'busy' && move.rules.isNodeLeaving);
       if (current.status === RowStatus.running && !staysPaused) host.resume(current.name, current.fence);
     }
     move.onSettled(outcome);

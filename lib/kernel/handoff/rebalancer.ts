@@ -563,7 +563,7 @@ export class Rebalancer {
     const { runtime, rows, host, handoff } = this.parts;
     runtime.after(handoff.timeoutMs, () => {
       const row = rows.get(name);
-      if (row && !this.moves.has(name) && !this.isContested(row)) host.resume(name);
+      if (row && !rows.isStopping(row) && !this.moves.has(name) && !this.isContested(row)) host.resume(name);
     });
   }
 
