@@ -4,6 +4,7 @@ import { assertName } from './api/name-rules.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from './api/reminder-time.interface.js';
 import { WorkerContext } from './api/worker-context.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
+import type { Checkpoint } from './fields/checkpoint.js';
 import { handlerFailure } from './handlers/handler-failure.js';
 import type { ActivationParts } from './handlers/hosted-type.js';
 import { ReadOnlyRun } from './readers/read-only-run.js';
@@ -17,6 +18,8 @@ export class ActivationContext extends WorkerContext {
   private controller: AbortController | undefined;
   /** The first `fail()` or `stop()` call made without a lease. It takes effect when the lease is regained. */
   private request: (() => void) | undefined;
+  /** Set if `request` is the `stop()` of a handler that can still be rolled back, which withdraws it. */
+  declare private requestedIn: Checkpoint | undefined;
 
   constructor(private readonly source: ActivationInternals) {
     super();
@@ -60,11 +63,11 @@ export class ActivationContext extends WorkerContext {
     source.assertMayAct('change', false);
     // For example, a leftover timer called save(). The next activation may be on this node and have newer
     // state.
-    if (source.isEnded)
-      throw new NodeUnavailableError(
-        this.node,
-        `"${this.name}" has stopped on this node (${source.endReason})`,
-      );
+    if (source.isEnded) {
+      const advice = source.isEnding ? '; call save() before stop()' : '';
+      const reason = `"${this.name}" has stopped on this node (${source.endReason})${advice}`;
+      throw new NodeUnavailableError(this.node, reason);
+    }
     const { fields } = source;
     // During a move, the source node retains the state until this activation has saved it.
     if (!fields?.durable || source.isArriving) return source.readers?.saved();
@@ -94,8 +97,8 @@ export class ActivationContext extends WorkerContext {
     const inspectable = inspectableError(error);
     const failure =
       inspectable instanceof Error ? inspectable : new Error(messageOf(inspectable), { cause: inspectable });
-    const { readers, fields, isEnded } = this.source;
-    if (isEnded) return;
+    const { readers, fields, isEnded, isEnding } = this.source;
+    if (isEnded || isEnding) return;
     const failWorker = (): void =>
       this.requestEnd(() => this.parts.services.failWorker(this.name, this.fence, failure));
     if (readers) readers.failure ??= handlerFailure(failure, this.parts).error;
@@ -104,7 +107,11 @@ export class ActivationContext extends WorkerContext {
   }
 
   stop(): void {
-    this.requestEnd(() => this.parts.services.stopWorker(this.name, this.fence));
+    const checkpoint = this.source.fields?.checkpoint;
+    this.requestEnd(
+      () => this.parts.services.stopWorker(this.name, this.fence),
+      checkpoint?.isInHandler ? checkpoint : undefined,
+    );
   }
 
   /** Runs a deferred `fail()` or `stop()` if the activation has regained its lease. */
@@ -112,7 +119,7 @@ export class ActivationContext extends WorkerContext {
     const { request } = this;
     if (!request || this.source.isEnded || !this.hasLease()) return;
     this.request = undefined;
-    request();
+    if (!this.requestedIn?.isRolledBack) request();
   }
 
   private get parts(): ActivationParts {
@@ -136,9 +143,12 @@ export class ActivationContext extends WorkerContext {
     return this.parts.services[how](group, this.name);
   }
 
-  private requestEnd(request: () => void): void {
-    if (this.source.isEnded) return;
-    this.request ??= request;
+  private requestEnd(request: () => void, checkpoint?: Checkpoint): void {
+    if (this.source.isEnded || this.source.isEnding) return;
+    if (!this.request || this.requestedIn?.isRolledBack) {
+      this.request = request;
+      this.requestedIn = checkpoint;
+    }
     this.wake();
   }
 

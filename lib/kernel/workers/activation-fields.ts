@@ -396,7 +396,7 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
   methodThrew({ pattern }: Message, thrown: unknown): void {
     const { durable, owner } = this;
     const { hosted, name } = owner;
-    if (!durable || owner.isEnded || hosted.definition.concurrency !== 1) return;
+    if (!durable || owner.isEnded || owner.isEnding || hosted.definition.concurrency !== 1) return;
     if (!this.collections?.hasRejectedWith(thrown)) return;
     // From now on, handlers that finish in the same tick no longer share a capture, or a rollback.
     hosted.hasUnserializableFields = true;
@@ -452,6 +452,8 @@ export class ActivationFields implements DurableStateOwner, RevertibleState, Tur
     const { hosted, name } = owner;
     const isDeferred = this.defersSave;
     if (!isDeferred) {
+      // A capture that throws would also roll back.
+      if (owner.isEnding) this.encodeFields();
       durable.capture(true);
       this.setCheckpoint();
     }

@@ -111,6 +111,10 @@ export class Activation implements ActivationInternals, MailboxOwner {
     return this.lastMessages !== undefined;
   }
 
+  get isEnding(): boolean {
+    return this.delayedLastReplies !== undefined;
+  }
+
   get isPaused(): boolean {
     return this.currentPause?.isPaused === true;
   }

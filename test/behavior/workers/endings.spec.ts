@@ -61,6 +61,7 @@ class Cart {
   @OnHandoff('die')
   die(reason: DieReason) {
     reasons.push(reason);
+    if (this.items.includes('photo')) this.registry.ref('printer', Printer).cast('print', 'delete the photo');
   }
 
   private checkOut() {
@@ -101,6 +102,18 @@ describe.each<[string, () => Partial<SwarmModuleOptions>]>([
     expect(await registry.locate('cart')).toBeUndefined();
     await eventually(() => expect(receipts).toEqual(['secret,bag']));
     expect(await cart.call('add', 'new')).toBe(1);
+  });
+
+  it('leaves the calls that were queued through ref() to a new worker', async () => {
+    const { cart } = await start(options());
+    expect(await Promise.all([cart.call('unregister'), cart.call('add', 'new')])).toEqual([2, 1]);
+  });
+});
+
+describe('a handler of a replicated worker', () => {
+  it('is told to call save() before stop()', async () => {
+    const { cart } = await start({});
+    await expect(cart.call('stopAndSave')).rejects.toThrow('call save() before stop()');
   });
 });
 
@@ -151,6 +164,18 @@ describe('the ending of a stored worker', () => {
     remove.mockRestore();
     expect(await reply).toBe(2);
     await eventually(() => expect(receipts).toEqual(['secret,bag']));
+  });
+
+  it("holds the die hook's cast until the row is deleted", async () => {
+    const { store, registry, cart } = await stored();
+    await cart.call('add', 'photo');
+    const remove = vi.spyOn(store.backend, 'remove').mockRejectedValue(new Error('the connection was reset'));
+    const ended = registry.unregister('cart');
+    await eventually(() => expect(remove.mock.calls.length).toBeGreaterThan(1));
+    expect([reasons, receipts]).toEqual([['unregistered'], []]);
+    remove.mockRestore();
+    await ended;
+    await eventually(() => expect(receipts).toEqual(['delete the photo']));
   });
 
   it("doesn't tell die that the worker was unregistered if another registration has its name", async () => {

@@ -134,7 +134,11 @@ export abstract class WorkerContext<W = unknown> {
    * isn't restarted, regardless of its `restart` option.
    *
    * The running handler finishes first, and then `@OnHandoff('die')` is called with `'stopped'`. Queued calls
-   * fail with `WorkerNotFoundError`. With a quorum strategy, the worker stops only once the node has a lease.
+   * fail with `WorkerNotFoundError`, unless they came through `SwarmRegistry.ref()`, which creates a new worker. With a
+   * quorum strategy, the worker stops only once the node has a lease.
+   *
+   * Call it last. The handler is no longer rolled back or retried, `fail()` does nothing, and without a store, `save()`
+   * throws.
    *
    * Never throws, and does nothing if this activation has already stopped.
    */

@@ -20,7 +20,7 @@ export interface RevertibleState {
 }
 
 export class Checkpoint {
-  private isRolledBack = false;
+  isRolledBack = false;
   private readonly entryChanges: ChangeSet | undefined;
   /** Rejects the `save()` calls from outside the handler. */
   private waitingSaves: Array<(error: Error) => void> | undefined;
@@ -55,13 +55,14 @@ export class Checkpoint {
   }
 
   /**
-   * Undoes the state changes, reminders, and unsent casts since this point.
+   * Undoes the state changes, reminders, and unsent casts since this point, unless the worker is ending.
    *
    * @param cause a clause for the log, such as `the reminder "renew" failed`
    * @param hasAwaited false if the handler was synchronous, so that no other code has run
    */
   rollBack(cause: string, hasAwaited: boolean): void {
     const { owner, state, waitingSaves = [] } = this;
+    if (owner.isEnding) return undefined;
     this.isRolledBack = true;
     const reminders = state.rollBackReminders();
     owner.readers?.stateReplaced();

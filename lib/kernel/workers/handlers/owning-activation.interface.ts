@@ -44,6 +44,11 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   readonly isEnded: boolean;
   /** True if the activation has stopped to end its registration, so its unsaved changes need no save. See `LastMessages`. */
   readonly isLastActivation: boolean;
+  /**
+   * True once the worker has asked to end its registration. Nothing is rolled back from then on, because the worker
+   * would be deleted without the casts that go with its ending (guarantee P15).
+   */
+  readonly isEnding: boolean;
   /** True while the worker is paused for a move. */
   readonly isPaused: boolean;
   /** True while a handler is running or the state has unsaved changes. */
