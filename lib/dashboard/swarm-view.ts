@@ -9,6 +9,7 @@ import { NodeRuntime } from '../common/runtime/node-runtime.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import type { KernelHolder } from '../nest/services/kernel-holder.js';
 import { assertName } from '../kernel/workers/api/name-rules.js';
+import { newestVersionAt } from '../protocol/node-info.js';
 import { Activity } from './activity.js';
 import type { ActivityView } from './activity-view.interface.js';
 import { EventFeed } from './event-feed.js';
@@ -373,12 +374,16 @@ function drainCosts(picture: SwarmPicture, id: string): string[] {
       (rows) => rows.type === type && rows.node === id && rows.isMember,
     );
     const workers = running + waiting + paused;
-    const left = nodes.filter(
+    const others = nodes.filter(
       (node) => node.id !== id && node.hosting && node.status === 'up' && node.types.includes(type),
-    ).length;
+    );
+    const left = others.length;
     const quorum = picture.type(type)?.quorum;
     if (quorum !== undefined && left < quorum)
       return `${type} will lose its quorum: it needs ${counted(quorum, 'node')}, and ${left} will remain.`;
+    const version = newestVersionAt(leaving, type);
+    if (left > 0 && others.every((node) => newestVersionAt(node, type) < version))
+      return `No other node can read version ${version} of ${type}'s state. Workers that have this version will stop until such a node joins.`;
     if (left > 0 || workers === 0) return [];
     return `${counted(workers, `${type} worker`)} will stop because no other node can host this type. State that is not in a store will be lost.`;
   });

@@ -164,6 +164,9 @@ export function addressKey({ host, port }: Address): string {
 }
 
 /** Returns the newest version of a type's state that a node can read. */
-export function newestVersionAt({ stateVersions = {} }: NodeInfo, type: string): number {
+export function newestVersionAt(
+  { stateVersions = {} }: Pick<NodeInfo, 'stateVersions'>,
+  type: string,
+): number {
   return Object.hasOwn(stateVersions, type) ? stateVersions[type]! : 0;
 }

@@ -1,3 +1,4 @@
+import type { NodeInfo } from '../../protocol/node-info.js';
 import type { PressureLevel } from '../cluster/memory-pressure.js';
 import type { Unfitness } from '../cluster/fitness.js';
 import type { StoreStatus } from '../durability/store/store-connection.js';
@@ -67,7 +68,9 @@ export interface SwarmVitals extends Omit<SwarmSnapshot, 'rows'> {
   readonly at: number;
   readonly cluster: string;
   /** The cluster's members, each with its start time and whether it accepts queries. */
-  readonly nodes: ReadonlyArray<SwarmNode & { readonly startedAt: number; readonly canBeAsked: boolean }>;
+  readonly nodes: ReadonlyArray<
+    SwarmNode & Pick<NodeInfo, 'stateVersions'> & { readonly startedAt: number; readonly canBeAsked: boolean }
+  >;
   readonly rows: readonly TypeRows[];
   readonly types: readonly TypeVitals[];
   /**

@@ -34,8 +34,12 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
     at: Math.floor(runtime.wallClock()),
     cluster: parts.options.cluster,
     nodes: all.map((member) => {
-      const { id, firstIncarnation } = member.info;
-      const more = { startedAt: timeOfStamp(firstIncarnation), canBeAsked: queries.canAsk(id) };
+      const { id, firstIncarnation, stateVersions } = member.info;
+      const more = {
+        startedAt: timeOfStamp(firstIncarnation),
+        canBeAsked: queries.canAsk(id),
+        ...(stateVersions && { stateVersions }),
+      };
       return Object.assign(toSwarmNode(member), more);
     }),
     rows,

@@ -9,6 +9,7 @@ import {
   type SimulationOptions,
   SimulatedSwarm,
 } from '../../simulation/harness/simulated-swarm.js';
+import { VersionedCluster } from '../../simulation/runs/state-versions.run.js';
 import { Recorder } from '../support/recorded-workers.js';
 import { call, until, untilAtRest } from '../support/swarm-view.js';
 
@@ -257,6 +258,20 @@ describe('a worker that fails', () => {
 });
 
 describe('dashboard actions', () => {
+  it('warn before a drain of the only node that can read a state version', async () => {
+    const cluster = new VersionedCluster(1, 'replicas');
+    const [old, next] = await cluster.boot('old', 'new');
+    const view = new LiveSwarmView({ kernel: old!.kernel }, { runtime: old!.runtime });
+    const costsOf = async ({ kernel }: SimulatedNode) =>
+      (await cluster.swarm.settle(view.node(kernel.self.id)))?.drainCosts;
+    expect(await costsOf(old!)).toEqual([]);
+    expect(await costsOf(next!)).toContainEqual(
+      expect.stringContaining("No other node can read version 1 of List's state"),
+    );
+    await cluster.boot('prepared');
+    expect(await costsOf(next!)).toEqual([]);
+  });
+
   it('unregister a name, and drain a node after showing the consequences', async () => {
     const { swarm, view, register, first } = await shown(2);
     await register('Lamp', LAMPS);
