@@ -281,7 +281,7 @@ const RULES: { readonly [T in SwarmEventContent['type']]: EventRules<EventOf<T>>
     subject: ({ pattern }) => pattern,
     level: 'note',
     text: ({ event }) => [
-      `The “${event.pattern}” reminder for `,
+      event.pattern === '' ? 'A reminder or task of ' : `The “${event.pattern}” reminder for `,
       worker(event.name),
       ` failed: ${event.reason}`,
     ],

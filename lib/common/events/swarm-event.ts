@@ -233,7 +233,7 @@ export type SwarmEventContent =
   | {
       /**
        * A reminder's handler threw or was repeatedly interrupted by crashes. The reminder is retried with
-       * exponential backoff.
+       * exponential backoff. If `pattern` is empty, a reminder or task is due, but no node can read the worker's state.
        */
       readonly type: 'reminder-failed';
       readonly name: string;

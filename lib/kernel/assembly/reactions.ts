@@ -101,6 +101,7 @@ export function nodeStatusChanged(node: Assembly, { status, info: { id } }: Memb
   if (status !== 'up' || node.announcedMembers.has(id)) return;
   node.announcedMembers.add(id);
   if (id !== node.self) node.viewLog.nodeUp(id);
+  node.dueReminders?.nodeUp();
   node.emit({ type: 'node-up', node: id });
 }
 

@@ -16,6 +16,8 @@ import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Roster } from '../durability/store/roster.js';
 import type { Placements } from '../distribution/placements.js';
+import type { SwarmEventContent } from '../../common/events/index.js';
+import { isUnreadableState } from '../workers/fields/unreadable-state.error.js';
 import { WakeQueue } from './wake-queue.js';
 
 /**
@@ -47,6 +49,7 @@ export interface DueRemindersParts {
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** Wakes a sleeping worker. Rejects if it fails to start. */
   wake(name: string): Promise<void>;
+  emit(event: SwarmEventContent): void;
 }
 
 interface Failure {
@@ -94,6 +97,11 @@ export class DueReminders {
   /** Starts polling the store. Polling continues until the runtime is closed. */
   start(): void {
     this.parts.runtime.after(POLL_MS, () => void this.poll().finally(() => this.start()));
+  }
+
+  /** Called when a node is up. It may be able to start the workers that have failed to, so their backoff ends. */
+  nodeUp(): void {
+    for (const name of this.failures.keys()) this.failures.set(name, { count: 0, retryAt: -Infinity });
   }
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
@@ -162,12 +170,16 @@ export class DueReminders {
       const { count } = this.failures.get(name) ?? { count: 0 };
       const pauseMs = backoffMs(RETRY_MS, count, RETRY_MAX_MS);
       this.failures.set(name, { count: count + 1, retryAt: runtime.calendar.now() + pauseMs });
-      this.report(name, error);
+      this.report(name, error, count + 1);
     }
   }
 
-  private report(name: string, error: unknown): void {
-    if (!(error instanceof UnknownWorkerTypeError)) {
+  private report(name: string, error: unknown, attempt: number): void {
+    if (isUnreadableState(error)) {
+      const reason = `${messageOf(error)}. Its reminders and tasks wait until you deploy code that can read it`;
+      this.failureLogger.warn(`A reminder or task is due, but ${reason}`);
+      this.parts.emit({ type: 'reminder-failed', name, pattern: '', attempt, reason });
+    } else if (!(error instanceof UnknownWorkerTypeError)) {
       this.failureLogger.warn(`"${name}" has a due reminder but failed to start: ${messageOf(error)}`);
     } else if (!this.missingTypes.has(error.workerType)) {
       this.missingTypes.add(error.workerType);

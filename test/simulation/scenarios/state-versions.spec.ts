@@ -149,3 +149,22 @@ it('continues with a versioned state after a paused 0.4.0 node has resumed with 
   await cluster.appendToAll(next!);
   expect(cluster.violations, swarm.story.join('\n')).toEqual([]);
 });
+
+it('reports a due reminder whose state no node can read, and wakes its worker as soon as one can', async () => {
+  let starts = 0;
+  const cluster = new VersionedCluster(1, 'store', {
+    definition: { start: (_, worker) => starts++ === 0 && worker.remind('append', { inMs: 10_000 }, 1) },
+  });
+  const { swarm } = cluster;
+  const [first] = await cluster.boot('new');
+  await swarm.settle(cluster.calls.send(first!, 'Sleepy-0', 'append', 5_000));
+  await swarm.settle(swarm.stop(first!));
+  const failures: unknown[] = [];
+  for (const { kernel } of await cluster.boot('old'))
+    kernel.onEvent((event) => void (event.type === 'reminder-failed' && failures.push(event)));
+  await swarm.advance(80_000);
+  const reason = expect.stringContaining('wait until you deploy code that can read it');
+  expect(failures).toContainEqual(expect.objectContaining({ name: 'Sleepy-0', pattern: '', reason }));
+  await cluster.boot('new');
+  expect(starts).toBe(2);
+});

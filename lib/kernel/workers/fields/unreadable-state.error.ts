@@ -23,3 +23,8 @@ export function unreadableVersionOf(failure: unknown): number | undefined {
   const cause = failure instanceof Error ? failure.cause : undefined;
   return cause instanceof UnreadableStateError ? cause.version : undefined;
 }
+
+/** Returns true if a start has failed because its node can't read the state. The error may come from another node. */
+export function isUnreadableState(error: unknown): boolean {
+  return error instanceof Error && error.message.includes(UNREADABLE);
+}

@@ -31,6 +31,7 @@ async function linesFor(errorOf: (index: number) => Error): Promise<string[]> {
   const rows = rowsOf('', 200);
   new DueReminders({
     roster: undefined,
+    emit: (event) => expect.unreachable(event.type),
     runtime: new VirtualRuntime(scheduler),
     members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: () => undefined } as unknown as DueRemindersParts['index'],
@@ -63,6 +64,7 @@ async function pollerBesideTasks() {
   const seen = { pages: 0, woken: [] as string[] };
   new DueReminders({
     roster: undefined,
+    emit: (event) => expect.unreachable(event.type),
     runtime: new VirtualRuntime(scheduler),
     members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: (name: string) => awake.has(name) } as unknown as DueRemindersParts['index'],
@@ -119,6 +121,7 @@ it('wakes each of more workers than its queue holds once, without reading the li
   const seen = { pages: 0, wakes: 0 };
   new DueReminders({
     roster: undefined,
+    emit: (event) => expect.unreachable(event.type),
     runtime,
     members: { hasRole: () => true } as unknown as DueRemindersParts['members'],
     index: { get: (name: string) => woken.has(name) } as unknown as DueRemindersParts['index'],
