@@ -145,8 +145,10 @@ describe('the skill', () => {
   });
 });
 
-it('has a type-checked copy of each inline example', () => {
-  expect(SNIPPET_PAGES.flatMap(uncheckedSnippetsOf), 'add these to test/types/snippets.ts').toEqual([]);
+it('has a test for each inline example', () => {
+  expect(SNIPPET_PAGES.flatMap(uncheckedSnippetsOf), 'add these to test/package/snippets.spec.ts').toEqual(
+    [],
+  );
 });
 
 it('lists every source folder in docs/architecture.md', () => {

@@ -1,6 +1,7 @@
-// Runs the manual's code blocks that no spec of their own page covers. package.spec.ts checks their types.
+// Runs the manual's code blocks that no spec of their own page covers, and the inline examples for databases.
+// package.spec.ts checks the blocks' types.
 import { once } from 'node:events';
-import { rm } from 'node:fs/promises';
+import { mkdir, rm, symlink } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -16,13 +17,20 @@ import {
   SwarmState,
   SwarmWorker,
 } from 'nestjs-swarm';
+import { mongoStore } from 'nestjs-swarm/mongodb';
+import { mysqlStore } from 'nestjs-swarm/mysql';
+import { postgresStore } from 'nestjs-swarm/postgres';
+import { redisStore } from 'nestjs-swarm/redis';
 import { Client } from 'pg';
+import postgres from 'postgres';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { whyNoServer } from '../e2e/stores/support/database-server.js';
-import { startServer } from '../e2e/support/databases.js';
+import { DatabaseServer, whyNoServer } from '../e2e/stores/support/database-server.js';
+import { hasClients, requireClient } from '../e2e/support/clients.js';
+import { startDatabase, startServer } from '../e2e/support/databases.js';
 import { PATIENCE_MS } from '../e2e/support/patience.js';
 import { codeBelow, READINGS_SERVICE } from './support/pages.js';
+import { root } from './support/run.js';
 import { setEnv, startApp, startCluster, startWorker } from './support/start.js';
 import { transpilePages } from './support/transpiled-pages.js';
 
@@ -34,6 +42,16 @@ let folder: string;
 beforeAll(async () => {
   const pages = PAGES.split(' ').map((page) => `docs/${page}.md`);
   ({ folder } = await transpilePages(pages, { 'src/readings.service.ts': READINGS_SERVICE }));
+  await mkdir(join(folder, 'node_modules'));
+  const link = (name: string, target: string) =>
+    symlink(root + target, join(folder, 'node_modules', name), 'junction');
+  await link('mysql2', 'build/clients/node_modules/mysql2');
+  // better-sqlite3 needs Node.js 22, and libsql has the same API.
+  const isOldNode = Number.parseInt(process.versions.node, 10) < 22;
+  await link(
+    'better-sqlite3',
+    isOldNode ? 'node_modules/libsql' : 'build/clients/node_modules/better-sqlite3',
+  );
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
@@ -42,6 +60,18 @@ async function documented<T = Type<object>>(file: string, name: string): Promise
   const exported = (await import(pathToFileURL(join(folder, `src/${file}.js`)).href)) as Record<string, T>;
   return exported[name]!;
 }
+
+async function addToCart(swarmModule: Type | DynamicModule): Promise<unknown> {
+  const { app, close } = await startApp({
+    imports: [swarmModule],
+    providers: [await documented('carts/cart.worker', 'Cart')],
+  });
+  const count = await app.get(SwarmRegistry).ref('cart-1', 'Cart').call('add', 'tea');
+  await close();
+  return count;
+}
+
+const addWith = (store: StateStore) => addToCart(SwarmModule.forRoot({ cluster: 'shop', store }));
 
 describe('workers', () => {
   it("adds up a device's readings until its group is reset", async () => {
@@ -250,6 +280,28 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     ]);
   });
 
+  it.skipIf(!hasClients)('stores a cart through each query function', async () => {
+    const query = await connect();
+    const url = process.env['DATABASE_URL']!;
+    const { PrismaPg } = requireClient('@prisma/adapter-pg');
+    const { PrismaClient } = requireClient('./prisma-client');
+    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
+    onTestFinished(() => prisma.$disconnect());
+    const sql = postgres(url, { onnotice() {} });
+    onTestFinished(() => sql.end());
+    // Kysely isn't installed, so these two stand in for it.
+    const CompiledQuery = { raw: (text: string, values: unknown[]) => ({ text, values }) };
+    const db = {
+      executeQuery: ({ text, values }: { text: string; values: unknown[] }) => query(text, values),
+    };
+    const stores = [
+      postgresStore({ query: (text, values) => prisma.$queryRawUnsafe(text, ...values) }),
+      postgresStore({ query: (text, values) => db.executeQuery(CompiledQuery.raw(text, values)) }),
+      postgresStore({ query: (text, values) => sql.unsafe(text, values as string[]) }),
+    ];
+    for (const [index, store] of stores.entries()) expect(await addWith(store)).toBe(index + 1);
+  });
+
   it('rejects the reads and writes of a lower fencing token', async () => {
     const query = await connect();
     const [create = '', load = '', write = ''] = statementsBelow(
@@ -271,14 +323,6 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis', () => {
     return `redis://${host}:${port}`;
   }
 
-  async function addToCart(swarmModule: Type | DynamicModule): Promise<unknown> {
-    const { app } = await startApp({
-      imports: [swarmModule],
-      providers: [await documented('carts/cart.worker', 'Cart')],
-    });
-    return app.get(SwarmRegistry).ref('cart-1', 'Cart').call('add', 'tea');
-  }
-
   it('stores a cart through ioredis', async () => {
     setEnv('REDIS_URL', await startRedis());
     expect(await addToCart(await documented('redis-swarm.module', 'RedisSwarmModule'))).toBe(1);
@@ -291,6 +335,35 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis', () => {
       'reconnecting-redis.store',
       'reconnectingRedisStore',
     );
-    expect(await addToCart(SwarmModule.forRoot({ store: storeOf(client) }))).toBe(1);
+    expect(await addWith(storeOf(client))).toBe(1);
+    expect(await addWith(redisStore(client, { prefix: 'app:swarm:' }))).toBe(1);
+    expect(await client.exists('app:swarm:{shop}:cart-1')).toBe(1);
   });
+});
+
+it.skipIf(whyNoServer('mariadb') !== undefined)('stores a cart in MariaDB', async () => {
+  const uri = await startDatabase('mariadb');
+  setEnv('DATABASE_URL', uri);
+  expect(await addToCart(await documented('mysql-swarm.module', 'MysqlSwarmModule'))).toBe(1);
+  const pool = requireClient('mysql2/promise').createPool({ uri });
+  onTestFinished(() => pool.end());
+  await pool.query('create database swarm');
+  expect(await addWith(mysqlStore(pool, { table: 'swarm.workers' }))).toBe(1);
+});
+
+it.skipIf(whyNoServer('mongodb') !== undefined)('stores a cart in MongoDB', async () => {
+  const server = await DatabaseServer.mongodb();
+  onTestFinished(() => server.end());
+  const client = new (requireClient('mongodb').MongoClient)(`mongodb://${server.host}:${server.port}`);
+  onTestFinished(() => client.close());
+  const db = client.db('shop');
+  expect(await addWith(mongoStore(client.db('shop')))).toBe(1);
+  expect(await addWith(mongoStore(db, { collection: 'workers' }))).toBe(1);
+});
+
+it.skipIf(!hasClients)('stores a cart in SQLite', async () => {
+  // The module opens a file in the working directory.
+  process.chdir(folder);
+  onTestFinished(() => process.chdir(root));
+  expect(await addToCart(await documented('sqlite-swarm.module', 'SqliteSwarmModule'))).toBe(1);
 });

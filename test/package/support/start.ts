@@ -31,9 +31,11 @@ export async function startApp(metadata: ModuleMetadata) {
   const module = await Test.createTestingModule(metadata).compile();
   const app = module.createNestApplication({ logger: false });
   await app.listen(0, '127.0.0.1');
-  onTestFinished(() => app.close());
+  let closing: Promise<void> | undefined;
+  const close = () => (closing ??= app.close());
+  onTestFinished(close);
   const url = await app.getUrl();
-  return { app, url, get: (path: string, headers = {}) => fetch(`${url}/${path}`, { headers }) };
+  return { app, url, close, get: (path: string, headers = {}) => fetch(`${url}/${path}`, { headers }) };
 }
 
 export function setEnv(name: string, value: string): void {

@@ -9,6 +9,7 @@ const compilerOptions = {
   target: ts.ScriptTarget.ES2023,
   experimentalDecorators: true,
   emitDecoratorMetadata: true,
+  jsx: ts.JsxEmit.ReactJSX,
 };
 
 /**
@@ -26,9 +27,12 @@ export async function transpilePages(
   const files: string[] = [];
   for (const [name, code] of [...codeFiles(pages), ...Object.entries(otherFiles)]) {
     if (name.endsWith('.d.ts')) continue;
-    const file = name.replace(/\.ts$/, '.js');
+    const file = name.replace(/\.tsx?$/, '.js');
     await mkdir(dirname(join(folder, file)), { recursive: true });
-    await writeFile(join(folder, file), ts.transpileModule(code, { compilerOptions }).outputText);
+    await writeFile(
+      join(folder, file),
+      ts.transpileModule(code, { compilerOptions, fileName: name }).outputText,
+    );
     files.push(file);
   }
   return { folder, files };
