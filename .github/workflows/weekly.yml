@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [deploy, upgrade, state, retries, collections, schedule, history, overload]
+        suite: [deploy, upgrade, state, retries, collections, schedule, history, overload, leaks]
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
