@@ -19,11 +19,11 @@ export function headlinesOf({ machine, method, groups }) {
     return row.medians[inFlight].callsPerS;
   };
   const head = ['Call', 'Compared with', ...method.inFlight.map((count) => `${count} in flight`)];
-  const body = COMPARISONS.map(([label, ours, theirs, system]) => [
-    label,
-    system,
-    ...method.inFlight.map((count) => `${(rateOf(ours, count) / rateOf(theirs, count)).toFixed(1)}×`),
-  ]);
+  const body = COMPARISONS.map(([label, ours, theirs, system]) =>
+    [label, system].concat(
+      method.inFlight.map((count) => `${(rateOf(ours, count) / rateOf(theirs, count)).toFixed(1)}×`),
+    ),
+  );
   return [
     `The table divides this library's calls per second by the other system's, from one run on ${machine.cores} cores. ` +
       'See the [rates, guarantees, and method](docs/performance.md#compared-with-other-systems).',
