@@ -76,9 +76,9 @@ it('reads renamed and packed state fields', async () => {
   expect(worker.instance).toMatchObject({ lines: ['tea'], price: new program.Money(450) });
 });
 
-it('migrates the scores', async () => {
-  const { worker } = await startWorker(program.Board, { state: { scores: { ann: 3 } }, version: 0 });
-  expect(worker.instance).toHaveProperty('scores', new Map([['ann', 3]]));
+it('migrates the tags', async () => {
+  const { worker } = await startWorker(program.Board, { state: { tags: 'new,hot' }, version: 0 });
+  expect(worker.instance).toHaveProperty('tags', ['new', 'hot']);
 });
 
 it('hands off the total', async () => {

@@ -101,7 +101,7 @@ export class Cart {
 
 @SwarmWorker({ ${example('swarm-worker-options')} })
 export class Board {
-  @SwarmState() scores = new Map<string, number>();
+  @SwarmState() tags: string[] = [];
 }
 
 @SwarmWorker()
