@@ -19,6 +19,8 @@ const MAX_RUNNING = 4;
 const MAX_ABANDONED = 16;
 /** A statement that fails after this long may still be running on the server. */
 const STALLED_MS = 1_000;
+/** Node.js rounds timers down, so a client's timeout can expire this much before a deadline of the same length. */
+const TIMER_ERROR_MS = 5;
 /** The shortest delay before retrying a statement that conflicted with another transaction. */
 const BUSY_DELAY_MS = 3;
 
@@ -116,8 +118,12 @@ export class StatementRunner {
             if (!isAbandoned) succeeded(result);
           },
           (error: unknown) => {
+            const now = runtime.now();
+            // The client was given the same timeout, and the outcome mustn't depend on whose timer fires first.
+            const isOverdue = now >= timeout.at - TIMER_ERROR_MS && !this.backend.isBusy(error);
+            if (isOverdue && !isAbandoned) timeout.due();
             // The client gives up on the connection at its own time, which can be before or after the store's timeout.
-            if (runtime.now() - startedAt >= STALLED_MS) this.stalled.add();
+            if (now - startedAt >= STALLED_MS) this.stalled.add();
             settled();
             if (!isAbandoned) failed(error);
           },

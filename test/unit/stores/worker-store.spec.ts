@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runtime/virtual-runtime.js';
 import { createPayloadCodec } from '../../../lib/common/payload/payload-codec.js';
 import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
@@ -75,6 +75,19 @@ describe('WorkerStore', () => {
       operation: 'save',
       names: ['a', 'b', 'c', 'd', 'e'],
     });
+  });
+
+  it.each([499, 500])("reports a timeout if the client's own timer fires first, at %d ms", async (ms) => {
+    const timedOut = vi.spyOn(database, 'statementTimedOut');
+    database.answer = () =>
+      new Promise((_, reject) => void scheduler.schedule(ms, () => reject(new Error('Query read timeout'))));
+    const outcome = store.save([saveOf('a')], 500).catch((error: unknown) => error);
+    await scheduler.advance(1_000);
+    expect(await outcome).toMatchObject({
+      message: 'the database could not save "a": timed out after 500 ms',
+      isTimeout: true,
+    });
+    expect(timedOut).toHaveBeenCalledOnce();
   });
 
   it("includes the client's error as the message and cause", async () => {
