@@ -7,7 +7,8 @@ const IN_FLIGHT = 64;
 const GROUP = 'all';
 /** The number of sequential messages per sample. */
 const ROUNDS = 20;
-const WARM_UP = 3;
+/** The code that runs once per message is called rarely, so the times keep falling for about 200 messages. */
+const WARM_UP = 15;
 
 export const groupCase: BenchCase = {
   id: 'B4',
