@@ -80,9 +80,6 @@ function buildReplicas(below: RegistryLayer, node: FinishedNode): ReplicaLayer {
     {
       ...{ ...below, missedQuorums, stall, recentFailures, acks, sender: below.replicaSender },
       silentNodes: () => lostNodes.silentQuorumHosts([...members.peers()]),
-      stateRefused: (spec, replica) => {
-        if (!node().isStored(spec.type)) replicaSaver.stateRefused(spec, replica);
-      },
     },
     hostedReplicas,
   );

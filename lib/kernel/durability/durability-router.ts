@@ -70,6 +70,13 @@ export class DurabilityRouter {
     return mayHaveReplicas ? host.startLater(spec, startFromReplica) : host.start(spec);
   }
 
+  /** Called just before a restarting row is suspended. See `ReplicaSaver.park`. */
+  park(row: Row): void {
+    const { recovery, replicaSaver, isStored } = this.parts;
+    const found = recovery.takeChosen(row);
+    if (!isStored(row.type)) replicaSaver.park(row, found);
+  }
+
   /**
    * Returns the replica fields of a new activation's row. The row inherits the replica nodes, which have
    * every acknowledged change until the new activation has replicas of its own.

@@ -1,5 +1,6 @@
 // The lists of stored-lists.ts, in several releases of an application that changes the shape of their state.
 import type { SwarmMigration } from '../../../lib/kernel/workers/api/swarm-migration.interface.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import type {
   HandlerEntry,
   WorkerDefinition,
@@ -11,8 +12,12 @@ import type { ListReply } from './stored-lists.js';
  * - `old` keeps the items in an array. `prepared` does too, but knows the migration and its `down`.
  * - `new` keeps them in a collection or in an array of objects, at version 1. The migration of `broken` throws.
  * - `packed` has no migration, but saves the array in a format that the `unpack` of `old` refuses.
+ * - The others are like `old`, but their `onWorkerStart` fails.
  */
-export type Code = 'old' | 'prepared' | 'new' | 'broken' | 'packed';
+export type Code = 'old' | 'prepared' | 'new' | 'broken' | 'packed' | FailingCode;
+
+export const FAILING_CODES = ['throwing', 'saving and throwing', 'hanging'] as const;
+export type FailingCode = (typeof FAILING_CODES)[number];
 
 interface Line {
   readonly item: number;
@@ -24,6 +29,7 @@ interface List {
 }
 
 const IDLE_MS = 60;
+const NEVER_MS = 1e9;
 
 const TO_LINES: SwarmMigration = {
   up(state) {
@@ -46,6 +52,16 @@ const BROKEN: SwarmMigration = {
 function unpackArray(saved: unknown): unknown {
   if (!Array.isArray(saved)) throw new Error('a newer format');
   return saved;
+}
+
+function failToStart(): never {
+  throw new Error('a dependency is down');
+}
+
+async function saveAndFail(_: object, worker: WorkerContext): Promise<void> {
+  worker.remind('append', { inMs: NEVER_MS });
+  await worker.save();
+  failToStart();
 }
 
 function reply({ items, lines }: List): ListReply {
@@ -81,6 +97,9 @@ export function versionedLists(
     new: { ...lines, migrations: [TO_LINES] },
     broken: { ...lines, migrations: [BROKEN] },
     packed: { ...plain, fields: [{ ...items, pack, unpack }] },
+    throwing: { ...plain, start: failToStart },
+    'saving and throwing': { ...plain, start: saveAndFail },
+    hanging: { ...plain, start: () => new Promise(() => undefined) },
   }[code];
   const handler = { accepts: 'message', invoke: append } as HandlerEntry;
   const list: WorkerDefinition = {

@@ -35,7 +35,7 @@ export const versionMutations: readonly Mutation[] = [
       run: (seed) => replacedWhileRefused(seed, 'replicas', 'new'),
     },
     withinSeeds: 1,
-    plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype.stateRefused, () => undefined),
+    plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype.park, () => undefined),
   },
   {
     name: "fails the wake of a worker whose state it can't read",

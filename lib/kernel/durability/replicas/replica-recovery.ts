@@ -27,7 +27,6 @@ import type { RegistryCompleteness } from '../../tracker/registry-completeness.j
 import type { RegistryIndex } from '../../tracker/registry-index.js';
 import type { Row } from '../../tracker/row.js';
 import type { ActivationSpec, WorkerHost } from '../../workers/worker-host.interface.js';
-import { UnreadableStateError } from '../../workers/fields/unreadable-state.error.js';
 import type { HostedReplicas } from './hosted-replicas.js';
 import type { MissedQuorums } from './missed-quorums.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
@@ -64,13 +63,13 @@ export interface ReplicaRecoveryParts extends StateLossParts {
   readonly recentFailures: Pick<RecentFailures, 'list'>;
   /** Returns the hosts of quorum types that went silent and may still return. */
   silentNodes(): readonly NodeId[];
-  /** Called when this node's code can't read the replica that a worker was to start from. */
-  stateRefused(spec: ActivationSpec, replica: FoundReplica): void;
 }
 
 export class ReplicaRecovery {
   /** Searches in progress, by registration. */
   private readonly searches = new Map<string, Search>();
+  /** The replica from which each row's worker is starting. */
+  private readonly chosen = new WeakMap<Row, FoundReplica>();
   private startCount = 0;
   private readonly queries: FrameBatches<FindStatesFrame['workers'][number]>;
   private readonly replies: FrameBatches<SavedState>;
@@ -145,6 +144,13 @@ export class ReplicaRecovery {
     throw new WorkerStartError(spec.name, `it's waiting for ${awaited}, which may have its newest state`);
   }
 
+  /** Returns the replica from which the row's worker was to start, if the search got that far. */
+  takeChosen(row: Row): FoundReplica | undefined {
+    const replica = this.chosen.get(row);
+    this.chosen.delete(row);
+    return replica;
+  }
+
   private isSure({ replicaNodes }: Row, witnesses: readonly NodeId[]): boolean {
     return witnesses.some((node) => replicaNodes.includes(node));
   }
@@ -180,19 +186,16 @@ export class ReplicaRecovery {
     spec: ActivationSpec,
     isLost: boolean,
   ): Promise<void> {
-    const { host, clock } = this.parts;
+    const { host, clock, rows } = this.parts;
     if (newest) clock.observe(newest.fence);
     if (isLost)
       reportPossibleLoss(this.parts, spec, "it restarted without a replica that's known to be current");
     if (!replica) return await host.start(spec);
-    try {
-      return await host.start(
-        withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }),
-      );
-    } catch (error) {
-      if (error instanceof UnreadableStateError) this.parts.stateRefused(spec, replica);
-      throw error;
-    }
+    const row = rows.get(spec.name);
+    if (row?.fence === spec.fence) this.chosen.set(row, replica);
+    await host.start(withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }));
+    if (row?.fence === spec.fence) this.chosen.delete(row);
+    return undefined;
   }
 
   /** Returns true if this node has a replica that may have been superseded without its knowledge. */

@@ -29,7 +29,7 @@ import { ReplicaWindow, type SaveEnd } from './replica-window.js';
 import type { ReplicaNodeChoice } from './replica-node-choice.js';
 import type { HostedReplicas } from './hosted-replicas.js';
 import type { FoundReplica } from './found-replicas.js';
-import { refusedState, type ReplicatedState } from './refused-state.js';
+import { parkedState, type ReplicatedState } from './parked-state.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { InSyncList } from './in-sync-list.js';
 import type { QuorumReplicas } from './quorum-replicas.js';
@@ -62,8 +62,8 @@ interface Backup {
   readonly type: string;
   readonly registration: string;
   readonly state: ReplicatedState;
-  /** Set if the worker isn't running, because this node has refused its state. The backup ends with this row. */
-  readonly refusedRow: Row | undefined;
+  /** Set if the worker isn't running, because its restart failed or is delayed. The backup ends with this row. */
+  readonly parkedRow: Row | undefined;
   /** The fencing token sent with the replicas, which makes them supersede earlier activations' replicas. */
   fence: number;
   /**
@@ -177,29 +177,36 @@ export class ReplicaSaver {
   }
 
   /**
-   * Called when this node's code has refused the replica that a worker was to start from. Keeps it replicated, under its
+   * Called when a worker's restart has ended without a running worker. Keeps its state replicated, under that state's
    * own fencing token, until the next attempt.
+   *
+   * @param found the replica that the worker was to start from
    */
-  stateRefused({ name, fence }: Pick<Row, 'name' | 'fence'>, replica: FoundReplica): void {
+  park(row: Row, found: FoundReplica | undefined): void {
     const { rows, codec, copied } = this.parts;
-    const row = rows.get(name);
-    // If the start was aborted, the replica may be outdated. If it was a move, the source keeps the state.
-    if (row?.fence !== fence || rows.phaseOf(row) !== 'restarting') return;
-    this.replicas.retain(name, { ...replica, registration: row.registration });
-    this.addBackup(row, refusedState(codec, replica, copied), replica.fence, row);
+    const { name, registration, fence } = row;
+    // If the start was aborted, the replica may be outdated.
+    if (rows.phaseOf(row) !== 'restarting') return;
+    // `onWorkerStart` may have saved a newer state before it failed.
+    const own = this.replicas.find(name, registration);
+    const replica =
+      own?.fence === fence ? { fence, revision: own.revision, state: this.replicas.stateOf(own) } : found;
+    if (!replica) return;
+    this.replicas.retain(name, { ...replica, registration });
+    this.addBackup(row, parkedState(codec, replica, copied), replica.fence, row);
   }
 
   /** Called when a name's rows have changed. */
   rowChanged(name: string): void {
     const backup = this.backups.get(name);
-    if (backup?.refusedRow && !this.parts.rows.has(backup.refusedRow)) this.removeBackup(backup);
+    if (backup?.parkedRow && !this.parts.rows.has(backup.parkedRow)) this.removeBackup(backup);
   }
 
-  /** Stops replicating the refused states of these types, because another node may take their workers over. */
+  /** Stops replicating the parked states of these types, because another node may take their workers over. */
   leaseLost(types: readonly string[]): void {
     if (types.length === 0) return;
     for (const backup of this.backups.values())
-      if (backup.refusedRow && types.includes(backup.type)) this.removeBackup(backup);
+      if (backup.parkedRow && types.includes(backup.type)) this.removeBackup(backup);
   }
 
   /** Returns true if a local worker's replicas are being rebuilt. */
@@ -207,19 +214,19 @@ export class ReplicaSaver {
     return this.backups.get(name)?.isCopying === true;
   }
 
-  private addBackup(row: Row, state: ReplicatedState, fence: number, refusedRow?: Row): void {
+  private addBackup(row: Row, state: ReplicatedState, fence: number, parkedRow?: Row): void {
     const { name, type, registration, lacksReplicas } = row;
     const backup: Backup = {
       name,
       type,
       registration,
       state,
-      refusedRow,
+      parkedRow,
       fence,
       replicaNodes: [],
       chosen: [],
       acknowledgedAtChoice: 0,
-      acknowledged: lacksReplicas || refusedRow ? state.revision : 0,
+      acknowledged: lacksReplicas || parkedRow ? state.revision : 0,
       isAlone: false,
       isLacking: false,
       isCopying: false,
@@ -244,7 +251,7 @@ export class ReplicaSaver {
    */
   stateEnded(name: string, endsRegistration: boolean): void {
     const backup = this.backups.get(name);
-    if (!backup || backup.refusedRow) return;
+    if (!backup || backup.parkedRow) return;
     this.removeBackup(backup);
     if (endsRegistration) return;
     const { registration, fence, state } = backup;

@@ -1,5 +1,5 @@
-// The state that this node's code has refused to start a worker from (guarantee P17). It's replicated like the state of
-// a running worker that never changes, so it outlives the nodes that had it.
+// The state of a worker that couldn't restart on this node (guarantee P9). It's replicated like the state of a running
+// worker that never changes, so it outlives the nodes that had it.
 import { forOlderReleases } from '../../../common/entries/index.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import type { SavedStateSource } from '../../workers/state/durable-state.js';
@@ -20,7 +20,7 @@ export type ReplicatedState = Pick<
 >;
 
 /** @param confirmed called whenever the state's replicas may have caught up */
-export function refusedState(
+export function parkedState(
   codec: PayloadCodec,
   { revision, state }: FoundReplica,
   confirmed: () => void,
