@@ -77,6 +77,12 @@ export class DurabilityRouter {
     if (!isStored(row.type)) replicaSaver.park(row, found);
   }
 
+  /** Returns true if a suspended worker has replicas that no node would rebuild, because a search failed or a lease was lost. */
+  needsParking(row: Row): boolean {
+    const { recovery, replicaSaver } = this.parts;
+    return row.replicaNodes.length > 0 && !replicaSaver.isParked(row) && !recovery.foundNothing(row);
+  }
+
   /**
    * Returns the replica fields of a new activation's row. The row inherits the replica nodes, which have
    * every acknowledged change until the new activation has replicas of its own.

@@ -265,6 +265,8 @@ export class Rebalancer {
     if (this.parts.roster?.standsByFor(row.type)) {
       supervisor.standBy(row);
       if (this.isLeaving) this.leaveBehind(row, 'this node is standing by');
+    } else if (isSuspended && this.mustSearchAgain(row)) {
+      supervisor.restart(row);
     } else if (owner === self && this.isLeaving) {
       if (!isSuspended) this.awaitingOwner.add(row.name);
     } else if (owner === self) {
@@ -301,6 +303,14 @@ export class Rebalancer {
     } else {
       this.awaitingOwner.add(row.name);
     }
+  }
+
+  /** Returns true if a delayed worker's state isn't being replicated. A restart finds the state, and suspends the worker again. */
+  private mustSearchAgain(row: Row): boolean {
+    const { crashes, durability } = this.parts;
+    return (
+      !this.isLeaving && crashes.delaysStart(row) && durability.needsParking(row) && this.mayRestart(row)
+    );
   }
 
   /**

@@ -101,7 +101,7 @@ export class ProcessCrashes {
 
   /**
    * Returns true if a local worker must wait before it starts on any node. If so, `rowSettled` is called when
-   * the wait ends.
+   * the wait ends, and regularly until then, so that the worker's replicas are looked after.
    */
   delaysStart(row: Row): boolean {
     // Ignore an error that this process has survived so far.
@@ -111,7 +111,7 @@ export class ProcessCrashes {
     const remainingMs = this.remainingMs(row, crashes);
     if (remainingMs > 0) {
       if (isOverLimit(crashes) && !crashes.isBlocked && !row.isRunning) this.blockWorker(row, crashes);
-      this.recheckLater(row, remainingMs);
+      this.recheckLater(row, Math.min(remainingMs, RESTART_DELAY_MS));
       return true;
     }
     if (crashes.isBlocked) this.parts.rows.setCrashes(row, { ...crashes, isBlocked: false });

@@ -468,12 +468,13 @@ export class WorkerStarts {
    * its replicas, so the start first proceeds until it has found the state.
    */
   private delay(row: Row, origin: StartOrigin, needsAcks: boolean, timeoutMs: number): Promise<Row> | Row {
-    const { rows, durability, delaysStart } = this.parts;
+    const { rows, durability, delaysStart, rowSettled } = this.parts;
     const suspend = (error?: unknown): Promise<Row> | Row => {
-      if (error && (rows.phaseOf(row) !== 'restarting' || !delaysStart(row)))
-        return this.startFailed(row, true, error);
+      if (error && rows.phaseOf(row) !== 'restarting') return this.startFailed(row, true, error);
       durability.park(row);
       rows.transition(row, 'suspend');
+      // The delay may have ended during the search.
+      if (error && !delaysStart(row)) rowSettled(row);
       return row;
     };
     if (this.isClosed || !(row.replicaNodes.length > 0 || durability.hasReplicas(row))) return suspend();

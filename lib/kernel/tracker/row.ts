@@ -163,9 +163,10 @@ export class Row implements RowContent {
     this.packed = crashes ? this.packed | CRASHED : this.packed & ~CRASHED;
   }
 
-  /** True if the worker is suspended because it crashed too many processes. */
+  /** True if the worker may not run because it crashed too many processes. Its row is `starting` during a search for its state. */
   get isBlocked(): boolean {
-    return (this.packed & CRASHED) !== 0 && this.isSuspended && CRASHES.get(this)?.isBlocked === true;
+    if ((this.packed & CRASHED) === 0 || CRASHES.get(this)?.isBlocked !== true) return false;
+    return this.isSuspended || this.status === RowStatus.starting;
   }
 
   get isPinned(): boolean {

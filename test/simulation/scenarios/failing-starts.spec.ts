@@ -16,6 +16,12 @@ describe.each(['replicas', 'quorum'] as const)('with %s, replacing all nodes', (
   it.each(FAILING_CODES)('keeps the state of a worker whose onWorkerStart is %s', (code) =>
     expectClean((seed) => replacedWhileFailing(seed, setup, code)),
   );
-
-  it('keeps the state of a blocked worker', () => expectClean((seed) => replacedWhileBlocked(seed, setup)));
 });
+
+it.each([
+  ['replicas', 'a slow search'],
+  ['quorum', 'a lost lease'],
+  ['quorum', 'an aborted search'],
+] as const)('keeps the state of a blocked worker with %s, despite %s', (setup, trouble) =>
+  expectClean((seed) => replacedWhileBlocked(seed, setup, trouble)),
+);

@@ -70,6 +70,8 @@ export class ReplicaRecovery {
   private readonly searches = new Map<string, Search>();
   /** The replica from which each row's worker is starting. */
   private readonly chosen = new WeakMap<Row, FoundReplica>();
+  /** The rows whose search found no replica. */
+  private readonly stateless = new WeakSet<Row>();
   private startCount = 0;
   private readonly queries: FrameBatches<FindStatesFrame['workers'][number]>;
   private readonly replies: FrameBatches<SavedState>;
@@ -151,6 +153,10 @@ export class ReplicaRecovery {
     return replica;
   }
 
+  foundNothing(row: Row): boolean {
+    return this.stateless.has(row);
+  }
+
   private isSure({ replicaNodes }: Row, witnesses: readonly NodeId[]): boolean {
     return witnesses.some((node) => replicaNodes.includes(node));
   }
@@ -190,8 +196,11 @@ export class ReplicaRecovery {
     if (newest) clock.observe(newest.fence);
     if (isLost)
       reportPossibleLoss(this.parts, spec, "it restarted without a replica that's known to be current");
-    if (!replica) return await host.start(spec);
     const row = rows.get(spec.name);
+    if (!replica) {
+      if (row?.fence === spec.fence) this.stateless.add(row);
+      return await host.start(spec);
+    }
     if (row?.fence === spec.fence) this.chosen.set(row, replica);
     await host.start(withProperties(spec, { fields: bytesOf(replica.state), revision: replica.revision }));
     if (row?.fence === spec.fence) this.chosen.delete(row);

@@ -196,6 +196,10 @@ export class ReplicaSaver {
     this.addBackup(row, parkedState(codec, replica, copied), replica.fence, row);
   }
 
+  isParked(row: Row): boolean {
+    return this.backups.get(row.name)?.parkedRow === row;
+  }
+
   /** Called when a name's rows have changed. */
   rowChanged(name: string): void {
     const backup = this.backups.get(name);
