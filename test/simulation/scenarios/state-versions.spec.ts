@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { expectClean } from './expect-clean.js';
 import { SIMULATED_RELEASES } from '../harness/builds.js';
 import type { SimulatedNode } from '../harness/simulated-swarm.js';
-import type { Outcome } from '../runs/outcome.js';
 import {
   brokenMigration,
   replacedWhileRefused,
@@ -14,13 +14,6 @@ import {
 const SEEDS = Number(process.env['SEEDS'] ?? 2);
 const WITHOUT_QUORUM = ['replicas', 'store'] as const;
 
-async function expectClean(run: (seed: number) => Promise<Outcome>): Promise<void> {
-  for (let seed = 0; seed < SEEDS; seed++) {
-    const { violations, story } = await run(seed);
-    expect(violations, `seed ${seed}\n${story.join('\n')}`).toEqual([]);
-  }
-}
-
 /** Calls every worker without its class, and returns the errors. */
 function failuresOf({ swarm, names }: VersionedCluster, { kernel }: SimulatedNode): Promise<string[]> {
   const call = (name: string) =>
@@ -30,10 +23,10 @@ function failuresOf({ swarm, names }: VersionedCluster, { kernel }: SimulatedNod
 
 describe.each(SETUPS)('with %s', (setup) => {
   it('runs a worker on a node that can read its version', () =>
-    expectClean((seed) => rollback(seed, setup, 'new')));
+    expectClean(SEEDS, (seed) => rollback(seed, setup, 'new')));
 
   it('runs a worker on a node whose unpack accepts its state', () =>
-    expectClean((seed) => rollback(seed, setup, 'packed')));
+    expectClean(SEEDS, (seed) => rollback(seed, setup, 'packed')));
 });
 
 it.each([
@@ -41,15 +34,15 @@ it.each([
   ['replicas', 'packed'],
   ['quorum', 'new'],
 ] as const)('keeps a state that no node can read while all nodes are replaced (%s, %s)', (setup, code) =>
-  expectClean((seed) => replacedWhileRefused(seed, setup, code)),
+  expectClean(SEEDS, (seed) => replacedWhileRefused(seed, setup, code)),
 );
 
 describe.each(WITHOUT_QUORUM)('with %s', (setup) => {
   it('keeps every change through a deploy and its rollback', () =>
-    expectClean((seed) => reversibleDeploy(seed, setup)));
+    expectClean(SEEDS, (seed) => reversibleDeploy(seed, setup)));
 
   it('keeps a worker on old nodes if its migration throws', () =>
-    expectClean((seed) => brokenMigration(seed, setup)));
+    expectClean(SEEDS, (seed) => brokenMigration(seed, setup)));
 
   it.each([
     ['new', 'it has version 1, but'],
