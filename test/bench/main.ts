@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { cases } from './cases/index.js';
+import { Echo } from './harness/echo.js';
 import { environment } from './harness/environment.js';
 import { Bench } from './harness/bench.js';
 import { type BenchOptions, parseOptions, USAGE } from './harness/options.js';
@@ -23,7 +24,8 @@ if (options.readme !== undefined) {
   process.exit(0);
 }
 
-const bench = new Bench(options);
+const echo = options.check ? await Echo.start() : undefined;
+const bench = new Bench(options, echo);
 const began = performance.now();
 const before = environment();
 printEnvironment(before, options);
@@ -37,6 +39,7 @@ for (const benchCase of cases) {
   // Save after every case, so that an interrupted run keeps its results.
   if (options.json !== undefined) keep(options.json);
 }
+await echo?.end();
 
 console.log(
   `\n${bench.rows.length} rows in ${tookS().toFixed(0)} s; load average ${environment().loadAverage.join(', ')}`,

@@ -32,6 +32,8 @@ export interface Row extends RowHead {
    * of each other.
    */
   readonly ratio?: Summary;
+  /** Bare echoes per second around each sample. Only `--check` measures them, for the goals that need them. */
+  readonly echoRates?: readonly number[];
   readonly notMeasured?: string;
 }
 

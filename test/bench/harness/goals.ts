@@ -1,6 +1,7 @@
 // The regression check. Speeds are ratios within one run, so the limits hold on faster and slower machines. Each
 // limit leaves a margin for noise: it catches a slowdown by about half, not by a few percent.
 import type { Row } from './bench-case.interface.js';
+import { summaryOf } from './stats.js';
 
 /** A limit on one result of a run. */
 export interface Goal {
@@ -9,6 +10,8 @@ export interface Goal {
   /** What the limit is relative to, or its unit. */
   readonly unit: string;
   readonly limit: { readonly atLeast: number } | { readonly atMost: number };
+  /** True if `read` needs the row's `echoRates`. */
+  readonly needsEcho?: boolean;
   /** Returns the value to compare, or `undefined` if this run didn't measure it. */
   read(rows: readonly Row[]): number | undefined;
 }
@@ -34,7 +37,10 @@ export function rowOf(rows: readonly Row[], id: string, title: string): Row | un
   return rows.find((row) => row.case === id && row.title === title);
 }
 
-const ECHO = 'bare node:net echo, 64 in flight, 50 B';
+/** True if a goal compares this row with bare echoes. */
+export function needsEcho(id: string, title: string): boolean {
+  return goals.some((goal) => goal.needsEcho && goal.case === id && goal.title === title);
+}
 
 /** Limits a count or a size, which doesn't depend on the machine's speed. */
 function amount(id: string, title: string, atMost: number, unit: string): Goal {
@@ -68,13 +74,31 @@ function against(
   return { case: id, title, unit: `× ${name}`, limit, read };
 }
 
-/** Limits a duration to the time that bare sockets take for this many echoes. */
-function duration(id: string, title: string, echoes: number): Goal {
+/**
+ * Limits a row relative to the bare echoes just before and after each of its samples. A shared machine's speed
+ * can halve within seconds, so an echo from another part of the run isn't a baseline.
+ */
+function besideEcho(
+  goal: Pick<Goal, 'case' | 'title' | 'unit' | 'limit'>,
+  relative: (sample: number, echoRate: number) => number,
+): Goal {
   const read: Goal['read'] = (rows) => {
-    const [own, echo] = [rowOf(rows, id, title)?.summary, rowOf(rows, 'B3', ECHO)?.summary];
-    return own && echo && (own.median / 1000) * echo.median;
+    const row = rowOf(rows, goal.case, goal.title);
+    const { summary, samples = [], echoRates } = row ?? {};
+    if (!summary || !echoRates) return undefined;
+    return summaryOf(samples.map((sample, index) => relative(sample, echoRates[index] ?? NaN))).median;
   };
-  return { case: id, title, unit: 'echoes', limit: { atMost: echoes }, read };
+  return { ...goal, needsEcho: true, read };
+}
+
+/** Limits a rate to a multiple of the rate of bare sockets. */
+function rate(id: string, title: string, atLeast: number): Goal {
+  return besideEcho({ case: id, title, unit: '× echo', limit: { atLeast } }, (own, echo) => own / echo);
+}
+
+/** Limits a duration to the time that bare sockets take for this many echoes. */
+function duration(id: string, title: string, atMost: number): Goal {
+  return besideEcho({ case: id, title, unit: 'echoes', limit: { atMost } }, (ms, echo) => (ms / 1000) * echo);
 }
 
 function call(message: string, atLeast: number): Goal {
@@ -89,8 +113,8 @@ const storedFailover = (durability: string): string =>
 /** The goals, in case order. */
 export const goals: readonly Goal[] = [
   ratio('B1', 'register, 1 in flight', { atLeast: 0.17 }, 'bare sockets'),
-  against('B1', 'register, 64 in flight', { atLeast: 0.1 }, ['B3', ECHO], 'echo'),
-  against('B1', 'unregister, 64 in flight', { atLeast: 0.11 }, ['B3', ECHO], 'echo'),
+  rate('B1', 'register, 64 in flight', 0.1),
+  rate('B1', 'unregister, 64 in flight', 0.11),
   ratio('B2', 'whereis, 100 k names', { atLeast: 0.3 }, 'a Map'),
   call('object, 1 in flight, 50 B', 0.8),
   call('object, 64 in flight, 50 B', 1.7),
@@ -101,7 +125,7 @@ export const goals: readonly Goal[] = [
     { atLeast: 0.35 },
     'no secret',
   ),
-  against('B3', 'call a worker here, 64 in flight', { atLeast: 3 }, ['B3', ECHO], 'echo'),
+  rate('B3', 'call a worker here, 64 in flight', 3),
   duration('B4', 'publish, until the last member has it', 400),
   duration('B4', 'multiCall, until all answers are there', 1_000),
   duration('B6', failover('10 k'), 150_000),
@@ -132,8 +156,8 @@ export const goals: readonly Goal[] = [
   ratio('B15', storedFailover('store'), { atMost: 5 }, "'moves'"),
   ratio('B16', 'read-only call beside 1 MB of state', { atMost: 1.8 }, 'no state'),
   // The streams' own baseline, Nest TCP, varies fivefold between samples, so it can't anchor a limit.
-  against('B17', 'stream from an Observable', { atLeast: 1.2 }, ['B3', ECHO], 'echo'),
-  against('B17', 'stream from an async generator', { atLeast: 1 }, ['B3', ECHO], 'echo'),
+  rate('B17', 'stream from an Observable', 1.2),
+  rate('B17', 'stream from an async generator', 1),
   ratio('B18', 'feed of a replicated worker', { atLeast: 0.4 }, 'Redis'),
   ratio('B19', 'with retryCalls, 1 worker', { atMost: 1.6 }, 'plain calls'),
   ratio('B19', 'with retryCalls, 64 workers', { atMost: 1.6 }, 'plain calls'),

@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 
 export const USAGE = `npm run bench -- [options]
   --only B1,"B3 call a worker elsewhere, 64"   measures only the rows with these prefixes
-  --repeats 5                                  measurements per row, after the warm-up; 3 with --check
+  --repeats 5                                  measurements per row, after the warm-up
   --check                                      checks for regressions; exits with 1 if a result is beyond its limit
   --json file                                  writes the results, every sample included
   --readme file                                regenerates the tables in the docs from a --json file, without measuring
@@ -37,7 +37,7 @@ export function parseOptions(args: readonly string[]): BenchOptions | undefined 
         profile: { type: 'string' },
       },
     });
-    const repeats = Number(values.repeats ?? (values.check ? 3 : 5));
+    const repeats = Number(values.repeats ?? 5);
     if (!Number.isSafeInteger(repeats) || repeats < 1) return undefined;
     return {
       only: values.only.flatMap(wantedRows),

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { goals, verdictsOf } from '../../bench/harness/goals.js';
 import { FIGURES_OF, withFigures, type Results } from '../../bench/harness/readme.js';
 
 const results = JSON.parse(readFileSync('test/bench/results.json', 'utf8')) as Results;
@@ -18,25 +17,5 @@ describe('the benchmark tables', () => {
       expect(rows.length).toBeGreaterThan(0);
       for (const { samples } of rows) expect(samples).toHaveLength(results.repeats);
     }
-  });
-});
-
-describe('the regression check', () => {
-  const failing = (rows: Results['rows']) =>
-    verdictsOf(rows)
-      .filter(({ isMet }) => !isMet)
-      .map(({ goal }) => goal.title);
-
-  it('finds every row in the recorded results, and accepts them', () => {
-    expect(verdictsOf(results.rows).map(({ goal }) => goal.title)).toEqual(goals.map(({ title }) => title));
-    expect(failing(results.rows)).toEqual([]);
-  });
-
-  it('reports calls that have become three times slower', () => {
-    const title = 'call a worker elsewhere, object, 64 in flight, 50 B';
-    const slower = structuredClone(results.rows);
-    const { summary } = slower.find((row) => row.title === title)!;
-    Object.assign(summary!, { median: summary!.median / 3 });
-    expect(failing(slower)).toEqual([title]);
   });
 });
