@@ -53,6 +53,11 @@ function amount(id: string, title: string, atMost: number, unit: string): Goal {
   };
 }
 
+/** Forbids a loss in any sample. A median would hide one that is rare. */
+function noLoss(id: string, title: string, unit: string): Goal {
+  return { ...amount(id, title, 0, unit), read: (rows) => rowOf(rows, id, title)?.summary?.max };
+}
+
 /** Limits the ratio of a row to its own baseline. */
 function ratio(id: string, title: string, limit: Goal['limit'], baseline: string): Goal {
   const read: Goal['read'] = (rows) => rowOf(rows, id, title)?.ratio?.median;
@@ -132,12 +137,12 @@ export const goals: readonly Goal[] = [
   against('B6', failover('100 k'), { atMost: 10 }, ['B6', failover('10 k')], '10 k names'),
   duration('B7', 'all workers where they belong, after the node was seen up', 650_000),
   amount('B7', 'calls that failed', 0, 'calls'),
-  amount('B7', 'acknowledged additions that were lost', 0, 'calls'),
+  noLoss('B7', 'acknowledged additions that were lost', 'calls'),
   amount('B8', 'registry, node without the workers: heap', 400, 'B'),
   amount('B8', 'registry and worker, node that runs them: heap', 1_000, 'B'),
   duration('B9', 'until the node has left, for 10 k workers', 550_000),
-  amount('B9', 'workers that lost their state', 0, 'names'),
-  amount('B10', 'names without the additions of both sides', 0, 'names'),
+  noLoss('B9', 'workers that lost their state', 'names'),
+  noLoss('B10', 'names without the additions of both sides', 'names'),
   duration('B11', 'node that they leave: p99', 2_000),
   duration('B11', 'node that sends the registry: p99', 2_000),
   duration('B13', 'median of the small calls', 4_000),

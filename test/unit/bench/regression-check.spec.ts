@@ -43,6 +43,15 @@ describe('the regression check', () => {
     expect(failing(slower)).toEqual([title]);
   });
 
+  it.each([
+    ['B7', 'acknowledged additions that were lost'],
+    ['B9', 'workers that lost their state'],
+    ['B10', 'names without the additions of both sides'],
+  ])('reports a loss in a single sample of %s', async (id, title) => {
+    const losses = [0, 0, 0, 1, 0, 0];
+    expect(await check(id, title, () => losses.shift()!)).toEqual([{ value: 1, isMet: false }]);
+  });
+
   describe.each([
     { id: 'B3', title: 'call a worker here, 64 in flight', value: 4, at: (speed: number) => 400_000 * speed },
     {
