@@ -5,10 +5,10 @@ import { mean } from '../harness/stats.js';
 const MEMBERS = 1_000;
 const IN_FLIGHT = 64;
 const GROUP = 'all';
-/** The number of sequential messages per sample. */
-const ROUNDS = 20;
+/** The number of sequential messages per sample, which takes about a second. */
+const ROUNDS = 200;
 /** The code that runs once per message is called rarely, so the times keep falling for about 200 messages. */
-const WARM_UP = 15;
+const WARM_UP = 2;
 
 export const groupCase: BenchCase = {
   id: 'B4',
