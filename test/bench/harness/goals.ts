@@ -1,5 +1,6 @@
-// The regression check. Speeds are ratios within one run, so the limits hold on faster and slower machines. Each
-// limit leaves a margin for noise: it catches a slowdown by about half, not by a few percent.
+// The regression check. Speeds are ratios within one run, which depend less on the machine than absolute figures do.
+// Each limit is meant to catch a slowdown by about half. The margin is smaller on a machine whose JavaScript is slow
+// relative to its sockets.
 import type { Row } from './bench-case.interface.js';
 import { summaryOf } from './stats.js';
 
