@@ -18,7 +18,7 @@ export default defineConfig({
           name: 'unit',
           include: [
             'test/{unit,simulation,behavior,released,fuzz}/**/*.spec.ts',
-            'test/history/checker.spec.ts',
+            'test/network/history/checker.spec.ts',
           ],
           setupFiles: ['reflect-metadata', 'test/support/patient-test-kit.ts'],
           expect,
@@ -82,7 +82,7 @@ export default defineConfig({
         oxc,
         test: {
           name: 'network',
-          include: ['test/network/**/*.spec.ts'],
+          include: ['test/network/*.spec.ts'],
           setupFiles: ['reflect-metadata'],
           expect,
           maxConcurrency: 6,
@@ -93,7 +93,7 @@ export default defineConfig({
         oxc,
         test: {
           name: 'history',
-          include: ['test/history/history.spec.ts'],
+          include: ['test/network/history/history.spec.ts'],
           maxConcurrency: 3,
           testTimeout: 240_000,
           hookTimeout: 120_000,

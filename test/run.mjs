@@ -11,7 +11,7 @@ const SLOW = [
   'test/e2e/',
   'test/package/',
   'test/network/',
-  'test/history/history.spec.ts',
+  'test/network/history/history.spec.ts',
   'test/fuzz/',
   'test/behavior/elixir/quorum-cluster.spec.ts',
   'test/behavior/stores/entries.spec.ts',
@@ -155,7 +155,7 @@ if (
   (await script('build:apps')) &&
   (await check('test prerequisites', 'node', ['test/prepare.mjs', ...(isFull ? [] : ['--quick'])]))
 ) {
-  if (isFull) await check('database clients and Bun', 'node', ['test/clients/install.mjs']);
+  if (isFull) await check('database clients and Bun', 'node', ['test/support/clients/install.mjs']);
   if (isFull) await check('samples with their own dependencies', 'node', ['sample/support/prepare.mjs']);
   // By default, Vitest leaves one core idle, which is half of a two-core machine.
   await tests('unit', { files: specs.filter((file) => !isSimulated(file)), options: ['--maxWorkers=100%'] });

@@ -91,7 +91,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
-      - run: node test/clients/install.mjs
+      - run: node test/support/clients/install.mjs
       # The tests of entries need a replica set, and a service container takes no arguments.
       - name: Start MongoDB
         run: |

@@ -21,7 +21,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
-      - run: node test/clients/install.mjs
+      - run: node test/support/clients/install.mjs
       - run: sudo env "PATH=$PATH" node test/prepare.mjs
       - run: sudo env "PATH=$PATH" CI=true npm run test:${{ matrix.suite }}
 

@@ -39,7 +39,8 @@ export interface Source<T> {
 
 /** An item of a feed. A snapshot replaces everything that came before it. */
 export type RemoteFeedItem<Snapshot, Event> =
-  { readonly type: 'snapshot'; readonly data: Snapshot } | { readonly type: 'event'; readonly data: Event };
+  | { readonly type: 'snapshot'; readonly data: Snapshot }
+  | { readonly type: 'event'; readonly data: Event };
 
 /** A member as a client sees it. */
 export interface RemoteMember<Data = unknown, User = unknown> extends Member<Data, User> {

@@ -281,7 +281,8 @@ export class LiveSwarmView implements SwarmView {
   private async askAbout({ node, name }: KnownName): Promise<WorkerReport | undefined> {
     try {
       return (await this.kernel.monitor.ask(node, Topic.worker, name, WORKER_TIMEOUT_MS)) as
-        WorkerReport | undefined;
+        | WorkerReport
+        | undefined;
     } catch {
       return undefined;
     }

@@ -8,7 +8,8 @@ import { isIPv4 } from 'node:net';
  * the quoted input.
  */
 export type Parsed<T> =
-  { readonly value: T; readonly warning?: string | undefined } | { readonly fault: string };
+  | { readonly value: T; readonly warning?: string | undefined }
+  | { readonly fault: string };
 
 /** The generic problem for unparsable input. Callers append examples of valid addresses to it. */
 export const NO_ADDRESS = 'is not a valid address';

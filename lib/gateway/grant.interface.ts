@@ -9,7 +9,9 @@ export interface Grant<W> {
   readonly caller: SwarmCaller;
   /** Lets the client's requests start the worker. Otherwise, they fail with status 404 if it doesn't exist. */
   readonly create?:
-    (undefined extends StartArgs<W> ? boolean : false) | { readonly args: StartArgs<W> } | undefined;
+    | (undefined extends StartArgs<W> ? boolean : false)
+    | { readonly args: StartArgs<W> }
+    | undefined;
   /** The methods that the client may call. */
   readonly call?: readonly HandlerOf<W>[] | undefined;
   /** The methods that the client may send casts to. */

@@ -136,7 +136,13 @@ export interface Hello {
  * incarnation dead. `ignored` means that the refused node is on the peer's ignore list.
  */
 export type RefusalCode =
-  'cluster' | 'protocol' | 'stale-incarnation' | 'closing' | 'identity' | 'fenced' | 'ignored';
+  | 'cluster'
+  | 'protocol'
+  | 'stale-incarnation'
+  | 'closing'
+  | 'identity'
+  | 'fenced'
+  | 'ignored';
 
 /** Explains why a node refused a link. */
 export interface Refusal {

@@ -123,7 +123,8 @@ export type ClaimResult =
     }
   | StoreRefusal;
 export type SaveResult =
-  { readonly isDone: true; readonly digests?: ColumnDigests | undefined } | StoreRefusal;
+  | { readonly isDone: true; readonly digests?: ColumnDigests | undefined }
+  | StoreRefusal;
 export type WriteResult = { readonly isDone: true } | StoreRefusal;
 
 /** The result of a request that the store refused without changing anything. */

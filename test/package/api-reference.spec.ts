@@ -7,7 +7,7 @@ import { root, run } from './support/run.js';
 let page: string;
 
 beforeAll(async () => {
-  page = await run(process.execPath, ['test/package/api-reference/generate.mjs', '--print'], root);
+  page = await run(process.execPath, ['test/tools/docs/api-reference/generate.mjs', '--print'], root);
 });
 
 it('lists every exported value in the API reference', () => {

@@ -1,8 +1,8 @@
-// The long version of `test/history/history.spec.ts`. `SEEDS=10 FIRST_SEED=100` sets the seeds, and
+// The long version of `test/network/history/history.spec.ts`. `SEEDS=10 FIRST_SEED=100` sets the seeds, and
 // `npm run test:history -- -t 'ring, pauses'` selects a configuration.
 import { beforeAll, describe, it } from 'vitest';
-import { CONFIGURATIONS, CONTROL } from '../history/support/configurations.js';
-import { expectGuarantee, expectLostWrites } from '../history/support/run.js';
+import { CONFIGURATIONS, CONTROL } from '../network/history/support/configurations.js';
+import { expectGuarantee, expectLostWrites } from '../network/history/support/run.js';
 import { clearLeftovers } from '../network/support/laboratory.js';
 import { skipReason } from '../network/support/skip-reason.js';
 import { seeds } from '../support/seeds.js';

@@ -9,8 +9,8 @@ import { whyNoServer } from '../e2e/stores/support/database-server.js';
 import type { AppProcess } from '../e2e/support/app-process.js';
 import { AppSwarm } from '../e2e/support/app-swarm.js';
 import { startServer } from '../e2e/support/databases.js';
-import { anomaliesOf, grouped } from '../history/support/checker.js';
-import type { Call } from '../history/support/history.js';
+import { anomaliesOf, grouped } from '../network/history/support/checker.js';
+import type { Call } from '../network/history/support/history.js';
 import { waitUntil } from '../support/wait-until.js';
 
 const LOGS = new URL('../../build/overload/', import.meta.url);

@@ -42,7 +42,9 @@ export function summaryOf(head: Readonly<Record<string, unknown>>): CollectionsS
   const saved = head[COLLECTIONS] as { readonly versioned?: unknown } | null | undefined;
   const isWrapped = saved?.versioned !== undefined;
   const summary = (isWrapped ? (saved.versioned ?? undefined) : saved) as
-    Partial<CollectionsSummary> | null | undefined;
+    | Partial<CollectionsSummary>
+    | null
+    | undefined;
   if (summary === undefined) return undefined;
   const fields: unknown = summary?.fields;
   if (

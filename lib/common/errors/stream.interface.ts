@@ -35,4 +35,5 @@ export interface StreamOptions extends SubscribeOptions {
  * a string.
  */
 export type FeedItem<E, S> =
-  { readonly type: 'snapshot'; readonly data: S } | { readonly type: 'event'; readonly data: E };
+  | { readonly type: 'snapshot'; readonly data: S }
+  | { readonly type: 'event'; readonly data: E };

@@ -11,7 +11,12 @@
  * - `active`: the move is complete, and the worker is handling messages.
  */
 export type IncomingMovePhase =
-  'starting' | 'prepared' | 'committed' | 'starting-orphaned' | 'orphaned' | 'active';
+  | 'starting'
+  | 'prepared'
+  | 'committed'
+  | 'starting-orphaned'
+  | 'orphaned'
+  | 'active';
 
 /**
  * An event that can advance an incoming move:
@@ -25,7 +30,13 @@ export type IncomingMovePhase =
  * - `contested`: a partition left a second activation elsewhere, so `Conflicts` must merge the two.
  */
 export type IncomingMoveEvent =
-  'started' | 'commit' | 'released' | 'sourceStopped' | 'sourceReturned' | 'granted' | 'contested';
+  | 'started'
+  | 'commit'
+  | 'released'
+  | 'sourceStopped'
+  | 'sourceReturned'
+  | 'granted'
+  | 'contested';
 
 /** Maps each phase and event to the next phase. Unlisted events are ignored. */
 export const INCOMING_MOVE_TRANSITIONS: Readonly<

@@ -7,7 +7,8 @@ import { asSwarmError } from './wire-error.js';
 
 /** One member's result or error, as returned to the caller. */
 export type MemberOutcome =
-  { readonly row: Row; readonly value: unknown } | { readonly row: Row; readonly error: Error };
+  | { readonly row: Row; readonly value: unknown }
+  | { readonly row: Row; readonly error: Error };
 
 /** One member's reply, as collected on the member's node. */
 export interface MemberReply<A = Body> {

@@ -70,7 +70,8 @@ export interface PackedFields {
 
 /** The decision returned by `@OnHandoff('begin')`, with its state serialized. */
 export type PackedDecision =
-  { readonly kind: 'resume'; readonly state: Uint8Array } | { readonly kind: 'restart' | 'ignore' };
+  | { readonly kind: 'resume'; readonly state: Uint8Array }
+  | { readonly kind: 'restart' | 'ignore' };
 
 /**
  * Decides what happens to a worker's unsent messages when its registration ends:

@@ -48,7 +48,8 @@ const KINDS: Readonly<Record<string, DecoratedParameter['kind']>> = {
 /** Returns a method's decorated parameters, in no particular order. */
 export function decoratedParameters(cls: Type<object>, method: string): DecoratedParameter[] {
   const metadata = Reflect.getMetadata(ROUTE_ARGS_METADATA, cls, method) as
-    Record<string, Omit<DecoratedParameter, 'kind'>> | undefined;
+    | Record<string, Omit<DecoratedParameter, 'kind'>>
+    | undefined;
   // Keys have the form `<kind>:<index>`, such as `3:0`.
   return Object.entries(metadata ?? {}).map(([key, { index, data, pipes, schema, factory }]) => {
     const isCustom = key.includes(CUSTOM_ROUTE_ARGS_METADATA);
@@ -60,6 +61,7 @@ export function decoratedParameters(cls: Type<object>, method: string): Decorate
 /** Returns the parameter types that the compiler emitted for a decorated method. */
 export function parameterTypes(cls: Type<object>, method: string): ReadonlyArray<Type<unknown>> {
   const types = Reflect.getMetadata(PARAMTYPES_METADATA, cls.prototype as object, method) as
-    Array<Type<unknown>> | undefined;
+    | Array<Type<unknown>>
+    | undefined;
   return types ?? [];
 }

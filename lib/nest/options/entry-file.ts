@@ -14,7 +14,8 @@ const PM2_SCRIPT = /[\\/]ProcessContainer\w*\.js$/;
  * release after each deploy.
  */
 export function entryFile({ argv, env }: Pick<NodeJS.Process, 'argv' | 'env'> = process):
-  EntryFile | undefined {
+  | EntryFile
+  | undefined {
   const started = argv[1];
   const given = started !== undefined && PM2_SCRIPT.test(started) ? env['pm_exec_path'] : started;
   // With `node -e` or `node -`, this is an arbitrary argument instead of a path.

@@ -28,7 +28,15 @@ import { row, logEntry, rows } from './row-codec.js';
 
 /** The most frequent frames, which have handwritten codecs in `frame-codec.ts`. */
 export type HandWrittenKind =
-  'Ping' | 'Pong' | 'LogAck' | 'Call' | 'Cast' | 'Answer' | 'Publish' | 'MultiCall' | 'Relay';
+  | 'Ping'
+  | 'Pong'
+  | 'LogAck'
+  | 'Call'
+  | 'Cast'
+  | 'Answer'
+  | 'Publish'
+  | 'MultiCall'
+  | 'Relay';
 
 /** Frames that carry potentially large worker states. Their codecs are in `state-frame-codec.ts`. */
 export type StateFrameKind = 'PrepareMove' | 'StateOffer' | 'ReplicaOffer' | 'SaveStates' | 'FoundStates';

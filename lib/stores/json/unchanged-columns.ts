@@ -13,7 +13,8 @@ export type ColumnDigests = { readonly [C in Column]?: string };
 
 /** Returns `undefined` if no column is large. */
 export function digestsOf(columns: { readonly [C in Column]?: string | null | undefined }):
-  ColumnDigests | undefined {
+  | ColumnDigests
+  | undefined {
   let digests: { [C in Column]?: string } | undefined;
   for (const column of COLUMNS) {
     const text = columns[column];

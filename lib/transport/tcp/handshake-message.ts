@@ -7,7 +7,10 @@ import { UnitKind } from './wire.js';
 /** A handshake message that carries the sender's hello. */
 export interface HelloMessage {
   readonly kind:
-    typeof UnitKind.Hello | typeof UnitKind.Welcome | typeof UnitKind.Nudge | typeof UnitKind.Self;
+    | typeof UnitKind.Hello
+    | typeof UnitKind.Welcome
+    | typeof UnitKind.Nudge
+    | typeof UnitKind.Self;
   readonly hello: Hello;
   /** The TLS session ID as seen by the sender. See `tls-session.ts`. */
   readonly session?: string | undefined;

@@ -27,5 +27,6 @@ export type SwarmTlsOptions = Pick<
    * Replaces the default host name check for a peer's certificate. Return an error to reject the certificate.
    */
   readonly checkServerIdentity?:
-    ((hostname: string, certificate: PeerCertificate) => Error | undefined) | undefined;
+    | ((hostname: string, certificate: PeerCertificate) => Error | undefined)
+    | undefined;
 };

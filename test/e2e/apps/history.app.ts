@@ -1,4 +1,4 @@
-// A node for `test/history`, which uses only the public API. The process reports that it's up once its modules
+// A node for `test/network/history`, which uses only the public API. The process reports that it's up once its modules
 // have loaded, and starts its node on command, so that a fault controls exactly when the node joins.
 import 'reflect-metadata';
 import { setTimeout as passed } from 'node:timers/promises';

@@ -12,7 +12,7 @@ import { hasClients, requireClient } from '../support/clients.js';
 import { describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 
-const noClients = hasClients ? undefined : 'run node test/clients/install.mjs';
+const noClients = hasClients ? undefined : 'run node test/support/clients/install.mjs';
 const noPostgres = noClients ?? whyNoServer('postgres');
 
 let server: DatabaseServer;

@@ -1,4 +1,4 @@
-// Loads the packages of `test/clients/`, which `node test/clients/install.mjs` installs.
+// Loads the packages of `test/support/clients/`, which `node test/support/clients/install.mjs` installs.
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';

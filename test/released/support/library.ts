@@ -8,7 +8,7 @@ import { type Release, releasedFolder } from '../released-build.js';
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 /** Programs that were written against released versions. */
-const PROGRAMS = join(root, 'test/types/released');
+const PROGRAMS = join(root, 'test/released/programs');
 
 export interface Library {
   /** Maps each subpath that has types to its declaration or source file. */

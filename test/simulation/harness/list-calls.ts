@@ -3,8 +3,8 @@
 // replies that preceded its call.
 import { SwarmError } from '../../../lib/common/errors/index.js';
 import { EMPTY, withItem } from '../../e2e/apps/history/version.js';
-import { anomaliesOf, grouped } from '../../history/support/checker.js';
-import type { Call } from '../../history/support/history.js';
+import { anomaliesOf, grouped } from '../../network/history/support/checker.js';
+import type { Call } from '../../network/history/support/history.js';
 import type { SimulatedNode, SimulatedSwarm } from './simulated-swarm.js';
 import { EXPIRE_AFTER_MS, type ListReply, type ListType } from './stored-lists.js';
 

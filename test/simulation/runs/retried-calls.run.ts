@@ -44,7 +44,10 @@ const STORE_FAILURES = ['crashHosts', 'loseDatabase'] as const;
 /** Disruptions that make a node unfit. They fail no retried call either. */
 export const CLOCK_FAILURES = ['jumpClock', 'restartWithWrongClock'] as const;
 export type RetryFailure = (
-  typeof HIDDEN_FAILURES | typeof ROUGH_FAILURES | typeof STORE_FAILURES | typeof CLOCK_FAILURES
+  | typeof HIDDEN_FAILURES
+  | typeof ROUGH_FAILURES
+  | typeof STORE_FAILURES
+  | typeof CLOCK_FAILURES
 )[number];
 
 export interface RetrySetup {

@@ -6,8 +6,8 @@
 // (the zones of Gibbons and Korach, "Testing shared memories", 1997), and needs an ending of its own if one follows.
 // Every anomaly is real. The check can miss one if no reply orders two incarnations, because their calls overlap.
 import { EMPTY, withItem } from '../../e2e/apps/history/version.js';
-import { anomaliesOf, type AnomalyKind, grouped } from '../../history/support/checker.js';
-import type { Call } from '../../history/support/history.js';
+import { anomaliesOf, type AnomalyKind, grouped } from '../../network/history/support/checker.js';
+import type { Call } from '../../network/history/support/history.js';
 import { describeList, describeOperation, type List, type ListOperation } from './operation.interface.js';
 
 /**

@@ -37,7 +37,9 @@ export interface Undecided<State, Input, Output> extends LongestOrder<State, Inp
 }
 
 export type Verdict<State, Input, Output> =
-  Linearizable<Input, Output> | NotLinearizable<State, Input, Output> | Undecided<State, Input, Output>;
+  | Linearizable<Input, Output>
+  | NotLinearizable<State, Input, Output>
+  | Undecided<State, Input, Output>;
 
 /**
  * A node in the search tree: the operations ordered so far (as a linked list, last first) and the moves to

@@ -60,7 +60,7 @@ function isDeclared({ name, file }: Mention): boolean {
   return name in FrameKind || [...sources.values()].some((source) => declares(source, name));
 }
 
-/** Relies on Prettier's layout: top-level declarations aren't indented, and members are indented by two spaces. */
+/** Relies on the formatter's layout: top-level declarations aren't indented, and members are indented by two spaces. */
 function declares(source: string, name: string): boolean {
   const [owner = '', member = ''] = name.split('.');
   if (!source.includes(owner) || !source.includes(member)) return false;

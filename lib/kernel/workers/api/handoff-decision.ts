@@ -60,7 +60,9 @@ export function ignore(): HandoffDecision<never> {
 export function readDecision(
   decision: unknown,
 ):
-  { readonly kind: 'resume'; readonly state: unknown } | { readonly kind: 'restart' | 'ignore' } | undefined {
+  | { readonly kind: 'resume'; readonly state: unknown }
+  | { readonly kind: 'restart' | 'ignore' }
+  | undefined {
   if (!(decision instanceof Decision)) return undefined;
   const { kind, packed } = decision as Decision<unknown>;
   return kind === 'resume' ? { kind, state: packed } : { kind };

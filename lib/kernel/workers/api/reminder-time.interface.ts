@@ -1,6 +1,7 @@
 /** When a one-time reminder is due: either `inMs` milliseconds from now, or `at` a given date. */
 export type ReminderTime = (
-  { readonly inMs: number; readonly at?: never } | { readonly at: Date; readonly inMs?: never }
+  | { readonly inMs: number; readonly at?: never }
+  | { readonly at: Date; readonly inMs?: never }
 ) & {
   /**
    * Distinguishes reminders that have the same pattern, such as one per player. Without a key, a pattern has

@@ -37,7 +37,8 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
     | undefined;
   /** See `ActivationReaders`. */
   readonly readers:
-    { stateSettled(): void; stateReplaced(): void; saved(): Promise<void> | undefined } | undefined;
+    | { stateSettled(): void; stateReplaced(): void; saved(): Promise<void> | undefined }
+    | undefined;
 
   /** True from a successful start until the activation stops. */
   readonly hasStarted: boolean;

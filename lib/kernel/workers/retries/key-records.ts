@@ -39,7 +39,8 @@ export class KeyRecords {
   private replyBytes = 0;
   /** Follows the oldest of very many keys. A new iterator would have to skip all the deleted ones. */
   declare private cursor:
-    { readonly iterator: Iterator<[string, KeyEntry]>; current: [string, KeyEntry] } | undefined;
+    | { readonly iterator: Iterator<[string, KeyEntry]>; current: [string, KeyEntry] }
+    | undefined;
 
   /** @param capacity the most that a revision has room for, whatever the limits are */
   constructor(

@@ -1,4 +1,4 @@
-import type { Call } from '../../../history/support/history.js';
+import type { Call } from '../../../network/history/support/history.js';
 import type { Version } from '../history/version.js';
 
 export interface LoadSpec {

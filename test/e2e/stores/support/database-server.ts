@@ -257,7 +257,7 @@ export function whyNoServer(database: 'postgres' | 'redis' | ServerProgram): str
   if (process.env['CI'] === 'true') return undefined;
   if (database !== 'postgres' && database !== 'redis') {
     if (!findProgram(database)) return SERVER_PROGRAMS[database].missing;
-    return hasClients ? undefined : 'the drivers are not installed (node test/clients/install.mjs)';
+    return hasClients ? undefined : 'the drivers are not installed (node test/support/clients/install.mjs)';
   }
   if (database === 'postgres')
     return postgresFolder() === undefined ? 'PostgreSQL is not installed (Debian: postgresql)' : undefined;

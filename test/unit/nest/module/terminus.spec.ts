@@ -7,7 +7,7 @@ import { TEST_PARTS, type TestParts } from '../../../../lib/nest/module/test-par
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import { MemoryNetwork } from '../../../../lib/transport/memory/memory-network.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
-import { HealthController } from '../../../types/health.controller.js';
+import { HealthController } from '../../../package/types/health.controller.js';
 
 @SwarmWorker({ strategy: staticQuorumRing({ size: 2 }) })
 class Payment {}

@@ -1,0 +1,43 @@
+// `npm run test:history` runs every configuration with all of its faults, and with the default timeouts.
+import { describe, it } from 'vitest';
+import { PATIENCE_MS } from '../../e2e/support/patience.js';
+import { skipReason } from '../support/skip-reason.js';
+import { seeds } from '../../support/seeds.js';
+import { type Configuration, CONFIGURATIONS, CONTROL } from './support/configurations.js';
+import type { Fault } from './support/faults.js';
+import { expectGuarantee, expectLostWrites } from './support/run.js';
+
+/** On a busy machine, a stall must not count as a second failure, which the guarantees don't cover. */
+const TIMEOUTS = { suspectAfterMs: 8_000, callTimeoutMs: PATIENCE_MS, registerTimeoutMs: PATIENCE_MS };
+
+const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Fault[]]> = [
+  ['ring, pauses', ['pause', 'kill']],
+  ['quorum of 3 nodes', ['partition', 'kill']],
+  ['linearizable, Redis', ['partition with resets', 'kill']],
+  ['linearizable, MySQL with collections', ['partition', 'database crash']],
+  ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
+  ['endings, ring', ['pause', 'kill during a drain']],
+  ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
+  ['endings, linearizable, Redis', ['pause', 'kill']],
+  ['unfit nodes, ring', ['clock jump', 'wrong clock at start']],
+  ['unfit nodes, linearizable, PostgreSQL', ['database loss']],
+  ['ring, late discovery', ['late discovery']],
+  ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
+];
+
+function patient(configuration: Configuration, faults = configuration.faults): Configuration {
+  return { ...configuration, faults, module: { ...TIMEOUTS, ...configuration.module } };
+}
+
+// `test/network` fails in CI if it can't build a network.
+describe.skipIf(skipReason !== undefined).concurrent('the history of real processes', () => {
+  for (const seed of seeds(1)) {
+    const options = { seed, callsPerSecond: 50 };
+    for (const [name, faults] of SAMPLE)
+      it(`keeps its guarantee: ${name} (${faults.join(', ')}), seed ${seed}`, (test) =>
+        expectGuarantee(test, patient(CONFIGURATIONS[name], faults), options));
+
+    it(`shows lost writes with durability 'moves', seed ${seed}`, (test) =>
+      expectLostWrites(test, patient(CONTROL), options));
+  }
+});
