@@ -1,7 +1,7 @@
 // Replaces the compiled test applications with bundles that include the library and all dependencies.
 // Resolving a thousand modules takes two thirds of a process's startup time, and the tests start hundreds of
 // processes. The samples and `test/package` still cover unbundled loading.
-import { readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
@@ -14,7 +14,7 @@ const folder = fileURLToPath(new URL('../../build/test/e2e/apps', import.meta.ur
 const UPGRADED = ['load.app.js', 'state.app.js'];
 /** Upgrade tests also run this with the releases that have stores. */
 const STORED = 'stored.app.js';
-/** History tests run this with the latest release too. */
+/** History tests run this with the releases that have `linearizable` too. */
 const HISTORY = 'history.app.js';
 const STORES = ['postgres', 'redis', 'sqlite', 'mysql', 'mongodb'];
 /**
@@ -30,6 +30,7 @@ const LIBRARIES = {
   '0.2.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.2/dist/', import.meta.url)),
   '0.3.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.3/dist/', import.meta.url)),
   '0.4.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.4/dist/', import.meta.url)),
+  '0.5.0': fileURLToPath(new URL('../../node_modules/nestjs-swarm-0.5/dist/', import.meta.url)),
 };
 
 /** Maps each store subpath that a build exports to its file. */
@@ -84,7 +85,7 @@ for (const library of Object.keys(LIBRARIES))
   await bundle(
     ['current', '0.1.0'].includes(library)
       ? UPGRADED
-      : [...UPGRADED, STORED, ...(library === '0.4.0' ? [HISTORY] : [])],
+      : [...UPGRADED, STORED, ...(['0.4.0', '0.5.0'].includes(library) ? [HISTORY] : [])],
     library,
     join(folder, library),
   );
@@ -94,3 +95,5 @@ await bundle(
   'current',
   folder,
 );
+// Tells `test/tools/build.mjs` that the build has finished.
+writeFileSync(join(folder, 'bundled'), '');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import * as current from '../../lib/index.js';
 import { resolveOptions } from '../../lib/nest/options/resolve-options.js';
-import { ALL_RELEASES, releasedFolder, releasedModule } from './released-build.js';
+import { ALL_RELEASES, LATEST_RELEASE, releasedFolder, releasedModule } from './released-build.js';
 import { currentLibrary, faultsOf, type Library, releasedLibrary } from './support/library.js';
 import { surfaceOf } from './support/surface.js';
 import { unusedIn } from './support/usage.js';
@@ -19,6 +19,7 @@ const RESOLUTIONS = {
   '0.2.0': 'options/resolve-options',
   '0.3.0': 'nest/options/resolve-options',
   '0.4.0': 'nest/options/resolve-options',
+  '0.5.0': 'nest/options/resolve-options',
 };
 
 const require = createRequire(import.meta.url);
@@ -28,7 +29,7 @@ let now: Library;
 beforeAll(() => {
   // Each release passed these tests against its predecessor, so the latest release's types cover all earlier
   // ones.
-  before = releasedLibrary(ALL_RELEASES.at(-1)!);
+  before = releasedLibrary(LATEST_RELEASE);
   now = currentLibrary();
 }, COMPILED_WITHIN_MS);
 

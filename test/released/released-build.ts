@@ -8,11 +8,14 @@ export const RELEASES = {
   '0.2.0': { package: 'nestjs-swarm-0.2', protocol: 5 },
   '0.3.0': { package: 'nestjs-swarm-0.3', protocol: 6 },
   '0.4.0': { package: 'nestjs-swarm-0.4', protocol: 7 },
+  '0.5.0': { package: 'nestjs-swarm-0.5', protocol: 8 },
 } as const;
 
 export type Release = keyof typeof RELEASES;
 
 export const ALL_RELEASES = Object.keys(RELEASES) as Release[];
+
+export const LATEST_RELEASE = '0.5.0' satisfies Release;
 
 /** True if `release` is older than `other`. `undefined` stands for the current code, which is newer than all. */
 export function predates(release: Release | undefined, other: Release): boolean {

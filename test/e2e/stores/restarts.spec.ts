@@ -1,4 +1,4 @@
-// `npm run test:state` runs a longer version of this test.
+// `npm run test:soak -- stored` runs a longer version of this test.
 import { expect, it, onTestFinished } from 'vitest';
 import { currentDatabaseKinds, startDatabase } from '../support/databases.js';
 import { Tallies } from '../support/tallies.js';

@@ -1,4 +1,4 @@
-// Passes a row with collections, incremental keys, and waiting tasks between 0.4.0 and this build on each database,
+// Passes a row with collections, incremental keys, and waiting tasks between a release and this build on each database,
 // with a full cluster restart in between.
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -12,15 +12,10 @@ import { databaseKindsOf } from '../support/databases.js';
 import { nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { openDatabase, type OpenStore } from './support/open-database.js';
 
-const RELEASE = '0.4.0';
 const NAME = 'account';
 const HOUR_MS = 3_600_000;
 
 const CURRENT = { library, stores };
-const RELEASED = {
-  library: await releasedModule<typeof library>(RELEASE, 'index'),
-  stores: await releasedStores(RELEASE),
-};
 
 /** @param charged receives an order's item each time that its step runs */
 async function startApplication(build: typeof CURRENT, openStore: OpenStore, charged: string[]) {
@@ -75,17 +70,25 @@ async function startApplication(build: typeof CURRENT, openStore: OpenStore, cha
   };
 }
 
-it.each(databaseKindsOf(RELEASE))(
-  `keeps entries, keys, and tasks through an upgrade from ${RELEASE} and a rollback, in %s`,
-  async (kind) => {
+const RUNS = (['0.4.0', '0.5.0'] as const).flatMap((release) =>
+  databaseKindsOf(release).map((kind) => [release, kind] as const),
+);
+
+it.each(RUNS)(
+  'keeps entries, keys, and tasks through an upgrade from %s and a rollback, in %s',
+  async (release, kind) => {
+    const released = {
+      library: await releasedModule<typeof library>(release, 'index'),
+      stores: await releasedStores(release),
+    };
     const { openStore } = await openDatabase(kind);
     const rows = nodeStore(openStore(stores));
     const charged: string[] = [];
     const shipped: Record<string, unknown> = {};
     const turns = [
-      [RELEASED, 'tea'],
+      [released, 'tea'],
       [CURRENT, 'milk'],
-      [RELEASED, 'rice'],
+      [released, 'rice'],
       [CURRENT, 'beans'],
     ] as const;
 

@@ -26,6 +26,7 @@ const BUILDS = {
   '0.2.0': await releasedBuild('0.2.0'),
   '0.3.0': await releasedBuild('0.3.0'),
   '0.4.0': await releasedBuild('0.4.0'),
+  '0.5.0': await releasedBuild('0.5.0'),
 };
 type Build = keyof typeof BUILDS;
 

@@ -10,6 +10,7 @@ import { PATIENCE_MS, PATIENT_ENV } from './patience.js';
 
 const NAMES = Array.from({ length: 200 }, (_, index) => `tally-${index}`);
 const CALLERS = 64;
+const PAUSE_DURING_BOOT_MS = 100;
 
 /**
  * The versions of the application. `packs` uses `@OnHandoff` hooks, `keeps` replicates state fields, and `stores`
@@ -27,6 +28,10 @@ const VERSIONS = {
   'stores on 0.4.0': { app: '0.4.0/stored.app', PACKS: 'false' },
   'keeps and retries on 0.4.0': { app: '0.4.0/state.app', RETRY_CALLS: 'true' },
   'stores and retries on 0.4.0': { app: '0.4.0/stored.app', RETRY_CALLS: 'true' },
+  'keeps on 0.5.0': { app: '0.5.0/state.app', PACKS: 'false' },
+  'stores on 0.5.0': { app: '0.5.0/stored.app', PACKS: 'false' },
+  'keeps and retries on 0.5.0': { app: '0.5.0/state.app', RETRY_CALLS: 'true' },
+  'stores and retries on 0.5.0': { app: '0.5.0/stored.app', RETRY_CALLS: 'true' },
   packs: { app: 'current/state.app', PACKS: 'true' },
   keeps: { app: 'current/state.app', PACKS: 'false' },
   stores: { app: 'stored.app', PACKS: 'false' },
@@ -61,13 +66,13 @@ export class Tallies {
     await waitUntil(() => this.isAtRest(), 'every worker is running and has a replica', PATIENCE_MS);
     const victim = this.hosts.shift()!;
     await this.swarm.kill(victim);
-    this.hosts.push(await this.start(version, { PORT: victim.node.slice(victim.node.lastIndexOf(':') + 1) }));
+    await this.addHost(version, { PORT: victim.node.slice(victim.node.lastIndexOf(':') + 1) });
   }
 
   /** Performs a rolling deploy to `version`. */
   async deploy(version: Version): Promise<void> {
     for (const old of [...this.hosts]) {
-      this.hosts.push(await this.start(version));
+      await this.addHost(version);
       await this.everyWorkerReplies();
       await this.swarm.terminate(old);
       this.hosts.shift();
@@ -132,6 +137,13 @@ export class Tallies {
         copies.lacking === 0
       );
     });
+  }
+
+  /** Slows the callers down while the process boots, because they would take the CPU from it. */
+  private async addHost(version: Version, env?: object): Promise<void> {
+    await this.caller.ask('pace', PAUSE_DURING_BOOT_MS);
+    this.hosts.push(await this.start(version, env));
+    await this.caller.ask('pace', 0);
   }
 
   private async start(version: Version, env: object = {}): Promise<AppProcess> {

@@ -1,4 +1,4 @@
-// `npm run test:history` runs every configuration with all of its faults, and with the default timeouts.
+// `npm run test:soak -- history` runs every configuration with all of its faults, and with the default timeouts.
 import { describe, it } from 'vitest';
 import { PATIENCE_MS } from '../../e2e/support/patience.js';
 import { skipReason } from '../support/skip-reason.js';
@@ -16,6 +16,7 @@ const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Faul
   ['linearizable, Redis', ['partition with resets', 'kill']],
   ['linearizable, MySQL with collections', ['partition', 'database crash']],
   ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
+  ['linearizable, beside 0.5.0', ['partition', 'kill']],
   ['endings, ring', ['pause', 'kill during a drain']],
   ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
   ['endings, linearizable, Redis', ['pause', 'kill']],

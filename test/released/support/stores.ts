@@ -9,6 +9,10 @@ const STORE_MODULES: Readonly<Record<StoringRelease, readonly string[]>> = {
   '0.2.0': [],
   '0.3.0': ['memory-store', 'postgres-store', 'redis-store', 'sqlite-store'],
   '0.4.0': ['memory-store', 'mongodb-store', 'mysql-store', 'postgres-store', 'redis-store', 'sqlite-store'],
+  '0.5.0': [
+    'memory-store',
+    ...['mongodb', 'mysql', 'postgres', 'redis', 'sqlite'].map((name) => `${name}/${name}-store`),
+  ],
 };
 
 export const STORING_RELEASES = Object.keys(STORE_MODULES) as StoringRelease[];

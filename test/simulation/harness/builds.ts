@@ -23,7 +23,7 @@ import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-de
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import { SwarmList } from '../../../lib/kernel/workers/collections/swarm-list.js';
 import { SwarmMap } from '../../../lib/kernel/workers/collections/swarm-map.js';
-import { predates, releasedModule, RELEASES } from '../../released/released-build.js';
+import { LATEST_RELEASE, predates, releasedModule, RELEASES } from '../../released/released-build.js';
 import type { OutgoingCast } from '../../../lib/kernel/messaging/outgoing-call.js';
 
 /** Where each release that can be simulated keeps its modules, below `dist`. */
@@ -64,11 +64,29 @@ const MODULES = {
     wireErrors: 'kernel/messaging/wire-error',
     stores: 'stores/store-backend',
   },
+  '0.5.0': {
+    node: 'kernel/assembly/kernel-node',
+    host: 'kernel/workers/local-worker-host',
+    ignoreList: 'kernel/cluster/ignore-list',
+    payloads: 'common/payload/payload-codec',
+    scope: 'kernel/workers/handlers/call-scope',
+    codec: 'protocol/codec/frame-codec',
+    decisions: 'kernel/workers/api/handoff-decision',
+    errors: 'common/errors/index',
+    wireErrors: 'kernel/messaging/wire-error',
+    stores: 'stores/backend/store-backend',
+  },
 } as const;
 
 export type SimulatedRelease = keyof typeof MODULES;
 
-export const LATEST_RELEASE: SimulatedRelease = '0.4.0';
+/** The releases that have collections, tasks, and `linearizable`. */
+export const RECENT_RELEASES = ['0.4.0', LATEST_RELEASE] as const;
+
+/** Picks the release of a seeded run: 0.4.0 for about a third of the seeds, and otherwise the latest. */
+export function recentReleaseFor(seed: number): SimulatedRelease {
+  return seed % 17 > 10 ? '0.4.0' : LATEST_RELEASE;
+}
 
 export const SIMULATED_RELEASES = Object.keys(MODULES) as SimulatedRelease[];
 
@@ -184,7 +202,10 @@ async function releasedBuild(release: SimulatedRelease): Promise<SimulatedBuild>
     store: (client) =>
       new Proxy(client, {
         getPrototypeOf: () => stores.StoreBackend.prototype,
-        get: (target, key) => (key === 'due' ? dueByOffset(target) : (Reflect.get(target, key) as unknown)),
+        get: (target, key) =>
+          key === 'due' && predates(release, '0.5.0')
+            ? dueByOffset(target)
+            : (Reflect.get(target, key) as unknown),
       }),
     definition: ({ begin, ...definition }) => ({
       ...definition,
@@ -213,6 +234,7 @@ export const RELEASED: Readonly<Record<SimulatedRelease, SimulatedBuild>> = {
   '0.2.0': await releasedBuild('0.2.0'),
   '0.3.0': await releasedBuild('0.3.0'),
   '0.4.0': await releasedBuild('0.4.0'),
+  '0.5.0': await releasedBuild('0.5.0'),
 };
 
 /**

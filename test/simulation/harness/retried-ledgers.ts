@@ -45,7 +45,7 @@ export class RetriedLedgers {
   keepsPositions = true;
   /** True while the disruptions are of the kind that retries must hide from callers. */
   hidesFailures = false;
-  /** True if half of the keys are those of browser clients. Every node must run the current build. */
+  /** True if half of the keys are those of browser clients. No node may run a release before 0.5.0. */
   hasClients = false;
   readonly changes: Change[] = [];
   readonly operations: Operations;

@@ -4,6 +4,7 @@ import { changedCounter } from '../harness/changed-counter.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { CLIENT_PORT, mixedNodes, mixedOnceWorkers, mixedWorkers } from '../harness/mixture.js';
 import { dependentWorkers, outagesOf } from '../harness/outages.js';
+import { recentReleaseFor } from '../harness/builds.js';
 import { type SimulatedApp, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import { GentleHistory, gentlePlansOf, type GentleKind } from './gentle-history.js';
 import type { Model } from './promises.js';
@@ -90,7 +91,7 @@ export const upgrading: Model<GentleKind> = {
       changedCounter(app, () => ({ fields: [{ key: 'total', name: 'total' }], isReplicated: true }));
     const swarm = new SimulatedSwarm({
       seed,
-      isReleased: releasedIn(seed),
+      ...upgradeIn(seed),
       ...(seededRandom(seed)() < 0.5 && { definitions }),
     });
     const history = new GentleHistory(swarm, plan);
@@ -102,6 +103,11 @@ export const upgrading: Model<GentleKind> = {
 /** Picks about half of the nodes to run the released build. */
 export function releasedIn(seed: number): (index: number) => boolean {
   return (index) => seededRandom(seed * 31 + index)() < 0.5;
+}
+
+/** Returns the options for a cluster in which about half of the nodes run a recent release. */
+export function upgradeIn(seed: number): Pick<SimulationOptions, 'isReleased' | 'release'> {
+  return { isReleased: releasedIn(seed), release: recentReleaseFor(seed) };
 }
 
 /** Like `gentle`, with workers that can't start during database outages. */
@@ -147,7 +153,7 @@ function roughModel({ isMixed = false, isUpgrading = false }): Model<RoughKind> 
         quorum: size,
         ...(random() < 0.5 && { clocks: clocksOf(seed) }),
         nodesAt: (port) => ({ hosting: port !== CLIENT_PORT }),
-        ...(isUpgrading && { isReleased: releasedIn(seed) }),
+        ...(isUpgrading && upgradeIn(seed)),
         ...(isMixed && { definitions: (app: SimulatedApp) => mixedOnceWorkers(size, swarm, app) }),
       });
       const history = new RoughHistory(swarm, plan, size, isMixed);

@@ -4,7 +4,7 @@ import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { REPLICA_CHANGES, replicaNodeChange } from '../runs/replica-changes.run.js';
 import { MAJORITY_FAILURES, MINORITY_FAILURES, quorumStates } from '../runs/quorum-state.run.js';
 import { CLOCK_FAILURES, retriedCalls } from '../runs/retried-calls.run.js';
-import { LATEST_RELEASE } from '../harness/builds.js';
+import { recentReleaseFor } from '../harness/builds.js';
 import { COLLECTION_LEDGER, type LedgerForm } from '../harness/ledger-forms.js';
 import { DISRUPTIONS, storedStates } from '../harness/stored-history.js';
 import {
@@ -14,7 +14,7 @@ import {
   mixed,
   narrow,
   outages,
-  releasedIn,
+  upgradeIn,
   rough,
   roughMixed,
   roughUpgrading,
@@ -62,7 +62,7 @@ const storeQuorum = unplanned('store, quorum', (seed) =>
   storedStates(seed, DISRUPTIONS, QUORUM, ROUNDS, FEW),
 );
 const storeUpgrading = unplanned('store, upgrading', (seed) =>
-  storedStates(seed, DISRUPTIONS, undefined, ROUNDS, { ...FEW, isReleased: releasedIn(seed) }),
+  storedStates(seed, DISRUPTIONS, undefined, ROUNDS, { ...FEW, ...upgradeIn(seed) }),
 );
 /** Store runs with disruptions that need an otherwise healthy cluster. */
 const storeHealthy = unplanned('store, healthy', (seed) => {
@@ -100,7 +100,7 @@ const RETRIES = [
   unplanned('retries, upgrading', (seed) =>
     retriedCalls(seed, {
       // Release 0.2.0 keeps no call records, so retries must avoid it.
-      release: seed % 13 < 5 ? '0.2.0' : seed % 13 < 7 ? '0.3.0' : LATEST_RELEASE,
+      release: seed % 13 < 5 ? '0.2.0' : seed % 13 < 7 ? '0.3.0' : recentReleaseFor(seed),
       hasStore: seed % 8 < 4,
       hasQuorum: seed % 11 < 3,
     }),
@@ -144,7 +144,9 @@ const linearizable = unplanned('linearizable', (seed) => linearizableCalls(seed)
 
 const LINEARIZABLE = [
   ...times(3, linearizable),
-  unplanned('linearizable, upgrading', (seed) => linearizableCalls(seed, { release: LATEST_RELEASE })),
+  unplanned('linearizable, upgrading', (seed) =>
+    linearizableCalls(seed, { release: recentReleaseFor(seed) }),
+  ),
   unplanned('linearizable, option off', (seed) => linearizableCalls(seed, { isLinearizable: false })),
 ];
 
@@ -162,7 +164,7 @@ const COLLECTIONS = [
     retriedCalls(seed, {
       hasCollections,
       // Release 0.3.0 has no collections, so it gets their plain form.
-      release: seed % 13 < 5 ? '0.3.0' : LATEST_RELEASE,
+      release: seed % 13 < 5 ? '0.3.0' : recentReleaseFor(seed),
       hasStore: seed % 8 < 4,
       hasQuorum: seed % 11 < 3,
     }),

@@ -116,7 +116,7 @@ class RetriedCalls {
     /** True if workers can sleep in a row format that the older release can't wake. */
     private readonly needsUpgrade: boolean,
   ) {
-    ledgers.hasClients = setup.release === undefined;
+    ledgers.hasClients = !predates(setup.release, '0.5.0');
     const hidden = new Set<RetryFailure>([...HIDDEN_FAILURES, ...CLOCK_FAILURES]);
     ledgers.hidesFailures =
       setup.release !== '0.2.0' && !needsUpgrade && failures.every((failure) => hidden.has(failure));

@@ -1,5 +1,7 @@
 // Callers start, notify, and cancel tasks in bursts, and each burst is hit by a disruption (guarantee P14).
 import { SwarmError } from '../../../lib/common/errors/index.js';
+import { LATEST_RELEASE, predates } from '../../released/released-build.js';
+import type { SimulatedRelease } from '../harness/builds.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
@@ -36,8 +38,8 @@ export const FAILING_DRAINS: readonly Disruption[] = ['crashInDrain', 'pauseInDr
 interface Setup {
   readonly options: Partial<WorkerDefinition>;
   readonly disruptions: readonly Disruption[];
-  /** True if every other node runs the latest release. */
-  readonly isUpgrading?: boolean;
+  /** The release that every other node runs. */
+  readonly release?: SimulatedRelease;
   /** The messages that follow a task's start, each with the share of the tasks that get it. */
   readonly followUps?: Readonly<Record<string, number>>;
 }
@@ -76,15 +78,25 @@ const SETUPS = {
     options: { isStored: true, idleMs: 500 },
     disruptions: ['drain', 'crash', 'pause', 'crashAll', 'loseDatabase'],
   },
+  'replicas and 0.4.0': {
+    options: { isReplicated: true },
+    disruptions: ['join', 'drain', 'crash'],
+    release: '0.4.0',
+  },
+  'a store and 0.4.0': {
+    options: { isStored: true, idleMs: 500 },
+    disruptions: ['drain', 'crash', 'crashAll'],
+    release: '0.4.0',
+  },
   'replicas and the latest release': {
     options: { isReplicated: true },
     disruptions: ['join', 'drain', 'crash'],
-    isUpgrading: true,
+    release: LATEST_RELEASE,
   },
   'a store and the latest release': {
     options: { isStored: true, idleMs: 500 },
     disruptions: ['drain', 'crash', 'crashAll'],
-    isUpgrading: true,
+    release: LATEST_RELEASE,
   },
 } as const satisfies Record<string, Setup>;
 
@@ -97,14 +109,16 @@ export async function tasks(
   setup: TaskSetup,
   disruptions: readonly Disruption[] = SETUPS[setup].disruptions,
 ): Promise<Outcome & Pick<TaskJourneys, 'repeats'>> {
-  const { options, isUpgrading = false, followUps = FOLLOW_UPS }: Setup = SETUPS[setup];
+  const { options, release, followUps = FOLLOW_UPS }: Setup = SETUPS[setup];
+  const isUpgrading = predates(release, '0.5.0');
   const isGraceful = !isUpgrading && disruptions.every((one) => GRACEFUL.includes(one));
   const journeys: TaskJourneys = new TaskJourneys(() => swarm, { isUpgrading, isGraceful });
   const swarm = new SimulatedSwarm({
     seed,
     creeps: true,
     hasDatabase: options.isStored === true,
-    isReleased: (index) => isUpgrading && (index + seed) % 2 === 0,
+    release,
+    isReleased: (index) => release !== undefined && (index + seed) % 2 === 0,
     definitions: (app) => journeys.definitions(app, options),
   });
   const outcome = await outcomeOf(swarm, new TaskHistory(swarm, journeys, disruptions, followUps));

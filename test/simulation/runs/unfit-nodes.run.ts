@@ -1,6 +1,7 @@
 // One node loses its database or has a wrong clock, or all nodes do. A node with a fault of its own steps aside, and no
 // retried call fails. A shared fault moves no worker, and one that comes and goes moves them only once (guarantee P16).
 import { ListCalls } from '../harness/list-calls.js';
+import type { SimulatedRelease } from '../harness/builds.js';
 import { type SimulatedNode, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import { storedLists } from '../harness/stored-lists.js';
 import { outcomeOf, type Outcome } from './outcome.js';
@@ -125,11 +126,13 @@ function runOf(cluster: UnfitCluster, run: () => Promise<void>): Promise<Outcome
   });
 }
 
-/** One node has a fault for a while. With `isMixed`, one of its peers runs the latest release. */
-export function ownFault(seed: number, fault: NodeFaultName, isMixed = false): Promise<Outcome> {
+/** One node has a fault for a while. With `release`, one of its peers runs that. */
+export function ownFault(seed: number, fault: NodeFaultName, release?: SimulatedRelease): Promise<Outcome> {
+  const isMixed = release !== undefined;
   const size = isMixed ? 4 : 3;
   const index = seed % size;
   const cluster = new UnfitCluster(seed, {
+    release,
     isReleased: (one) => isMixed && one === (index + 1 + (seed % 3)) % size,
   });
   const { swarm } = cluster;

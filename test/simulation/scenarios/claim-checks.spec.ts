@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { NodeUnavailableError, WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import { seeds } from '../../support/seeds.js';
-import { LATEST_RELEASE } from '../harness/builds.js';
+import { RECENT_RELEASES } from '../harness/builds.js';
 import { ListCalls } from '../harness/list-calls.js';
 import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { storedLists, type ListReply, type StoredListOptions } from '../harness/stored-lists.js';
@@ -112,11 +112,14 @@ describe('with linearizable', () => {
     expect(calls.replyCount).toBeGreaterThan(50);
   });
 
-  it.each(seeds(2))('keeps calls linearizable beside the latest release (seed %i)', async (seed) => {
-    const { violations, story, calls } = await linearizableCalls(seed, { release: LATEST_RELEASE });
-    expect(violations, story.join('\n')).toEqual([]);
-    expect(calls.replyCount).toBeGreaterThan(50);
-  });
+  it.each(RECENT_RELEASES.flatMap((release) => seeds(2).map((seed) => [release, seed] as const)))(
+    'keeps calls linearizable beside %s (seed %i)',
+    async (release, seed) => {
+      const { violations, story, calls } = await linearizableCalls(seed, { release });
+      expect(violations, story.join('\n')).toEqual([]);
+      expect(calls.replyCount).toBeGreaterThan(50);
+    },
+  );
 
   it.each(seeds(2))('loses and doubles no write beside 0.3.0 (seed %i)', async (seed) => {
     const { violations, story, calls } = await linearizableCalls(seed, { release: '0.3.0' });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SIMULATED_RELEASES } from '../harness/builds.js';
+import { RECENT_RELEASES, SIMULATED_RELEASES } from '../harness/builds.js';
 import { changingOnMove } from '../harness/changing-on-move.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { advanceUntil } from '../harness/recovery.js';
@@ -73,12 +73,15 @@ describe('a stored worker whose begin hook changes its state', () => {
     await advanceUntil(swarm, 'the target has saved the change', () => savedTotal() === 2);
   });
 
-  it('moves with the change to the latest release if the store refuses connections', async () => {
-    const { swarm, source, savedTotal } = await twoNodes({ isReleased: (index) => index === 1 });
-    swarm.database.unreachable.add(source.key);
-    expect(await swarm.settle(swarm.stop(source))).toMatchObject({ moved: 1, left: [] });
-    await advanceUntil(swarm, 'the target has saved the change', () => savedTotal() === 2);
-  });
+  it.each(RECENT_RELEASES)(
+    'moves with the change to %s if the store refuses connections',
+    async (release) => {
+      const { swarm, source, savedTotal } = await twoNodes({ release, isReleased: (index) => index === 1 });
+      swarm.database.unreachable.add(source.key);
+      expect(await swarm.settle(swarm.stop(source))).toMatchObject({ moved: 1, left: [] });
+      await advanceUntil(swarm, 'the target has saved the change', () => savedTotal() === 2);
+    },
+  );
 
   it.each(['0.2.0', '0.3.0'] as const)('waits for the store before it moves to %s', async (release) => {
     const { swarm, source } = await twoNodes({ release, isReleased: (index) => index === 1 });

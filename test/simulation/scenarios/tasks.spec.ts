@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { RECENT_RELEASES } from '../harness/builds.js';
 import { seeds } from '../../support/seeds.js';
 import { FAILING_DRAINS, GRACEFUL, TASK_SETUPS, tasks } from '../runs/tasks.run.js';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
@@ -77,7 +78,7 @@ it.each([1, 2])(
   },
 );
 
-it('keeps a long journal if the latest release takes over its task in a conflict', async () => {
+it.each(RECENT_RELEASES)('keeps a long journal if %s takes over its task in a conflict', async (release) => {
   let effects = 0;
   const definitions = (app: SimulatedApp) => {
     const create = () => {
@@ -107,7 +108,7 @@ it('keeps a long journal if the latest release takes over its task in a conflict
     const options = { ...parts, create, handler, isReplicated: true, conflict: () => undefined };
     return new Map([['Agent', workerType('Agent', options)]]);
   };
-  const swarm = new SimulatedSwarm({ seed: 1, isReleased: (index) => index === 0, definitions });
+  const swarm = new SimulatedSwarm({ seed: 1, release, isReleased: (index) => index === 0, definitions });
   await swarm.form(3);
   const [host, ...others] = swarm.nodes as [SimulatedNode, ...SimulatedNode[]];
   let name = '';

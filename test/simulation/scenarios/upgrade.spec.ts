@@ -79,7 +79,8 @@ it('moves handoff state to a protocol 4 node and back', async () => {
 });
 
 it.each<[string, Partial<SimulationOptions>]>([
-  ['a released node', { isReleased: (index) => index === BETWEEN }],
+  ['a 0.4.0 node', { release: '0.4.0', isReleased: (index) => index === BETWEEN }],
+  ['the latest release', { isReleased: (index) => index === BETWEEN }],
   ['a protocol 4 node', { protocolOf: (index) => (index === BETWEEN ? PROTOCOL_4 : undefined) }],
 ])('moves state fields over a link that %s relays', async (_, options) => {
   const swarm = new SimulatedSwarm({

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { RECENT_RELEASES } from '../harness/builds.js';
 import { seeds } from '../../support/seeds.js';
 import { ListCalls } from '../harness/list-calls.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
@@ -27,13 +28,16 @@ describe('a retried call is applied once, and gets its reply', () => {
     (setup) => expectClean(2, (seed) => retriedCalls(seed, setup, CLOCK_FAILURES)),
   );
 
-  it('if the latest release has saved its record', () =>
-    expectClean(4, (seed) => skewedRetries(seed, { released: 'first' })));
+  describe.each(RECENT_RELEASES)('beside %s', (release) => {
+    it('if that release has saved its record', () =>
+      expectClean(4, (seed) => skewedRetries(seed, { release, released: 'first' })));
 
-  it.each(['first', 'successor'] as const)(
-    'after 2 minutes, if the clocks agree and the %s host runs the latest release',
-    (released) => expectClean(2, (seed) => skewedRetries(seed, { released, skewMs: 0, pauseMs: 2 * MINUTE })),
-  );
+    it.each(['first', 'successor'] as const)(
+      'after 2 minutes, if the clocks agree and the %s host runs that release',
+      (released) =>
+        expectClean(2, (seed) => skewedRetries(seed, { release, released, skewMs: 0, pauseMs: 2 * MINUTE })),
+    );
+  });
 });
 
 it.each(CLOCK_FAULTS)('stalls no task or repeating reminder with the clock fault "%s"', (fault) =>

@@ -24,12 +24,14 @@ const CODECS = {
   '0.2.0': await releasedModule<ReleasedCodec>('0.2.0', 'protocol/codec/frame.codec'),
   '0.3.0': await releasedModule<ReleasedCodec>('0.3.0', 'protocol/codec/frame-codec'),
   '0.4.0': await releasedModule<ReleasedCodec>('0.4.0', 'protocol/codec/frame-codec'),
+  '0.5.0': await releasedModule<ReleasedCodec>('0.5.0', 'protocol/codec/frame-codec'),
 };
 const FRAME_MODULES = {
   '0.1.0': 'transport/frame',
   '0.2.0': 'protocol/frame',
   '0.3.0': 'protocol/frame',
   '0.4.0': 'protocol/frame',
+  '0.5.0': 'protocol/frame',
 };
 
 const ALL_KINDS = Array.from({ length: 255 }, (_, index) => index + 1);

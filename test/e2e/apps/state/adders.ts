@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { SwarmError, type SwarmRegistry } from 'nestjs-swarm';
 
 /** The increments sent to one worker. */
@@ -13,6 +14,8 @@ export class Adders {
   readonly additions: readonly Additions[];
   /** The first failure of each kind, keyed by error code or `lost`. */
   readonly faults: Record<string, string> = {};
+  /** How long each caller waits between its calls. */
+  pauseMs = 0;
   private readonly callers: Promise<unknown>;
   private next = 0;
   private goesOn = true;
@@ -33,7 +36,10 @@ export class Adders {
   }
 
   private async run(): Promise<void> {
-    while (this.goesOn) await this.add(this.additions[this.next++ % this.additions.length]!);
+    while (this.goesOn) {
+      await this.add(this.additions[this.next++ % this.additions.length]!);
+      if (this.pauseMs > 0) await sleep(this.pauseMs);
+    }
   }
 
   private async add(to: Additions): Promise<void> {

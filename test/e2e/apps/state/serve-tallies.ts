@@ -26,6 +26,7 @@ export async function serveTallies(module: Type<object>): Promise<void> {
         await Promise.all(names.map((name) => registry.register(name, 'tally')));
         adders = new Adders(registry, names, callers);
       },
+      pace: (pauseMs: number) => void (adders.pauseMs = pauseMs),
       answered: () => adders.additions.map(({ answered }) => answered),
       finish: async () => {
         await adders.stop();

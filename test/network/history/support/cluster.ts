@@ -26,8 +26,8 @@ export interface ClusterOptions {
   readonly hasCollections?: boolean;
   /** True if clients also end and recreate workers, and start tasks. */
   readonly hasEndings?: boolean;
-  /** True if every other process runs 0.4.0. */
-  readonly hasOlderNodes?: boolean;
+  /** The release that every other process runs. */
+  readonly release?: '0.4.0' | '0.5.0';
   readonly worker: SwarmWorkerOptions;
   /** Module options that can be serialized as JSON. */
   readonly module?: SwarmModuleOptions;
@@ -140,7 +140,7 @@ export class Cluster {
     port = ++this.lastPort,
   ): Promise<ClusterNode> {
     const { network, options } = this;
-    const isOlder = options.hasOlderNodes === true && this.loaded++ % 2 === 1;
+    const isOlder = options.release !== undefined && this.loaded++ % 2 === 1;
     const env = {
       CLUSTER: 'history',
       WORKER: JSON.stringify(options.worker),
@@ -150,7 +150,7 @@ export class Cluster {
       HAS_ENDINGS: String(options.hasEndings === true),
       HAS_COLLECTIONS: String(options.hasCollections === true),
     };
-    const program = isOlder ? '0.4.0/history.app' : 'history.app';
+    const program = isOlder ? `${options.release}/history.app` : 'history.app';
     const app = await AppProcess.start(program, env, [], network.launcher(machine));
     const node = new ClusterNode(app, machine, { host: network.address(machine), port });
     this.processes.push(node);

@@ -105,7 +105,14 @@ export const CONFIGURATIONS = {
   'linearizable, beside 0.4.0': {
     worker: linearizable,
     store: 'postgres',
-    hasOlderNodes: true,
+    release: '0.4.0',
+    guarantee,
+    faults: ALL_FAULTS,
+  },
+  'linearizable, beside 0.5.0': {
+    worker: linearizable,
+    store: 'postgres',
+    release: '0.5.0',
     guarantee,
     faults: ALL_FAULTS,
   },

@@ -1,0 +1,165 @@
+// Open tabs outlive deploys and rollbacks, so each build's client must work with the other build's gateway.
+import { randomUUID } from 'node:crypto';
+import type { Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { BadRequestException, Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
+import { ExpressAdapter } from '@nestjs/platform-express';
+import { Subject } from 'rxjs';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import * as client from '../../lib/client/index.js';
+import * as gateway from '../../lib/gateway/index.js';
+import * as library from '../../lib/index.js';
+import { collect, SECRET, watch } from '../behavior/gateway/support/site.js';
+import { PATIENT } from '../e2e/support/patience.js';
+import { eventually } from '../support/eventually.js';
+import { releasedModule } from './released-build.js';
+
+const BUILDS = {
+  current: { client, gateway, library },
+  '0.5.0': {
+    client: await releasedModule<typeof client>('0.5.0', 'client/index'),
+    gateway: await releasedModule<typeof gateway>('0.5.0', 'gateway/index'),
+    library: await releasedModule<typeof library>('0.5.0', 'index'),
+  },
+};
+type Build = keyof typeof BUILDS;
+
+function roomOf({ Presence, ReadOnly, SwarmFeed, SwarmPresence, SwarmState, SwarmWorker }: typeof library) {
+  @SwarmWorker({ type: 'Room' })
+  class Room {
+    @SwarmState() private readonly history: unknown[] = [];
+    @SwarmFeed() readonly lines = new Subject<unknown>();
+    @SwarmPresence() readonly people = new Presence<number, string>();
+
+    @MessagePattern('say')
+    say(@Payload() line: unknown, @Ctx() ctx: library.SwarmContext) {
+      if (line === '') throw new BadRequestException(['too short']);
+      this.lines.next(line);
+      return `${ctx.caller?.id} ${this.history.push(line)}`;
+    }
+
+    @ReadOnly()
+    @MessagePattern('recent')
+    recent() {
+      return this.history;
+    }
+
+    @ReadOnly()
+    @MessagePattern('count')
+    async *count(@Payload() to: number) {
+      for (let n = 0; n < to; n++) yield n;
+    }
+  }
+  return Room;
+}
+
+async function startSite(build: Build, joins?: { cluster: string; peer: string }) {
+  const { SwarmCluster, SwarmModule, staticPeers } = BUILDS[build].library;
+  const { SwarmGateway, SwarmGatewayModule } = BUILDS[build].gateway;
+  const Room = roomOf(BUILDS[build].library);
+  const cluster = joins?.cluster ?? randomUUID();
+  const discovery = joins ? [staticPeers([joins.peer])] : [];
+  const swarm = SwarmModule.forRoot({ ...PATIENT, cluster, discovery, node: { host: '127.0.0.1', port: 0 } });
+  @Module({ imports: [swarm, SwarmGatewayModule.forRoot({ secret: SECRET })], providers: [Room] })
+  class AppModule {}
+  const app = await NestFactory.create(AppModule, new ExpressAdapter(), {
+    logger: false,
+    abortOnError: false,
+  });
+  let closing: Promise<void> | undefined;
+  const close = () => (closing ??= app.close());
+  onTestFinished(close);
+  await app.listen(0, '127.0.0.1');
+  const ticket = () =>
+    app.get(SwarmGateway).ticket('room', Room, {
+      ...{ caller: { id: 'ann' }, create: true, call: ['say'], cast: ['say'], live: ['recent'] },
+      ...{ stream: ['count'], feed: { lines: 'recent' }, presence: 'Ann' },
+    });
+  const { port } = (app.getHttpServer() as Server).address() as AddressInfo;
+  const node = app.get(SwarmCluster);
+  return { close, ticket, port, node, cluster, peer: node.self.id.split('@')[1]! };
+}
+
+/** Opens a tab, whose requests reach the site that `balancer` currently has. */
+function openTab(build: Build, balancer: { site: Awaited<ReturnType<typeof startSite>> }) {
+  const sockets: WebSocket[] = [];
+  const tickets: unknown[] = [];
+  const tab = BUILDS[build].client.createClient({
+    url: 'ws://127.0.0.1/swarm',
+    fetch: async () => {
+      tickets.push(balancer.site.ticket());
+      return Response.json(tickets.at(-1));
+    },
+    WebSocket: function Socket() {
+      sockets.push(new WebSocket(`ws://127.0.0.1:${balancer.site.port}/swarm`));
+      return sockets.at(-1);
+    } as never,
+  });
+  onTestFinished(() => tab.close());
+  return { room: tab.worker('/ticket'), sockets, tickets };
+}
+
+describe.each([
+  ['0.5.0', 'current'],
+  ['current', '0.5.0'],
+] as const)('the %s client, with the %s gateway,', (own, other) => {
+  it('makes every kind of request', async () => {
+    const { room } = openTab(own, { site: await startSite(other) });
+    const [recent, lines, members] = [
+      watch(room.live('recent')),
+      watch(room.feed('lines')),
+      watch(room.members()),
+    ];
+    await eventually(() => expect(lines.items).toHaveLength(1));
+    const value = { at: new Date(7), tags: new Set(['ü']), cents: 2n ** 70n, bytes: Uint8Array.of(1) };
+    expect(await room.call('say', value)).toBe('ann 1');
+    room.cast('say', 'two');
+    await eventually(() => expect(recent.items.at(-1)).toEqual([value, 'two']));
+    await eventually(() => expect(lines.items.map(({ data }) => data)).toEqual([[], value, 'two']));
+    // That's more than a stream's initial credit.
+    expect(await collect(room.stream('count', 100))).toEqual(Array.from({ length: 100 }, (_, n) => n));
+
+    const seat = room.enter(1);
+    seat.update(2);
+    await eventually(() =>
+      expect(members.items.at(-1)).toMatchObject([{ user: 'Ann', data: 2, isSelf: true }]),
+    );
+    seat.leave();
+    await eventually(() => expect(members.items.at(-1)).toEqual([]));
+  });
+
+  it("gets a handler's errors and the gateway's refusals", async () => {
+    const { room } = openTab(own, { site: await startSite(other) });
+    await expect(room.call('say', '')).rejects.toMatchObject({
+      status: 400,
+      body: { message: ['too short'] },
+    });
+    await expect(room.call('recent')).rejects.toMatchObject({ name: 'SwarmClientError', status: 403 });
+  });
+
+  it('keeps its ticket and its subscription through a deploy, and applies a resent call once', async () => {
+    const balancer = { site: await startSite(own) };
+    const old = balancer.site;
+    const { room, sockets, tickets } = openTab(own, balancer);
+    const recent = watch(room.live('recent'));
+    expect(await room.call('say', 'one')).toBe('ann 1');
+
+    // The reply to this call is lost.
+    sockets[0]!.pause();
+    const resent = room.call('say', 'two');
+    const witness = watch(openTab(own, { site: old }).room.live('recent'));
+    await eventually(() => expect(witness.items.at(-1)).toEqual(['one', 'two']));
+    witness.stop();
+    balancer.site = await startSite(other, old);
+    await old.node.ready({ nodes: 2 });
+    await old.close();
+    sockets[0]!.removeAllListeners('message').terminate();
+
+    expect([await resent, await room.call('say', 'three')]).toEqual(['ann 2', 'ann 3']);
+    await eventually(() => expect(recent.items.at(-1)).toEqual(['one', 'two', 'three']));
+    expect([sockets.length > 1, tickets.length]).toEqual([true, 1]);
+  });
+});
