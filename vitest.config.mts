@@ -1,7 +1,6 @@
 import { defineConfig } from 'vitest/config';
 import { pageFilesPlugin } from './lib/dashboard/page/bundle.mjs';
-
-const oxc = { decorator: { legacy: true, emitDecoratorMetadata: true } };
+import { COMPILED_MODULES, compiledLibraryPlugin } from './test/tools/runner/compiled-library.mjs';
 
 // The default of one second is too short for a busy machine.
 const expect = { poll: { timeout: 20_000 } };
@@ -9,11 +8,13 @@ const expect = { poll: { timeout: 20_000 } };
 // In-process tests use every core. Tests that spawn processes run two files at a time, and network tests run six at a time
 // because they mostly wait.
 export default defineConfig({
+  oxc: { decorator: { legacy: true, emitDecoratorMetadata: true } },
+  plugins: [process.env['COMPILED_LIBRARY'] === 'true' ? compiledLibraryPlugin() : pageFilesPlugin()],
   test: {
+    server: { deps: { external: [COMPILED_MODULES] } },
     projects: [
       {
-        oxc,
-        plugins: [pageFilesPlugin()],
+        extends: true,
         test: {
           name: 'unit',
           include: [
@@ -24,13 +25,14 @@ export default defineConfig({
           expect,
           // Isolation would reload and recompile the library for each file, which takes a third of the run time.
           isolate: false,
+          // Tests allocate many short-lived objects, so a large young generation saves most collections.
+          execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=128'],
           // Long enough that only a hung test times out, even on a busy machine.
           testTimeout: 120_000,
         },
       },
       {
-        oxc,
-        plugins: [pageFilesPlugin()],
+        extends: true,
         test: {
           name: 'processes',
           include: ['test/{e2e,package}/**/*.spec.ts'],
@@ -42,44 +44,7 @@ export default defineConfig({
         },
       },
       {
-        oxc,
-        test: { name: 'overload', include: ['test/soak/overload.spec.ts'], testTimeout: 600_000 },
-      },
-      {
-        oxc,
-        test: { name: 'deploy', include: ['test/soak/deploy/**/*.spec.ts'], testTimeout: 300_000 },
-      },
-      {
-        oxc,
-        test: {
-          name: 'upgrade',
-          include: ['test/soak/upgrade.spec.ts'],
-          testTimeout: 1_800_000,
-          hookTimeout: 60_000,
-        },
-      },
-      {
-        oxc,
-        test: { name: 'state', include: ['test/soak/{state,sleep,stored}.spec.ts'], testTimeout: 600_000 },
-      },
-      {
-        oxc,
-        test: { name: 'retries', include: ['test/soak/{retries,tasks}.spec.ts'], testTimeout: 900_000 },
-      },
-      {
-        oxc,
-        test: { name: 'collections', include: ['test/soak/collections.spec.ts'], testTimeout: 900_000 },
-      },
-      {
-        oxc,
-        test: { name: 'leaks', include: ['test/soak/leaks.spec.ts'], testTimeout: 3_600_000 },
-      },
-      {
-        oxc,
-        test: { name: 'schedule', include: ['test/soak/schedule.spec.ts'], testTimeout: 1_800_000 },
-      },
-      {
-        oxc,
+        extends: true,
         test: {
           name: 'network',
           include: ['test/network/*.spec.ts'],
@@ -90,7 +55,7 @@ export default defineConfig({
         },
       },
       {
-        oxc,
+        extends: true,
         test: {
           name: 'history',
           include: ['test/network/history/history.spec.ts'],
@@ -100,12 +65,12 @@ export default defineConfig({
         },
       },
       {
-        oxc,
+        extends: true,
         test: {
-          name: 'long-history',
-          include: ['test/soak/history.spec.ts'],
+          name: 'soak',
+          include: ['test/soak/**/*.spec.ts'],
           maxConcurrency: 2,
-          testTimeout: 900_000,
+          testTimeout: 3_600_000,
           hookTimeout: 120_000,
         },
       },

@@ -1,26 +1,32 @@
 // Installs the programs that tests use, where they are missing and can be installed. Tests without theirs are skipped, and
-// fail where CI=true. With `--quick`, it leaves out the servers that only the full suite needs.
+// fail where CI=true. With `--quick`, it leaves out those that only the full suite needs.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { delimiter } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { findConda, installFromConda } from './tools/conda.mjs';
 
 const isQuick = process.argv.includes('--quick');
 
 /** How each is asked whether it is there, and the Debian package that it is in. */
 const TOOLS = [
-  { tool: 'ip', args: ['-V'], name: 'iproute2', use: 'tests that cut networks' },
-  { tool: 'nft', args: ['-V'], name: 'nftables', use: 'tests that cut networks' },
-  { tool: 'dnsmasq', args: ['--version'], name: 'dnsmasq-base', use: 'tests with a DNS server' },
   { tool: 'openssl', args: ['version'], name: 'openssl', use: 'tests with certificates' },
-  { tool: 'curl', args: ['--version'], name: 'curl', use: 'tests of the tutorial' },
   { tool: 'initdb', args: ['--version'], name: 'postgresql', use: 'tests with PostgreSQL' },
-  { tool: 'redis-server', args: ['--version'], name: 'redis-server', use: 'tests with Redis' },
   { tool: 'promtool', args: ['--version'], name: 'prometheus', use: 'tests of the metrics' },
-  { tool: 'chromium', args: ['--version'], name: 'chromium', use: 'tests of the dashboard in a browser' },
   ...(isQuick
     ? []
     : [
+        { tool: 'ip', args: ['-V'], name: 'iproute2', use: 'tests that cut networks' },
+        { tool: 'nft', args: ['-V'], name: 'nftables', use: 'tests that cut networks' },
+        { tool: 'dnsmasq', args: ['--version'], name: 'dnsmasq-base', use: 'tests with a DNS server' },
+        { tool: 'curl', args: ['--version'], name: 'curl', use: 'tests of the tutorial' },
+        { tool: 'redis-server', args: ['--version'], name: 'redis-server', use: 'tests with Redis' },
+        {
+          tool: 'chromium',
+          args: ['--version'],
+          name: 'chromium',
+          use: 'tests of the dashboard in a browser',
+        },
         { tool: 'mariadb-install-db', args: ['--help'], name: 'mariadb-server', use: 'tests with MariaDB' },
         { tool: 'nginx', args: ['-v'], name: 'nginx-light', use: 'tests behind a reverse proxy' },
       ]),
@@ -71,18 +77,12 @@ for (const { tool, name, version, use } of isQuick ? [] : SERVERS) {
       return status === 0 && !stdout.includes('MariaDB');
     });
   if (isInstalled()) continue;
-  const manager = ['micromamba', 'conda'].find(
-    (one) => !spawnSync(one, ['--version'], { stdio: 'ignore' }).error,
-  );
+  const manager = findConda();
   if (!manager) {
     console.log(`not installed: ${name}; ${use} do not run. Put ${tool}, micromamba, or conda on the PATH`);
     continue;
   }
-  const channel = ['--override-channels', '--channel', 'conda-forge'];
-  spawnSync(manager, ['create', '--yes', '--quiet', '--prefix', folder, ...channel, `${name}=${version}`], {
-    stdio: 'inherit',
-  });
-  if (!isInstalled()) {
+  if (!installFromConda(manager, `${name}=${version}`, folder) || !isInstalled()) {
     console.log(`${manager} could not install ${name}`);
     process.exit(1);
   }

@@ -36,6 +36,7 @@ jobs:
         with:
           node: ${{ matrix.node }}
       - run: sudo env "PATH=$PATH" CI=true npm test
+      - run: npm run counts
 
   slow:
     name: Slow tests
@@ -56,18 +57,14 @@ jobs:
       - run: sudo env "PATH=$PATH" CI=true npm run test:network
 
   nest:
-    name: Nest ${{ matrix.nest }}
+    name: The oldest supported Nest
     runs-on: ubuntu-latest
     timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        nest: ['11.0', '11', '12.0']
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
       - run: sudo env "PATH=$PATH" node test/prepare.mjs --quick
-      - run: npm run test:nest${{ matrix.nest }}
+      - run: npm run test:nest -- 11.0
 
   # The store contract on the vendors' own images, in the oldest and the latest supported versions.
   databases:

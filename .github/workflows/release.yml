@@ -37,10 +37,20 @@ jobs:
     needs: pack
     uses: ./.github/workflows/ci.yml
 
+  combinations:
+    name: Every combination
+    needs: pack
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/setup
+      - run: sudo env "PATH=$PATH" CI=true .ci/run --all
+
   # Only this job may publish, so it runs none of the repository's code or dependencies.
   publish:
     name: Publish
-    needs: [pack, test]
+    needs: [pack, test, combinations]
     runs-on: ubuntu-latest
     timeout-minutes: 10
     environment: npm

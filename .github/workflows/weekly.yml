@@ -17,13 +17,27 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [deploy, upgrade, state, retries, collections, schedule, history, overload, leaks]
+        suite:
+          [
+            deploy,
+            upgrade,
+            state,
+            sleep,
+            stored,
+            retries,
+            tasks,
+            collections,
+            schedule,
+            history,
+            overload,
+            leaks,
+          ]
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
       - run: node test/support/clients/install.mjs
       - run: sudo env "PATH=$PATH" node test/prepare.mjs
-      - run: sudo env "PATH=$PATH" CI=true npm run test:${{ matrix.suite }}
+      - run: sudo env "PATH=$PATH" CI=true npm run test:soak -- ${{ matrix.suite }}
 
   simulation:
     name: Simulation

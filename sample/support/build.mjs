@@ -13,22 +13,23 @@ export function isPackage(sample) {
   return existsSync(join(root, 'sample', sample, 'package.json'));
 }
 
-/** A step runs npm with `args` in `folder`, unless its `proof` file is newer than all of its `sources`. */
+/** A step runs npm with `args` in `folder`, unless its `proof`, which it writes last, is newer than all of its `sources`. */
+export const LIBRARY = {
+  args: ['run', '--silent', 'build'],
+  output: 'dist',
+  proof: 'dist/dashboard/page-files.js',
+  sources: ['lib', ...settings],
+};
+
 function stepsOf(sample) {
   const folder = `sample/${sample}`;
-  const library = {
-    args: ['run', '--silent', 'build'],
-    output: 'dist',
-    proof: 'dist/index.js',
-    sources: ['lib', ...settings],
-  };
   const application = {
     args: ['run', '--silent', 'build:apps'],
     output: 'build/sample',
     proof: `build/${folder}/src/main.js`,
     sources: [`${folder}/src`, 'dist/index.d.ts', ...settings],
   };
-  if (!isPackage(sample)) return [library, application];
+  if (!isPackage(sample)) return [LIBRARY, application];
 
   const dependencies = {
     folder,
@@ -39,9 +40,9 @@ function stepsOf(sample) {
   };
   const sources = [...application.sources, `${folder}/web`, `${folder}/package.json`, dependencies.proof];
   return [
-    library,
+    LIBRARY,
     dependencies,
-    { ...application, folder, args: library.args, output: `build/${folder}`, sources },
+    { ...application, folder, args: LIBRARY.args, output: `build/${folder}`, sources },
   ];
 }
 
@@ -56,12 +57,7 @@ export async function ensureBuilt(sample) {
     throw new Error('the dependencies are missing: run "npm ci" first');
   }
   let built = false;
-  for (const step of stepsOf(sample)) {
-    const proof = modified(join(root, step.proof));
-    if (proof > Math.max(...step.sources.map((source) => newest(join(root, source))))) continue;
-    await build(step);
-    built = true;
-  }
+  for (const step of stepsOf(sample)) built = (await buildIfStale(step)) || built;
   // The compiled files are outside the sample's package, so that `nestjs-swarm` resolves to this repository.
   const link = join(root, `build/sample/${sample}/node_modules`);
   if (isPackage(sample) && !existsSync(link)) {
@@ -69,6 +65,14 @@ export async function ensureBuilt(sample) {
     symlinkSync(join(root, `sample/${sample}/node_modules`), link, 'junction');
   }
   return built;
+}
+
+/** Runs a step if its output is out of date, and returns true if it did. */
+export async function buildIfStale(step) {
+  const proof = modified(join(root, step.proof));
+  if (proof > Math.max(...step.sources.map((source) => newest(join(root, source))))) return false;
+  await build(step);
+  return true;
 }
 
 async function build({ folder = '.', args, output }) {

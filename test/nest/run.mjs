@@ -1,4 +1,4 @@
-// Tests the packed library against another Nest version: `node test/nest/run.mjs nest11 [test files]`.
+// Tests the packed library against another Nest version: `npm run test:nest -- 11 [test files]`.
 //
 // The lock file in `test/nest/nest11/` pins the packages. They're installed in `build/nest11/`, so that
 // modules resolve as they would in an application. There, `lib` links to the installed library, and the tests
@@ -9,10 +9,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-const [version, ...files] = process.argv.slice(2);
-const source = join(ROOT, 'test/nest', version ?? '');
-if (version === undefined || !existsSync(join(source, 'package-lock.json'))) {
-  throw new Error('pass the name of a folder in test/nest/ that has a lock file, such as nest11');
+const [number, ...files] = process.argv.slice(2);
+const version = `nest${number}`;
+const source = join(ROOT, 'test/nest', version);
+if (!existsSync(join(source, 'package-lock.json'))) {
+  throw new Error('pass a version that has a folder in test/nest/, such as 11 for nest11');
 }
 const folder = join(ROOT, 'build', version);
 const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'));
@@ -80,7 +81,7 @@ async function install() {
     cpSync(join(source, 'package-lock.json'), lock);
     await step('install packages', folder, 'npm', ['ci', ...NPM]);
   }
-  await step('build the library', ROOT, 'npm', ['run', '--silent', 'build']);
+  await step('build the library', ROOT, process.execPath, ['test/tools/build.mjs', '--library']);
   await step('pack the library', ROOT, 'npm', [
     'pack',
     '--silent',
@@ -88,14 +89,14 @@ async function install() {
     '--pack-destination',
     folder,
   ]);
-  const { name, version: number } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  const { name, version: ownVersion } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   // npm wouldn't replace an earlier build that has the same version number.
   rmSync(join(folder, 'node_modules', name), { recursive: true, force: true });
   await step('install the library', folder, 'npm', [
     'install',
     '--no-save',
     ...NPM,
-    `./${name}-${number}.tgz`,
+    `./${name}-${ownVersion}.tgz`,
   ]);
 }
 

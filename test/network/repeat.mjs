@@ -1,6 +1,7 @@
 // Runs the network scenarios repeatedly: `npm run test:network -- --repeat 20 --only "link flaps" --burn 30`.
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
+import { buildApplications } from '../tools/build.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -11,14 +12,8 @@ const { values } = parseArgs({
   },
 });
 
-for (const args of [
-  ['node', ['test/prepare.mjs']],
-  ['npm', ['run', '--silent', 'build']],
-  ['npm', ['run', '--silent', 'build:apps']],
-]) {
-  const { status } = spawnSync(args[0], args[1], { stdio: 'inherit' });
-  if (status !== 0) process.exit(1);
-}
+if (spawnSync('node', ['test/prepare.mjs'], { stdio: 'inherit' }).status !== 0) process.exit(1);
+await buildApplications();
 const env = {
   ...process.env,
   NETWORK_REPEAT: values.repeat,

@@ -16,5 +16,5 @@ it('lists every exported value in the API reference', () => {
 });
 
 it('keeps docs/api.md in sync with the docstrings', () => {
-  expect(textOf('docs/api.md'), 'run `npm run docs:api`').toBe(page);
+  expect(textOf('docs/api.md'), 'run `npm run docs`').toBe(page);
 });

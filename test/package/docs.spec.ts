@@ -98,6 +98,7 @@ it('links only to files and headings that exist', () => {
     'llms.txt',
     'CHANGELOG.md',
     'CONTRIBUTING.md',
+    'sample/README.md',
     'test/README.md',
     'test/simulation/README.md',
     ...samples.filter((page) => existsSync(root + page)),
@@ -113,7 +114,7 @@ it('links only to files and headings that exist', () => {
 
 it('generates llms.txt from an index that lists every page', async () => {
   const text = await run(process.execPath, ['test/tools/docs/llms-txt.mjs', '--print'], root);
-  expect(textOf('llms.txt'), 'run `npm run docs:llms`').toBe(text);
+  expect(textOf('llms.txt'), 'run `npm run docs`').toBe(text);
   const listed = new Set(['README.md', 'docs/README.md', ...linksOf('llms.txt').map(({ file }) => file)]);
   expect(PAGES.filter((page) => !listed.has(page))).toEqual([]);
 });

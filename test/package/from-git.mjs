@@ -1,4 +1,4 @@
-// `npm run test:git` installs the latest commit from a Git URL. npm clones it, installs its dev dependencies,
+// `node test/package/from-git.mjs` installs the latest commit from a Git URL. npm clones it, installs its dev dependencies,
 // and builds it, which takes a minute or more.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -4,9 +4,10 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
-import { compile } from './compiled.mjs';
+import { compile } from '../tools/compile.mjs';
 
 const USAGE = 'npm run simulate -- [--seeds 2000] [--first 1] [--all]';
 /**
@@ -30,7 +31,10 @@ const end = first + seeds;
 const players = Math.min(availableParallelism(), seeds);
 /** The batch size, chosen to keep all cores busy even with few seeds. */
 const atOnce = Math.min(MOST_AT_ONCE, Math.ceil(seeds / players));
-const entry = compile('model/player', 'simulate');
+const entry = join(
+  compile(['test/simulation/model/player.ts'], 'simulate'),
+  'test/simulation/model/player.js',
+);
 const began = performance.now();
 let next = first;
 /** Seeds left over from child processes that crashed. */

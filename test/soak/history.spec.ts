@@ -1,5 +1,5 @@
 // The long version of `test/network/history/history.spec.ts`. `SEEDS=10 FIRST_SEED=100` sets the seeds, and
-// `npm run test:history -- -t 'ring, pauses'` selects a configuration.
+// `npm run test:soak -- history -t 'ring, pauses'` selects a configuration.
 import { beforeAll, describe, it } from 'vitest';
 import { CONFIGURATIONS, CONTROL } from '../network/history/support/configurations.js';
 import { expectGuarantee, expectLostWrites } from '../network/history/support/run.js';

@@ -1,4 +1,4 @@
-// `npm run test:retries` runs longer versions of these tests, with every database, and deploys under a quorum.
+// `npm run test:soak -- retries` runs longer versions of these tests, with every database, and deploys under a quorum.
 import { it } from 'vitest';
 import { deployAndRollBack, killHosts, SETUPS } from '../support/retried-calls.js';
 

@@ -1,4 +1,4 @@
-// `npm run test:retries` runs a longer version, with every fault in every setup. kills.spec.ts covers SIGKILL.
+// `npm run test:soak -- tasks` runs a longer version, with every fault in every setup. kills.spec.ts covers SIGKILL.
 import { expect, it } from 'vitest';
 import { databaseKinds, startDatabase } from '../support/databases.js';
 import { PATIENT } from '../support/patience.js';

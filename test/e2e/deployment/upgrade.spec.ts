@@ -3,7 +3,7 @@ import { startDatabase } from '../support/databases.js';
 import { Tallies } from '../support/tallies.js';
 import { Upgrade } from '../support/upgrade.js';
 
-// `npm run test:upgrade` runs longer versions of these tests, each with every release and database.
+// `npm run test:soak -- upgrade` runs longer versions of these tests, each with every release and database.
 it('upgrades four 0.1.0 nodes and rolls them back without a failed call or a lost change', async () => {
   const upgrade = new Upgrade({
     release: '0.1.0',
@@ -32,7 +32,7 @@ it('upgrades two 0.2.0 nodes on a store and rolls them back without a failed cal
   await tallies.finish();
 });
 
-it.each(['0.3.0', '0.4.0'] as const)(
+it.each(['0.3.0', '0.4.0', '0.5.0'] as const)(
   'upgrades two %s nodes through crashes and rolls them back without a failed call or a lost change',
   async (release) => {
     const tallies = new Tallies();
@@ -43,3 +43,12 @@ it.each(['0.3.0', '0.4.0'] as const)(
     await tallies.finish();
   },
 );
+
+it('migrates from @OnHandoff hooks to state fields in two deploys without a failed call or a lost change', async () => {
+  const tallies = new Tallies();
+  onTestFinished(() => tallies.end());
+  await tallies.begin(2, 'packs on 0.1.0');
+  await tallies.deploy('packs');
+  await tallies.deploy('keeps');
+  await tallies.finish();
+});

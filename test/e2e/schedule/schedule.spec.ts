@@ -1,4 +1,4 @@
-// `npm run test:schedule` runs a longer version of this test.
+// `npm run test:soak -- schedule` runs a longer version of this test.
 import { expect, it, onTestFinished } from 'vitest';
 import { ScheduledRuns } from '../support/scheduled-runs.js';
 

@@ -1,4 +1,4 @@
-// `npm run test:state` runs a longer version of this test.
+// `npm run test:soak -- sleep` runs a longer version of this test.
 import { expect, it, onTestFinished } from 'vitest';
 import { startDatabase } from '../support/databases.js';
 import { Sleepers } from '../support/sleepers.js';

@@ -1,4 +1,4 @@
-// `npm run test:collections` runs longer versions of these tests, with a quorum and every database.
+// `npm run test:soak -- collections` runs longer versions of these tests, with a quorum and every database.
 import { it } from 'vitest';
 import { killAndDeploy, UPGRADED_RELEASES, upgradeAndRollBack } from '../support/itemized-tallies.js';
 

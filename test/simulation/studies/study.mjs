@@ -1,22 +1,33 @@
-// `node test/simulation/studies/study.mjs slices [--names 100000] [--nodes 100] [--seed 1]` runs one folder's
-// tests with different sizes than `npm test` uses. If an option is repeated, the last value wins, so you can
-// override the values in `package.json`.
+// `npm run study -- <scale|slices|view> [options]` measures a large simulated cluster.
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: { names: { type: 'string' }, nodes: { type: 'string' }, seed: { type: 'string' } },
-});
-const sizes = Object.entries(values).map(([name, value]) => [name.toUpperCase(), value]);
-const { status } = spawnSync(
-  process.execPath,
-  [
-    'node_modules/vitest/vitest.mjs',
-    ...['run', `test/simulation/studies/${positionals[0]}/`, '--project=unit', '--testTimeout=900000'],
-  ],
-  { cwd: root, stdio: 'inherit', env: { ...process.env, ...Object.fromEntries(sizes) } },
-);
-process.exit(status ?? 1);
+/** These studies are specs, which the full suite runs with smaller sizes. */
+const DEFAULT_SIZES = { slices: { names: '100000' }, view: { nodes: '100', names: '1000000' } };
+
+const [study, ...args] = process.argv.slice(2);
+if (study === 'scale') run(['test/simulation/studies/scale/scale.mjs', ...args]);
+else if (Object.hasOwn(DEFAULT_SIZES, study)) runSpec();
+else {
+  console.log('npm run study -- <scale|slices|view> [--nodes 100] [--names 100000] [--seed 1]');
+  process.exitCode = 2;
+}
+
+function runSpec() {
+  const options = { names: { type: 'string' }, nodes: { type: 'string' }, seed: { type: 'string' } };
+  const sizes = Object.entries({ ...DEFAULT_SIZES[study], ...parseArgs({ args, options }).values });
+  const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project=unit', '--testTimeout=900000'];
+  const env = Object.fromEntries(sizes.map(([name, value]) => [name.toUpperCase(), value]));
+  run([...vitest, `test/simulation/studies/${study}/`], env);
+}
+
+function run(command, env = {}) {
+  const cwd = fileURLToPath(new URL('../../../', import.meta.url));
+  const { status } = spawnSync(process.execPath, command, {
+    cwd,
+    stdio: 'inherit',
+    env: { ...process.env, ...env },
+  });
+  process.exitCode = status ?? 1;
+}

@@ -1,17 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { cases } from './cases/index.js';
-import { Echo } from './harness/echo.js';
 import { environment } from './harness/environment.js';
 import { Bench } from './harness/bench.js';
 import { type BenchOptions, parseOptions, USAGE } from './harness/options.js';
 import { printProfiles } from './harness/profile.js';
 import { FIGURES_OF, type Results, withFigures } from './harness/readme.js';
-import { verdictsOf } from './harness/goals.js';
-import { printCase, printEnvironment, printVerdicts, toJson } from './harness/report.js';
+import { printCase, printEnvironment, toJson } from './harness/report.js';
 
 const options = parseOptions(process.argv.slice(2));
 if (!options) {
-  console.log(USAGE);
+  console.log(`${USAGE}\n\nCases: ${cases.map(({ id }) => id).join(', ')}`);
   process.exit(2);
 }
 
@@ -24,8 +22,7 @@ if (options.readme !== undefined) {
   process.exit(0);
 }
 
-const echo = options.check ? await Echo.start() : undefined;
-const bench = new Bench(options, echo);
+const bench = new Bench(options);
 const began = performance.now();
 const before = environment();
 printEnvironment(before, options);
@@ -39,7 +36,6 @@ for (const benchCase of cases) {
   // Save after every case, so that an interrupted run keeps its results.
   if (options.json !== undefined) keep(options.json);
 }
-await echo?.end();
 
 console.log(
   `\n${bench.rows.length} rows in ${tookS().toFixed(0)} s; load average ${environment().loadAverage.join(', ')}`,
@@ -50,8 +46,7 @@ if (options.profile !== undefined) printProfiles(options.profile);
 const missing = bench.rows.filter(({ notMeasured }) => notMeasured !== undefined).length;
 if (missing > 0) console.log(`${missing} rows could not be measured`);
 if (bench.rows.length === 0) console.log(`no row begins with ${options.only.join(' or ')}`);
-const missed = options.check ? printVerdicts(verdictsOf(bench.rows)) : 0;
-process.exit(missed > 0 || missing > 0 || bench.rows.length === 0 ? 1 : 0);
+process.exit(missing > 0 || bench.rows.length === 0 ? 1 : 0);
 
 function tookS(): number {
   return (performance.now() - began) / 1000;

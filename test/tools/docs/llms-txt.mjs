@@ -1,4 +1,4 @@
-// Generates llms.txt (https://llmstxt.org) from the tables of docs/README.md: `npm run docs:llms`. With `--print`, prints it instead.
+// Generates llms.txt (https://llmstxt.org) from the tables of docs/README.md: `npm run docs`. With `--print`, prints it instead.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 

@@ -1,4 +1,4 @@
-// `npm run simulate:scale -- [--nodes 10,100] [--names 10] [--seed 1] …` measures the cost of clusters of
+// `npm run study -- scale [--nodes 10,100] [--names 10] [--seed 1] …` measures the cost of clusters of
 // these sizes in virtual time. Each case runs in its own process, using a fresh build.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 
-import { compile } from '../../compiled.mjs';
+import { compile } from '../../../tools/compile.mjs';
 
-const USAGE = `npm run simulate:scale -- [--nodes 10,100] [--names 10] [--seed 1]
+const USAGE = `npm run study -- scale [--nodes 10,100] [--names 10] [--seed 1]
   --budget 600       seconds of processor time after which a case is given up
   --rolling 100      nodes up to which a rolling start is measured too
   --markdown <file>  writes the table there as well
@@ -35,7 +35,8 @@ const YOUNG_MIB = 256;
 const FIRST_LOOK_MIB = 8_192;
 
 const options = read();
-const entry = compile('studies/scale/scale-case', 'scale', ['studies/scale/scale-table']);
+const sources = ['scale-case', 'scale-table'].map((name) => `test/simulation/studies/scale/${name}.ts`);
+const entry = join(compile(sources, 'scale'), 'test/simulation/studies/scale/scale-case.js');
 const { table } = await import(pathToFileURL(join(entry, '../scale-table.js')).href);
 const results = [];
 for (const nodes of options.nodes) {

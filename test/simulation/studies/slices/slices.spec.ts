@@ -3,7 +3,7 @@ import { SLICE_MS } from '../../../../lib/common/runtime/slices.js';
 import { largeRun, type MeasuredTask } from './large-swarm.js';
 
 const NAMES = Number(process.env['NAMES'] ?? 4_000);
-/** True under `npm run simulate:slices`. Only the study measures time, which depends on the machine. */
+/** True under `npm run study -- slices`. Only the study measures time, which depends on the machine. */
 const IS_STUDY = process.env['NAMES'] !== undefined;
 const SEED = Number(process.env['SEED'] ?? 1);
 /** A task may copy the list of all names, which is fast, but must leave any other work on them to slices. */

@@ -82,6 +82,7 @@ class MeterFromStart implements OnModuleInit {
       ...(secret !== undefined && { secret }),
       ...(peers !== undefined && { discovery: [staticPeers(peers.split(','))] }),
       store,
+      ...(JSON.parse(process.env['OPTIONS'] ?? '{}') as object),
     }),
   ],
   providers: [

@@ -2,7 +2,7 @@
 import type { KeptType } from '../apps/kept-operations.js';
 import type { Plan } from '../harness/bench-case.interface.js';
 import { BenchSwarm } from '../harness/bench-swarm.js';
-import type { Memory } from './b8-memory.case.js';
+import type { Memory } from './memory.case.js';
 
 const WORKERS = 50_000;
 const STATE_BYTES = 200;

@@ -29,7 +29,6 @@ export function keptLoopDelays(execArgv: readonly string[]): Plan[] {
   const joinNote = `from its start on, ${withoutWaits}`;
   return [
     {
-      isUnchecked: true,
       rows: [
         { title: 'event loop, 50 k workers that are changed: p99', unit: 'ms', note },
         { title: 'event loop, 50 k workers when a node joins: p99', unit: 'ms', note },
@@ -54,7 +53,6 @@ export function keptLoopDelays(execArgv: readonly string[]): Plan[] {
       },
     },
     {
-      isUnchecked: true,
       rows: [{ title: 'event loop, 100 changes/s of 64 KiB: p99', unit: 'ms', note }],
       sample: async () => {
         const delays = await underLoad(LARGE, execArgv, async (swarm) => [await steadyDelays(swarm)]);

@@ -1,6 +1,6 @@
 import type { Plan, RowHead } from '../harness/bench-case.interface.js';
 import { BenchSwarm } from '../harness/bench-swarm.js';
-import type { Memory } from './b8-memory.case.js';
+import type { Memory } from './memory.case.js';
 
 const REGISTERING = 64;
 const CALLING = 512;

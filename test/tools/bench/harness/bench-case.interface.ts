@@ -2,7 +2,7 @@ import type { Summary } from './stats.js';
 
 export type Unit = '/s' | 'ms' | 'µs' | 'B' | 'calls' | 'names';
 
-/** Describes one benchmark result. Its title is also its key in `results.json` and in the goals. */
+/** Describes one benchmark result. Its title is also its key in `results.json`. */
 export interface RowHead {
   readonly title: string;
   readonly unit: Unit;
@@ -16,8 +16,6 @@ export interface RowHead {
 /** A measurement that produces one or more rows. */
 export interface Plan {
   readonly rows: readonly RowHead[];
-  /** True if `--check` skips the plan, because it's slow and no goal needs it. */
-  readonly isUnchecked?: boolean;
   /** Runs the measurement once, and returns a value for each row. */
   sample(): Promise<readonly number[]>;
 }
@@ -32,8 +30,6 @@ export interface Row extends RowHead {
    * of each other.
    */
   readonly ratio?: Summary;
-  /** Bare echoes per second around each sample. Only `--check` measures them, for the goals that need them. */
-  readonly echoRates?: readonly number[];
   readonly notMeasured?: string;
 }
 

@@ -1,6 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
 
 interface Reply {
   readonly id: number;
@@ -58,7 +57,8 @@ export class BenchProcess {
     launcher: readonly string[] = [],
   ): Promise<BenchProcess> {
     const name = `--cpu-prof-name=${++lastProcess}-${app}.cpuprofile`;
-    const file = fileURLToPath(new URL(`../apps/${app}.app.js`, import.meta.url));
+    // Tests run this module's source, so the path can't be relative to it.
+    const file = `build/test/tools/bench/apps/${app}.app.js`;
     const profiled = execArgv.includes('--cpu-prof') ? [...execArgv, name] : execArgv;
     const [command = process.execPath, ...args] = [...launcher, process.execPath, ...profiled, file];
     const child = spawn(command, args, {

@@ -1,6 +1,4 @@
 import type { BenchCase, CaseBench, Plan, Row, RowHead } from './bench-case.interface.js';
-import type { Echo } from './echo.js';
-import { needsEcho } from './goals.js';
 import type { BenchOptions } from './options.js';
 import { summaryOf } from './stats.js';
 
@@ -8,15 +6,11 @@ import { summaryOf } from './stats.js';
 export class Bench {
   readonly rows: Row[] = [];
 
-  constructor(
-    private readonly options: BenchOptions,
-    /** The baseline of the goals that have no other. It's `undefined` unless the goals are checked. */
-    private readonly echo: Pick<Echo, 'rate'> | undefined,
-  ) {}
+  constructor(private readonly options: BenchOptions) {}
 
   wantsCase({ id, isLong }: BenchCase): boolean {
     const { only } = this.options;
-    return only.length === 0 ? !isLong : only.some((wanted) => wanted.split(' ')[0] === id.toLowerCase());
+    return only.length === 0 ? !isLong : only.some((wanted) => wanted.split(' ')[0] === id);
   }
 
   /**
@@ -28,12 +22,8 @@ export class Bench {
     const bench: CaseBench = {
       execArgv: this.execArgv(),
       measure: async (plans, warmUp) => {
-        const wanted = plans.filter(
-          (plan) =>
-            !(this.options.check && plan.isUnchecked) &&
-            plan.rows.some((row) => this.wantsRow(benchCase.id, row)),
-        );
-        rows.push(...(await measure(benchCase.id, wanted, this.options.repeats, warmUp, this.echo)));
+        const wanted = plans.filter((plan) => plan.rows.some((row) => this.wantsRow(benchCase.id, row)));
+        rows.push(...(await measure(benchCase.id, wanted, this.options.repeats, warmUp)));
       },
     };
     try {
@@ -59,25 +49,14 @@ export class Bench {
 }
 
 /** Samples the plans round-robin, and returns their rows. */
-async function measure(
-  id: string,
-  plans: readonly Plan[],
-  repeats: number,
-  warmUp: number,
-  echo: Pick<Echo, 'rate'> | undefined,
-): Promise<Row[]> {
-  const echoed = plans.filter(({ rows }) => echo && rows.some(({ title }) => needsEcho(id, title)));
-  const echoRates = new Map(echoed.map((plan): [Plan, number[]] => [plan, []]));
+async function measure(id: string, plans: readonly Plan[], repeats: number, warmUp: number): Promise<Row[]> {
   const samples = new Map(plans.map((plan) => [plan, plan.rows.map((): number[] => [])]));
   const failures = new Map<Plan, string>();
   for (let round = -warmUp; round < repeats; round++) {
     for (const plan of plans) {
       if (failures.has(plan)) continue;
       try {
-        const isPaired = echo && round >= 0 && echoRates.has(plan);
-        const before = isPaired ? await echo.rate() : NaN;
         const values = await plan.sample();
-        if (isPaired) echoRates.get(plan)?.push((before + (await echo.rate())) / 2);
         if (round >= 0) plan.rows.forEach((_, row) => samples.get(plan)?.[row]?.push(values[row] ?? NaN));
       } catch (error) {
         failures.set(plan, messageOf(error));
@@ -89,10 +68,7 @@ async function measure(
     plan.rows.forEach(({ title }, row) => byTitle.set(title, samples.get(plan)?.[row] ?? []));
   }
   return plans.flatMap((plan) =>
-    plan.rows.map((head) => ({
-      ...rowOf(id, head, byTitle, failures.get(plan), repeats),
-      echoRates: echoRates.get(plan),
-    })),
+    plan.rows.map((head) => rowOf(id, head, byTitle, failures.get(plan), repeats)),
   );
 }
 

@@ -30,17 +30,21 @@ const failover = (durability: string): string =>
 /** The README's table. */
 export const HEADLINES: readonly Figure[] = [
   of(
-    'B6',
+    'failover',
     'called workers reply after SIGKILL of a node with 50 k',
     'Time from `kill -9` of a node with 50,000 workers until a called one replies',
   ),
   of(
-    'B15',
+    'postgres',
     failover('backup'),
     'Time from `kill -9` of a node until all of its 10,000 workers have replied again',
   ),
-  of('B9', 'until the node has left, for 10 k workers', 'Handoff of 10,000 workers after SIGTERM'),
-  of('B7', 'calls that failed', 'Failed calls while a node joins (10,000 workers, 10,000 calls per second)'),
+  of('drain', 'until the node has left, for 10 k workers', 'Handoff of 10,000 workers after SIGTERM'),
+  of(
+    'join',
+    'calls that failed',
+    'Failed calls while a node joins (10,000 workers, 10,000 calls per second)',
+  ),
 ];
 
 /** The tables of docs/performance.md that follow the one about calls. */
@@ -54,7 +58,7 @@ export const SECTIONS: readonly Section[] = [
       ['64 in flight', '64 KiB'],
     ].map(([width, size]) =>
       of(
-        'B3',
+        'calls',
         `call a worker elsewhere with a secret, Buffer, ${width}, ${size}`,
         `Calls with a Buffer of ${size}, ${width}`,
         'no secret',
@@ -69,7 +73,7 @@ export const SECTIONS: readonly Section[] = [
       ...['200 B', '4 KiB'].flatMap((size) =>
         ['1 worker', '64 workers'].map((workers) =>
           of(
-            'B14',
+            'replication',
             `state that others hold, ${size}, ${workers}`,
             `CPU time to change ${size} of state, ${workers}`,
             MOVES,
@@ -77,32 +81,36 @@ export const SECTIONS: readonly Section[] = [
         ),
       ),
       of(
-        'B14',
+        'replication',
         'state that others hold, 200 B, not changed, 64 workers',
         'CPU time of a call that changes nothing',
         MOVES,
       ),
       of(
-        'B16',
+        'read-only',
         'change beside 1 MB of state',
         'CPU time to change a counter beside 1 MB of state, 1 in flight',
         'only the counter',
       ),
       of(
-        'B16',
+        'read-only',
         'read-only call beside 1 MB of state',
         'CPU time of a `@ReadOnly()` call beside 1 MB of state',
         'only a counter',
       ),
       ...['1 worker', '64 workers'].map((workers) =>
         of(
-          'B19',
+          'retries',
           `with retryCalls, ${workers}`,
           `CPU time of a change with [\`retryCalls\`](delivery.md), ${workers}`,
           'no retries',
         ),
       ),
-      of('B14', 'memory of a copy beyond its bytes', 'Memory per replica, beyond the serialized state'),
+      of(
+        'replication',
+        'memory of a copy beyond its bytes',
+        'Memory per replica, beyond the serialized state',
+      ),
     ],
   },
   {
@@ -112,13 +120,13 @@ export const SECTIONS: readonly Section[] = [
     figures: [
       ...['create a stored worker', 'wake a sleeping worker'].flatMap((what) =>
         [1, 64].map((width) =>
-          of('B15', `${width} in flight: calls that ${what}`, `Calls that ${what}, ${width} in flight`),
+          of('postgres', `${width} in flight: calls that ${what}`, `Calls that ${what}, ${width} in flight`),
         ),
       ),
       // The comparison with other systems has the rates for 1 and 64.
       ...[8, 256].map((width) =>
         of(
-          'B15',
+          'postgres',
           `${width} in flight: calls that change workers`,
           `Calls that change 64 workers, ${width} in flight`,
           BARE_UPDATE,
@@ -126,14 +134,14 @@ export const SECTIONS: readonly Section[] = [
       ),
       ...['MySQL', 'MariaDB', 'MongoDB'].map((database) =>
         of(
-          'B21',
+          'other-stores',
           `${database}, 64 in flight: calls that change workers`,
           `${database}: calls that change 64 workers, 64 in flight`,
           BARE_UPDATE,
         ),
       ),
       of(
-        'B15',
+        'postgres',
         failover('store'),
         'Time until all 10,000 workers of a killed node have acknowledged a write',
         MOVES,
@@ -147,31 +155,31 @@ export const SECTIONS: readonly Section[] = [
     figures: [
       ...['replicated', 'stored'].map((kind) =>
         of(
-          'B20',
+          'collections',
           `CPU of all nodes to change one entry, ${kind} collection, 50 MB`,
           `CPU time to change one of 100,000 ${kind} entries, 1 in flight`,
           'a map with one entry',
         ),
       ),
       of(
-        'B20',
+        'collections',
         'PostgreSQL WAL to change one entry in 1 MB',
         "PostgreSQL's write-ahead log for one of 2,000 entries, between checkpoints",
       ),
       of(
-        'B20',
+        'collections',
         'PostgreSQL CPU per save, 64 in flight, one entry in 1 MB',
         "PostgreSQL's CPU time for that save, 64 in flight",
         'a tiny plain state',
       ),
-      of('B20', 'iterate over 10 k values', 'Iterating over 10,000 values'),
+      of('collections', 'iterate over 10 k values', 'Iterating over 10,000 values'),
       ...['move', 'failover', 'start from PostgreSQL'].flatMap((how) => [
         of(
-          'B20',
+          'collections',
           `${how} of 50 MB: CPU of the new host`,
           `The new host's CPU time for a ${how}, with 100,000 entries`,
         ),
-        of('B20', `${how} of 50 MB: longest tick`, `The longest tick during that ${how}`),
+        of('collections', `${how} of 50 MB: longest tick`, `The longest tick during that ${how}`),
       ]),
     ],
   },
@@ -179,33 +187,38 @@ export const SECTIONS: readonly Section[] = [
     heading: 'Streams, feeds, and groups',
     introduction: 'Subscribers and group members are spread over three nodes.',
     figures: [
-      of('B17', 'stream from an Observable', 'Stream items of 20 B from an Observable', 'Nest TCP'),
-      of('B17', 'stream from an async generator', 'Stream items of 20 B from an async generator', 'Nest TCP'),
+      of('streams', 'stream from an Observable', 'Stream items of 20 B from an Observable', 'Nest TCP'),
       of(
-        'B18',
+        'streams',
+        'stream from an async generator',
+        'Stream items of 20 B from an async generator',
+        'Nest TCP',
+      ),
+      of(
+        'feeds',
         'feed of a replicated worker',
         'Feed events that reach all of 10,000 subscribers',
         'Redis pub/sub',
       ),
       of(
-        'B4',
+        'groups',
         'publish, until the last member has it',
         '`publish` to 1,000 members, until the last one receives it',
       ),
-      of('B4', 'multiCall, until all answers are there', '`multiCall` to 1,000 members'),
+      of('groups', 'multiCall, until all answers are there', '`multiCall` to 1,000 members'),
     ],
   },
   {
     heading: 'The registry',
     introduction: 'These results come from three nodes, with workers that have no state fields.',
     figures: [
-      of('B1', 'register, 1 in flight', '`register`, one at a time', 'bare sockets'),
-      of('B1', 'register, 64 in flight', '`register`, 64 in flight'),
-      of('B1', 'unregister, 64 in flight', '`unregister` with 50,000 names registered, 64 in flight'),
-      of('B2', 'whereis, 100 k names', '`whereis` among 100,000 names, in random order', 'a `Map`'),
-      of('B8', 'registry, node without the workers: heap', 'Memory per name on each node'),
+      of('register', 'register, 1 in flight', '`register`, one at a time', 'bare sockets'),
+      of('register', 'register, 64 in flight', '`register`, 64 in flight'),
+      of('register', 'unregister, 64 in flight', '`unregister` with 50,000 names registered, 64 in flight'),
+      of('whereis', 'whereis, 100 k names', '`whereis` among 100,000 names, in random order', 'a `Map`'),
+      of('memory', 'registry, node without the workers: heap', 'Memory per name on each node'),
       of(
-        'B8',
+        'memory',
         'registry and worker, node that runs them: heap',
         'Memory per name on its host, including a worker without state',
       ),
@@ -217,23 +230,23 @@ export const SECTIONS: readonly Section[] = [
       'Moving workers competes with calls for the CPU. Lowering [`handoff.concurrency`](options.md) reduces the delays, but makes a join take longer.',
     figures: [
       of(
-        'B7',
+        'join',
         'all workers where they belong, after the node was seen up',
         'Rebalancing when a fourth node joins (10,000 replicated workers, 10,000 calls per second)',
       ),
-      of('B7', 'longest pause of a name', 'The slowest call during that join'),
+      of('join', 'longest pause of a name', 'The slowest call during that join'),
       of(
-        'B14',
+        'replication',
         'event loop, 50 k workers when a node joins: p99',
         'Added event loop delay (p99) when a third node joins 50,000 replicated workers',
       ),
       of(
-        'B11',
+        'loop-delay',
         'node that sends the registry: p99',
         'Added event loop delay (p99) while sending 100,000 registry rows',
       ),
       of(
-        'B10',
+        'heal',
         'until all registries are equal, with each name once',
         'Resolving 2,000 duplicate names after a partition into two pairs of nodes heals',
       ),

@@ -1,7 +1,6 @@
 import type { Row } from './bench-case.interface.js';
 import type { Environment } from './environment.js';
 import { type Figure, HEADLINES, SECTIONS } from './figures.js';
-import { rowOf } from './goals.js';
 import type { Summary } from './stats.js';
 
 /** The contents of a `--json` results file. */
@@ -44,7 +43,7 @@ function allFigures({ before, repeats, rows }: Results): string[] {
     ...callTable(rows),
     '',
     "Nest's TCP transport and Moleculer use JSON, which has no binary type, so they send a string of the same length instead of a Buffer.",
-    `A worker on the caller's own node handles ${rate(measured(rows, 'B3', 'call a worker here, 64 in flight'))} calls per second, with 64 in flight.`,
+    `A worker on the caller's own node handles ${rate(measured(rows, 'calls', 'call a worker here, 64 in flight'))} calls per second, with 64 in flight.`,
     ...SECTIONS.flatMap(({ heading, introduction, figures }) =>
       ['', `### ${heading}`, '', introduction, ''].concat(tableOf(figures, rows)),
     ),
@@ -63,7 +62,7 @@ function tableOf(figures: readonly Figure[], rows: readonly Row[]): string[] {
 }
 
 function measured(rows: readonly Row[], id: string, title: string): Row & { summary: Summary } {
-  const row = rowOf(rows, id, title);
+  const row = rows.find((one) => one.case === id && one.title === title);
   if (!row?.summary) throw new Error(`the results have no row "${id} ${title}"`);
   return { ...row, summary: row.summary };
 }
@@ -89,7 +88,9 @@ function callTable(rows: readonly Row[]): string[] {
     for (const size of ['50 B', '64 KiB']) {
       for (const width of [1, 64]) {
         const of = (what: string): Row | undefined =>
-          rows.find(({ case: id, title }) => id === 'B3' && title === `${what}, ${width} in flight, ${size}`);
+          rows.find(
+            ({ case: id, title }) => id === 'calls' && title === `${what}, ${width} in flight, ${size}`,
+          );
         const own = of(`call a worker elsewhere, ${kind}`);
         if (!own?.summary) continue;
         const peers = ['@nestjs/microservices TCP', 'Moleculer TCP'].map((peer) => of(`${peer}, ${kind}`));

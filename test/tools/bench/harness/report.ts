@@ -1,6 +1,5 @@
 import type { BenchCase, Row, Unit } from './bench-case.interface.js';
 import type { Environment } from './environment.js';
-import type { Verdict } from './goals.js';
 import type { BenchOptions } from './options.js';
 
 export function printEnvironment(env: Environment, { repeats }: BenchOptions): void {
@@ -13,7 +12,7 @@ Each node is a separate OS process, connected over loopback. ${repeats} samples 
 
 /** Prints a case's table, followed by its notes. */
 export function printCase({ id, title }: BenchCase, rows: readonly Row[]): void {
-  console.log(`\n${id} ${title}`);
+  console.log(`\n${id}: ${title}`);
   const width = Math.max(...rows.map((row) => row.title.length), 0);
   const notes: string[] = [];
   console.log(`  ${''.padEnd(width)}${['min', 'median', 'max'].map((head) => head.padStart(12)).join('')}`);
@@ -22,23 +21,6 @@ export function printCase({ id, title }: BenchCase, rows: readonly Row[]): void 
     console.log(`  ${row.title.padEnd(width)}${figures(row)}${mark}`);
   }
   notes.forEach((note, index) => console.log(`  [${index + 1}] ${note}`));
-}
-
-/** Prints one line per verdict, and returns the number of regressions. */
-export function printVerdicts(verdicts: readonly Verdict[]): number {
-  console.log('\nregression check');
-  const width = Math.max(0, ...verdicts.map(({ goal }) => goal.title.length));
-  for (const { goal, value, isMet } of verdicts) {
-    const { case: id, title, unit, limit } = goal;
-    const allowed = 'atLeast' in limit ? `>= ${amount(limit.atLeast)}` : `<= ${amount(limit.atMost)}`;
-    const cells = [amount(value), allowed].map((cell) => cell.padStart(12)).join('');
-    console.log(
-      `  ${id.padEnd(4)}${title.padEnd(width)}${cells} ${unit.padEnd(15)} ${isMet ? 'ok' : 'FAILED'}`,
-    );
-  }
-  const failed = verdicts.filter(({ isMet }) => !isMet).length;
-  console.log(`  ${verdicts.length - failed} passed, ${failed} failed`);
-  return failed;
 }
 
 /** Serializes the results, including every sample. */
@@ -63,10 +45,6 @@ function figures({ summary, unit, ratio, beside, notMeasured }: Row): string {
 function formatted(value: number, unit: Unit): string {
   const maximumFractionDigits = (unit === 'ms' || unit === 'µs') && value < 100 ? 2 : 0;
   return value.toLocaleString('en-US', { maximumFractionDigits, useGrouping: true });
-}
-
-function amount(value: number): string {
-  return value.toLocaleString('en-US', { maximumFractionDigits: Math.abs(value) < 100 ? 2 : 0 });
 }
 
 function noteNumber(notes: string[], note: string): number {

@@ -21,7 +21,7 @@ const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () =
 const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
 
 describe('call records', () => {
-  // `npm run test:retries` makes a million calls.
+  // `npm run test:soak -- retries` makes a million calls.
   it('stay bounded over many calls', () => expectBoundedRecords(10_000));
 
   it('forget the processes that have stopped calling', async () => {

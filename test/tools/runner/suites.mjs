@@ -1,0 +1,60 @@
+// Decides which specs belong to the quick suite, and which to the full one. All entries are prefixes of paths.
+import { readdirSync } from 'node:fs';
+
+/** These specs are in the full suite, unless they're also in `QUICK`. */
+const SLOW = [
+  'test/simulation/',
+  'test/e2e/',
+  'test/package/',
+  'test/network/',
+  'test/fuzz/',
+  'test/released/',
+  'test/behavior/elixir/quorum-cluster.spec.ts',
+  'test/behavior/partitions/standby.spec.ts',
+  'test/behavior/stores/entries.spec.ts',
+  'test/behavior/workers/last-messages.spec.ts',
+  'test/unit/common/payload/payload-codec.spec.ts',
+  'test/unit/common/runtime/process-memory.spec.ts',
+  'test/unit/discovery/kubernetes-discovery.spec.ts',
+  'test/unit/kernel/assembly/heal.spec.ts',
+  'test/unit/kernel/assembly/own-warnings.spec.ts',
+  'test/unit/kernel/handoff/slow-starts.spec.ts',
+  'test/unit/kernel/tracker/log-publisher.spec.ts',
+  'test/unit/kernel/workers/tasks/parallel-model.spec.ts',
+  'test/unit/nest/jobs/rolling-upgrade.spec.ts',
+  'test/unit/testing/',
+  'test/unit/transport/outgoing-queue.spec.ts',
+  'test/unit/transport/tcp-hostile',
+  'test/unit/transport/tcp-link.spec.ts',
+];
+
+const QUICK = [
+  'test/e2e/state/replicas.spec.ts',
+  'test/e2e/stores/memory.spec.ts',
+  'test/e2e/stores/postgres.spec.ts',
+  'test/fuzz/client.fuzz.spec.ts',
+  'test/network/history/checker.spec.ts',
+  'test/package/docs.spec.ts',
+];
+
+/** These specs replace a module's exports, which works only if Vitest has transformed the library. */
+const NEED_SOURCE = [
+  'test/simulation/mutations/',
+  'test/simulation/scenarios/called-orphans.spec.ts',
+  'test/unit/kernel/workers/tasks/parallel-model.spec.ts',
+];
+
+const isIn = (prefixes, file) => prefixes.some((prefix) => file.startsWith(prefix));
+
+/** Returns the specs of a suite. Those that no Vitest project of `test/run.mjs` includes, such as soak tests, don't run. */
+export function specsOf(suite) {
+  return readdirSync('test', { recursive: true })
+    .map((file) => `test/${file.replaceAll('\\', '/')}`)
+    .filter((file) => file.endsWith('.spec.ts'))
+    .filter((file) => (isIn(SLOW, file) && !isIn(QUICK, file)) === (suite === 'full'));
+}
+
+export const needsSource = (file) => isIn(NEED_SOURCE, file);
+
+/** True if a spec uses only virtual time, so that a low priority can't change its result. A study has a budget of real time. */
+export const isSimulated = (file) => file.startsWith('test/simulation/') && !file.includes('/studies/');
