@@ -55,7 +55,7 @@ async function fullSuite(specs) {
       () => foreground.tests('unit tests', 'unit', inRealTime, { options: [EVERY_CORE], env: COMPILED }),
       () => foreground.tests('process tests', 'processes', specs, { env: COMPILED }),
     ),
-    inOrder(() => background.tests('mutations', 'unit', specs.filter(needsSource), { options: patient })),
+    background.tests('mutations', 'unit', specs.filter(needsSource), { options: patient }),
     inOrder(
       () =>
         background.tests('scenarios', 'unit', compiled.filter(isSimulated), {

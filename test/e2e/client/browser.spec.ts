@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
 import { describe, it, type TestContext } from 'vitest';
 import { freePort } from '../../support/free-port.js';
+import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
 import { Browser, hasBrowser, type Page } from '../dashboard/support/browser.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import type { AppProcess } from '../support/app-process.js';
@@ -168,10 +169,13 @@ describe.runIf(process.env['CI'] === 'true' || (hasBrowser() && hasNginx()))(
   () => {
     it.concurrent('on replicas', (context) => surviveBadDays(context, {}));
 
-    it.runIf(whyNoServer('postgres') === undefined).concurrent('on PostgreSQL', async (context) => {
-      const server = await DatabaseServer.postgres();
-      context.onTestFinished(() => server.end());
-      await surviveBadDays(context, { DATABASE: `postgres:${server.port}` });
-    });
+    it.runIf(RUNS_ALL_COMBINATIONS && whyNoServer('postgres') === undefined).concurrent(
+      'on PostgreSQL',
+      async (context) => {
+        const server = await DatabaseServer.postgres();
+        context.onTestFinished(() => server.end());
+        await surviveBadDays(context, { DATABASE: `postgres:${server.port}` });
+      },
+    );
   },
 );

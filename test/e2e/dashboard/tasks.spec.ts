@@ -5,6 +5,7 @@ import { MessagePattern } from '@nestjs/microservices';
 import { Test } from '@nestjs/testing';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
+import { combinations } from '../../support/combinations.js';
 import {
   DurableTask,
   type StateStore,
@@ -92,76 +93,79 @@ describe.skipIf(!hasBrowser())('failing tasks', () => {
   beforeAll(async () => void (browser = await Browser.start()));
   afterAll(() => browser?.close());
 
-  it.each(['replicas', ...currentDatabaseKinds] as const)('can be operated with %s', async (kind) => {
-    const database = kind === 'replicas' ? undefined : await openDatabase(kind);
-    const { service, url, swarm } = await startCluster(database && (() => database.openStore(stores)));
-    const failing = async () => (await swarm.failingTasks()).tasks.map(({ name }) => name).sort();
-    for (const name of NAMES) await swarm.ref(name, 'Invoice').call('issue');
-    await expect.poll(failing).toEqual(NAMES.toSorted());
-    if (database) await expect.poll(() => [...swarm.registered()]).toEqual([]);
+  it.each(combinations(['replicas', ...currentDatabaseKinds] as const, 'postgres'))(
+    'can be operated with %s',
+    async (kind) => {
+      const database = kind === 'replicas' ? undefined : await openDatabase(kind);
+      const { service, url, swarm } = await startCluster(database && (() => database.openStore(stores)));
+      const failing = async () => (await swarm.failingTasks()).tasks.map(({ name }) => name).sort();
+      for (const name of NAMES) await swarm.ref(name, 'Invoice').call('issue');
+      await expect.poll(failing).toEqual(NAMES.toSorted());
+      if (database) await expect.poll(() => [...swarm.registered()]).toEqual([]);
 
-    const { tasks, isComplete } = await swarm.failingTasks();
-    expect([isComplete, tasks.map(({ status }) => status).join(' ')]).toEqual([
-      true,
-      `${'stuck '.repeat(3)}${'retrying '.repeat(6).trim()}`,
-    ]);
-    const listed = await cli(url, 'tasks');
-    expect(listed).toMatchObject({
-      code: 1,
-      stdout: expect.stringContaining(
-        'cli-down\tmail\tfirst\tretrying\t1 attempt\tthe mail server is down\n',
-      ),
-    });
-    expect((await cli(url, 'status')).stdout).toContain('3 tasks are stuck or quarantined');
-    if (database) expect([...swarm.registered()], 'the workers that listing has woken').toEqual([]);
-    service.isFixed = true;
+      const { tasks, isComplete } = await swarm.failingTasks();
+      expect([isComplete, tasks.map(({ status }) => status).join(' ')]).toEqual([
+        true,
+        `${'stuck '.repeat(3)}${'retrying '.repeat(6).trim()}`,
+      ]);
+      const listed = await cli(url, 'tasks');
+      expect(listed).toMatchObject({
+        code: 1,
+        stdout: expect.stringContaining(
+          'cli-down\tmail\tfirst\tretrying\t1 attempt\tthe mail server is down\n',
+        ),
+      });
+      expect((await cli(url, 'status')).stdout).toContain('3 tasks are stuck or quarantined');
+      if (database) expect([...swarm.registered()], 'the workers that listing has woken').toEqual([]);
+      service.isFixed = true;
 
-    const address = (name: string) => ({ name, task: 'mail', key: 'first' });
-    expect([
-      await swarm.retryTask(address('api-stuck'), { repeat: true }),
-      await swarm.retryTask(address('api-down')),
-      await swarm.cancelTask(address('api-obsolete')),
-      await swarm.cancelTask(address('api-obsolete')),
-      await swarm.retryTask(address('unknown')),
-    ]).toEqual([true, true, true, false, false]);
+      const address = (name: string) => ({ name, task: 'mail', key: 'first' });
+      expect([
+        await swarm.retryTask(address('api-stuck'), { repeat: true }),
+        await swarm.retryTask(address('api-down')),
+        await swarm.cancelTask(address('api-obsolete')),
+        await swarm.cancelTask(address('api-obsolete')),
+        await swarm.retryTask(address('unknown')),
+      ]).toEqual([true, true, true, false, false]);
 
-    const commands = [
-      ['retry', 'cli-stuck', '--repeat'],
-      ['retry', 'cli-down'],
-      ['cancel', 'cli-obsolete'],
-      ['cancel', 'unknown'],
-    ];
-    const results = await Promise.all(
-      commands.map((args) => cli(url, ...args, '--task', 'mail', '--key', 'first')),
-    );
-    expect(results.map(({ code }) => code)).toEqual([0, 0, 0, 3]);
+      const commands = [
+        ['retry', 'cli-stuck', '--repeat'],
+        ['retry', 'cli-down'],
+        ['cancel', 'cli-obsolete'],
+        ['cancel', 'unknown'],
+      ];
+      const results = await Promise.all(
+        commands.map((args) => cli(url, ...args, '--task', 'mail', '--key', 'first')),
+      );
+      expect(results.map(({ code }) => code)).toEqual([0, 0, 0, 3]);
 
-    const page = await browser.open();
-    const says = (text: string) => page.until(`document.body.innerText.includes(${JSON.stringify(text)})`);
-    const act = async (button: string, confirmation: string, done: string): Promise<void> => {
-      await page.click(button);
-      await page.click(confirmation);
-      await says(done);
-    };
-    await page.show(`${url}#/`);
-    await says('1 task is stuck or quarantined');
-    await page.click('page-stuck');
-    await says('has run, but has no saved result');
-    await act('Repeat…', 'Repeat', 'The task is being retried.');
-    await page.show(`${url}#/name/page-down`);
-    await says('the mail server is down');
-    await act('Retry…', 'Retry', 'The task is being retried.');
-    await page.show(`${url}#/name/page-obsolete`);
-    await act('Cancel…', 'Delete task', 'The task was canceled.');
-    await page.send('Page.close');
+      const page = await browser.open();
+      const says = (text: string) => page.until(`document.body.innerText.includes(${JSON.stringify(text)})`);
+      const act = async (button: string, confirmation: string, done: string): Promise<void> => {
+        await page.click(button);
+        await page.click(confirmation);
+        await says(done);
+      };
+      await page.show(`${url}#/`);
+      await says('1 task is stuck or quarantined');
+      await page.click('page-stuck');
+      await says('has run, but has no saved result');
+      await act('Repeat…', 'Repeat', 'The task is being retried.');
+      await page.show(`${url}#/name/page-down`);
+      await says('the mail server is down');
+      await act('Retry…', 'Retry', 'The task is being retried.');
+      await page.show(`${url}#/name/page-obsolete`);
+      await act('Cancel…', 'Delete task', 'The task was canceled.');
+      await page.send('Page.close');
 
-    await expect
-      .poll(() => Promise.all(NAMES.map((name) => swarm.call(name, 'read'))))
-      .toEqual(WAYS.flatMap(() => ['sent', 'sent', 'canceled']));
-    expect([service.requests.length, await cli(url, 'tasks'), page.complaints]).toEqual([
-      15,
-      { code: 0, stdout: '' },
-      [],
-    ]);
-  });
+      await expect
+        .poll(() => Promise.all(NAMES.map((name) => swarm.call(name, 'read'))))
+        .toEqual(WAYS.flatMap(() => ['sent', 'sent', 'canceled']));
+      expect([service.requests.length, await cli(url, 'tasks'), page.complaints]).toEqual([
+        15,
+        { code: 0, stdout: '' },
+        [],
+      ]);
+    },
+  );
 });

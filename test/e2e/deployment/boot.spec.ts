@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { AppSwarm } from '../support/app-swarm.js';
+import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
 
 /** The number of repetitions. Startup races are rare, so set `BOOTS=20` to look for them. */
 const BOOTS = Number(process.env['BOOTS'] ?? 5);
@@ -31,5 +32,5 @@ describe('simultaneous startup', () => {
     for (let boot = 0; boot < BOOTS; boot += 5) await bootAndUse(10);
   });
 
-  it('forms a working cluster of twenty processes', () => bootAndUse(20));
+  it.runIf(RUNS_ALL_COMBINATIONS)('forms a working cluster of twenty processes', () => bootAndUse(20));
 });

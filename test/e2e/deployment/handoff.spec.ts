@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { waitUntil } from '../../support/wait-until.js';
+import { combinations } from '../../support/combinations.js';
 import type { CounterArgs } from '../apps/load/stateful-counter.worker.js';
 import type { AppProcess } from '../support/app-process.js';
 import { AppSwarm } from '../support/app-swarm.js';
@@ -73,18 +74,21 @@ it('loses no state during a rolling restart under load', async () => {
   await expectEveryNameOnce(swarm, names);
 });
 
-it.each(['http', 'hybrid'])('hands off all workers on SIGTERM in a "%s" application', async (KIND) => {
-  const names = 100;
-  swarm = await AppSwarm.boot(2, { app: 'load.app', env: { ...PATIENT_ENV, KIND } });
-  await register(swarm.apps, 'counter-', names, SMALL);
-  const [survivor, leaver] = swarm.apps as [AppProcess, AppProcess];
-  const callers = await Callers.start([survivor], [{ prefix: 'counter-', names, perSecond: 1_000 }]);
-  const workers = (await leaver.ask<string[]>('hosted')).length;
-  expect(workers).toBeGreaterThan(0);
-  expectDrained(await swarm.terminate(leaver), workers);
-  await expectNothingLost(survivor, await callers.stop());
-  await expectEveryNameOnce(swarm, names);
-});
+it.each(combinations(['http', 'hybrid'], 'hybrid'))(
+  'hands off all workers on SIGTERM in a "%s" application',
+  async (KIND) => {
+    const names = 100;
+    swarm = await AppSwarm.boot(2, { app: 'load.app', env: { ...PATIENT_ENV, KIND } });
+    await register(swarm.apps, 'counter-', names, SMALL);
+    const [survivor, leaver] = swarm.apps as [AppProcess, AppProcess];
+    const callers = await Callers.start([survivor], [{ prefix: 'counter-', names, perSecond: 1_000 }]);
+    const workers = (await leaver.ask<string[]>('hosted')).length;
+    expect(workers).toBeGreaterThan(0);
+    expectDrained(await swarm.terminate(leaver), workers);
+    await expectNothingLost(survivor, await callers.stop());
+    await expectEveryNameOnce(swarm, names);
+  },
+);
 
 it('keeps exactly one activation of each worker if the target is killed during a rebalance', async () => {
   const names = 3_000;

@@ -3,6 +3,7 @@ import { Redis } from 'ioredis';
 import { Client, Pool } from 'pg';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { AppSwarm } from '../support/app-swarm.js';
+import { combinations } from '../../support/combinations.js';
 import { currentDatabaseKinds, databaseKinds, startDatabase, startServer } from '../support/databases.js';
 import { PATIENCE_MS, PATIENT } from '../support/patience.js';
 
@@ -14,7 +15,7 @@ function swarmOf(env: { DATABASE: string; STORE_PEERS?: string }): AppSwarm {
   return swarm;
 }
 
-it.each(currentDatabaseKinds)(
+it.each(combinations(currentDatabaseKinds, 'postgres'))(
   'forms one cluster with %s, also after all nodes have crashed',
   async (kind) => {
     const swarm = swarmOf({ DATABASE: await startDatabase(kind), STORE_PEERS: 'true' });

@@ -1,5 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import type { OfferedCall } from '../apps/support/offer.js';
+import { combinations } from '../../support/combinations.js';
 import type { AppProcess } from '../support/app-process.js';
 import { AppSwarm } from '../support/app-swarm.js';
 
@@ -16,7 +17,7 @@ afterEach(() => swarm.end());
 
 const having = (calls: readonly OfferedCall[], wanted: string) => calls.filter(({ code }) => code === wanted);
 
-it.each(['sync', 'afterAwait', 'afterTimer'])(
+it.each(combinations(['sync', 'afterAwait', 'afterTimer'], 'afterAwait'))(
   'keeps a node and its peers working at five times its capacity, with the handler %s',
   async (pattern) => {
     swarm = await AppSwarm.boot(3, { app: 'overloaded-node.app' });

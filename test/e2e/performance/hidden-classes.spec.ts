@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { databaseKinds, startDatabase } from '../support/databases.js';
+import { combinations } from '../../support/combinations.js';
 
 const APP = fileURLToPath(new URL('../../../build/test/e2e/apps/worker-lives.app.js', import.meta.url));
 const WORKERS = 900;
@@ -33,7 +34,7 @@ async function hiddenClasses(database: string): Promise<Map<string, number>> {
   return counts;
 }
 
-it.each(['copies', ...databaseKinds] as const)(
+it.each(combinations(['copies', ...databaseKinds] as const, 'copies', 'postgres'))(
   'creates no per-worker hidden classes in starts, calls, moves, or failovers with %s',
   async (kind) => {
     const counts = await hiddenClasses(kind === 'copies' ? '' : await startDatabase(kind));

@@ -1,5 +1,6 @@
 import { describe, it, onTestFinished } from 'vitest';
 import type { AppEnvironment } from '../support/app-swarm.js';
+import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
 import { Audience } from '../support/audience.js';
 import { databaseKinds, startDatabase } from '../support/databases.js';
 
@@ -19,7 +20,7 @@ async function slowPostgres(): Promise<AppEnvironment> {
 }
 
 describe("a feed, through a rolling deploy and five kills of its worker's node", () => {
-  const withPostgres = it.runIf(databaseKinds.includes('postgres'));
+  const withPostgres = it.runIf(RUNS_ALL_COMBINATIONS && databaseKinds.includes('postgres'));
 
   it('keeps subscribers equal to a replicated worker', () => deployAndKill({}));
 

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { textOf } from '../../package/support/pages.js';
+import { combinations } from '../../support/combinations.js';
 import { AppSwarm } from '../support/app-swarm.js';
 import { currentDatabaseKinds, startDatabase } from '../support/databases.js';
 import { PATIENCE_MS, PATIENT_ENV } from '../support/patience.js';
@@ -19,7 +20,7 @@ it('runs the recipe as it is printed in docs/sleep.md', () => {
   expect(textOf('docs/sleep.md')).toContain(recipe);
 });
 
-it.each(currentDatabaseKinds)(
+it.each(combinations(currentDatabaseKinds, 'postgres'))(
   'wakes sensors and expires visits after a full cluster restart with %s',
   async (kind) => {
     const connections = new Set<Socket>();

@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import type { LoadReport, Release, Statement } from '../apps/migrations.app.js';
+import { combinations } from '../../support/combinations.js';
 import type { AppProcess } from '../support/app-process.js';
 import { AppSwarm } from '../support/app-swarm.js';
 import { databaseKinds, startDatabase } from '../support/databases.js';
@@ -11,7 +12,7 @@ const PATIENTLY = { timeout: PATIENCE_MS };
 
 const SETUPS = ['replicas', ...databaseKinds.filter((kind) => kind === 'postgres')] as const;
 
-it.each(SETUPS)(
+it.each(combinations(SETUPS, 'postgres'))(
   'keeps exact totals through a canary, a deploy, a rollback, and crashes, with %s',
   async (setup) => {
     const database = setup === 'replicas' ? {} : { DATABASE: await startDatabase(setup) };

@@ -4,6 +4,7 @@ import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as library from '../../../lib/index.js';
+import { combinations } from '../../support/combinations.js';
 import * as stores from '../../support/all-stores.js';
 import { releasedModule } from '../../released/released-build.js';
 import { databaseKinds } from '../support/databases.js';
@@ -54,38 +55,41 @@ async function run(
   }
 }
 
-it.each(databaseKinds)('restarts the count for a row that 0.2.0 has only read, in %s', async (kind) => {
-  const { openStore } = await openDatabase(kind);
-  const realNow = Date.now;
-  const startedAt = realNow();
-  let hours = 0;
-  const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() + hours * HOUR_MS);
-  const hourOf = (time = NaN) => Math.floor((time - startedAt) / HOUR_MS);
-  onTestFinished(() => clock.mockRestore());
-  const names = ['forgotten', 'visited'];
-  const rows = nodeStore(openStore(stores));
-  const untilRowsAre = (expected: unknown[]) =>
-    vi.waitFor(async () => {
-      const records = await rows.read(names, { withState: false }, TIMEOUT_MS);
-      expect(records.map((record) => (record ? hourOf(record.asleepSince) : 'deleted'))).toEqual(expected);
-    }, TIMEOUT_MS);
+it.each(combinations(databaseKinds, 'postgres'))(
+  'restarts the count for a row that 0.2.0 has only read, in %s',
+  async (kind) => {
+    const { openStore } = await openDatabase(kind);
+    const realNow = Date.now;
+    const startedAt = realNow();
+    let hours = 0;
+    const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() + hours * HOUR_MS);
+    const hourOf = (time = NaN) => Math.floor((time - startedAt) / HOUR_MS);
+    onTestFinished(() => clock.mockRestore());
+    const names = ['forgotten', 'visited'];
+    const rows = nodeStore(openStore(stores));
+    const untilRowsAre = (expected: unknown[]) =>
+      vi.waitFor(async () => {
+        const records = await rows.read(names, { withState: false }, TIMEOUT_MS);
+        expect(records.map((record) => (record ? hourOf(record.asleepSince) : 'deleted'))).toEqual(expected);
+      }, TIMEOUT_MS);
 
-  await run(RELEASED, openStore, (swarm) =>
-    Promise.all(names.map((name) => swarm.ref(name, 'Cart').call('add'))),
-  );
-  hours++;
-  await run(CURRENT, openStore, async (swarm) => {
-    await untilRowsAre([1, 1]);
-    const { items } = await swarm.list('Cart');
-    expect(items).toEqual(expect.arrayContaining(names.map((name) => ({ name, sleeping: true }))));
-  });
-  hours++;
-  await run(RELEASED, openStore, async (swarm) => expect(await swarm.call('visited', 'show')).toBe(1));
-  await run(CURRENT, openStore, async (swarm) => {
-    await untilRowsAre(['deleted', 2]);
-    expect(await swarm.existing('visited', 'Cart').call('show')).toBe(1);
-    await expect(swarm.existing('forgotten', 'Cart').call('show')).rejects.toThrow(
-      library.WorkerNotFoundError,
+    await run(RELEASED, openStore, (swarm) =>
+      Promise.all(names.map((name) => swarm.ref(name, 'Cart').call('add'))),
     );
-  });
-});
+    hours++;
+    await run(CURRENT, openStore, async (swarm) => {
+      await untilRowsAre([1, 1]);
+      const { items } = await swarm.list('Cart');
+      expect(items).toEqual(expect.arrayContaining(names.map((name) => ({ name, sleeping: true }))));
+    });
+    hours++;
+    await run(RELEASED, openStore, async (swarm) => expect(await swarm.call('visited', 'show')).toBe(1));
+    await run(CURRENT, openStore, async (swarm) => {
+      await untilRowsAre(['deleted', 2]);
+      expect(await swarm.existing('visited', 'Cart').call('show')).toBe(1);
+      await expect(swarm.existing('forgotten', 'Cart').call('show')).rejects.toThrow(
+        library.WorkerNotFoundError,
+      );
+    });
+  },
+);

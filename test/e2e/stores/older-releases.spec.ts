@@ -4,6 +4,7 @@ import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as current from '../../../lib/index.js';
+import { combinations } from '../../support/combinations.js';
 import { releasedModule } from '../../released/released-build.js';
 import { releasedStores } from '../../released/support/stores.js';
 import * as stores from '../../support/all-stores.js';
@@ -90,7 +91,7 @@ async function newCluster(kind: DatabaseKind) {
   return { boot, rows, expectFormat };
 }
 
-describe.each(databaseKinds)('%s', (kind) => {
+describe.each(combinations(databaseKinds, 'postgres'))('%s', (kind) => {
   it.each(PLAIN_RELEASES)(
     'keeps every entry through a rolling upgrade from %s and a rolling rollback',
     async (release) => {

@@ -1,9 +1,10 @@
 // `npm run test:soak -- stored` runs a longer version of this test.
 import { expect, it, onTestFinished } from 'vitest';
 import { currentDatabaseKinds, startDatabase } from '../support/databases.js';
+import { combinations } from '../../support/combinations.js';
 import { Tallies } from '../support/tallies.js';
 
-it.each(currentDatabaseKinds)(
+it.each(combinations(currentDatabaseKinds, 'postgres'))(
   'loses no acknowledged change on %s when one process and then all processes are killed',
   async (kind) => {
     const tallies = new Tallies({ DATABASE: await startDatabase(kind) });

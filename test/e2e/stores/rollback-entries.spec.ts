@@ -5,6 +5,7 @@ import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { expect, it, onTestFinished } from 'vitest';
 import * as library from '../../../lib/index.js';
+import { combinations } from '../../support/combinations.js';
 import { releasedModule } from '../../released/released-build.js';
 import { releasedStores } from '../../released/support/stores.js';
 import * as stores from '../../support/all-stores.js';
@@ -71,7 +72,7 @@ async function startApplication(build: typeof CURRENT, openStore: OpenStore, cha
 }
 
 const RUNS = (['0.4.0', '0.5.0'] as const).flatMap((release) =>
-  databaseKindsOf(release).map((kind) => [release, kind] as const),
+  combinations(databaseKindsOf(release), 'postgres').map((kind) => [release, kind] as const),
 );
 
 it.each(RUNS)(

@@ -5,6 +5,7 @@ import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as library from '../../../lib/index.js';
+import { combinations } from '../../support/combinations.js';
 import { collect } from '../../behavior/gateway/support/site.js';
 import { releasedModule } from '../../released/released-build.js';
 import { releasedStores } from '../../released/support/stores.js';
@@ -100,7 +101,7 @@ const DIRECTIONS = [
   ['current', '0.5.0'],
 ] as const;
 
-describe.each(databaseKindsOf('0.5.0'))('%s', (kind) => {
+describe.each(combinations(databaseKindsOf('0.5.0'), 'postgres'))('%s', (kind) => {
   it.each(DIRECTIONS)(
     'has a version, a journal, and an output of %s that %s continues',
     async (writer, reader) => {

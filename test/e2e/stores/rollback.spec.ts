@@ -5,6 +5,7 @@ import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as library from '../../../lib/index.js';
+import { combinations } from '../../support/combinations.js';
 import * as stores from '../../support/all-stores.js';
 import { databaseKindsOf } from '../support/databases.js';
 import { releasedModule } from '../../released/released-build.js';
@@ -106,7 +107,7 @@ function mockWallClock(): () => void {
 }
 
 describe.each(STORING_RELEASES)('%s', (release) => {
-  it.each(databaseKindsOf(release))(
+  it.each(combinations(databaseKindsOf(release), 'postgres'))(
     'keeps state, groups, and reminders through an upgrade and a rollback, in %s',
     async (kind) => {
       const { openStore } = await openDatabase(kind);

@@ -1,6 +1,7 @@
 // `npm run test:soak -- history` runs every configuration with all of its faults, and with the default timeouts.
 import { describe, it } from 'vitest';
 import { PATIENCE_MS } from '../../e2e/support/patience.js';
+import { combinations } from '../../support/combinations.js';
 import { skipReason } from '../support/skip-reason.js';
 import { seeds } from '../../support/seeds.js';
 import { type Configuration, CONFIGURATIONS, CONTROL } from './support/configurations.js';
@@ -10,20 +11,25 @@ import { expectGuarantee, expectLostWrites } from './support/run.js';
 /** On a busy machine, a stall must not count as a second failure, which the guarantees don't cover. */
 const TIMEOUTS = { suspectAfterMs: 8_000, callTimeoutMs: PATIENCE_MS, registerTimeoutMs: PATIENCE_MS };
 
-const SAMPLE: ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Fault[]]> = [
+type Sample = ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Fault[]]>;
+
+const MAIN: Sample = [
   ['ring, pauses', ['pause', 'kill']],
   ['quorum of 3 nodes', ['partition', 'kill']],
+  ['linearizable, beside 0.5.0', ['partition', 'kill']],
+  ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
+  ['unfit nodes, linearizable, PostgreSQL', ['database loss']],
+  ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
+];
+
+const OTHERS: Sample = [
   ['linearizable, Redis', ['partition with resets', 'kill']],
   ['linearizable, MySQL with collections', ['partition', 'database crash']],
   ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
-  ['linearizable, beside 0.5.0', ['partition', 'kill']],
   ['endings, ring', ['pause', 'kill during a drain']],
-  ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
   ['endings, linearizable, Redis', ['pause', 'kill']],
   ['unfit nodes, ring', ['clock jump', 'wrong clock at start']],
-  ['unfit nodes, linearizable, PostgreSQL', ['database loss']],
   ['ring, late discovery', ['late discovery']],
-  ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
 ];
 
 function patient(configuration: Configuration, faults = configuration.faults): Configuration {
@@ -34,7 +40,7 @@ function patient(configuration: Configuration, faults = configuration.faults): C
 describe.skipIf(skipReason !== undefined).concurrent('the history of real processes', () => {
   for (const seed of seeds(1)) {
     const options = { seed, callsPerSecond: 50 };
-    for (const [name, faults] of SAMPLE)
+    for (const [name, faults] of combinations([...MAIN, ...OTHERS], ...MAIN))
       it(`keeps its guarantee: ${name} (${faults.join(', ')}), seed ${seed}`, (test) =>
         expectGuarantee(test, patient(CONFIGURATIONS[name], faults), options));
 
