@@ -1,0 +1,134 @@
+// Sends messages through the nodes that are ready, as a load balancer would, and records what their callers see.
+import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
+import { idOf } from './ledger.js';
+import type { Plan } from './plan.js';
+import type { Node, World } from './world.js';
+
+export interface Call {
+  readonly id: number;
+  readonly name: string;
+  /** A handler's pattern, or `cast` or `unregister`. */
+  readonly pattern: string;
+  /** Identifies the caller's process. */
+  readonly node: object;
+  readonly sentAt: number;
+  /** For `remove`, the ID of the entry. */
+  readonly target?: number | undefined;
+  /** Set if the caller has received a reply. */
+  acknowledgedAt?: number;
+  /** For `read`, the IDs of the entries. */
+  seen?: number[];
+  /** Set if the call failed while its own node was running normally. */
+  error?: string;
+}
+
+/** The patterns whose reply acknowledges an entry. */
+export const PUTS = ['put', 'slowPut', 'announce'];
+
+export class Callers {
+  readonly calls: Call[] = [];
+  readonly names: string[];
+  private readonly random: () => number;
+  private readonly paused = new Set<Node>();
+  /** The entries and workers that a caller has deleted. Each is deleted only once. */
+  private readonly deleted = new Set<number | string>();
+
+  /** @param timeoutMs replaces the default timeout */
+  constructor(
+    private readonly world: World,
+    private readonly plan: Plan,
+    private readonly seed: number,
+    private readonly timeoutMs: number | undefined,
+  ) {
+    this.random = seededRandom(seed ^ 0x10ad);
+    this.names = Array.from({ length: Number(plan.workers) || 8 }, (_, index) => this.nameAt(index));
+  }
+
+  /** Sends a random message. */
+  sendAny(): void {
+    const { plan, names, random } = this;
+    if (plan.workers === 'new' && random() < 0.3) names.push(this.nameAt(names.length));
+    const name = this.anyOf(plan.workers === 'new' ? names.slice(-4) : names)!;
+    const choice = random();
+    if (choice < 0.1 && this.deleteFrom(name)) return;
+    if (choice < 0.3) void this.send(name, 'read');
+    else if (choice < 0.6 && plan.writer !== 'none' && plan.writer !== 'ticks')
+      void this.send(name, plan.writer);
+    else if (choice > 0.85 && plan.casts === 'yes') void this.send(name, 'cast');
+    else void this.send(name, plan.handler === 'sync' ? 'put' : 'slowPut');
+  }
+
+  /** Sends several messages within a few milliseconds, so that some are in flight when a fault hits. */
+  async burst(): Promise<void> {
+    for (let sent = 0; sent < 12; sent++) {
+      this.sendAny();
+      await this.world.sleep(2 * this.random());
+    }
+  }
+
+  /** Called when a node is paused. Its own calls may then time out. */
+  nodePaused(node: Node): void {
+    this.paused.add(node);
+  }
+
+  /** Resolves once the call has ended, or with `undefined` if no node is ready. It never resolves if its node exits first. */
+  async send(name: string, pattern: string, target?: number): Promise<Call | undefined> {
+    const { world, calls } = this;
+    const node = this.anyOf(world.alive.filter(({ isStopping, isReady }) => isReady && !isStopping));
+    if (!node) return undefined;
+    const call: Call = { id: calls.length, name, pattern, node, target, sentAt: world.now };
+    calls.push(call);
+    let outcome = 'ok';
+    try {
+      const reply = await this.invoke(node, call);
+      if (node.isGone) return call;
+      if (pattern === 'read') call.seen = (reply as string[]).map(idOf);
+      if (pattern !== 'cast' && reply !== false) call.acknowledgedAt = world.now;
+    } catch (error) {
+      outcome = String(error);
+      if (!node.isStopping && !node.isGone && !this.paused.has(node)) call.error = outcome;
+    }
+    world.log(
+      `call ${call.id} from n${node.port} at ${call.sentAt.toFixed(0)}, ${pattern} "${name}" ${target ?? ''}: ${outcome}`,
+    );
+    return call;
+  }
+
+  private invoke({ app, library }: Node, { id, name, pattern, target }: Call): unknown {
+    const registry = app!.get(library.SwarmRegistry);
+    if (pattern === 'unregister') return registry.unregister(name);
+    const ledger = registry.ref(name, 'Ledger');
+    if (pattern === 'cast') return ledger.cast('put', id);
+    const hasKey = (this.plan.calls === 'keyed' || this.plan.calls === 'incremental') && pattern !== 'fail';
+    return ledger.call(pattern, target ?? id, {
+      timeoutMs: this.timeoutMs,
+      ...(hasKey && { idempotencyKey: `key-${id}` }),
+    });
+  }
+
+  /** Deletes an entry or the whole worker, if the plan says so. Returns false if it didn't. */
+  private deleteFrom(name: string): boolean {
+    const { plan, calls, deleted } = this;
+    if (plan.deletes === 'workers' && !deleted.has(name)) {
+      deleted.add(name);
+      void this.send(name, 'unregister');
+      return true;
+    }
+    const isEntry = ({ id, pattern, acknowledgedAt }: Call): boolean =>
+      acknowledgedAt !== undefined && PUTS.includes(pattern) && !deleted.has(id);
+    const entry = plan.deletes === 'entries' && calls.find((call) => call.name === name && isEntry(call));
+    if (!entry) return false;
+    deleted.add(entry.id);
+    void this.send(name, 'remove', entry.id);
+    return true;
+  }
+
+  /** The names depend on the seed, so that the runs place them differently. */
+  private nameAt(index: number): string {
+    return `w${this.seed % 97}-${index}`;
+  }
+
+  private anyOf<T>(items: readonly T[]): T | undefined {
+    return items[Math.floor(this.random() * items.length)];
+  }
+}

@@ -1,0 +1,186 @@
+// Builds the worker class that a plan describes, with the public API only. Each worker keeps a list of entries.
+import { Inject, type Type } from '@nestjs/common';
+import { MessagePattern } from '@nestjs/microservices';
+import type { DurableTask, SwarmRegistry, SwarmWorkerOptions, WorkerContext } from '../../../lib/index.js';
+import type { Plan } from './plan.js';
+import type { Node } from './world.js';
+
+/** What the workers on all nodes share, as they would share an external service. */
+export interface Outside {
+  readonly hasStore: boolean;
+  /** True while the plan's condition holds. */
+  isTroubled: boolean;
+  /** The number of entries that handlers have made. */
+  runs: number;
+  /** The IDs of the calls whose entry a cast has exposed. */
+  readonly announced: Set<number>;
+  log(line: string): void;
+}
+
+const HANDLERS = [
+  'read',
+  'put',
+  'slowPut',
+  'remove',
+  'reminder',
+  'task',
+  'announce',
+  'timer',
+  'fail',
+  'tick',
+  'never',
+];
+
+/** Returns the ID of the call that made an entry. */
+export const idOf = (entry: string): number => Number.parseInt(entry, 10);
+
+/** Returns the classes for one node: `Ledger`, and `Audience`, which receives its casts. */
+export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
+  const { library } = node;
+  const { SwarmWorker, SwarmState, OnHandoff } = library;
+
+  @SwarmWorker()
+  class Audience {
+    @MessagePattern('hear')
+    hear(id: number): void {
+      outside.announced.add(id);
+    }
+  }
+
+  class Ledger {
+    readonly entries = (plan.state === 'collection' ? new library.SwarmList() : []) as string[];
+    /** A state field that nobody checks. */
+    other = 0;
+    job?: DurableTask<number>;
+    private worker!: WorkerContext;
+    private readonly timers = new Set<{ cancel(): void }>();
+
+    constructor(@Inject(library.SwarmRegistry) private readonly registry: SwarmRegistry) {
+      if (plan.writer !== 'task') return;
+      this.job = new library.DurableTask(async (task, id: number) => {
+        await task.step('work', () => node.sleep(id % 300));
+        await task.sleep(id % 700);
+        await task.update('put', () => this.put(id));
+      });
+    }
+
+    async onWorkerStart(worker: WorkerContext): Promise<void> {
+      this.worker = worker;
+      worker.signal.addEventListener('abort', () => this.release());
+      if (outside.isTroubled && plan.condition === 'startsThrow') throw new Error('a dependency is down');
+      if (plan.condition === 'startsHang') while (outside.isTroubled) await node.sleep(2_000);
+      if (Number(plan.start)) await node.sleep(Number(plan.start));
+      if (plan.start === 'changes' || plan.start === 'saves') this.other++;
+      if (plan.start === 'saves') await worker.save();
+      if (plan.writer === 'ticks') worker.remind('tick', { everyMs: plan.workers === '8' ? 700 : 20_000 });
+    }
+
+    read(): string[] {
+      if (plan.state !== 'reminders') return [...this.entries];
+      return this.worker.reminders().flatMap(({ pattern, key }) => (pattern === 'never' ? key! : []));
+    }
+
+    /** Each run makes a different entry, so that no merge can hide a repeat. */
+    put(id: number): void {
+      const entry = `${id}.${++outside.runs}`;
+      outside.log(`n${node.port} "${this.worker.name}" puts ${entry}`);
+      if (plan.state === 'reminders') this.worker.remind('never', { inMs: 1e9, key: entry });
+      else this.entries.push(entry);
+    }
+
+    async slowPut(id: number): Promise<void> {
+      if (plan.handler === 'saves') {
+        this.other++;
+        await this.worker.save();
+      }
+      this.put(id);
+      await node.sleep(id % (plan.handler === 'slow' ? 400 : 30));
+    }
+
+    remove(id: number): void {
+      const entries = this.read();
+      const index = entries.findIndex((entry) => idOf(entry) === id);
+      if (index < 0) return;
+      if (plan.state === 'reminders') return this.worker.cancelReminder('never', entries[index]);
+      while (this.entries.length > index) this.entries.pop();
+      for (const entry of entries.slice(index + 1)) this.entries.push(entry);
+    }
+
+    reminder(id: number): void {
+      this.worker.remind('put', { inMs: (id * 97) % 6_000, key: String(id) }, id);
+    }
+
+    task(id: number): void {
+      this.job!.start(id, { key: String(id) });
+    }
+
+    announce(id: number): void {
+      this.put(id);
+      this.registry.ref('audience', 'Audience').cast('hear', id);
+    }
+
+    timer(id: number): void {
+      this.timers.add(node.setTimeout(() => this.announce(id), 200));
+    }
+
+    fail(): void {
+      this.worker.fail(new Error('a connection broke'));
+    }
+
+    tick(): void {
+      this.other++;
+    }
+
+    never(): void {}
+
+    async begin() {
+      if (plan.begin === 'throws') throw new Error('begin failed');
+      if (plan.begin === 'slow') await node.sleep(500);
+      if (plan.begin === 'ignore') return library.ignore();
+      if (plan.begin !== 'resume') return library.restart();
+      this.release();
+      return library.resume(null);
+    }
+
+    end(): void {}
+
+    die(): Promise<void> {
+      return node.sleep(500);
+    }
+
+    conflict(other: { entries?: Iterable<string> } | null | undefined): void {
+      if (plan.conflict !== 'merges') return;
+      const own = new Set(this.read());
+      for (const entry of other?.entries ?? []) if (!own.has(entry)) this.entries.push(entry);
+    }
+
+    private release(): void {
+      for (const timer of this.timers) timer.cancel();
+    }
+  }
+
+  const decorate = (key: string, decorator: unknown): void => {
+    const descriptor = Object.getOwnPropertyDescriptor(Ledger.prototype, key);
+    (decorator as MethodDecorator)(Ledger.prototype, key, descriptor!);
+  };
+  for (const key of HANDLERS) decorate(key, MessagePattern(key));
+  for (const key of ['begin', 'conflict', 'die'] as const)
+    if (plan[key] !== 'none') decorate(key, OnHandoff(key));
+  if (plan.begin === 'resume') decorate('end', OnHandoff('end'));
+  if (plan.state !== 'reminders') for (const key of ['entries', 'other']) decorate(key, SwarmState());
+  if (plan.writer === 'task') decorate('job', library.SwarmTask());
+  SwarmWorker(optionsOf(plan, outside))(Ledger);
+  return [Ledger, Audience];
+}
+
+function optionsOf(plan: Plan, { hasStore }: Outside): SwarmWorkerOptions {
+  return {
+    retryCalls: plan.calls === 'retried',
+    ...(plan.calls === 'concurrent' && plan.writer !== 'task' && { concurrency: 4 }),
+    ...(plan.calls === 'incremental' && { idempotency: { incremental: true } }),
+    ...(hasStore && plan.idleMs !== 'none' && { idleMs: Number(plan.idleMs) }),
+    ...(plan.migrations === 'yes' && plan.state !== 'reminders' && { migrations: [{ up() {}, down() {} }] }),
+    // By default, the sixth failure in a minute ends a worker.
+    ...(plan.condition === 'keepsFailing' && { restart: 'permanent' }),
+  };
+}

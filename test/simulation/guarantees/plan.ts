@@ -1,0 +1,92 @@
+// What a seed chooses: a worker class, its load, and the circumstances of the faults. Add every new worker option here.
+import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
+
+/** The rows of the README's table of guarantees. */
+export const GUARANTEES = ['deploy', 'one', 'retry', 'quorum', 'store', 'linearizable'] as const;
+export type Guarantee = (typeof GUARANTEES)[number];
+
+/** For each feature, the chance that it isn't plain, its plain value, and its other values. */
+const FEATURES = {
+  state: [0.5, 'field', 'collection', 'reminders'],
+  begin: [0.5, 'none', 'restart', 'resume', 'ignore', 'throws', 'slow'],
+  conflict: [0.4, 'none', 'reloads', 'merges'],
+  /** A number is the duration of `onWorkerStart` in milliseconds. */
+  start: [0.4, 'instant', '50', '800', '3000', 'changes', 'saves'],
+  die: [0.2, 'none', 'slow'],
+  calls: [0.6, 'plain', 'retried', 'keyed', 'incremental', 'concurrent'],
+  handler: [0.5, 'sync', 'async', 'saves', 'slow'],
+  /** What else changes the state. `announce` and `timer` also cast the change to another worker. */
+  writer: [0.6, 'none', 'reminder', 'task', 'timer', 'announce', 'ticks'],
+  /** Whether callers also cast. */
+  casts: [0.3, 'no', 'yes'],
+  /** What callers delete. */
+  deletes: [0.4, 'nothing', 'entries', 'workers'],
+  idleMs: [0.4, 'none', '50', '2000'],
+  migrations: [0.2, 'no', 'yes'],
+  workers: [0.3, '8', '40', '40', '40', 'new', 'new', 'new', '1500'],
+  /** A condition lasts throughout the faults, and doesn't count toward their budget. */
+  condition: [0.3, 'none', 'startsHang', 'startsThrow', 'memoryFull', 'fails', 'keepsFailing', 'wrongClock'],
+  nodes: [0.6, '3', '2', '4'],
+  discovery: [0.3, 'list', 'store'],
+  latencyMs: [0.2, '4', '40'],
+  order: [0.5, 'newFirst', 'oldFirst', 'allNewFirst', 'overlapping'],
+  during: [0.4, 'rest', 'join', 'deploy'],
+  fault: [0.6, 'crash', 'pause', 'pause', 'powerLoss'],
+  /** With `upgrade`, the first nodes run the latest release. With `released`, all do. */
+  build: [0, 'current', 'upgrade', 'released'],
+} as const;
+
+export type Feature = keyof typeof FEATURES;
+export type Plan = { readonly [F in Feature]: Extract<(typeof FEATURES)[F][number], string> };
+
+const ALL_FEATURES = Object.keys(FEATURES) as Feature[];
+
+export const PLAIN = Object.fromEntries(
+  ALL_FEATURES.map((feature) => [feature, FEATURES[feature][1]]),
+) as Plan;
+
+/** Chooses each feature independently. */
+export function planOf(guarantee: Guarantee, seed: number): Plan {
+  const random = seededRandom(seed * 7_919 + GUARANTEES.indexOf(guarantee));
+  const values = ALL_FEATURES.map((feature) => {
+    const [chance, plain, ...others] = FEATURES[feature];
+    const other = others[Math.floor(random() * others.length)];
+    return [feature, random() < chance ? other : plain];
+  });
+  return Object.fromEntries(values) as Plan;
+}
+
+export function unusualIn(plan: Plan): Feature[] {
+  return ALL_FEATURES.filter((feature) => plan[feature] !== PLAIN[feature]);
+}
+
+/** Returns the features that aren't plain, as `feature=value` arguments. */
+export function textOf(plan: Plan): string {
+  return unusualIn(plan)
+    .map((feature) => `${feature}=${plan[feature]}`)
+    .join(' ');
+}
+
+/** Parses `feature=value` arguments. */
+export function parseFeatures(args: readonly string[]): Partial<Plan> {
+  const pairs = args.map((arg) => arg.split('=') as [Feature, string]);
+  for (const [feature, value] of pairs)
+    if (!(FEATURES[feature] as readonly unknown[] | undefined)?.includes(value))
+      throw new Error(`there is no ${feature}=${value}; see test/simulation/guarantees/plan.ts`);
+  return Object.fromEntries(pairs);
+}
+
+export const hasStore = (guarantee: Guarantee): boolean =>
+  guarantee === 'store' || guarantee === 'linearizable';
+
+/** Returns the number of nodes. A quorum has an odd number. */
+export function sizeOf(guarantee: Guarantee, { nodes }: Plan): number {
+  if (guarantee === 'quorum') return nodes === '4' ? 5 : 3;
+  return Number(nodes);
+}
+
+/** Adds what the guarantee needs from a class, according to the README. */
+export function withSetupOf(guarantee: Guarantee, plan: Plan): Plan {
+  const lacksRetries = guarantee === 'retry' && (plan.calls === 'plain' || plan.calls === 'concurrent');
+  return lacksRetries ? { ...plan, calls: 'retried' } : plan;
+}

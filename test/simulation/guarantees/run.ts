@@ -1,0 +1,174 @@
+// Tests one of the README's guarantees from outside: it injects only the faults that the guarantee names, and judges
+// only what callers saw. If a seed fails, fix the library or narrow the README. Never add an exemption.
+import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
+import type { Outcome } from '../runs/outcome.js';
+import { Callers } from './callers.js';
+import { Faults } from './faults.js';
+import { classesOf, type Outside } from './ledger.js';
+import { type Checks, violationsOf } from './oracle.js';
+import {
+  type Guarantee,
+  hasStore,
+  PLAIN,
+  type Plan,
+  planOf,
+  sizeOf,
+  unusualIn,
+  withSetupOf,
+} from './plan.js';
+import { World } from './world.js';
+
+/** A retry doesn't extend a call's timeout, so docs/delivery.md asks for one that outlasts a failover. */
+const RETRIED_TIMEOUT_MS = 60_000;
+const FULL_HEAP = 92;
+const CLOCK_ERROR_MS = 3_600_000;
+const FINAL_READS = 4;
+
+export function testGuarantee(
+  guarantee: Guarantee,
+  seed: number,
+  plan = planOf(guarantee, seed),
+  debug = false,
+): Promise<Outcome> {
+  return new GuaranteeRun(guarantee, seed, withSetupOf(guarantee, plan), debug).outcome();
+}
+
+/** Resets one feature at a time, as long as the seed still fails with a violation of this kind. */
+export async function shrink(guarantee: Guarantee, seed: number, plan: Plan, kind: string): Promise<Plan> {
+  let simplest = plan;
+  // Fewer workers make the other attempts faster.
+  for (const feature of unusualIn(plan).sort((a, b) => Number(b === 'workers') - Number(a === 'workers'))) {
+    const simpler = { ...simplest, [feature]: PLAIN[feature] };
+    const { violations } = await testGuarantee(guarantee, seed, simpler);
+    if (violations.some((violation) => violation.startsWith(kind))) simplest = simpler;
+  }
+  return simplest;
+}
+
+class GuaranteeRun {
+  private readonly world: World;
+  private readonly outside: Outside;
+  private readonly callers: Callers;
+  private readonly faults: Faults;
+  private readonly random: () => number;
+  private readonly finals = new Map<string, readonly number[] | undefined>();
+  private isLoaded = false;
+
+  constructor(
+    private readonly guarantee: Guarantee,
+    seed: number,
+    private readonly plan: Plan,
+    debug: boolean,
+  ) {
+    const size = sizeOf(guarantee, plan);
+    const log = (line: string): void => this.world.log(line);
+    this.outside = { hasStore: hasStore(guarantee), isTroubled: false, runs: 0, announced: new Set(), log };
+    this.world = new World({
+      ...{ seed, debug, latencyMs: Number(plan.latencyMs) },
+      ...{ hasStore: hasStore(guarantee), hasStorePeers: plan.discovery === 'store' },
+      isReleased: (index) => plan.build === 'released' || (plan.build === 'upgrade' && index < size),
+      moduleOptions: ({ staticQuorumRing }) => ({
+        ...(guarantee === 'quorum' && { strategy: staticQuorumRing({ size: (size + 1) / 2 }) }),
+        ...(guarantee === 'linearizable' && { linearizable: true }),
+      }),
+      providers: (node) => classesOf(plan, node, this.outside),
+    });
+    this.callers = new Callers(
+      this.world,
+      plan,
+      seed,
+      guarantee === 'retry' ? RETRIED_TIMEOUT_MS : undefined,
+    );
+    this.faults = new Faults(this.world, this.callers, guarantee, plan, seed);
+    this.random = seededRandom(seed ^ 0x71e);
+  }
+
+  async outcome(): Promise<Outcome> {
+    const { world, callers, outside, finals } = this;
+    try {
+      await world.run(() => this.run());
+    } catch (error) {
+      return {
+        violations: [`threw: ${error instanceof Error ? error.stack : String(error)}`],
+        story: world.story,
+      };
+    }
+    const history = { calls: callers.calls, announced: outside.announced, finals };
+    return { violations: violationsOf(history, this.checks()), story: world.story };
+  }
+
+  private checks(): Checks {
+    const { guarantee, plan } = this;
+    // No call can succeed while its worker can't start, and the README says so.
+    const startsInTime = ['none', 'wrongClock'].includes(plan.condition);
+    return {
+      noFailures: (guarantee === 'deploy' || guarantee === 'retry') && startsInTime,
+      noStaleReads: guarantee !== 'store',
+      nodeOrder: guarantee === 'deploy' && plan.calls !== 'concurrent',
+      isOrdered: plan.state !== 'reminders',
+    };
+  }
+
+  private async run(): Promise<void> {
+    const { world, callers, plan, random } = this;
+    await Promise.all(Array.from({ length: sizeOf(this.guarantee, plan) }, () => world.boot()));
+    await world.sleep(5_000);
+    await this.forEachName((name) => callers.send(name, 'put'));
+    const load = this.load();
+    await world.sleep(1_000 + 1_000 * random());
+    await this.beginCondition();
+    await world.sleep(1_000);
+    await this.faults.inject();
+    await callers.burst();
+    await world.sleep(4_000 * random());
+    this.endCondition();
+    this.isLoaded = false;
+    await load;
+    await world.sleep(plan.condition === 'none' && plan.workers !== '1500' ? 25_000 : 120_000);
+    await this.forEachName((name) => this.readFinal(name));
+  }
+
+  private async load(): Promise<void> {
+    for (this.isLoaded = true; this.isLoaded; await this.world.sleep(300 * this.random()))
+      this.callers.sendAny();
+  }
+
+  private async beginCondition(): Promise<void> {
+    const { world, callers, faults, random } = this;
+    const { condition } = this.plan;
+    world.log(`condition: ${condition}`);
+    this.outside.isTroubled = true;
+    if (condition === 'wrongClock')
+      faults.pick(1)[0]!.clocks.wallAheadMs = random() < 0.5 ? CLOCK_ERROR_MS : -CLOCK_ERROR_MS;
+    if (condition === 'memoryFull')
+      for (const { heap, port } of faults.pick(1 + Math.floor(world.alive.length * random()))) {
+        world.log(`n${port} is full`);
+        heap.fillTo(FULL_HEAP);
+      }
+    const failures = { fails: 3, keepsFailing: 8 }[condition as string] ?? 0;
+    for (let failed = 0; failed < failures; failed++) {
+      await callers.send(callers.names[0]!, 'fail');
+      await world.sleep(300);
+    }
+  }
+
+  private endCondition(): void {
+    this.world.log('the condition has ended');
+    this.outside.isTroubled = false;
+    for (const { heap, clocks } of this.world.alive) {
+      heap.fillTo(0);
+      clocks.wallAheadMs = 0;
+    }
+  }
+
+  private async readFinal(name: string): Promise<void> {
+    for (let attempt = 0; attempt < FINAL_READS && !this.finals.get(name); attempt++) {
+      if (attempt > 0) await this.world.sleep(10_000);
+      this.finals.set(name, (await this.callers.send(name, 'read'))?.seen);
+    }
+  }
+
+  private forEachName(work: (name: string) => Promise<unknown>): Promise<unknown> {
+    return Promise.all(this.callers.names.map(work));
+  }
+}

@@ -1,0 +1,56 @@
+// `npm run guarantees` runs the guarantee test on all cores. See "The guarantee test" in test/simulation/README.md.
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
+import { compile } from '../../tools/compile.mjs';
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    seeds: { type: 'string', default: '500' },
+    first: { type: 'string', default: '1' },
+    plain: { type: 'boolean', default: false },
+    shrink: { type: 'boolean', default: false },
+    log: { type: 'boolean', default: false },
+  },
+});
+const folder = join(
+  compile(['test/simulation/guarantees/search.ts'], 'guarantees'),
+  'test/simulation/guarantees',
+);
+const { GUARANTEES, parseFeatures } = await import(pathToFileURL(join(folder, 'plan.js')).href);
+const features = positionals.filter((arg) => !GUARANTEES.includes(arg));
+parseFeatures(features);
+const named = positionals.filter((arg) => GUARANTEES.includes(arg));
+const guarantees = named.length > 0 ? named : GUARANTEES;
+const seeds = Array.from({ length: Number(values.seeds) }, (_, index) => Number(values.first) + index);
+if (seeds.length === 0 || !Number.isSafeInteger(seeds[0]))
+  throw new Error('--seeds and --first must be positive integers');
+
+const jobs = seeds.flatMap((seed) =>
+  guarantees.map((guarantee) => ({ ...values, guarantee, seed, features })),
+);
+const failures = new Map(guarantees.map((guarantee) => [guarantee, 0]));
+await Promise.all(Array.from({ length: Math.min(availableParallelism(), jobs.length) }, work));
+for (const [guarantee, failed] of failures)
+  console.log(`${guarantee}: ${seeds.length - failed} passed, ${failed} failed`);
+process.exitCode = [...failures.values()].some(Boolean) ? 1 : 0;
+
+async function work() {
+  const child = fork(join(folder, 'search.js'), [], {
+    execArgv: ['--enable-source-maps', '--max-semi-space-size=128'],
+  });
+  const exited = once(child, 'exit');
+  for (let job = jobs.shift(); job; job = jobs.shift()) {
+    child.send(job);
+    const [report] = await Promise.race([once(child, 'message'), exited]);
+    if (typeof report?.text !== 'string')
+      throw new Error(`${job.guarantee}, seed ${job.seed}, crashed its process`);
+    process.stdout.write(report.text);
+    if (report.failed) failures.set(job.guarantee, failures.get(job.guarantee) + 1);
+  }
+  child.disconnect();
+}

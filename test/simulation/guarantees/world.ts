@@ -1,0 +1,273 @@
+// Real Nest applications in virtual time. Only this file uses the library's internals, and only to replace the machine.
+import { AsyncResource } from 'node:async_hooks';
+import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { EventLoopYielder } from '../../../lib/common/runtime/event-loop-yielder.js';
+import {
+  seededRandom,
+  VirtualRuntime,
+  VirtualScheduler,
+} from '../../../lib/common/runtime/virtual-runtime.js';
+import * as current from '../../../lib/index.js';
+import type { Kernel } from '../../../lib/kernel/assembly/kernel.interface.js';
+import { TEST_PARTS, type TestParts } from '../../../lib/nest/module/test-parts.js';
+import { MemoryNetwork } from '../../../lib/transport/memory/memory-network.js';
+import { LATEST_RELEASE, releasedModule } from '../../released/released-build.js';
+import { releasedStores } from '../../released/support/stores.js';
+import * as stores from '../../support/all-stores.js';
+import { QuietLogger } from '../../support/quiet.logger.js';
+import { CURRENT, RELEASED } from '../harness/builds.js';
+import { SimulatedDatabase } from '../harness/simulated-database.js';
+import { SimulatedHeap } from '../harness/simulated-heap.js';
+
+export type Library = typeof current;
+
+const HOST = '127.0.0.1';
+const FIRST_PORT = 7000;
+/** More than any run boots. */
+const PORTS = 30;
+const READY_WITHIN_MS = 180_000;
+const EXIT_WITHIN_MS = 120_000;
+const POLL_MS = 100;
+
+const released = <M>(path: string) => releasedModule<M>(LATEST_RELEASE, path);
+const BUILDS = {
+  current: { library: current, stores, TEST_PARTS, EventLoopYielder, kernel: CURRENT },
+  released: {
+    library: await released<Library>('index'),
+    stores: await releasedStores(LATEST_RELEASE),
+    ...(await released<{ TEST_PARTS: symbol }>('nest/module/test-parts')),
+    ...(await released<{ EventLoopYielder: typeof EventLoopYielder }>('common/runtime/event-loop-yielder')),
+    kernel: RELEASED[LATEST_RELEASE],
+  },
+};
+
+/** A process, and what its application and its platform can see of it. */
+export class Node {
+  readonly clocks = { wallAheadMs: 0 };
+  readonly heap = new SimulatedHeap();
+  readonly runtime: VirtualRuntime;
+  /** Set once the application has bootstrapped. */
+  app: INestApplicationContext | undefined;
+  providers: Type[] = [];
+  isPaused = false;
+  isStopping = false;
+  isGone = false;
+
+  constructor(
+    scheduler: VirtualScheduler,
+    readonly port: number,
+    readonly library: Library,
+  ) {
+    this.runtime = new VirtualRuntime(scheduler, this.clocks);
+  }
+
+  get key(): string {
+    return `${HOST}:${this.port}`;
+  }
+
+  /** True if the node passes its readiness check. */
+  get isReady(): boolean {
+    if (this.isGone || this.isPaused) return false;
+    return this.app?.get(this.library.SwarmCluster).isHealthy()['swarm']?.status === 'up';
+  }
+
+  setTimeout(work: () => void, ms: number): { cancel(): void } {
+    return this.runtime.after(ms, AsyncResource.bind(work));
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.runtime.after(ms, resolve));
+  }
+}
+
+export interface WorldOptions {
+  readonly seed: number;
+  readonly latencyMs: number;
+  readonly hasStore: boolean;
+  readonly hasStorePeers: boolean;
+  /** Adds the library's debug log to the story. */
+  readonly debug: boolean;
+  isReleased(index: number): boolean;
+  moduleOptions(library: Library): current.SwarmModuleOptions;
+  providers(node: Node): Type[];
+}
+
+export class World {
+  readonly story: string[] = [];
+  readonly database: SimulatedDatabase;
+  private readonly nodes: Node[] = [];
+  private readonly scheduler: VirtualScheduler;
+  private readonly network: MemoryNetwork;
+  private readonly random: () => number;
+  private readonly cleanups: Array<() => Promise<void>> = [];
+
+  constructor(private readonly options: WorldOptions) {
+    const { seed, latencyMs } = options;
+    this.random = seededRandom(seed);
+    this.scheduler = new VirtualScheduler(seededRandom(seed ^ 0x5eed));
+    const random = seededRandom(seed ^ 0x11e7);
+    this.network = new MemoryNetwork(new VirtualRuntime(this.scheduler), {
+      latencyMs: () => 0.3 + random() ** 3 * latencyMs,
+    });
+    this.database = new SimulatedDatabase(this.scheduler, seededRandom(seed ^ 0xdb));
+  }
+
+  get now(): number {
+    return this.scheduler.now;
+  }
+
+  get alive(): Node[] {
+    return this.nodes.filter(({ isGone }) => !isGone);
+  }
+
+  log(line: string): void {
+    this.story.push(`${this.now.toFixed(0).padStart(7)} ${line}`);
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.scheduler.schedule(this.now + ms, resolve));
+  }
+
+  /** Advances virtual time until `work` has finished, and then ends all processes. */
+  async run(work: () => Promise<void>): Promise<void> {
+    // The services yield to the event loop by the real clock, which would make a seed unrepeatable.
+    const yielders = Object.values(BUILDS).map((build) => build.EventLoopYielder.prototype);
+    const originals = yielders.map(({ yieldIfDue }) => yieldIfDue);
+    for (const yielder of yielders) yielder.yieldIfDue = (result) => result;
+    try {
+      let isDone = false;
+      await Promise.all([
+        work().finally(() => (isDone = true)),
+        this.scheduler.runUntil(() => isDone, Infinity),
+      ]);
+    } finally {
+      for (const [index, yielder] of yielders.entries()) yielder.yieldIfDue = originals[index]!;
+      for (const { runtime } of this.nodes) runtime.kill();
+      await Promise.all(this.cleanups.map((cleanup) => cleanup()));
+    }
+  }
+
+  /** Starts a process, and resolves once it's ready, or has crashed. */
+  async boot(port = FIRST_PORT + this.nodes.length): Promise<void> {
+    const name = this.options.isReleased(this.nodes.length) ? 'released' : 'current';
+    const build = BUILDS[name];
+    const node = new Node(this.scheduler, port, build.library);
+    this.nodes.push(node);
+    this.log(`boot ${port}, ${name}`);
+    node.providers = this.options.providers(node);
+    @Module({
+      imports: [build.library.SwarmModule.forRoot(this.moduleOptions(node, build))],
+      providers: node.providers,
+    })
+    class AppModule {}
+    const bootstrap = NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+    await Promise.race([
+      this.until(() => node.isGone || node.isReady, READY_WITHIN_MS, `${port} never became ready`),
+      bootstrap.then((app) => {
+        node.app = app;
+        app.get(build.library.SwarmCluster).events$.subscribe((event) => this.logEvent(node, event));
+        return new Promise(() => undefined);
+      }),
+    ]);
+  }
+
+  crash(node: Node): void {
+    if (node.isGone) return;
+    this.log(`crash ${node.port}`);
+    this.exit(node);
+    this.network.crash(node.key, this.random() < 0.5);
+  }
+
+  /** Shuts a node down gracefully. */
+  async stop(node: Node): Promise<void> {
+    await this.until(
+      () => node.isGone || node.app !== undefined,
+      READY_WITHIN_MS,
+      `${node.port} never started`,
+    );
+    if (node.isGone) return;
+    this.log(`stop ${node.port}`);
+    node.isStopping = true;
+    let isClosed = false;
+    node.runtime.defer(() => void node.app!.close().then(() => (isClosed = true)));
+    await this.until(() => isClosed || node.isGone, EXIT_WITHIN_MS, `${node.port} never exited`);
+    this.log(`stopped ${node.port}`);
+    this.exit(node);
+  }
+
+  async pause(node: Node, ms: number): Promise<void> {
+    if (node.isPaused || node.isGone) return;
+    this.log(`pause ${node.port}`);
+    node.isPaused = true;
+    node.runtime.pause();
+    this.network.pause(node.key);
+    await this.sleep(ms);
+    if (node.isGone) return;
+    this.log(`resume ${node.port}`);
+    node.isPaused = false;
+    const steps = [() => node.runtime.resume(), () => this.network.resume(node.key)];
+    for (const step of this.random() < 0.5 ? steps : steps.toReversed()) step();
+  }
+
+  /** Partitions some nodes from all others, including those that boot in the meantime. */
+  async isolate(side: readonly Node[], ms: number): Promise<void> {
+    this.log(`isolate ${side.map(({ port }) => port).join()}`);
+    const keys = Array.from({ length: PORTS }, (_, index) => `${HOST}:${FIRST_PORT + index}`);
+    const others = keys.filter((key) => !side.some((node) => node.key === key));
+    const links = side.flatMap(({ key }) => others.map((other) => [key, other] as const));
+    for (const link of links) this.network.cut(...link);
+    await this.sleep(ms);
+    this.log('heal');
+    for (const link of links) this.network.healBetween(...link);
+  }
+
+  private exit(node: Node): void {
+    node.isGone = true;
+    node.runtime.kill();
+  }
+
+  private async until(condition: () => boolean, withinMs: number, failure: string): Promise<void> {
+    const deadline = this.now + withinMs;
+    while (!condition()) {
+      if (this.now >= deadline) throw new Error(failure);
+      await this.sleep(POLL_MS);
+    }
+  }
+
+  private logEvent({ port }: Node, event: current.SwarmEvent): void {
+    if (this.options.debug || event.type === 'state-lost')
+      this.log(`n${port} EVENT ${JSON.stringify(event)}`);
+  }
+
+  private moduleOptions(node: Node, build: (typeof BUILDS)[keyof typeof BUILDS]): current.SwarmModuleOptions {
+    const { hasStore, hasStorePeers, debug } = this.options;
+    const { runtime, port, key, library } = node;
+    const address = { host: HOST, port };
+    let kernel: Kernel;
+    const parts: TestParts = {
+      runtime,
+      transport: build.kernel.transport(this.network.transport(address, runtime)),
+      logger: new QuietLogger(`n${port}`, () => this.now, this.story),
+      createKernel: (options, given) =>
+        (kernel = new build.kernel.KernelNode(options, {
+          ...given,
+          memoryGauge: node.heap,
+          store: given.store && build.kernel.store(this.database.clientFor(key, runtime, true)),
+        })),
+      // A killed node can't leave its cluster, but it has to remove its listeners from the real process.
+      nodeBuilt: (stop) => this.cleanups.push(() => ((kernel.stop = () => Promise.resolve()), stop())),
+    };
+    const list = {
+      name: 'list',
+      candidates: async () => this.alive.map((one) => ({ host: HOST, port: one.port })),
+    };
+    return {
+      ...{ cluster: 'simulation', node: { name: `n${port}`, ...address }, debug },
+      discovery: [hasStore && hasStorePeers ? library.storePeers() : list],
+      ...(hasStore && { store: build.stores.memoryStore() }),
+      ...this.options.moduleOptions(library),
+      [build.TEST_PARTS]: parts,
+    };
+  }
+}
