@@ -28,6 +28,7 @@ import {
 } from './mysql-sessions.js';
 import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
 import { serverWarnings } from './mysql-settings.js';
+import { outdateRowsText } from '../backend/lost-entries.js';
 import { prepareTable } from './mysql-tables.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
 import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
@@ -295,7 +296,14 @@ class MysqlBackend extends StoreBackend {
     if (this.readyTables.has(kind)) return;
     const { statements, creation } = this;
     if (kind === 'workers') await prepareTable(session, creation, statements.table, statements.makeTable());
-    else await prepareTable(session, creation, statements.entriesTable, statements.makeEntriesTable());
+    else
+      await prepareTable(
+        session,
+        creation,
+        statements.entriesTable,
+        outdateRowsText(statements.table),
+        statements.makeEntriesTable(),
+      );
     this.readyTables.add(kind);
   }
 }

@@ -22,21 +22,23 @@ const FAULTS: ReadonlyArray<readonly [RegExp, string]> = [
   ],
 ];
 
+/** @param statements create the table if it's missing */
 export async function prepareTable(
   session: MysqlSession,
   creation: TableCreation,
   table: string,
-  makeTable: string,
+  ...statements: readonly string[]
 ): Promise<void> {
   const checked = creation.startCheck(table);
   const definition = await definitionOf(session, table);
   if (definition === undefined) {
     creation.assertAllowed(table);
-    await session.query(makeTable).catch((cause: unknown) => {
-      throw new Error(`the table ${table} is missing or inaccessible (${messageOf(cause)}). ${HELP}`, {
-        cause,
+    for (const statement of statements)
+      await session.query(statement).catch((cause: unknown) => {
+        throw new Error(`the table ${table} is missing or inaccessible (${messageOf(cause)}). ${HELP}`, {
+          cause,
+        });
       });
-    });
   }
   checked(definition === undefined);
   const faults = FAULTS.filter(([pattern]) => pattern.test(definition ?? '')).map(([, fault]) => fault);

@@ -1,5 +1,6 @@
 // The SQL and the parameters for the entries of collections, which have a table of their own.
 import { tableStatusText, type TableStatements } from './postgres-table.js';
+import { outdateRowsText } from '../backend/lost-entries.js';
 import {
   type EntryChanges,
   type EntryPage,
@@ -31,7 +32,7 @@ export function entryTableStatements(entries: string, workers: string): Omit<Tab
     foreign key (name, cluster) references ${workers} (name, cluster) on delete cascade on update cascade
   );
 end $make$`;
-  return { status: tableStatusText(entries), make: [make] };
+  return { status: tableStatusText(entries), make: [outdateRowsText(workers), make] };
 }
 
 /**

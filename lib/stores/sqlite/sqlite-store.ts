@@ -10,6 +10,7 @@ import {
   type SqliteDatabase,
   type SqliteStatement,
 } from './sqlite-client.js';
+import { outdateRowsText } from '../backend/lost-entries.js';
 import { SqliteEntries } from './sqlite-entries.js';
 import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
@@ -140,6 +141,8 @@ class SqliteBackend extends StoreBackend {
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
     return this.write(requests, ({ save }, request) => {
       const { name, revision, state, reminders, dueAt, answers, groups, entries } = request;
+      // Do this first, because creating the table changes the rows.
+      const entryTable = entries && this.preparedEntries();
       const row = this.rowOf(cluster, name);
       if (!row || !grantsSave(row, request)) return { isDone: false, row };
       const due = dueAt && (dueAt < LAST_SORTED_TIME ? dueAt : LAST_SORTED_TIME).toISOString();
@@ -148,7 +151,7 @@ class SqliteBackend extends StoreBackend {
         text ?? null,
       ]);
       assertChanged(save.run(revision, entries?.format ?? row.format, due, ...columns, cluster, name));
-      if (entries) this.preparedEntries().change(cluster, name, entries);
+      if (entries) entryTable?.change(cluster, name, entries);
       return { isDone: true };
     });
   }
@@ -286,16 +289,19 @@ class SqliteBackend extends StoreBackend {
 
   private preparedEntries(): SqliteEntries {
     const table = `${this.table}_entries`;
-    return (this.entryTable ??= this.withTable(table, () => new SqliteEntries(this.client, table)));
+    return (this.entryTable ??= this.withTable(table, (isMissing) => {
+      if (isMissing) this.client.exec(outdateRowsText(this.table));
+      return new SqliteEntries(this.client, table);
+    }));
   }
 
   /** @param open creates the table if it's missing */
-  private withTable<T>(table: string, open: () => T): T {
+  private withTable<T>(table: string, open: (isMissing: boolean) => T): T {
     const { client, creation } = this;
     const checked = creation.startCheck(table);
     const isMissing = client.prepare('select 1 from pragma_table_info(?)').all(table).length === 0;
     if (isMissing) creation.assertAllowed(table);
-    const opened = open();
+    const opened = open(isMissing);
     checked(isMissing);
     return opened;
   }

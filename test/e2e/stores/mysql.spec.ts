@@ -35,7 +35,11 @@ import {
   urlOf,
 } from './support/mysql-clients.js';
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
-import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
+import {
+  expectEntriesToBeDeleted,
+  expectRewriteAfterDrop,
+  expectTableCreation,
+} from './support/schema-changes.js';
 import { insertAll } from './support/scan-contract.js';
 
 const documented = (heading: string): string => codeBelow('docs/databases.md', heading)[0]!.code;
@@ -164,6 +168,12 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       expectTableCreation(
         (createTables) => mysqlStore(pool(), { createTables }),
         () => sql('drop table swarm_workers_entries, swarm_workers'),
+      ));
+
+    it('refuses changes to entries whose table was dropped', () =>
+      expectRewriteAfterDrop(
+        () => mysqlStore(pool()),
+        () => sql('drop table swarm_workers_entries'),
       ));
 
     it('deletes entries without the foreign key', async () => {

@@ -8,7 +8,11 @@ import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.j
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { firstSave, stateWithReminder } from './support/requests.js';
-import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
+import {
+  expectEntriesToBeDeleted,
+  expectRewriteAfterDrop,
+  expectTableCreation,
+} from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { dueNames } from './support/node-store.js';
 
@@ -103,6 +107,14 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     return expectTableCreation(
       (createTables) => postgresStore(pool, { table: `${schema}.workers`, createTables }),
       () => operator.query(`drop schema ${schema} cascade`),
+    );
+  });
+
+  it('refuses changes to entries whose table was dropped', () => {
+    const { pool, schema } = connect();
+    return expectRewriteAfterDrop(
+      () => postgresStore(pool, { table: `${schema}.workers` }),
+      () => operator.query(`drop table ${schema}.workers_entries`),
     );
   });
 
