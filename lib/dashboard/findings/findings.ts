@@ -382,7 +382,9 @@ function lostStates({ feed, picture }: FindingsSource): Finding[] {
     ...Array.from(certain, ([type, count]): Finding => ({
       level: 'act',
       title: `${counted(count, `${type} worker`)} lost acknowledged changes`,
-      text: ["Both sides of a network partition changed the state, and only one side's changes survived."],
+      text: [
+        'Either both sides of a network partition changed the state, or the worker failed more often than its restart policy allows. The log says which.',
+      ],
       remedy,
     })),
     ...Array.from(possible, ([type, count]): Finding => ({

@@ -188,15 +188,17 @@ export class KernelNode implements Kernel {
     );
   }
 
-  unregister(name: string, registration?: string): Promise<boolean> {
+  unregister(name: string, registration?: string, type?: string): Promise<boolean> {
     const scope = scopeStorage.getStore();
     return this.interruptible(async ({ registrar, rows, supervisor }) => {
       const row = scope?.isRunning && scope.worker === name ? rows.get(name) : undefined;
       const isOwn =
         row &&
         row.fence === scope?.actor.context?.fence &&
-        (registration ?? row.registration) === row.registration;
-      if (!isOwn) return registrar.unregister(name, registration);
+        (registration ?? row.registration) === row.registration &&
+        (type ?? row.type) === row.type;
+      if (!isOwn)
+        return registrar.unregister(name, { registration, type, isAwaited: scope?.chain.includes(name) });
       // The ending waits for the calling method, so that method can't wait for the ending.
       supervisor.requestStop(name, row.fence, 'unregistered');
       return true;

@@ -70,8 +70,12 @@ export interface Kernel {
     instance: object,
     replace?: boolean,
   ): Promise<RegistryRow>;
-  /** Unregisters a name. If `registration` is given, any other registration of the name is left alone. */
-  unregister(name: string, registration?: string): Promise<boolean>;
+  /**
+   * Unregisters a name. If `registration` is given, any other registration of the name is left alone.
+   *
+   * @throws WorkerTypeMismatchError if `type` is given, and the worker has another
+   */
+  unregister(name: string, registration?: string, type?: string): Promise<boolean>;
   /**
    * Resolves to true if the registration ended because its worker stopped itself. Resolves to false if the
    * worker is still running, or if only a 0.1.0 node knows why it ended.

@@ -6,6 +6,7 @@ import {
   OperationTimeoutError,
   ShuttingDownError,
   UnknownWorkerTypeError,
+  WorkerTypeMismatchError,
   WorkerNotFoundError,
 } from '../../common/errors/index.js';
 import type { NewWorker } from '../messaging/outgoing-call.js';
@@ -105,6 +106,14 @@ type RegistrarParts = ReplacementParts &
     | 'trace'
     | 'whyNotRunning'
   >;
+
+export interface UnregisterOptions {
+  /** If given, any other registration of the name is left alone. */
+  readonly registration?: string | undefined;
+  readonly type?: string | undefined;
+  /** See `UnregisterFrame.isAwaited`. */
+  readonly isAwaited?: boolean | undefined;
+}
 
 export class Registrar {
   /**
@@ -253,7 +262,7 @@ export class Registrar {
           deadline,
         );
     if (row === 'elsewhere') throw new NoNodeAvailableError(`Failed to claim the name "${name}"`);
-    if (storedNames && replace) await storedNames.ifAvailable(name, () => this.endAsleep(name, undefined));
+    if (storedNames && replace) await storedNames.ifAvailable(name, () => this.endAsleep(name));
     if (row.registration === registration) await this.rowAcks.acknowledged(row, deadline);
     return this.assertOwnRegistration(row, registration);
   }
@@ -262,11 +271,14 @@ export class Registrar {
    * Unregisters a name. Resolves to false if the name isn't registered, or if another request unregistered it
    * first.
    *
-   * @param registration if given, any other registration of the name is left alone
+   * @throws WorkerTypeMismatchError if the worker isn't of the given type
    * @throws NodeUnavailableError if the registration has ended but the reply was lost, so it's unknown
    * whether this request ended it
    */
-  async unregister(name: string, registration?: string): Promise<boolean> {
+  async unregister(
+    name: string,
+    { registration, type, isAwaited = false }: UnregisterOptions = {},
+  ): Promise<boolean> {
     const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
     const timeoutError = (): Error => new OperationTimeoutError(`unregistering "${name}"`, registerTimeoutMs);
@@ -282,20 +294,27 @@ export class Registrar {
       // attempt.
       if (unanswered && row?.registration !== unanswered.registration) throw unknownEndError(unanswered);
       if (!row) {
-        const hasEndedIt = await this.endAsleep(name, registration);
+        const hasEndedIt = await this.endAsleep(name, registration, type);
         if (hasEndedIt === 'claimed') continue;
         if (!hasEndedIt && !hasEnded) this.assertNotInMinority(name);
         return hasEndedIt;
       }
       if (registration !== undefined && row.registration !== registration) return false;
+      assertType(row, type);
       // If the host hasn't ended the registration, its row may have been outdated, so look the name up again.
       if (rows.has(row) && this.canEndHere(row)) {
+        if (isAwaited && this.endAfterHandler(row)) return true;
         if (await this.endHereAsync(row, deadline)) return true;
       } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
         await this.endOrphan(row, deadline);
         return true;
       } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
-        const request = { kind: FrameKind.Unregister, name, registration: row.registration } as const;
+        const request = {
+          kind: FrameKind.Unregister,
+          name,
+          registration: row.registration,
+          isAwaited,
+        } as const;
         let isSent = false;
         const reply = await sendRequest(this.parts, row.node, request, deadline, () => (isSent = true));
         if (reply?.outcome === 'ok' && reply.row === null && unanswered) throw unknownEndError(unanswered);
@@ -314,12 +333,13 @@ export class Registrar {
    * Unregisters a sleeping worker and resolves to true. If there is no such worker, resolves to false. If a
    * node woke the worker in the meantime, resolves to `claimed`.
    */
-  private async endAsleep(name: string, registration: string | undefined): Promise<boolean | 'claimed'> {
+  private async endAsleep(name: string, registration?: string, type?: string): Promise<boolean | 'claimed'> {
     const { storedNames } = this.parts;
     storedNames?.nameSeen(name);
     const asleep = await storedNames?.find(name);
     if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
       return false;
+    assertType(asleep, type);
     this.assertNotStandingBy(asleep);
     const tasks = await this.tasksOf(asleep);
     if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
@@ -474,7 +494,7 @@ export class Registrar {
     return this.startHere(request, deadline, from, started, failed);
   }
 
-  onUnregister(from: NodeId, { id, name, registration, timeoutMs }: UnregisterFrame): void {
+  onUnregister(from: NodeId, { id, name, registration, timeoutMs, isAwaited }: UnregisterFrame): void {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
     const row = this.parts.rows.get(name);
@@ -486,6 +506,7 @@ export class Registrar {
     }
     const ended = (hasEndedIt: boolean): void =>
       sendResponse(this.parts, from, id, { outcome: 'ok', row: hasEndedIt ? row : undefined });
+    if (isAwaited && this.endAfterHandler(row)) return ended(true);
     return this.endHere(row, deadline, from, ended, failed);
   }
 
@@ -656,6 +677,17 @@ export class Registrar {
       endOrphan: (row: Row, until: number) => this.endOrphan(row, until),
     };
     return new Replacement(this.parts, this.starts, this.stops, this.rowAcks, rules, claim, deadline);
+  }
+
+  /**
+   * Ends a worker as if its running handler had asked for that. The ending waits for the handler, so a request that the
+   * handler is waiting for can't wait for the ending. Returns false if there is no such handler.
+   */
+  private endAfterHandler(row: Row): boolean {
+    const { host, rows } = this.parts;
+    if (!row.isRunning || rows.isStopping(row) || !host.runsHandler(row.name)) return false;
+    void this.stops.endRegistration(row, 'unregistered', 'worker');
+    return true;
   }
 
   private endHereAsync(row: Row, deadline: number): Promise<boolean> {
@@ -889,4 +921,8 @@ function endedSinceError(self: NodeId, name: string): NodeUnavailableError {
  */
 function resultOf(started: Row | 'elsewhere'): Row | { readonly owner: null } {
   return started === 'elsewhere' ? { owner: null } : started;
+}
+
+function assertType(worker: Pick<Row, 'name' | 'type'>, type = worker.type): void {
+  if (type !== worker.type) throw new WorkerTypeMismatchError(worker.name, type, worker.type);
 }

@@ -232,7 +232,17 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.readers?.wake();
   }
 
-  sendWhenSaved(send: SendCast): void {
+  sendWhenSaved(send: SendCast, isDying: boolean): void {
+    const { durable } = this;
+    if (!durable || this.runsHandler || isDying || this.isLastActivation)
+      return this.sendWithoutCapture(send);
+    // A timer, a listener, or `onWorkerStart` may have changed the state, and no handler is about to save that.
+    if (this.hasStarted) this.fields?.saveSoon();
+    else if (!durable.isUnchanged()) return durable.sendAfterCapture(send);
+    return this.sendWithoutCapture(send);
+  }
+
+  sendWithoutCapture(send: SendCast): void {
     const { durable } = this;
     if (durable) durable.sendWhenSaved(this.fields?.checkpoint?.revocable(send) ?? send);
     else send();
@@ -281,6 +291,7 @@ export class Activation implements ActivationInternals, MailboxOwner {
     this.fence = fence;
     if (this.transition('resume')) this.wake();
     this.currentPause?.resume();
+    this.fields?.workerStays();
     this.keptHooks?.workerStays();
   }
 

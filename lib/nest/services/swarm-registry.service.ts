@@ -230,13 +230,14 @@ export class SwarmRegistry {
    * a session whose client may have reconnected to another server.
    *
    * If a worker's running handler or hook passes its own name, this resolves immediately, and the worker ends as after
-   * `worker.stop()`.
+   * `worker.stop()`. The same applies to a worker that is waiting for the calling handler.
    *
    * In rare cases, a ref isn't tied to a registration and behaves like a name. This happens if it was created
    * on a node that hadn't seen the registration yet, for example from a message sent right after `register`.
    *
    * @param target a ref or a name
    * @returns true if the name was registered
+   * @throws WorkerTypeMismatchError if you pass a ref, and the name belongs to a worker of another class
    * @throws OperationTimeoutError if the timeout expires; the worker may have been unregistered anyway
    * @throws NoNodeAvailableError if there's no quorum
    * @throws NodeUnavailableError if a broken link lost a reply, so it's unknown whether this call removed the
@@ -247,7 +248,7 @@ export class SwarmRegistry {
       assertMayAct('change');
       const name = nameOfTarget(target);
       const ref = typeof target === 'string' ? undefined : this.refs.describe(target);
-      return kernel.unregister(name, ref?.registration);
+      return kernel.unregister(name, ref?.registration, ref?.type);
     });
   }
 

@@ -107,7 +107,13 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
     registration: text,
     countsUnreachable: bool,
   },
-  [FrameKind.Unregister]: { id: uint, timeoutMs: durationMs, name: text, registration: text },
+  [FrameKind.Unregister]: {
+    id: uint,
+    timeoutMs: durationMs,
+    name: text,
+    registration: text,
+    isAwaited: versioned('Unregister.isAwaited', bool, false),
+  },
   [FrameKind.Locate]: { id: uint, timeoutMs: durationMs, name: text },
   [FrameKind.TombstoneQuery]: { id: uint, timeoutMs: durationMs, name: text, registration: text },
   [FrameKind.EndRegistration]: {

@@ -5,12 +5,14 @@ import {
   OnHandoff,
   type StateStore,
   staticQuorumRing,
+  SwarmCluster,
   SwarmContext,
   SwarmModule,
   type SwarmModuleOptions,
   SwarmRegistry,
   SwarmState,
   SwarmWorker,
+  WorkerTypeMismatchError,
 } from '../../../lib/index.js';
 import { memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
@@ -29,6 +31,16 @@ class Printer {
 }
 
 @SwarmWorker()
+class Clerk {
+  constructor(private readonly registry: SwarmRegistry) {}
+
+  @MessagePattern('remove')
+  remove(@Payload() name: string) {
+    return this.registry.unregister(name);
+  }
+}
+
+@SwarmWorker({ maxRestarts: 1 })
 class Cart {
   @SwarmState() private items: string[] = [];
 
@@ -48,6 +60,16 @@ class Cart {
   @MessagePattern('unregister')
   async unregister(@Ctx() ctx: SwarmContext) {
     return (await this.registry.unregister(ctx.worker.name)) && this.checkOut();
+  }
+
+  @MessagePattern('askClerk')
+  async askClerk(@Payload() clerk: string, @Ctx() ctx: SwarmContext) {
+    return (await this.registry.ref(clerk, Clerk).call('remove', ctx.worker.name)) && this.checkOut();
+  }
+
+  @MessagePattern('fail')
+  fail(@Ctx() ctx: SwarmContext) {
+    ctx.worker.fail(new Error('the connection broke'));
   }
 
   @MessagePattern('stopAndSave')
@@ -71,20 +93,30 @@ class Cart {
   }
 }
 
+@SwarmWorker({ idleMs: 1_000 })
+class Wallet {
+  @SwarmState() private cents = 0;
+
+  @MessagePattern('deposit')
+  deposit(@Payload() cents: number) {
+    return (this.cents += cents);
+  }
+}
+
 async function start(more: Partial<SwarmModuleOptions>) {
   const cluster = await SwarmTestCluster.create({
     nodes: 2,
     module: (options) => ({
       module: class AppModule {},
       imports: [SwarmModule.forRoot({ ...options, ...more })],
-      providers: [Cart, Printer],
+      providers: [Cart, Clerk, Printer, ...(more.store ? [Wallet] : [])],
     }),
   });
   onTestFinished(() => cluster.close());
   const registry = cluster.app(0).get(SwarmRegistry);
   const cart = registry.ref('cart', Cart);
   await cart.call('add', 'secret');
-  return { registry, cart };
+  return { cluster, registry, cart };
 }
 
 describe.each<[string, () => Partial<SwarmModuleOptions>]>([
@@ -104,10 +136,59 @@ describe.each<[string, () => Partial<SwarmModuleOptions>]>([
     expect(await cart.call('add', 'new')).toBe(1);
   });
 
+  it.each([
+    ['its own', true],
+    ['another', false],
+  ])('replies and casts if a worker that it calls on %s node unregisters it', async (_where, isLocal) => {
+    const { registry, cart } = await start(options());
+    const names = Array.from({ length: 20 }, (_name, index) => `clerk-${index}`);
+    const clerks = await Promise.all(names.map((name) => registry.register(name, Clerk)));
+    const nodeOf = (name: string) => registry.whereis(name)!.node;
+    const clerk = clerks.find(({ name }) => (nodeOf(name) === nodeOf('cart')) === isLocal)!;
+    expect(await cart.call('askClerk', clerk.name, { timeoutMs: 4_000 })).toBe(2);
+    expect(reasons).toEqual(['unregistered']);
+    await eventually(() => expect(receipts).toEqual(['secret,bag']));
+    expect(await cart.call('add', 'new')).toBe(1);
+  });
+
   it('leaves the calls that were queued through ref() to a new worker', async () => {
     const { cart } = await start(options());
     expect(await Promise.all([cart.call('unregister'), cart.call('add', 'new')])).toEqual([2, 1]);
   });
+});
+
+it.each(['running', 'sleeping'])(
+  "doesn't unregister a %s worker through a ref of another class",
+  async (status) => {
+    const { cluster, registry } = await start({ store: memoryStore() });
+    const wallet = registry.ref('wallet', Wallet);
+    await wallet.call('deposit', 100);
+    if (status === 'sleeping') {
+      await cluster.advance(5_000);
+      await eventually(() => expect(registry.whereis('wallet')).toBeUndefined());
+    }
+    for (const ref of [registry.ref('wallet', Cart), registry.existing('wallet', Cart)])
+      await expect(registry.unregister(ref)).rejects.toThrow(WorkerTypeMismatchError);
+    expect(await wallet.call('deposit', 0)).toBe(100);
+    expect(await registry.unregister(wallet)).toBe(true);
+  },
+);
+
+it.each([
+  ['reports a certain loss if it deletes a replicated state', {}, [true], 1],
+  ['reports no loss if the state stays in the store', { store: memoryStore() }, [], 2],
+])('a restart policy %s', async (_, options, expected, count) => {
+  const { cluster, registry, cart } = await start(options);
+  const losses: unknown[] = [];
+  for (const index of [0, 1])
+    cluster
+      .app(index)
+      .get(SwarmCluster)
+      .events$.subscribe((event) => event.type === 'state-lost' && losses.push(event.certain));
+  for (let failure = 0; failure < 2; failure++) await Promise.allSettled([cart.call('fail')]);
+  await eventually(() => expect(registry.whereis('cart')).toBeUndefined());
+  expect(losses).toEqual(expected);
+  expect(await cart.call('add', 'new')).toBe(count);
 });
 
 describe('a handler of a replicated worker', () => {

@@ -169,6 +169,77 @@ it.each([
   expect(merges).toBe(1);
 });
 
+describe('with a begin hook', () => {
+  /** The hooks hand over and merge something other than the state fields. */
+  function hooks() {
+    const calls: string[] = [];
+    const worker: Partial<WorkerDefinition> = {
+      begin(ledger) {
+        calls.push(`begin ${(ledger as Ledger).cached}`);
+        return resume((ledger as Ledger).cached);
+      },
+      end: () => undefined,
+      conflict: (ledger, other) => void calls.push(`${(ledger as Ledger).cached} merges ${other}`),
+    };
+    return { calls, worker };
+  }
+
+  it("keeps the successor's changes after a pause, and passes the paused activation's result to its hook", async () => {
+    const { calls, worker } = hooks();
+    const { successor, third, call, whileSplit, alarms } = await threeNodes({ worker });
+    await whileSplit('pause', async () => {
+      await call(successor, 'add', 'second');
+      await call(successor, 'write', 'new');
+    });
+    expect(await call(third, 'read')).toEqual(['first', 'second']);
+    // The survivor then moves back to its owner.
+    expect(calls).toEqual(['begin old', 'new merges old', 'begin new']);
+    expect(alarms()).toEqual([]);
+  });
+
+  it('keeps the older activation if the successor has changed nothing', async () => {
+    const { calls, worker } = hooks();
+    const { successor, call, whileSplit } = await threeNodes({ worker });
+    await whileSplit('pause', () => call(successor, 'write', 'new'));
+    expect(calls).toEqual(['begin new', 'old merges new']);
+  });
+
+  it.each(['add', 'remind', 'book'])('applies an interrupted "%s" once', async (pattern) => {
+    expect(await entriesAfterPauseIn(pattern, hooks())).toEqual(['first', 'once']);
+  });
+
+  it("keeps the successor's changes if the hook doesn't return resume()", async () => {
+    expect(await entriesAfterPauseIn('add', { worker: { begin: () => undefined } })).toEqual([
+      'first',
+      'once',
+    ]);
+  });
+});
+
+it("keeps the successor's reminders after a pause, if the class has no other state", async () => {
+  const { successor, third, call, whileSplit } = await threeNodes({
+    isUnused: true,
+    worker: {
+      ...{ fields: [], tasks: undefined, conflict: undefined },
+      start: (_, worker) =>
+        void (worker.reminders().length === 0 && worker.remind('never', { inMs: 1e9, key: 'first' })),
+      handler: (pattern) => ({
+        accepts: 'message',
+        invoke(_instance, _data, { worker }) {
+          if (pattern === 'replace') {
+            worker.cancelReminder('never', 'first');
+            worker.remind('never', { inMs: 1e9, key: 'second' });
+          }
+          return worker.reminders().map(({ key }) => key);
+        },
+      }),
+    },
+  });
+  await call(third, 'read');
+  await whileSplit('pause', () => call(successor, 'replace'));
+  expect(await call(third, 'read')).toEqual(['second']);
+});
+
 it("doesn't offer a state to a third activation while its hook is merging", async () => {
   const { swarm, world, host, successor, third, call, alarms } = await threeNodes();
   const split = (): void => [successor, third].forEach(({ key }) => swarm.network.cut(host.key, key));

@@ -247,8 +247,8 @@ describe('frame codec', () => {
     ['MovePrepared.results', FrameKind.MovePrepared, [1, 1, 110, 1, 3, 0]],
     ['MoveDecision.decisions', FrameKind.MoveDecision, [1, 1, 110, 1, 2, 0]],
     ['StateOfferResult.results', FrameKind.StateOfferResult, [1, 1, 110, 1, 2]],
-    ['StateOffer.offers.state', FrameKind.StateOffer, [1, 1, 110, 1, 2, 5, 0, 0]],
-    ['StateOffer.end', FrameKind.StateOffer, [1, 1, 110, 1, 2, 1, 0, 0, 0]],
+    ['StateOffer.offers.state', FrameKind.StateOffer, [1, 1, 110, 1, 2, 5, 0, 0, 0]],
+    ['StateOffer.end', FrameKind.StateOffer, [1, 1, 110, 1, 2, 1, 0, 0, 0, 0]],
     ['Leave.end', FrameKind.Leave, [0]],
   ])('names the malformed field %s in the error', (what, kind, bytes) => {
     let thrown: unknown;

@@ -56,6 +56,8 @@ export class Conflicts {
    */
   private readonly yielding = new Set<string>();
   private readonly queue = new FifoMap<string, true>();
+  /** The yielding workers that have resumed saving, because their `begin` hook has to wait until they're idle. */
+  private readonly finishing = new Set<string>();
   /** Local names that another node also hosts. */
   private readonly contested = new Set<string>();
   /**
@@ -141,7 +143,8 @@ export class Conflicts {
 
   /** Returns true if a conflict keeps a local worker from replicating and acknowledging its changes. */
   holdsSaves(name: string): boolean {
-    if (!this.rivals.isContested(name) || this.rivalStates.isMerging(name)) return false;
+    if (!this.rivals.isContested(name) || this.rivalStates.isMerging(name) || this.finishing.has(name))
+      return false;
     const row = this.parts.rows.get(name);
     return row !== undefined && this.parts.durability.pausesSaving(row);
   }
@@ -258,6 +261,7 @@ export class Conflicts {
         void this.yieldToWinner(name).finally(() => {
           this.active--;
           this.yielding.delete(name);
+          this.finishing.delete(name);
           idleWaiters.recheck();
           // New conflicts over this name were ignored while the worker was yielding.
           this.check(name);
@@ -272,7 +276,7 @@ export class Conflicts {
     const row = rows.get(name);
     if (!row?.occupiesName || !this.winnerOver(row)) return;
     this.parts.cancelMove(row);
-    let packed: PackedState = {};
+    let packed: PackedState = this.rivalStates.leftoverOf(row);
     let isPacked = false;
     while (rows.has(row)) {
       const winner = this.winnerOver(row);
@@ -284,6 +288,7 @@ export class Conflicts {
         return;
       }
       if (row.status === RowStatus.running && !isPacked) {
+        if (this.needsProbe(row) && !(await this.probe(row, winner))) continue;
         packed = await this.packState(row);
         isPacked = true;
         continue;
@@ -312,6 +317,29 @@ export class Conflicts {
         () => `"${name}" is also running on ${winner.node} with fencing token ${winner.fence}, which wins`,
       );
     }
+  }
+
+  /** Returns true if a worker must not run `begin` before it knows that it will stop. The hook may release resources. */
+  private needsProbe(row: Row): boolean {
+    const { begin, conflict } = this.parts.host.definition(row.type) ?? {};
+    return begin !== undefined && conflict !== undefined && this.parts.durability.pausesSaving(row);
+  }
+
+  /** Lets an outdated winner step down. Resolves to true if it stays, or can't be asked. */
+  private async probe(row: Row, winner: Row): Promise<boolean> {
+    const { rows, membership, durability } = this.parts;
+    const protocol = membership.members.get(winner.node)?.protocol ?? 0;
+    if (protocolHas(protocol, 'StateOffer.isProbe') && this.canTakeState(row, winner)) {
+      const state = joinState(await this.packState(row, false));
+      const fits =
+        state &&
+        !payloadSizeError(winner.node, this.parts.maxPayloadBytesFor(winner.node), 'state', state.length);
+      if (fits && !(await this.offerState(row, winner, state, true))) return false;
+    }
+    if (!rows.has(row) || !row.isRunning) return false;
+    this.finishing.add(row.name);
+    durability.resumeSaving(row.name);
+    return true;
   }
 
   private canTakeState(row: Row, { type, isPinned, node }: Row): boolean {
@@ -355,14 +383,15 @@ export class Conflicts {
    * Pauses a worker and serializes its state for the winner. Uses the result of `@OnHandoff('begin')` if
    * there is one, and the state fields if they're replicated or there is none. Returns an empty object if there is no state to offer.
    */
-  private async packState(row: Row): Promise<PackedState> {
+  private async packState(row: Row, isAcknowledgedOnly = true): Promise<PackedState> {
     const { rows, host, handoff, logger, membership, durability } = this.parts;
     const { name, type } = row;
     // Without a lease, the worker may already have a successor, which must not receive this stale state.
     if (row.isPinned || !membership.leases.isHeld(type)) return {};
     try {
       // The worker is already waiting, and a pause would wait in turn for changes that aren't being saved.
-      if (durability.pausesSaving(row)) return { ...host.packFields(name, true) };
+      if (durability.pausesSaving(row) && !this.finishing.has(name))
+        return { ...host.packFields(name, isAcknowledgedOnly) };
       await host.pause(name, handoff.timeoutMs);
       // The winner continues from the state in the store. Only a worker with no stored fields has anything to
       // offer.
@@ -415,7 +444,7 @@ export class Conflicts {
    * Offers a losing worker's state to the conflict's winner, and resolves to true if the offer is accepted.
    * Otherwise, resolves to false after a delay, and the caller must look up the winner again.
    */
-  private async offerState(row: Row, winner: Row, state: Uint8Array): Promise<boolean> {
+  private async offerState(row: Row, winner: Row, state: Uint8Array, isProbe = false): Promise<boolean> {
     const { runtime, membership, handoff, waiters } = this.parts;
     const { name, fence } = row;
     const isReady = winner.isRunning || state.length === 0;
@@ -432,7 +461,7 @@ export class Conflicts {
       const timeout = runtime.after(2 * handoff.timeoutMs, () => answer(false));
       this.offers.set(name, { to: winner.node, loserFence: fence, answer });
       const delivered = this.parts.host.stateOf(name)?.lineage?.deliveredRevision(membership.members) ?? 0;
-      this.offerBatches.add(winner.node, [name, winner.fence, fence, state, delivered]);
+      this.offerBatches.add(winner.node, [name, winner.fence, fence, state, delivered, isProbe]);
     });
     if (taken) return true;
     if (this.winnerOver(row)) await jitteredDelay(this.parts, RETRY_MS);
@@ -441,19 +470,19 @@ export class Conflicts {
 
   /** Passes an offered state to the local winner. A repeated offer isn't merged again. */
   private async takeOffer(from: NodeId, offer: Offer): Promise<void> {
-    const [name, , loserFence] = offer;
-    const key = `${from} ${loserFence} ${name}`;
+    const [name, , loserFence, , , isProbe] = offer;
+    const key = `${from} ${loserFence} ${isProbe ? 'probe' : 'offer'} ${name}`;
     const merged = this.merged.get(key) ?? this.consider(from, offer);
     keepLatest(this.merged, key, merged, MAX_MERGED);
     const isTaken = await merged;
     // Nothing was merged, so treat a retry as a new offer.
-    if (!isTaken) this.merged.delete(key);
+    if (!isTaken || isProbe) this.merged.delete(key);
     this.resultBatches.add(from, [name, loserFence, isTaken ? 1 : 0]);
   }
 
   /** Resolves to true if the local winner stays, and the loser can stop. */
   private async consider(from: NodeId, offer: Offer): Promise<boolean> {
-    const [name, winnerFence, loserFence, bytes, delivered] = offer;
+    const [name, winnerFence, loserFence, bytes, delivered, isProbe] = offer;
     const { rows, peerRows, durability, membership } = this.parts;
     const row = rows.get(name);
     if (row?.fence !== winnerFence || !row.occupiesName || rows.isStopping(row) || this.winnerOver(row))
@@ -462,6 +491,7 @@ export class Conflicts {
     const state = bytes.length > 0 ? splitState(bytes) : undefined;
     const rival = peerRows.tableOf(from)?.get(name);
     const loser = { registration: rival?.registration ?? row.registration, fence: loserFence, delivered };
+    if (isProbe) return this.rivalStates.takeProbe(row, state ?? {}, loser);
     if (!durability.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
     // A stalled node may not know all of its rivals yet.
     if (!row.isRunning || rival?.fence !== loserFence || membership.stall.isStalled) return false;

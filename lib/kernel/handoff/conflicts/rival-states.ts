@@ -5,6 +5,7 @@
 //   from the other state.
 // - If that would lose a change, and the class has a `conflict` hook, the hook merges the two instead. Merging an
 //   outdated state would bring back what the other has deleted, and double the changes that both have made.
+// - Some hooks merge more than state fields (`mergesEveryConflict`). Such a hook always runs, in the survivor.
 //
 // Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
 import { messageOf } from '../../../common/errors/thrown.js';
@@ -22,6 +23,7 @@ import {
   type Verdict,
 } from '../../workers/state/lineage.js';
 import { lineageTextOf } from '../../workers/state/record-format.js';
+import { mergesEveryConflict } from '../../workers/api/worker-definition.interface.js';
 import { WorkerBusyError } from '../../workers/worker-busy.error.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
@@ -76,6 +78,8 @@ export class RivalStates {
   private readonly merges = new Map<string, number>();
   /** The states of the workers that have won a conflict without their `conflict` hook. */
   private readonly overtaken = new WeakSet<SavedStateSource>();
+  /** What the workers that have stepped down left for their rival's `conflict` hook. */
+  private readonly leftovers = new WeakMap<Row, MovedState>();
 
   constructor(
     private readonly parts: RivalStatesParts,
@@ -93,9 +97,11 @@ export class RivalStates {
     if (!own?.lineage || !offer.fields) return this.merge(row, offer, loser);
     const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
     const { keeps, isLoss } = own.lineage.compare(lineage);
+    const runsHook = mergesEveryConflict(host.definition(row.type));
+    if (runsHook && this.isOutdated(row, lineage)) return this.handOver(row, lineage);
     if (this.hasHook(row, offer)) {
       // During a merge, the state has a third activation's acknowledged changes, which its saved lineage doesn't show yet.
-      if (isLoss || offer.state || !durability.pausesSaving(row) || this.isMerging(row.name))
+      if (isLoss || runsHook || !durability.pausesSaving(row) || this.isMerging(row.name))
         return this.merge(row, offer, loser, lineage);
       // If the states are equal, the newer activation continues, because it has loaded the current external data.
       if (includes(lineage, own.lineage.saved)) {
@@ -108,6 +114,17 @@ export class RivalStates {
     if (keeps === 'own') return !isLoss || this.merge(row, offer, loser, lineage);
     this.stepDown(row);
     return false;
+  }
+
+  /** Like `takeOffer`, but merges nothing. Resolves to true if the local worker stays. */
+  async takeProbe(row: Row, { fields, revision = 0 }: MovedState, loser: Source): Promise<boolean> {
+    const lineage = fields && this.lineageOf(row, fields, revision, loser);
+    return lineage && this.isOutdated(row, lineage) ? this.handOver(row, lineage) : true;
+  }
+
+  /** Returns what a worker that has stepped down has to offer. */
+  leftoverOf(row: Row): MovedState {
+    return this.leftovers.get(row) ?? {};
   }
 
   /**
@@ -200,6 +217,40 @@ export class RivalStates {
       await jitteredDelay(this.parts, HEAL_POLL_MS);
   }
 
+  /** Returns true if the other state has every acknowledged change of the local worker, and more. */
+  private isOutdated(row: Row, other: Lineage): boolean {
+    const { host, durability } = this.parts;
+    if (!durability.pausesSaving(row) || this.isMerging(row.name)) return false;
+    const verdict = host.stateOf(row.name)?.lineage?.compare(other);
+    return verdict?.keeps === 'other' && !verdict.isLoss;
+  }
+
+  /** Makes an outdated worker step down, and keeps the argument for its rival's `conflict` hook. */
+  private async handOver(row: Row, other: Lineage): Promise<false> {
+    const state = await this.hookArgumentOf(row);
+    if (!this.stays(row)) return false;
+    if (this.isOutdated(row, other)) {
+      this.leftovers.set(row, { state });
+      this.stepDown(row);
+    } else this.parts.host.resume(row.name);
+    return false;
+  }
+
+  private async hookArgumentOf({ name, type }: Row): Promise<Uint8Array | undefined> {
+    const { host, codec, handoff, logger } = this.parts;
+    if (!host.definition(type)?.begin)
+      return codec.encode({}, { root: 'state', instances: 'refuse', maxBytes: Infinity });
+    // A busy worker has unacknowledged changes. The rival may have repeated them, so a merge could double them.
+    if (!(await host.pause(name, 0))) return undefined;
+    try {
+      const decision = await host.packState(name, handoff.timeoutMs);
+      return decision.kind === 'resume' ? decision.state : undefined;
+    } catch (error) {
+      logger.warn(`${type} "${name}" lost a conflict, and @OnHandoff('begin') failed: ${messageOf(error)}`);
+      return undefined;
+    }
+  }
+
   private stays(row: Row): boolean {
     const { rows } = this.parts;
     return rows.phaseOf(row) === 'running' && !this.moves.has(row.name);
@@ -235,7 +286,7 @@ export class RivalStates {
       keeps === 'own'
         ? [own.current, { ...other.entries.at(-1)!, revision: delivered }]
         : [other, own.changeIn(own.deliveredRevision(membership.members))];
-    if (change.revision > 0 && lacksChange(survivor, change)) reportCertainLoss(this.parts, row);
+    if (change.revision > 0 && lacksChange(survivor, change)) reportCertainLoss(this.parts, row, 'conflict');
     else reportPossibleLoss(this.parts, row, 'two activations changed it, and only one state survived');
   }
 

@@ -23,7 +23,7 @@ export interface ActingWorker {
   /** @throws NodeUnavailableError if the activation is stale (see `whyStale`) */
   assertMayAct(effect: Effect, isDying: boolean): void;
   /** Calls `send` once the worker's state is saved, so that a cast or publish can't expose unsaved state. */
-  sendWhenSaved(send: SendCast): void;
+  sendWhenSaved(send: SendCast, isDying: boolean): void;
 }
 
 /**
@@ -72,7 +72,7 @@ export class CallScope {
   }
 
   sendWhenSaved(send: SendCast): void {
-    this.actor.sendWhenSaved(send);
+    this.actor.sendWhenSaved(send, this.isDying);
   }
 }
 

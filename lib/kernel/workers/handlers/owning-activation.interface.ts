@@ -1,3 +1,4 @@
+import type { SendCast } from '../state/held-cast.js';
 import type { SwarmError } from '../../../common/errors/index.js';
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { WorkerContext } from '../api/worker-context.js';
@@ -52,6 +53,8 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   readonly isEnding: boolean;
   /** True while the worker is paused for a move. */
   readonly isPaused: boolean;
+  /** Like `sendWhenSaved`, but doesn't look for changes that were made outside a handler. */
+  sendWithoutCapture(send: SendCast): void;
   /** True while a handler is running or the state has unsaved changes. */
   readonly isHandling: boolean;
   /** See `DurableStateOwner.runsHandler`. */

@@ -69,7 +69,7 @@ export class ReadOnlyRun implements ActingWorker {
     const { owner } = this.parts;
     const { durable } = owner;
     if (this.scope.isRunning && durable) durable.sendWhenSaved(send, true);
-    else owner.sendWhenSaved(send);
+    else owner.sendWhenSaved(send, false);
   }
 
   /**

@@ -67,7 +67,7 @@ export class ReminderAttempt implements ActingWorker {
   }
 
   sendWhenSaved(send: SendCast): void {
-    this.owner.sendWhenSaved(send);
+    this.owner.sendWhenSaved(send, false);
   }
 
   /** Aborts the handler's signal, because the node is shutting down. */

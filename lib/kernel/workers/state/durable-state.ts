@@ -49,6 +49,8 @@ export interface DurableStateOwner {
   readonly runsHandler: boolean;
   /** True if the worker handles one message at a time, and a handler has started but not finished. */
   readonly isMidHandler: boolean;
+  /** True while the latest revision is on its way to another node, which would continue without any later one. */
+  readonly isHandedOver?: boolean;
   readonly records?: RevisionRecords | undefined;
   readonly lineage?: OwnLineage | undefined;
   /** Set if the state has an entry log. */
@@ -325,12 +327,15 @@ export class DurableState implements SavedStateSource {
 
   /**
    * Runs the pending state capture, if any, without throwing serialization errors. If a running handler may
-   * have changed the state, the capture stays pending until that handler finishes.
+   * have changed the state, the capture stays pending until that handler finishes. So it does if a timer has changed a
+   * state that is being handed over, until the worker stays after all.
    */
   captureIfDue(): void {
-    if (!this.isCapturePending || this.isSealed || (this.owner.isMidHandler && !this.isUnchanged())) return;
+    if (!this.isCapturePending || this.isSealed) return;
+    const { isMidHandler, isHandedOver } = this.owner;
+    if ((isMidHandler || isHandedOver) && !this.isUnchanged()) return;
     try {
-      this.capture();
+      this.capture(this.staged.length > 0 && !isHandedOver);
     } catch {
       // Already reported to each affected message through rolledBack().
     }
@@ -539,6 +544,13 @@ export class DurableState implements SavedStateSource {
     if (owner.runsHandler || (this.isCapturePending && !owner.isMidHandler))
       return void this.staged.push(cast);
     return this.sendOrEnqueue([cast], true);
+  }
+
+  /** Holds a cast or publish until the next capture. If the activation has stopped, there is none. */
+  sendAfterCapture(send: SendCast): void {
+    const cast = new HeldCast(send, this, this.owner.name);
+    if (this.mayCastAfterClose) cast.fail();
+    else this.afterRunningHandler(cast);
   }
 
   /**

@@ -61,7 +61,8 @@ export class TaskActor implements ActingWorker {
   }
 
   sendWhenSaved(send: SendCast): void {
-    this.owner.sendWhenSaved(send);
+    // Task code can change the state only inside the mailbox, so a step's casts need no capture.
+    this.owner.sendWithoutCapture(send);
   }
 
   /** Runs task code that is outside the mailbox. No message waits for it, so it may call its own worker. */

@@ -155,7 +155,12 @@ export function frames(random: Random): Frame[] {
       isAsleep: random.bool(),
     },
     { kind: FrameKind.Claim, ...request(), registration: random.name(), countsUnreachable: random.bool() },
-    { kind: FrameKind.Unregister, ...request(), registration: random.name() },
+    {
+      kind: FrameKind.Unregister,
+      ...request(),
+      registration: random.name(),
+      isAwaited: random.below(2) === 1,
+    },
     { kind: FrameKind.Locate, ...request() },
     { kind: FrameKind.TombstoneQuery, ...request(), registration: random.name() },
     {
