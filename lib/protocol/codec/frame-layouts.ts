@@ -145,7 +145,12 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
   [FrameKind.MoveDecision]: { decisions: list(tuple(text, uint, boolAsNumber, texts)) },
   [FrameKind.MoveDecisionRequest]: { workers: list(tuple(text, uint)) },
   [FrameKind.StateOfferResult]: { results: list(tuple(text, uint, boolAsNumber)) },
-  [FrameKind.StatesSaved]: { id: uint, refused: texts, mismatched: versioned('State.entries', texts, []) },
+  [FrameKind.StatesSaved]: {
+    id: uint,
+    refused: texts,
+    mismatched: versioned('State.entries', texts, []),
+    lacksMemory: versioned('StatesSaved.lacksMemory', bool, false),
+  },
   [FrameKind.FindStates]: { workers: list(tuple(text, text)) },
   [FrameKind.Query]: { id: uint, topic: text, body: viewedBytes },
   [FrameKind.QueryAnswer]: { id: uint, body: viewedBytes, error: nullable(wireError) },

@@ -69,6 +69,13 @@ export class FoundReplicas {
     return { replica, isLoss };
   }
 
+  /** Returns true if a host without a quorum acknowledged changes that only it had, and no longer has them. */
+  wasAlone({ replicaNodes = [], lacksReplicas, node }: PreviousRow): boolean {
+    return (
+      node !== undefined && !lacksReplicas && replicaNodes.includes(node) && !this.witnesses.includes(node)
+    );
+  }
+
   /** Returns true if the activation with this row may have acknowledged a change that no replica has. */
   mayLackChangesOf(row: PreviousRow): boolean {
     const { replicaNodes = [], lacksReplicas = false, fence, node } = row;

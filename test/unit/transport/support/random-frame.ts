@@ -267,7 +267,13 @@ export function frames(random: Random): Frame[] {
       states: random.list(3, savedState),
     },
     { kind: FrameKind.ReplicaOffer, states: random.list(3, savedState) },
-    { kind: FrameKind.StatesSaved, id: whole(), refused: names(), mismatched: names() },
+    {
+      kind: FrameKind.StatesSaved,
+      id: whole(),
+      refused: names(),
+      mismatched: names(),
+      lacksMemory: random.below(2) === 1,
+    },
     {
       kind: FrameKind.FindStates,
       workers: random.list(3, () => [random.name(), random.name()] as const),

@@ -158,14 +158,14 @@ describe('ReplicaNodeChoice with zones', () => {
 
   it('falls back to its own zone while the other zones are full', () => {
     const { choice } = choiceAmong(nodes('a1 b1'), { self });
-    choice.nodeFull('b1');
+    choice.nodeFull('b1', false);
     expect(choice.replicaNodesOf('worker', 'Type', () => false)).toEqual(['a1']);
   });
 
   it('replaces a full node without repeating the zone of a replica that stays', () => {
     const { choice } = choiceAmong(nodes('a1 b1 b2 c1 c2'), { self, count: 2 });
-    choice.nodeFull('b1');
-    choice.nodeFull('c1');
+    choice.nodeFull('b1', false);
+    choice.nodeFull('c1', false);
     const lists = NAMES.map((name) => choice.replicaNodesOf(name, 'Type', (node) => node === 'b1'));
     expect(zonesOf(lists)).toEqual(['bc', 'cb']);
   });
