@@ -23,7 +23,9 @@ interface ExpectedMember {
   hasEnded: boolean;
   /** True if a peer has declared the member down. Unless `hasEnded` is also true, that peer may be wrong. */
   isReportedDown: boolean;
-  /** True if this node no longer waits for the member before it finishes joining. */
+  /** True if a peer had the member in its member list. That peer sends the member's rows once it declares it down. */
+  isListed: boolean;
+  /** True if this node no longer waits for the member before it finishes joining, but still for its rows. */
   isOverdue: boolean;
 }
 
@@ -110,6 +112,13 @@ export class ExpectedMembers {
     this.expect(address, info, () => this.parts.dialer.dialUntilLinked(address));
   }
 
+  /** Like `memberNamed`, for a node in a peer's member list. */
+  memberListed(info: NodeInfo): void {
+    this.memberNamed(info, info);
+    const expected = this.table.get(info.id);
+    if (expected?.address.incarnation === info.incarnation) expected.isListed = true;
+  }
+
   /** Like `memberNamed`, but the caller decides how to dial. */
   expect(address: MemberAddress, info: NodeInfo | undefined, dial: () => void): void {
     if (!this.parts.mayLink(address)) return;
@@ -125,6 +134,7 @@ export class ExpectedMembers {
         info,
         hasEnded: false,
         isReportedDown: false,
+        isListed: false,
         isOverdue: false,
       });
     }
@@ -172,7 +182,7 @@ export class ExpectedMembers {
     const expected = this.table.get(id);
     if (!expected || expected.address.incarnation > incarnation) return;
     expected.isReportedDown = true;
-    if (!expected.hasEnded) return;
+    if (!isGone(expected)) return;
     this.drop(id);
     this.parts.recheckBarrier();
   }
@@ -188,7 +198,9 @@ export class ExpectedMembers {
     const info = expected?.info;
     if (expected && !expected.hasEnded)
       keepLatest(this.givenUp, id, expected.address.incarnation, GIVEN_UP_LIMIT);
-    if (expected?.hasEnded) this.stopAwaiting(id, expected);
+    // Its names aren't free. Peers take longer to declare a silent node down than this node takes to give up.
+    if (expected?.hasEnded || (expected?.isListed && !expected.isReportedDown))
+      this.stopAwaiting(id, expected);
     else this.drop(id);
     if (info && !this.parts.isKnown(info)) this.parts.unreachableNodeNamed(info);
     this.parts.recheckBarrier();
@@ -221,13 +233,19 @@ export class ExpectedMembers {
   private giveUpOverdue(): void {
     const { runtime, suspectAfterMs, pollMs } = this.parts;
     const now = runtime.now();
-    for (const [id, { since, hasEnded }] of [...this.table.entries()]) {
-      if (hasEnded && now - since > suspectAfterMs + pollMs) this.drop(id);
-      else if (!hasEnded && now - since > suspectAfterMs) this.giveUp(id);
+    for (const [id, expected] of [...this.table.entries()]) {
+      const waitedMs = now - expected.since;
+      if (isGone(expected) && waitedMs > suspectAfterMs + pollMs) this.drop(id);
+      else if (!isGone(expected) && waitedMs > suspectAfterMs) this.giveUp(id);
     }
     this.parts.recheckBarrier();
     runtime.after(suspectAfterMs / 4, () => this.giveUpOverdue());
   }
+}
+
+/** True if only the member's rows are expected, from the peers that knew it. */
+function isGone({ hasEnded, isOverdue }: ExpectedMember): boolean {
+  return hasEnded || isOverdue;
 }
 
 /** Indexes expected members by ID and by address. */
@@ -242,7 +260,7 @@ export class ExpectedTable {
 
   /** True if any expected member may still link, because its process isn't known to have exited. */
   get isAnyLinkable(): boolean {
-    for (const { hasEnded } of this.byId.values()) if (!hasEnded) return true;
+    for (const expected of this.byId.values()) if (!isGone(expected)) return true;
     return false;
   }
 

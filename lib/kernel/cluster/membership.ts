@@ -166,7 +166,7 @@ export class Membership {
       members,
       isAwaitingLinks: () => this.expected.isAnyLinkable,
       isAwaitingAcceptance: () => this.barrier.isAwaitingAcceptance,
-      memberNamed: (info) => this.expected.memberNamed(info, info),
+      memberNamed: (info) => this.expected.memberListed(info),
       sendAfterOrphans: listener.sendAfterOrphans,
       returnedListsRead: () => listener.membershipChanged(),
       recheckBarrier: () => this.comeUpIfReady(),

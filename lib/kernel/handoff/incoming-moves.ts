@@ -88,7 +88,10 @@ type IncomingMovesParts = Pick<
   | 'trace'
   | 'rowSettled'
   | 'suspendIfWithoutSeat'
->;
+> & {
+  /** See `Rebalancer.workerArrived`. */
+  workerArrived(name: string, startMs: number): void;
+};
 
 export class IncomingMoves {
   private readonly moves = new Map<string, IncomingMove>();
@@ -439,6 +442,7 @@ export class IncomingMoves {
     emit({ type: 'worker-started', name: row.name, workerType: row.type, fence: row.fence });
     history.note(row.name, `moved here from ${source}`);
     trace(() => `"${row.name}" moved here from ${source} with fencing token ${row.fence}`);
+    this.parts.workerArrived(row.name, move.startMs);
     rowSettled(row, move.ringVersion);
     idleWaiters.recheck();
   }

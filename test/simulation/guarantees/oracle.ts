@@ -21,7 +21,7 @@ export interface History {
 }
 
 /** The patterns whose reply acknowledges that an entry will be added later. */
-const DEFERRED = ['reminder', 'task'];
+const DEFERRED = new Set(['reminder', 'task']);
 
 /** Returns the violations. Each starts with its kind, such as `lost:`. */
 export function violationsOf({ calls, announced, finals }: History, checks: Checks): string[] {
@@ -68,7 +68,7 @@ class ListHistory {
     const { id, pattern } = call;
     const isPresent = final.includes(id);
     const isMissing = !isPresent && !this.mayBeDeleted(call);
-    const isOwed = isAcknowledged(call) && (PUTS.includes(pattern) || DEFERRED.includes(pattern));
+    const isOwed = isAcknowledged(call) && (PUTS.includes(pattern) || DEFERRED.has(pattern));
     const anomalies = {
       lost: isMissing && (isOwed || this.seen.has(id)),
       announced: isMissing && this.announced.has(id),

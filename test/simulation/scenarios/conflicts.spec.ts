@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+
 import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import { FrameKind } from '../../../lib/protocol/frame.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
@@ -239,9 +239,8 @@ describe('reminders of a class with a conflict hook', () => {
     let finish!: () => void;
     const gate = new Promise<void>((resolve) => (finish = resolve));
     const { swarm, host } = await twoNodes({
-      // With `begin`, the paused activation stays, so its handler's changes are merged.
-      begin: (counter) => resume({ ...counter }),
-      end: () => undefined,
+      // The paused activation then stays, so its handler's changes are merged.
+      alwaysMerges: true,
       ...KEEPS_MAXIMUM,
       handler: (pattern) => ({
         accepts: 'message',

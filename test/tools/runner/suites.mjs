@@ -35,6 +35,7 @@ const QUICK = [
   'test/fuzz/client.fuzz.spec.ts',
   'test/network/history/checker.spec.ts',
   'test/package/docs.spec.ts',
+  'test/simulation/guarantees/',
 ];
 
 /** These specs replace a module's exports, which works only if Vitest has transformed the library. */

@@ -321,8 +321,9 @@ export class Conflicts {
 
   /** Returns true if a worker must not run `begin` before it knows that it will stop. The hook may release resources. */
   private needsProbe(row: Row): boolean {
-    const { begin, conflict } = this.parts.host.definition(row.type) ?? {};
-    return begin !== undefined && conflict !== undefined && this.parts.durability.pausesSaving(row);
+    const { host, durability } = this.parts;
+    const definition = durability.pausesSaving(row) ? host.definition(row.type) : undefined;
+    return definition?.begin !== undefined && definition.conflict !== undefined;
   }
 
   /** Lets an outdated winner step down. Resolves to true if it stays, or can't be asked. */

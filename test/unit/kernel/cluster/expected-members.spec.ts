@@ -89,6 +89,10 @@ describe("a member that peers have reported but that hasn't linked yet", () => {
       ...{ fence: false, confirmedStopped: false, ackedAgoMs: 0, seq: 0 },
     });
     runtime.pass(0);
+    expect(membership.barrier.blockers()).toEqual([]);
+    // Its names stay taken until a peer sends its rows.
+    expect(membership.isExpectingMembers).toBe(true);
+    membership.nodeDownReported(c.id, c.incarnation);
     expect(membership.isExpectingMembers).toBe(false);
   });
 

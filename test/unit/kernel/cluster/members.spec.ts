@@ -131,6 +131,7 @@ describe('ExpectedTable', () => {
       info: undefined,
       hasEnded: false,
       isReportedDown: false,
+      isListed: false,
       isOverdue: false,
     }));
     expected.add(a!);

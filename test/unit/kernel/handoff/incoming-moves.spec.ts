@@ -50,7 +50,13 @@ class Target {
         orphans: this.orphans,
         logPublisher: { log },
       },
-      ...{ emit: ignore, trace: ignore, rowSettled: ignore, isStored: () => false },
+      ...{
+        emit: ignore,
+        trace: ignore,
+        workerArrived: () => undefined,
+        rowSettled: ignore,
+        isStored: () => false,
+      },
       clock: { observe: ignore, next: () => 100 },
       membership: {
         members: { self: { status: 'up' }, get: () => (this.isSourceMember ? source : undefined) },

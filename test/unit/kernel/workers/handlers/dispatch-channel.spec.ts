@@ -98,6 +98,7 @@ describe('the dispatch channel', () => {
       stateEnded: () => undefined,
       verifySaved: async () => undefined,
       needsClaimCheck: () => false,
+      maySaveThroughPeer: () => false,
       checkClaim: () => expect.unreachable('no claim needs a check'),
       stopWorker: () => undefined,
     });

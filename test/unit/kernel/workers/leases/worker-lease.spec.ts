@@ -222,6 +222,7 @@ describe('a lease', () => {
       stateEnded: () => undefined,
       verifySaved: async () => undefined,
       needsClaimCheck: () => false,
+      maySaveThroughPeer: () => false,
       checkClaim: () => expect.unreachable('no claim needs a check'),
       stopWorker: () => undefined,
     });

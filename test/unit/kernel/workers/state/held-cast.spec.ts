@@ -77,13 +77,15 @@ describe('a worker that stops', () => {
 
 describe('a worker that moves before its last revision is saved', () => {
   async function move(isStored: boolean, changesAfterPacking = false) {
-    const { host, context, cast, outcome } = await casting({ isStored });
+    const { host, context, cast, advance, outcome } = await casting({ isStored });
     const account = host.instanceOf('lamp') as Account;
     const inWorker = (task: () => void): void => host['activations'].get('lamp')!.runMethod(task);
     account.checking++;
     host.packFields('lamp');
     inWorker(() => cast('packed'));
     if (changesAfterPacking) {
+      // A change in the same tick would share the cast's revision.
+      await advance(0);
       account.checking++;
       context()
         .save()

@@ -100,6 +100,7 @@ export function hostOf(
     stateEnded: () => undefined,
     verifySaved: async () => undefined,
     needsClaimCheck: () => false,
+    maySaveThroughPeer: () => false,
     checkClaim: () => expect.unreachable('no claim needs a check'),
     stopWorker: (name, fence) => void wishes.push(['stop', name, fence]),
     ...services,

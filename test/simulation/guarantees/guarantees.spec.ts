@@ -1,0 +1,51 @@
+// A sample of the guarantee test. `npm run guarantees` runs more seeds.
+import { describe, expect, it } from 'vitest';
+import type { Call } from './callers.js';
+import { violationsOf } from './oracle.js';
+import { GUARANTEES, PLAIN, planOf, textOf } from './plan.js';
+import { testGuarantee } from './run.js';
+
+const SEEDS = [1, 2, 3, 4, 5];
+
+it.each(GUARANTEES)('keeps the guarantee "%s"', async (guarantee) => {
+  for (const seed of SEEDS) {
+    const plan = planOf(guarantee, seed);
+    // A large cluster would take as long as all other seeds together.
+    const small = plan.workers === '1500' ? ({ ...plan, workers: '40' } as const) : plan;
+    const { violations } = await testGuarantee(guarantee, seed, small);
+    expect(violations, `${guarantee} --seeds 1 --first ${seed} --plain ${textOf(small)}`).toEqual([]);
+  }
+});
+
+it('repeats a seed exactly', async () => {
+  const run = () => testGuarantee('one', 1, { ...PLAIN, fault: 'pause', during: 'deploy' });
+  const storyOf = async () => (await run()).story.filter((line) => line.includes(' call '));
+  const story = await storyOf();
+  expect(story.length).toBeGreaterThan(50);
+  expect(await storyOf()).toEqual(story);
+});
+
+describe('the oracle', () => {
+  const checks = { noFailures: true, noStaleReads: true, nodeOrder: false, isOrdered: true };
+  const call = (id: number, pattern: string, more: object = {}) =>
+    ({ id, name: 'w', pattern, sentAt: 10 * id, acknowledgedAt: 10 * id + 1, ...more }) as Call;
+  const [first, second] = [call(1, 'put'), call(2, 'put')];
+
+  it.each<[string, Call[], number[] | undefined]>([
+    ['', [first, second], [1, 2]],
+    ['lost', [first, second], [2]],
+    ['lost', [first, call(2, 'task')], [1]],
+    ['announced', [first, call(9, 'timer')], [1]],
+    ['doubled', [first], [1, 1]],
+    ['returned', [first, call(2, 'remove', { target: 1 })], [1]],
+    ['failed', [first, call(2, 'put', { acknowledgedAt: undefined, error: 'timeout' })], [1]],
+    ['stale', [first, call(2, 'read', { seen: [] })], [1]],
+    ['reordered', [first, second], [2, 1]],
+    ['unavailable', [first], undefined],
+    ['idle', [call(1, 'read', { seen: [] })], []],
+  ])('reports "%s"', (kind, calls, final) => {
+    const announced = new Set(calls.flatMap(({ id, pattern }) => (pattern === 'timer' ? id : [])));
+    const violations = violationsOf({ calls, announced, finals: new Map([['w', final]]) }, checks);
+    expect(violations.map((one) => one.split(':')[0]).join()).toBe(kind);
+  });
+});
