@@ -18,9 +18,11 @@ import { withTimeStopped } from '../../support/stopped-time.js';
 import { count, type Counts, medianOf } from './meter.js';
 import { Account, Catalog, finished, Plain, Stateful } from './workers.js';
 
-const SAMPLES = 7;
+const SAMPLES = 5;
+/** Something is allocated once in 32 messages, so smaller samples would differ by their phase. */
+const SAMPLE_SIZE = 32;
 /** Samples that are discarded, because V8 compiles functions and allocates their feedback when they first run. */
-const WARM_UP = 10;
+const WARM_UP = 6;
 /** The number of group members, subscribers, or stream items. */
 const MANY = 100;
 const PAYLOAD = { id: 7, name: 'sensor-7', value: 20.5, ok: true };
@@ -104,7 +106,7 @@ async function countEach(operations: Record<string, Operation>): Promise<Record<
   const overheads: Record<number, Counts> = {};
   await withTimeStopped(async () => {
     for (const [title, operation] of Object.entries(operations)) {
-      const size = title.includes(String(MANY)) ? 2 : 16;
+      const size = title.includes(String(MANY)) ? 4 : SAMPLE_SIZE;
       overheads[size] ??= await countOne(() => undefined, size);
       const { calls, bytes } = await countOne(operation, size);
       counts[title] = { calls, bytes: bytes - overheads[size].bytes };
@@ -124,9 +126,10 @@ async function countOne(operation: Operation, size: number): Promise<Counts> {
     }
   };
   for (let round = 0; round < WARM_UP; round++) await sample();
-  const samples = [];
+  const samples: Counts[] = [];
   while (samples.length < SAMPLES) samples.push(await count(size, sample));
-  return medianOf(samples);
+  // A table that grows only ever adds bytes, and it does so in most samples of an operation that adds workers.
+  return { ...medianOf(samples), bytes: Math.round(Math.min(...samples.map(({ bytes }) => bytes))) };
 }
 
 /** @param hosting for each node, true if it hosts workers */
