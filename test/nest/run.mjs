@@ -120,7 +120,8 @@ copy();
 const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
 const specs = files.length > 0 ? files : NEST_FACING;
 await step('tests', folder, process.execPath, [vitest, 'run', ...specs]);
-if (files.length === 0) {
+// See "Combinations" in test/README.md.
+if (files.length === 0 && process.env.COMBINATIONS !== 'main') {
   const packageTest = ['run', '--project=processes', 'test/package/package.spec.ts'];
   if (manifest.devDependencies['@nestjs/graphql'])
     packageTest.push(

@@ -23,19 +23,25 @@ async function sampleOf(plan: Plan): Promise<Record<string, number | undefined>>
   return Object.fromEntries(plan.rows.map(({ title }, index) => [title, values[index]]));
 }
 
-it('fails and loses no call while a node joins 10,000 replicated workers', async () => {
-  expect(await sampleOf(joining([], 1_000))).toMatchObject({
-    'calls that failed': 0,
-    'acknowledged additions that were lost': 0,
+// On every push, `deployment/handoff.spec.ts` and `test/network` check the same with other workers.
+describe.runIf(RUNS_ALL_COMBINATIONS)('losses', () => {
+  it('fails and loses no call while a node joins 10,000 replicated workers', async () => {
+    expect(await sampleOf(joining([], 1_000))).toMatchObject({
+      'calls that failed': 0,
+      'acknowledged additions that were lost': 0,
+    });
   });
-});
 
-it('loses no state when a node with 10,000 replicated workers drains', async () => {
-  expect(await sampleOf(draining([]))).toMatchObject({ 'workers that lost their state': 0 });
-});
+  it('loses no state when a node with 10,000 replicated workers drains', async () => {
+    expect(await sampleOf(draining([]))).toMatchObject({ 'workers that lost their state': 0 });
+  });
 
-it.skipIf(skipReason !== undefined)('merges both sides of 2,000 workers when a partition heals', async () => {
-  expect(await sampleOf(healing([]))).toMatchObject({ 'names without the additions of both sides': 0 });
+  it.skipIf(skipReason !== undefined)(
+    'merges both sides of 2,000 workers when a partition heals',
+    async () => {
+      expect(await sampleOf(healing([]))).toMatchObject({ 'names without the additions of both sides': 0 });
+    },
+  );
 });
 
 describe.runIf(RUNS_ALL_COMBINATIONS)('sizes', () => {

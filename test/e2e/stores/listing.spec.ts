@@ -2,6 +2,7 @@ import { MessagePattern } from '@nestjs/microservices';
 import { Redis } from 'ioredis';
 import postgres from 'postgres';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { combinations } from '../../support/combinations.js';
 import { SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import * as stores from '../../support/all-stores.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
@@ -31,74 +32,77 @@ function openMemory(): OpenDatabase {
   };
 }
 
-describe.each(['memory', ...currentDatabaseKinds] as const)('%s', (kind) => {
-  const open = async () => (kind === 'memory' ? openMemory() : openDatabase(kind));
+describe.each(combinations(['memory', ...currentDatabaseKinds] as const, 'memory', ...databaseKinds))(
+  '%s',
+  (kind) => {
+    const open = async () => (kind === 'memory' ? openMemory() : openDatabase(kind));
 
-  // The specs of MySQL and MongoDB have this test, without starting another server.
-  it.skipIf(kind === 'mariadb' || kind === 'mongodb')('scans, reads, and marks rows', async () => {
-    const store = (await open()).openStore(stores);
-    await expectScans(store);
-    await expectMarks(store);
-  });
-
-  it('pages through 100,000 sleeping workers without waking one or stalling calls', async () => {
-    const started: string[] = [];
-
-    @SwarmWorker()
-    class Cart {
-      @SwarmState() total = 0;
-
-      onWorkerStart({ name }: { readonly name: string }): void {
-        started.push(name);
-      }
-
-      @MessagePattern('add')
-      add(): number {
-        return ++this.total;
-      }
-    }
-
-    const database = await open();
-    const store = database.openStore(stores);
-    // The scan creates the table. Seeding blocks the database, so it comes before the nodes start.
-    expect(await scanned(nodeStore(store))).toEqual([]);
-    await database.seed(SLEEPING);
-    const cluster = await SwarmTestCluster.create({
-      nodes: 2,
-      module: (options) => ({
-        module: class {},
-        // Seeding blocks the event loop, which must not look like a failed node.
-        imports: [SwarmModule.forRoot({ ...options, ...PATIENT, cluster: 'shop', store })],
-        providers: [Cart],
-      }),
+    // The specs of MySQL and MongoDB have this test, without starting another server.
+    it.skipIf(kind === 'mariadb' || kind === 'mongodb')('scans, reads, and marks rows', async () => {
+      const store = (await open()).openStore(stores);
+      await expectScans(store);
+      await expectMarks(store);
     });
-    onTestFinished(() => cluster.close());
-    const registries = [0, 1].map((index) => cluster.app(index).get(SwarmRegistry));
-    // Nodes accept stored workers only once the database has replied.
-    const busy = await vi.waitFor(() => registries[0]!.registerOrGet('busy', Cart), TIMEOUT_MS);
 
-    // The listing repeats until the calls are done, so the calls time out if it keeps their saves from running.
-    const calls = { areDone: false };
-    const call = async (): Promise<void> => {
-      for (let total = 1; total <= 10; total++) expect(await busy.call('add')).toBe(total);
-    };
-    const list = async (): Promise<void> => {
-      do {
-        const sleeping = new Set<string>();
-        let cursor: string | undefined;
-        let pages = 0;
+    it('pages through 100,000 sleeping workers without waking one or stalling calls', async () => {
+      const started: string[] = [];
+
+      @SwarmWorker()
+      class Cart {
+        @SwarmState() total = 0;
+
+        onWorkerStart({ name }: { readonly name: string }): void {
+          started.push(name);
+        }
+
+        @MessagePattern('add')
+        add(): number {
+          return ++this.total;
+        }
+      }
+
+      const database = await open();
+      const store = database.openStore(stores);
+      // The scan creates the table. Seeding blocks the database, so it comes before the nodes start.
+      expect(await scanned(nodeStore(store))).toEqual([]);
+      await database.seed(SLEEPING);
+      const cluster = await SwarmTestCluster.create({
+        nodes: 2,
+        module: (options) => ({
+          module: class {},
+          // Seeding blocks the event loop, which must not look like a failed node.
+          imports: [SwarmModule.forRoot({ ...options, ...PATIENT, cluster: 'shop', store })],
+          providers: [Cart],
+        }),
+      });
+      onTestFinished(() => cluster.close());
+      const registries = [0, 1].map((index) => cluster.app(index).get(SwarmRegistry));
+      // Nodes accept stored workers only once the database has replied.
+      const busy = await vi.waitFor(() => registries[0]!.registerOrGet('busy', Cart), TIMEOUT_MS);
+
+      // The listing repeats until the calls are done, so the calls time out if it keeps their saves from running.
+      const calls = { areDone: false };
+      const call = async (): Promise<void> => {
+        for (let total = 1; total <= 10; total++) expect(await busy.call('add')).toBe(total);
+      };
+      const list = async (): Promise<void> => {
         do {
-          const page = await registries[pages++ % 2]!.list(Cart, { cursor, limit: 1_000 });
-          for (const item of page.items) if (item.sleeping) sleeping.add(item.name);
-          ({ cursor } = page);
-        } while (cursor !== undefined);
-        expect(sleeping.size).toBe(SLEEPING);
-      } while (!calls.areDone);
-    };
-    await Promise.all([list(), call().finally(() => (calls.areDone = true))]);
-    expect(started).toEqual(['busy']);
-  });
-});
+          const sleeping = new Set<string>();
+          let cursor: string | undefined;
+          let pages = 0;
+          do {
+            const page = await registries[pages++ % 2]!.list(Cart, { cursor, limit: 1_000 });
+            for (const item of page.items) if (item.sleeping) sleeping.add(item.name);
+            ({ cursor } = page);
+          } while (cursor !== undefined);
+          expect(sleeping.size).toBe(SLEEPING);
+        } while (!calls.areDone);
+      };
+      await Promise.all([list(), call().finally(() => (calls.areDone = true))]);
+      expect(started).toEqual(['busy']);
+    });
+  },
+);
 
 describe.skipIf(!databaseKinds.includes('postgres'))('PostgreSQL', () => {
   it('scans and marks rows with another client, as a user who may not alter the table', async () => {

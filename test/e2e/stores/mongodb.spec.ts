@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
 import { STATEMENT_TIMEOUT_MS } from '../../../lib/stores/index.js';
 import { type Document, MongoCommands } from '../../../lib/stores/mongodb/mongo-commands.js';
 import { mongoStore } from '../../../lib/stores/mongodb/mongodb-store.js';
@@ -436,7 +437,7 @@ describe('a standalone server', () => {
 
   describeStore('MongoDB', () => MONGO_CLIENTS.mongodb(url(), 'contract'), skipReason);
 
-  describe.skipIf(skipReason !== undefined)('in an application', () => {
+  describe.runIf(RUNS_ALL_COMBINATIONS && skipReason === undefined)('in an application', () => {
     it('says how to get transactions for entries, and still saves whole states', async () => {
       const node = nodeStore(mongoStore(connect(url()).db('whole')));
       await expect(node.prepareEntries(TIMEOUT_MS)).rejects.toThrow('--replSet');

@@ -6,6 +6,7 @@ import {
   StorageDriver,
 } from 'typeorm-transactional';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
 import { STATEMENT_TIMEOUT_MS } from '../../../lib/stores/index.js';
 import { MysqlSession } from '../../../lib/stores/mysql/mysql-sessions.js';
 import { mysqlStore } from '../../../lib/stores/mysql/mysql-store.js';
@@ -55,7 +56,8 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
 
   describeMysqlContract('the contract', () => urlOf(server), skipReason);
 
-  describe.skipIf(skipReason !== undefined)('in an application', () => {
+  const isChosen = RUNS_ALL_COMBINATIONS || program === 'mysql';
+  describe.runIf(isChosen && skipReason === undefined)('in an application', () => {
     let databases = 0;
     let database: string;
     let operator: Pool;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { combinations } from '../../support/combinations.js';
 import { expectClean } from './expect-clean.js';
 import { SIMULATED_RELEASES } from '../harness/builds.js';
 import type { SimulatedNode } from '../harness/simulated-swarm.js';
@@ -78,7 +79,7 @@ describe.each(WITHOUT_QUORUM)('with %s', (setup) => {
     expect(swarm.now - now).toBeLessThan(2_000);
   });
 
-  describe.each(SIMULATED_RELEASES)('release %s', (release) => {
+  describe.each(combinations(SIMULATED_RELEASES, '0.4.0', '0.5.0'))('release %s', (release) => {
     it.each([0, 1])('neither runs nor damages a versioned state (seed %i)', async (seed) => {
       const cluster = new VersionedCluster(seed, setup, { release });
       const { swarm } = cluster;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { combinations } from '../../support/combinations.js';
 import { RECENT_RELEASES } from '../harness/builds.js';
 import { seeds } from '../../support/seeds.js';
 import { ListCalls } from '../harness/list-calls.js';
@@ -28,7 +29,7 @@ describe('a retried call is applied once, and gets its reply', () => {
     (setup) => expectClean(2, (seed) => retriedCalls(seed, setup, CLOCK_FAILURES)),
   );
 
-  describe.each(RECENT_RELEASES)('beside %s', (release) => {
+  describe.each(combinations(RECENT_RELEASES, '0.5.0'))('beside %s', (release) => {
     it('if that release has saved its record', () =>
       expectClean(4, (seed) => skewedRetries(seed, { release, released: 'first' })));
 
