@@ -1,5 +1,6 @@
 // Mutations in joins and worker starts, which keep a name from having two activations (guarantee P1) and
 // preserve registrations (P4).
+import { vi } from 'vitest';
 import { UnlinkableNodes } from '../../../lib/kernel/cluster/unlinkable-nodes.js';
 import { ExpectedMembers } from '../../../lib/kernel/cluster/expected-members.js';
 import { JoinBarrier } from '../../../lib/kernel/cluster/join-barrier.js';
@@ -57,7 +58,16 @@ export const startMutations: readonly Mutation[] = [
     history: unreachable,
     firstSeed: 10,
     withinSeeds: 3,
-    plant: () => replaceMethod(ExpectedMembers, ExpectedMembers.prototype['extendDeadline'], () => undefined),
+    plant() {
+      replaceMethod(ExpectedMembers, ExpectedMembers.prototype['extendDeadline'], () => undefined);
+      // Waiting for a listed member's rows would hide this for as long as the other links take.
+      vi.spyOn(ExpectedMembers.prototype, 'memberListed').mockImplementation(function (
+        this: ExpectedMembers,
+        info,
+      ) {
+        this.memberNamed(info, info);
+      });
+    },
   },
   {
     name: 'waits for the rows of an unreachable newcomer that keeps requesting a link',

@@ -22,8 +22,8 @@ const crashes: SimulatedHistory = {
   run: (seed) => tasks(seed, 'replicas', ['crash']),
 };
 const pauses: SimulatedHistory = {
-  name: 'tasks, begin and conflict hooks, and pauses',
-  run: (seed) => tasks(seed, 'begin and conflict hooks'),
+  name: 'tasks, a hook that merges outdated states, and pauses',
+  run: (seed) => tasks(seed, 'a hook that merges outdated states'),
 };
 
 /** Makes each activation lose the last entry of a journal if it's of this kind. */

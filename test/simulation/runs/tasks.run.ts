@@ -59,7 +59,12 @@ const SETUPS = {
     options: { isReplicated: true, conflict: mergeLogs },
     disruptions: ['pause', 'pause'],
   },
-  // This hook also gets outdated states, whose unsaved `notify` or `cancel` would come too late.
+  // With this hook, the paused activation stays, although its unsaved `notify` or `cancel` would come too late.
+  'a hook that merges outdated states': {
+    options: { isReplicated: true, conflict: mergeLogs, alwaysMerges: true },
+    disruptions: ['pause', 'pause'],
+    followUps: { break: 0.1 },
+  },
   'begin and conflict hooks': {
     options: {
       isReplicated: true,
