@@ -5,7 +5,7 @@
 //   from the other state.
 // - If that would lose a change, and the class has a `conflict` hook, the hook merges the two instead. Merging an
 //   outdated state would bring back what the other has deleted, and double the changes that both have made.
-// - Some hooks merge more than state fields (`mergesEveryConflict`). Such a hook always runs, in the survivor.
+// - Some hooks merge more than state fields (`mergesEveryConflict`). Such a hook also gets an outdated state.
 //
 // Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
 import { messageOf } from '../../../common/errors/thrown.js';
