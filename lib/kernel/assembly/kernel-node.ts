@@ -190,7 +190,7 @@ export class KernelNode implements Kernel {
 
   unregister(name: string, registration?: string, type?: string): Promise<boolean> {
     const scope = scopeStorage.getStore();
-    return this.interruptible(async ({ registrar, rows, supervisor }) => {
+    return this.interruptible(async ({ unregistrar, rows, supervisor }) => {
       const row = scope?.isRunning && scope.worker === name ? rows.get(name) : undefined;
       const isOwn =
         row &&
@@ -198,7 +198,7 @@ export class KernelNode implements Kernel {
         (registration ?? row.registration) === row.registration &&
         (type ?? row.type) === row.type;
       if (!isOwn)
-        return registrar.unregister(name, { registration, type, isAwaited: scope?.chain.includes(name) });
+        return unregistrar.unregister(name, { registration, type, isAwaited: scope?.chain.includes(name) });
       // The ending waits for the calling method, so that method can't wait for the ending.
       supervisor.requestStop(name, row.fence, 'unregistered');
       return true;
@@ -206,12 +206,12 @@ export class KernelNode implements Kernel {
   }
 
   hasStopped(name: string, registration: string): Promise<boolean> {
-    return this.interruptible(({ registrar }) => registrar.hasStopped(name, registration));
+    return this.interruptible(({ lookup }) => lookup.hasStopped(name, registration));
   }
 
   locate(name: string, { timeoutMs }: { timeoutMs?: number }): Promise<RegistryRow | undefined> {
-    return this.interruptible(({ registrar }) =>
-      registrar.locate(name, timeoutMs ?? this.options.callTimeoutMs, !scopeStorage.getStore()?.chain.length),
+    return this.interruptible(({ lookup }) =>
+      lookup.locate(name, timeoutMs ?? this.options.callTimeoutMs, !scopeStorage.getStore()?.chain.length),
     );
   }
 

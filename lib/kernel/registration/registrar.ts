@@ -1,12 +1,10 @@
-// Registers, locates, and unregisters names from any node (guarantees P4 and P7). A name's owner starts its
+// Registers names and wakes sleeping workers from any node (guarantees P4 and P7). A name's owner starts its
 // worker, so other nodes send their requests to the owner.
 import {
   NodeUnavailableError,
   NoNodeAvailableError,
   OperationTimeoutError,
   ShuttingDownError,
-  UnknownWorkerTypeError,
-  WorkerTypeMismatchError,
   WorkerNotFoundError,
 } from '../../common/errors/index.js';
 import type { NewWorker } from '../messaging/outgoing-call.js';
@@ -14,42 +12,31 @@ import { fromWireError } from '../messaging/wire-error.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import { appendItem, type LinkedItem, removeItem, LinkedList } from '../../common/collections/linked-list.js';
 import { hashString, finalizeHash } from '../../common/collections/string-hash.js';
-import { Row, RowStatus } from '../tracker/row.js';
-import {
-  FrameKind,
-  type LocateFrame,
-  type RegisterFrame,
-  type RegistrationResponseFrame,
-  type UnregisterFrame,
-} from '../../protocol/frame.js';
+import { Row } from '../tracker/row.js';
+import { FrameKind, type RegisterFrame, type RegistrationResponseFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { rowContentOf } from '../../protocol/row-content.js';
-import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
+import type { NameLookup } from './name-lookup.js';
+import { noOwnerError } from './no-owner-error.js';
 import type { RowAcks } from './row-acks.js';
-import type { EndResult, WorkerStops } from './worker-stops.js';
+import type { WorkerStops } from './worker-stops.js';
 import {
   alreadyRegistered,
-  type Reply,
-  respondWith,
+  REQUEST_RETRY_MS,
   sendErrorResponse,
   sendRequest,
   sendResponse,
 } from './requests.js';
-import { cancellationWarning, summariesOf, type TaskSummary } from '../workers/tasks/task-summary.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { Replacement, type ReplacementParts } from './replacement.js';
 import type { TombstoneQuery } from './tombstone-query.js';
+import type { Unregistrar } from './unregistrar.js';
 import { jitteredDelay, backoffMs } from '../../common/runtime/backoff.js';
 import { withProperties } from '../../common/collections/with-properties.js';
 import type { NameClaim, StartSpec, WorkerStarts } from './worker-starts.js';
 
-/** How long `hasStopped` waits for a tombstone that may still be in transit. */
-const PROPAGATION_MS = 1_000;
 /** How many redirects in a row a registration follows. After that, it waits for the nodes to agree on the owner. */
 const MAX_HOPS = 3;
-/** The delay before a request is retried, with ±50% jitter. */
-const RETRY_MS = 25;
 /**
  * The retry delay if the owner replied with a registration that has already ended. The delay is short because
  * the tombstone is about to reach the owner.
@@ -60,15 +47,11 @@ const STALE_REPLY_RETRY_MS = 5;
  * nodes are down, or which have a quorum seat.
  */
 const RETRY_MAX_MS = 500;
-/** The retry delay if the coordinator replied with a row that this node hasn't received yet. */
-const UNREAD_ROW_RETRY_MS = 100;
 /**
  * The initial delay before rechecking for a row that other nodes have but this node hasn't received. It
  * doubles each time. The row may never arrive if its worker has just fallen asleep.
  */
 const MISSING_ROW_RETRY_MS = 5;
-/** The maximum number of per-node reasons in an error message, to keep it readable. */
-const MAX_REFUSALS = 3;
 
 type StartRequest = Pick<StartSpec, 'name' | 'type' | 'args' | 'registration'> & {
   readonly isAsleep: boolean;
@@ -90,30 +73,16 @@ type RegistrarParts = ReplacementParts &
     RegistrationParts,
     | 'self'
     | 'clock'
-    | 'completeness'
     | 'tombstones'
     | 'waiters'
     | 'host'
     | 'durability'
     | 'storedNames'
-    | 'storedWorkers'
-    | 'typeLogger'
-    | 'roster'
-    | 'isStored'
     | 'codec'
     | 'registerTimeoutMs'
     | 'maxArgsBytes'
     | 'trace'
-    | 'whyNotRunning'
   >;
-
-export interface UnregisterOptions {
-  /** If given, any other registration of the name is left alone. */
-  readonly registration?: string | undefined;
-  readonly type?: string | undefined;
-  /** See `UnregisterFrame.isAwaited`. */
-  readonly isAwaited?: boolean | undefined;
-}
 
 export class Registrar {
   /**
@@ -129,6 +98,8 @@ export class Registrar {
     private readonly stops: WorkerStops,
     private readonly rowAcks: RowAcks,
     private readonly tombstoneQuery: TombstoneQuery,
+    private readonly lookup: NameLookup,
+    private readonly unregistrar: Unregistrar,
   ) {
     this.token = tokenOf(parts.self, parts.clock.next());
   }
@@ -189,7 +160,7 @@ export class Registrar {
       redirectedTo = undefined;
       if (owner === undefined) {
         if (await this.untilViewChangedWhileJoining(name, deadline)) continue;
-        throw this.noOwnerError(name, type);
+        throw noOwnerError(placements, name, type);
       }
       // A leaving node doesn't start workers. It can still be the owner if its replacement is waiting for a
       // quorum seat, or if a peer that doesn't know it's leaving redirected the request to it.
@@ -225,10 +196,10 @@ export class Registrar {
         }
         disputes++;
       }
-      const pauseMs = backoffMs(RETRY_MS, Math.max(0, disputes - 1), RETRY_MAX_MS);
+      const pauseMs = backoffMs(REQUEST_RETRY_MS, Math.max(0, disputes - 1), RETRY_MAX_MS);
       const leftMs = deadline - runtime.now();
       // Don't send a last request that has no time for its reply, because its error wouldn't name the cause.
-      if (leftMs > RETRY_MS) await jitteredDelay(this.parts, Math.min(pauseMs, leftMs / 2));
+      if (leftMs > REQUEST_RETRY_MS) await jitteredDelay(this.parts, Math.min(pauseMs, leftMs / 2));
       else if (!(await waiters.untilChanged(name, deadline)) || runtime.now() >= deadline)
         throw timeoutError();
     }
@@ -262,101 +233,9 @@ export class Registrar {
           deadline,
         );
     if (row === 'elsewhere') throw new NoNodeAvailableError(`Failed to claim the name "${name}"`);
-    if (storedNames && replace) await storedNames.ifAvailable(name, () => this.endAsleep(name));
+    if (storedNames && replace) await storedNames.ifAvailable(name, () => this.unregistrar.endAsleep(name));
     if (row.registration === registration) await this.rowAcks.acknowledged(row, deadline);
     return this.assertOwnRegistration(row, registration);
-  }
-
-  /**
-   * Unregisters a name. Resolves to false if the name isn't registered, or if another request unregistered it
-   * first.
-   *
-   * @throws WorkerTypeMismatchError if the worker isn't of the given type
-   * @throws NodeUnavailableError if the registration has ended but the reply was lost, so it's unknown
-   * whether this request ended it
-   */
-  async unregister(
-    name: string,
-    { registration, type, isAwaited = false }: UnregisterOptions = {},
-  ): Promise<boolean> {
-    const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
-    const deadline = runtime.now() + registerTimeoutMs;
-    const timeoutError = (): Error => new OperationTimeoutError(`unregistering "${name}"`, registerTimeoutMs);
-    /** The row from an earlier attempt whose reply was lost. */
-    let unanswered: Row | undefined;
-    for (;;) {
-      const hasEnded = registration !== undefined && tombstones.has(registration);
-      const row =
-        this.rowOf(name, registration) ??
-        (hasEnded ? undefined : await this.queryCoordinator(name, deadline));
-      if (row === 'unreachable' || (!row && runtime.now() >= deadline)) throw timeoutError();
-      // The name is now free or re-registered, so the old registration has ended, possibly because of that
-      // attempt.
-      if (unanswered && row?.registration !== unanswered.registration) throw unknownEndError(unanswered);
-      if (!row) {
-        const hasEndedIt = await this.endAsleep(name, registration, type);
-        if (hasEndedIt === 'claimed') continue;
-        if (!hasEndedIt && !hasEnded) this.assertNotInMinority(name);
-        return hasEndedIt;
-      }
-      if (registration !== undefined && row.registration !== registration) return false;
-      assertType(row, type);
-      // If the host hasn't ended the registration, its row may have been outdated, so look the name up again.
-      if (rows.has(row) && this.canEndHere(row)) {
-        if (isAwaited && this.endAfterHandler(row)) return true;
-        if (await this.endHereAsync(row, deadline)) return true;
-      } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
-        await this.endOrphan(row, deadline);
-        return true;
-      } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
-        const request = {
-          kind: FrameKind.Unregister,
-          name,
-          registration: row.registration,
-          isAwaited,
-        } as const;
-        let isSent = false;
-        const reply = await sendRequest(this.parts, row.node, request, deadline, () => (isSent = true));
-        if (reply?.outcome === 'ok' && reply.row === null && unanswered) throw unknownEndError(unanswered);
-        if (reply?.outcome === 'ok' && reply.row !== null) return true;
-        if (reply?.error) throw fromWireError(reply.error, this.parts.refs);
-        if (!reply && isSent) unanswered = row;
-        await jitteredDelay(this.parts, RETRY_MS);
-      } else {
-        await this.untilRowChanged(row, deadline);
-      }
-      if (runtime.now() >= deadline) throw timeoutError();
-    }
-  }
-
-  /**
-   * Unregisters a sleeping worker and resolves to true. If there is no such worker, resolves to false. If a
-   * node woke the worker in the meantime, resolves to `claimed`.
-   */
-  private async endAsleep(name: string, registration?: string, type?: string): Promise<boolean | 'claimed'> {
-    const { storedNames } = this.parts;
-    storedNames?.nameSeen(name);
-    const asleep = await storedNames?.find(name);
-    if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
-      return false;
-    assertType(asleep, type);
-    this.assertNotStandingBy(asleep);
-    const tasks = await this.tasksOf(asleep);
-    if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
-    if (tasks.length > 0)
-      this.parts.typeLogger.warn(asleep.type, cancellationWarning(asleep.type, name, tasks));
-    // Broadcast a tombstone, because another node may be about to wake the worker.
-    this.stops.endEverywhere(asleep);
-    return true;
-  }
-
-  /** Reads a sleeping worker's tasks for a warning, which isn't worth failing its deletion for. */
-  private async tasksOf({ name, type }: StoredWorker): Promise<TaskSummary[]> {
-    const { host, storedWorkers } = this.parts;
-    const definition = host.definition(type);
-    if (definition && !definition.tasks) return [];
-    const [record] = (await storedWorkers?.records([name]).catch(() => undefined)) ?? [];
-    return summariesOf(remindersOfColumn(record?.reminders));
   }
 
   /**
@@ -369,7 +248,7 @@ export class Registrar {
     // Query the store in parallel, because most names without a row belong to sleeping workers.
     const finding = storedNames?.find(name);
     finding?.catch(() => undefined);
-    if (await this.find(name, deadline - runtime.now())) return;
+    if (await this.lookup.find(name, deadline - runtime.now())) return;
     const asleep = await finding;
     // It may have been unregistered while the coordinator was replying.
     if (!asleep || this.parts.tombstones.has(asleep.registration)) throw new WorkerNotFoundError(name);
@@ -381,69 +260,6 @@ export class Registrar {
       // If the registration has just ended, ignore the error so that the caller looks up the name again.
       if ((await storedNames?.find(name))?.registration === registration) throw error;
     }
-  }
-
-  /**
-   * Resolves to true if a registration ended because its worker stopped itself. Waits briefly for the
-   * tombstone, which records the reason.
-   */
-  async hasStopped(name: string, registration: string): Promise<boolean> {
-    const { tombstones, waiters, runtime } = this.parts;
-    const deadline = runtime.now() + PROPAGATION_MS;
-    while (!tombstones.has(registration)) if (!(await waiters.untilChanged(name, deadline))) break;
-    return tombstones.hasStopped(registration);
-  }
-
-  /**
-   * Returns the row of the given registration, or the name's highest-ranking row if `registration` is
-   * `undefined`. After a network partition, a name can have several rows.
-   */
-  private rowOf(name: string, registration: string | undefined): Row | undefined {
-    const { index } = this.parts;
-    if (registration === undefined) return index.get(name);
-    return index.rowsOf(name).find((row) => row.registration === registration);
-  }
-
-  /**
-   * Finds a name's row, even if the worker is suspended or starting. If the local registry doesn't show the
-   * worker as running, queries the name's coordinator.
-   */
-  private async find(name: string, timeoutMs: number): Promise<Row | undefined> {
-    const { index, runtime } = this.parts;
-    const known = index.get(name);
-    if (known?.isRunningOrPrepared) return known;
-    const row = await this.queryCoordinator(name, runtime.now() + timeoutMs);
-    if (row === 'unreachable') throw new OperationTimeoutError(`locating "${name}"`, timeoutMs);
-    return row;
-  }
-
-  /**
-   * Returns a name's registration, whether or not its worker is running. If the worker is about to run, waits
-   * for it until the deadline, because a first start can still fail and leave the name free.
-   *
-   * @param mayWait false if the caller is a worker. The start could be waiting for that worker, which would
-   * deadlock.
-   */
-  async locate(name: string, timeoutMs: number, mayWait: boolean): Promise<Row | StoredWorker | undefined> {
-    const { runtime, storedNames } = this.parts;
-    const deadline = runtime.now() + timeoutMs;
-    let row = await this.find(name, timeoutMs);
-    const waitUntil = mayWait ? deadline : -Infinity;
-    while (row && this.isAboutToRun(row) && runtime.now() < waitUntil) {
-      await this.untilRowChanged(row, deadline);
-      row = await this.find(name, deadline - runtime.now()).catch((error: unknown) => {
-        if (error instanceof OperationTimeoutError) return row;
-        throw error;
-      });
-    }
-    return row ?? storedNames?.find(name);
-  }
-
-  /** True if the worker is starting, or if its node is down and another one can host it. */
-  private isAboutToRun({ name, type, node, status }: Row): boolean {
-    const { membership, placements } = this.parts;
-    if (status !== RowStatus.suspended) return status === RowStatus.starting;
-    return !membership.members.get(node) && placements.ownerOf(name, type) !== undefined;
   }
 
   /**
@@ -480,7 +296,8 @@ export class Registrar {
   onRegister(from: NodeId, { id, name, type, args, registration, isAsleep, timeoutMs }: RegisterFrame): void {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
-    if (this.parts.placements.ownerOf(name, type) === undefined) return failed(this.noOwnerError(name, type));
+    if (this.parts.placements.ownerOf(name, type) === undefined)
+      return failed(noOwnerError(this.parts.placements, name, type));
     const started = (row: Row | 'elsewhere'): void => {
       if (row === 'elsewhere') {
         const owner = this.parts.placements.ownerOf(name, type);
@@ -492,38 +309,6 @@ export class Registrar {
     };
     const request = { name, type, args, registration, isAsleep };
     return this.startHere(request, deadline, from, started, failed);
-  }
-
-  onUnregister(from: NodeId, { id, name, registration, timeoutMs, isAwaited }: UnregisterFrame): void {
-    const deadline = this.parts.runtime.now() + timeoutMs;
-    const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
-    const row = this.parts.rows.get(name);
-    try {
-      if (row?.registration !== registration || !this.canEndHere(row))
-        return sendResponse(this.parts, from, id, { outcome: 'elsewhere' });
-    } catch (error) {
-      return failed(error);
-    }
-    const ended = (hasEndedIt: boolean): void =>
-      sendResponse(this.parts, from, id, { outcome: 'ok', row: hasEndedIt ? row : undefined });
-    if (isAwaited && this.endAfterHandler(row)) return ended(true);
-    return this.endHere(row, deadline, from, ended, failed);
-  }
-
-  onLocate(from: NodeId, { id, name, timeoutMs }: LocateFrame): void {
-    const { runtime, placements, self, waiters, whyNotRunning } = this.parts;
-    const deadline = runtime.now() + timeoutMs;
-    const work = async (): Promise<Reply> => {
-      do {
-        const row = this.knownRow(name);
-        if (row instanceof Row) return { outcome: 'ok', row, why: whyNotRunning(row) };
-        // Only the coordinator can report a name as absent, because it may have just granted it.
-        if (placements.coordinatorOf(name) !== self) break;
-        if (!row) return { outcome: 'ok' };
-      } while (await waiters.untilChanged(name, deadline));
-      return { outcome: 'elsewhere' };
-    };
-    respondWith(this.parts, from, id, work());
   }
 
   private startHereAsync(request: StartRequest, deadline: number): Promise<Row | 'elsewhere'> {
@@ -575,7 +360,7 @@ export class Registrar {
     // If this node was fenced in the meantime, the acknowledging peers may have granted the name to another
     // node.
     const fencedReason = (): string => `the node was fenced while registering "${name}"`;
-    const whenAcknowledged = this.watchAcknowledgements(
+    const whenAcknowledged = this.rowAcks.watch(
       placements.quorumOf(type),
       deadline,
       requester,
@@ -648,214 +433,16 @@ export class Registrar {
     return { owner: reply.node };
   }
 
-  /**
-   * Returns true if this node can unregister a local worker now. Without a lease, the worker may be running
-   * elsewhere, so stopping it here wouldn't end the registration.
-   *
-   * @throws NoNodeAvailableError if the type is below its quorum
-   */
-  private canEndHere(row: Row): boolean {
-    if (!row.canBeUnregistered) return false;
-    if (row.isPinned) return true;
-    this.assertQuorum(row);
-    this.assertNotStandingBy(row);
-    // A suspended worker may be running on a node whose rows haven't arrived yet.
-    if (row.isSuspended && !this.parts.completeness.isComplete) return false;
-    return this.parts.membership.leases.isHeld(row.type);
-  }
-
-  /** Ends the registration of an orphan that has no eligible host. */
-  private async endOrphan(row: Row, deadline: number): Promise<void> {
-    this.assertQuorum(row);
-    this.assertNoUnreachableHost(row);
-    await this.withinDeadline(row, deadline, this.stops.endOrphan(row));
-  }
-
   private replacementFor(claim: NameClaim, deadline: number): Replacement {
-    const rules = {
-      canEnd: (row: Row) => this.canEndHere(row),
-      endOrphan: (row: Row, until: number) => this.endOrphan(row, until),
-    };
-    return new Replacement(this.parts, this.starts, this.stops, this.rowAcks, rules, claim, deadline);
-  }
-
-  /**
-   * Ends a worker as if its running handler had asked for that. The ending waits for the handler, so a request that the
-   * handler is waiting for can't wait for the ending. Returns false if there is no such handler.
-   */
-  private endAfterHandler(row: Row): boolean {
-    const { host, rows } = this.parts;
-    if (!row.isRunning || rows.isStopping(row) || !host.runsHandler(row.name)) return false;
-    void this.stops.endRegistration(row, 'unregistered', 'worker');
-    return true;
-  }
-
-  private endHereAsync(row: Row, deadline: number): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      this.endHere(row, deadline, undefined, resolve, reject);
-    });
-  }
-
-  /**
-   * Unregisters a local worker, and calls `done` once enough peers have acknowledged the removal. `done`
-   * receives false if another request unregistered the worker first. On error, calls `failed` instead.
-   */
-  private endHere(
-    row: Row,
-    deadline: number,
-    requester: NodeId | undefined,
-    done: (hasEndedIt: boolean) => void,
-    failed: (error: unknown) => void,
-  ): void {
-    // If this node was fenced in the meantime, the acknowledging peers may have restarted the worker.
-    const fencedReason = (): string =>
-      `the node was fenced while unregistering "${row.name}", which may have restarted elsewhere`;
-    const quorum = this.parts.placements.quorumOfRow(row);
-    const whenAcknowledged = this.watchAcknowledgements(quorum, deadline, requester, fencedReason, failed);
-    const ended = (result: EndResult): void =>
-      result === 'unknown' ? failed(unknownEndError(row)) : whenAcknowledged(row, () => done(result));
-    const result = this.stops.endRegistration(row, 'unregistered');
-    if (result instanceof Promise) this.withinDeadline(row, deadline, result).then(ended, failed);
-    else ended(result);
-  }
-
-  /** Enforces the deadline of an `unregister`, because the worker's last handler or the store can hang. */
-  private withinDeadline<T>({ name }: Row, deadline: number, ending: Promise<T>): Promise<T> {
-    const { runtime, durability } = this.parts;
-    const timeoutMs = Math.max(0, deadline - runtime.now());
-    return new Promise((resolve, reject) => {
-      const timer = runtime.after(timeoutMs, () =>
-        reject(
-          new OperationTimeoutError(`unregistering "${name}"`, timeoutMs, durability.storeFailureOf(name)),
-        ),
-      );
-      ending.finally(() => timer.cancel()).then(resolve, reject);
-    });
-  }
-
-  /**
-   * Returns a function that waits for enough peers to acknowledge a row and then calls `done`. It calls
-   * `failed` instead if the deadline passes, or if this node has been fenced since `watchAcknowledgements`
-   * was called.
-   */
-  private watchAcknowledgements(
-    quorum: number | undefined,
-    deadline: number,
-    requester: NodeId | undefined,
-    fencedReason: () => string,
-    failed: (error: unknown) => void,
-  ): (row: Row, done: () => void) => void {
-    const wasFenced = quorum === undefined ? () => false : this.watchIncarnation();
-    return (row, done) =>
-      this.rowAcks.whenAcknowledged(row, deadline, requester, (error) => {
-        if (error) failed(error);
-        else if (wasFenced()) failed(new NodeUnavailableError(this.parts.self, fencedReason()));
-        else done();
-      });
-  }
-
-  /** Returns a function that reports whether this node has been fenced and has rejoined since this call. */
-  private watchIncarnation(): () => boolean {
-    const { membership } = this.parts;
-    const { incarnation } = membership.members.self.info;
-    return () => membership.members.self.info.incarnation !== incarnation;
-  }
-
-  /**
-   * Throws if the type is below its quorum. Unreachable nodes could then be running or restarting the worker,
-   * so it can't be unregistered.
-   */
-  private assertQuorum({ name, type }: Row): void {
-    const { placements } = this.parts;
-    if (placements.isBelowQuorum(type) && placements.isProvided(type)) throw this.noOwnerError(name, type);
-  }
-
-  /** Throws if a quorum that this node can't reach may have registered the name, and no store would show that. */
-  private assertNotInMinority(name: string): void {
-    const { host, placements, membership, isStored } = this.parts;
-    for (const type of host.types)
-      if (placements.isBelowQuorum(type) && !isStored(type) && membership.fencing.isAnyUnreachable(type))
-        throw new NoNodeAvailableError(
-          `Can't tell whether "${name}" is registered, because ${type} has no quorum`,
-        );
-  }
-
-  /** Throws if the worker may be running on the other side of a partition, which wouldn't learn why its row is gone. */
-  private assertNotStandingBy({ name, type }: Pick<Row, 'name' | 'type'>): void {
-    const { roster } = this.parts;
-    if (roster?.standsByFor(type))
-      throw new NoNodeAvailableError(`"${name}" can't be unregistered now: ${roster.standby}`);
-  }
-
-  /**
-   * Throws if a quorum worker might still be running on an unreachable node. If the worker's class was
-   * removed, the name has no owner to check this, so every node that could have hosted it must be known to
-   * have stopped.
-   */
-  private assertNoUnreachableHost({ name, type }: Row): void {
-    const { placements, membership } = this.parts;
-    const unreachable =
-      placements.quorumOf(type) === undefined ? undefined : membership.unreachableHostOf(type);
-    if (unreachable === undefined) return;
-    throw new NoNodeAvailableError(
-      `"${name}" may still be running on ${unreachable}, which provided ${type} and is unreachable`,
+    return new Replacement(
+      this.parts,
+      this.starts,
+      this.stops,
+      this.rowAcks,
+      this.unregistrar,
+      claim,
+      deadline,
     );
-  }
-
-  private noOwnerError(name: string, type: string): NoNodeAvailableError | UnknownWorkerTypeError {
-    const { placements } = this.parts;
-    if (!placements.isProvided(type)) return new UnknownWorkerTypeError(type);
-    const why = placements.isBelowQuorum(type)
-      ? `without a quorum: ${placements.eligible(type).length} of ${placements.quorumOf(type)} required nodes are available`
-      : `now: ${this.whyNoOwner(type)}`;
-    return new NoNodeAvailableError(`No node can host "${name}" ${why}`);
-  }
-
-  private whyNoOwner(type: string): string {
-    const { placements } = this.parts;
-    const eligible = placements.eligible(type).length;
-    if (eligible > 0) return `the strategy of ${type} chose none of the ${eligible} eligible node(s)`;
-    const refusals = placements
-      .refusals(type)
-      .flatMap(({ node, refusal }) => (refusal === undefined ? [] : [`${node}: ${refusal}`]));
-    const more = refusals.length - MAX_REFUSALS;
-    return `${refusals.slice(0, MAX_REFUSALS).join('; ')}${more > 0 ? `; and ${more} more` : ''}`;
-  }
-
-  /**
-   * Asks a name's coordinator for its row. The name counts as absent only if neither the coordinator nor this
-   * node has a row, and both have a complete registry. Retries until the result is certain or the deadline
-   * passes.
-   */
-  private async queryCoordinator(name: string, deadline: number): Promise<Row | 'unreachable' | undefined> {
-    const { placements, self, runtime, waiters } = this.parts;
-    do {
-      const coordinator = placements.coordinatorOf(name);
-      if (coordinator !== undefined && coordinator !== self) {
-        const reply = await sendRequest(this.parts, coordinator, { kind: FrameKind.Locate, name }, deadline);
-        if (reply?.row && reply.node !== null) return new Row(reply.row, reply.node);
-        if (reply?.outcome !== 'ok') {
-          await jitteredDelay(this.parts, RETRY_MS);
-          continue;
-        }
-      }
-      const row = this.knownRow(name);
-      if (row !== 'unsure') return row;
-      await waiters.untilChanged(name, deadline);
-    } while (runtime.now() < deadline);
-    return 'unreachable';
-  }
-
-  /**
-   * Returns the name's row from the local registry, reporting an orphan as suspended. If there is no row and
-   * the registry is complete, returns `undefined`. If the registry is incomplete, returns `unsure` instead.
-   */
-  private knownRow(name: string): Row | 'unsure' | undefined {
-    const { index, completeness } = this.parts;
-    const row = index.get(name);
-    if (row?.orphaned) return new Row({ ...rowContentOf(row), status: RowStatus.suspended }, row.node);
-    if (row && row.status !== RowStatus.claiming) return row;
-    return completeness.isComplete ? undefined : 'unsure';
   }
 
   /**
@@ -865,19 +452,6 @@ export class Registrar {
   private async untilViewChangedWhileJoining(name: string, deadline: number): Promise<boolean> {
     if (this.parts.membership.members.self.status !== 'joining') return false;
     return this.parts.waiters.untilChanged(name, deadline);
-  }
-
-  /**
-   * Waits for a row to change. If the row came from the coordinator and isn't in the local registry, waits
-   * only briefly: the registration may already have ended, and this node would then never see a change.
-   */
-  private async untilRowChanged(row: Row, deadline: number): Promise<void> {
-    const { index, waiters, runtime } = this.parts;
-    const isShown = index.get(row.name) === row;
-    await waiters.untilChanged(
-      row.name,
-      isShown ? deadline : Math.min(deadline, runtime.now() + UNREAD_ROW_RETRY_MS),
-    );
   }
 
   private assertOwnRegistration(row: Row, registration: string): Row {
@@ -900,17 +474,6 @@ function tokenOf(node: NodeId, startedAt: number): string {
   return [1, 2].map((seed) => (finalizeHash(hashString(seed, life)) >>> 0).toString(36)).join('');
 }
 
-/**
- * Creates the error for an `unregister` whose reply was lost. Another attempt could end the name's next
- * registration too.
- */
-function unknownEndError({ name, node }: Row): NodeUnavailableError {
-  return new NodeUnavailableError(
-    node,
-    `"${name}" may have been unregistered by this request, but a link was lost before that was confirmed`,
-  );
-}
-
 function endedSinceError(self: NodeId, name: string): NodeUnavailableError {
   return new NodeUnavailableError(self, `"${name}" was registered, but has since been unregistered`);
 }
@@ -921,8 +484,4 @@ function endedSinceError(self: NodeId, name: string): NodeUnavailableError {
  */
 function resultOf(started: Row | 'elsewhere'): Row | { readonly owner: null } {
   return started === 'elsewhere' ? { owner: null } : started;
-}
-
-function assertType(worker: Pick<Row, 'name' | 'type'>, type = worker.type): void {
-  if (type !== worker.type) throw new WorkerTypeMismatchError(worker.name, type, worker.type);
 }

@@ -6,6 +6,7 @@ import { fromWireError } from '../messaging/wire-error.js';
 import type { Row } from '../tracker/row.js';
 import { FrameKind } from '../../protocol/frame.js';
 import type { RowAcks } from './row-acks.js';
+import type { Unregistrar } from './unregistrar.js';
 import type { WorkerStops } from './worker-stops.js';
 import { type RequestParts, sendRequest } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
@@ -22,22 +23,6 @@ const RETRY_MS = 20;
  */
 const REPLICATED_WITHIN_MS = 500;
 
-/** The `unregister` rules that also apply when replacing a name's holder. */
-export interface HolderRules {
-  /**
-   * Returns true if this node can unregister a local worker now.
-   *
-   * @throws NoNodeAvailableError if the type is below its quorum
-   */
-  canEnd(row: Row): boolean;
-  /**
-   * Ends the registration of an orphan that has no eligible host.
-   *
-   * @throws NoNodeAvailableError if the type is below its quorum
-   */
-  endOrphan(row: Row, deadline: number): Promise<void>;
-}
-
 export type ReplacementParts = RequestParts &
   Pick<RegistrationParts, 'membership' | 'placements' | 'index' | 'rows'>;
 
@@ -51,7 +36,7 @@ export class Replacement {
     private readonly starts: WorkerStarts,
     private readonly stops: WorkerStops,
     private readonly rowAcks: RowAcks,
-    private readonly rules: HolderRules,
+    private readonly unregistrar: Pick<Unregistrar, 'canEndHere' | 'endOrphan'>,
     private readonly spec: NameClaim,
     private readonly deadline: number,
   ) {}
@@ -126,12 +111,12 @@ export class Replacement {
   private async endHolder(holder: Row): Promise<undefined> {
     const { rows, membership } = this.parts;
     if (holder.orphaned) {
-      await this.rules.endOrphan(holder, this.deadline);
+      await this.unregistrar.endOrphan(holder, this.deadline);
       this.publishClaim();
       return void (await jitteredDelay(this.parts, RETRY_MS));
     }
     const isOwn = rows.has(holder);
-    if (isOwn && this.rules.canEnd(holder)) {
+    if (isOwn && this.unregistrar.canEndHere(holder)) {
       const ended = this.stops.endRegistration(holder, 'unregistered', 'replacement');
       if (ended instanceof Promise) await ended;
       this.publishClaim();

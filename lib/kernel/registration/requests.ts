@@ -31,6 +31,9 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf, type RowContent } from '../../protocol/row-content.js';
 import type { RegistrationParts } from './registration-parts.js';
 
+/** The delay before a request is retried, with ±50% jitter. */
+export const REQUEST_RETRY_MS = 25;
+
 /** The code of the short error that is sent if the link is too congested for the full reply. */
 const OVERLOADED = 'ERR_SWARM_LINK_OVERLOADED';
 

@@ -1,6 +1,6 @@
 // Waits until enough peers have acknowledged a row or its removal (guarantees P4 and P7).
 import { hasJoined } from '../cluster/quorum/index.js';
-import { OperationTimeoutError } from '../../common/errors/index.js';
+import { NodeUnavailableError, OperationTimeoutError } from '../../common/errors/index.js';
 import { Deadlines, DeadlineTask } from '../../common/runtime/deadlines.js';
 import type { Row } from '../tracker/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -10,7 +10,7 @@ type ReplicatedRow = Pick<Row, 'name' | 'type' | 'isPinned'>;
 
 type ReplicationParts = Pick<
   RegistrationParts,
-  'runtime' | 'membership' | 'placements' | 'logPublisher' | 'acks'
+  'self' | 'runtime' | 'membership' | 'placements' | 'logPublisher' | 'acks'
 >;
 
 export class RowAcks {
@@ -62,5 +62,32 @@ export class RowAcks {
     };
     this.deadlines.set(timeout, deadline, now);
     const cancelWait = logPublisher.whenAcknowledged(acks, requester, acknowledged, quorumAcks, isVoter);
+  }
+
+  /**
+   * Returns a function that waits for enough peers to acknowledge a row and then calls `done`. It calls
+   * `failed` instead if the deadline passes, or if this node has been fenced since this call.
+   */
+  watch(
+    quorum: number | undefined,
+    deadline: number,
+    requester: NodeId | undefined,
+    fencedReason: () => string,
+    failed: (error: unknown) => void,
+  ): (row: Row, done: () => void) => void {
+    const wasFenced = quorum === undefined ? () => false : this.watchIncarnation();
+    return (row, done) =>
+      this.whenAcknowledged(row, deadline, requester, (error) => {
+        if (error) failed(error);
+        else if (wasFenced()) failed(new NodeUnavailableError(this.parts.self, fencedReason()));
+        else done();
+      });
+  }
+
+  /** Returns a function that reports whether this node has been fenced and has rejoined since this call. */
+  private watchIncarnation(): () => boolean {
+    const { membership } = this.parts;
+    const { incarnation } = membership.members.self.info;
+    return () => membership.members.self.info.incarnation !== incarnation;
   }
 }

@@ -9,7 +9,8 @@ import type { PingFrame } from '../../../lib/protocol/frame.js';
 import type { Hello, NodeId } from '../../../lib/protocol/node-info.js';
 import { NameCoordinator } from '../../../lib/kernel/registration/name-coordinator.js';
 import { RowAcks } from '../../../lib/kernel/registration/row-acks.js';
-import { Registrar } from '../../../lib/kernel/registration/registrar.js';
+import { NameLookup } from '../../../lib/kernel/registration/name-lookup.js';
+import { Unregistrar } from '../../../lib/kernel/registration/unregistrar.js';
 import { Replacement } from '../../../lib/kernel/registration/replacement.js';
 import { WorkerStarts } from '../../../lib/kernel/registration/worker-starts.js';
 import { Supervisor } from '../../../lib/kernel/registration/supervisor.js';
@@ -216,9 +217,9 @@ export const startMutations: readonly Mutation[] = [
     history: located,
     withinSeeds: 2,
     plant: () =>
-      replaceMethod<Registrar, [string, number], Promise<Row | undefined>>(
-        Registrar,
-        Registrar.prototype['find'],
+      replaceMethod<NameLookup, [string, number], Promise<Row | undefined>>(
+        NameLookup,
+        NameLookup.prototype['find'],
         async (_, find, ...args) => {
           const row = await find(...args);
           return row?.isRunningOrPrepared ? row : undefined;
@@ -247,9 +248,9 @@ export const startMutations: readonly Mutation[] = [
     history: reconnecting,
     withinSeeds: 5,
     plant: () =>
-      replaceMethod<Registrar, [string, string | undefined], Promise<boolean>>(
-        Registrar,
-        Registrar.prototype['unregister'],
+      replaceMethod<Unregistrar, [string, string | undefined], Promise<boolean>>(
+        Unregistrar,
+        Unregistrar.prototype['unregister'],
         (_, unregister, name) => unregister(name, undefined),
       ),
   },

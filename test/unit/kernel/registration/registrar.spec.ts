@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { RowAcks } from '../../../../lib/kernel/registration/row-acks.js';
+import { RowAcks } from '../../../../lib/kernel/registration/row-acks.js';
 import type { WorkerStops } from '../../../../lib/kernel/registration/worker-stops.js';
+import type { NameLookup } from '../../../../lib/kernel/registration/name-lookup.js';
+import type { Unregistrar } from '../../../../lib/kernel/registration/unregistrar.js';
 import { Registrar } from '../../../../lib/kernel/registration/registrar.js';
 import type { RegistrationParts } from '../../../../lib/kernel/registration/registration-parts.js';
 import type { WorkerStarts, StartSpec } from '../../../../lib/kernel/registration/worker-starts.js';
@@ -358,8 +360,10 @@ describe('a start request that is waiting for its name', () => {
       registrarParts,
       begins,
       {} as WorkerStops,
-      {} as RowAcks,
+      new RowAcks(registrarParts),
       {} as TombstoneQuery,
+      {} as NameLookup,
+      {} as Unregistrar,
     );
     const asked = {
       kind: FrameKind.Register,

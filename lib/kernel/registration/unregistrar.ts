@@ -1,0 +1,317 @@
+// Unregisters names from any node (guarantees P4 and P7). A worker's host ends its registration, so other nodes send
+// their requests there. Any node can end a sleeping worker, or an orphan that has no eligible host.
+import {
+  NodeUnavailableError,
+  NoNodeAvailableError,
+  OperationTimeoutError,
+  WorkerTypeMismatchError,
+} from '../../common/errors/index.js';
+import { fromWireError } from '../messaging/wire-error.js';
+import type { Row } from '../tracker/row.js';
+import { FrameKind, type UnregisterFrame } from '../../protocol/frame.js';
+import type { NodeId } from '../../protocol/node-info.js';
+import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
+import type { NameLookup } from './name-lookup.js';
+import { noOwnerError } from './no-owner-error.js';
+import type { RowAcks } from './row-acks.js';
+import type { EndResult, WorkerStops } from './worker-stops.js';
+import {
+  REQUEST_RETRY_MS,
+  type RequestParts,
+  sendErrorResponse,
+  sendRequest,
+  sendResponse,
+} from './requests.js';
+import { cancellationWarning, summariesOf, type TaskSummary } from '../workers/tasks/task-summary.js';
+import type { RegistrationParts } from './registration-parts.js';
+import { jitteredDelay } from '../../common/runtime/backoff.js';
+
+type UnregistrarParts = RequestParts &
+  Pick<
+    RegistrationParts,
+    | 'self'
+    | 'membership'
+    | 'placements'
+    | 'index'
+    | 'rows'
+    | 'completeness'
+    | 'tombstones'
+    | 'host'
+    | 'durability'
+    | 'storedNames'
+    | 'storedWorkers'
+    | 'roster'
+    | 'refs'
+    | 'typeLogger'
+    | 'registerTimeoutMs'
+    | 'isStored'
+  >;
+
+export interface UnregisterOptions {
+  /** If given, any other registration of the name is left alone. */
+  readonly registration?: string | undefined;
+  readonly type?: string | undefined;
+  /** See `UnregisterFrame.isAwaited`. */
+  readonly isAwaited?: boolean | undefined;
+}
+
+export class Unregistrar {
+  constructor(
+    private readonly parts: UnregistrarParts,
+    private readonly stops: WorkerStops,
+    private readonly rowAcks: RowAcks,
+    private readonly lookup: NameLookup,
+  ) {}
+
+  /**
+   * Unregisters a name. Resolves to false if the name isn't registered, or if another request unregistered it
+   * first.
+   *
+   * @throws WorkerTypeMismatchError if the worker isn't of the given type
+   * @throws NodeUnavailableError if the registration has ended but the reply was lost, so it's unknown
+   * whether this request ended it
+   */
+  async unregister(
+    name: string,
+    { registration, type, isAwaited = false }: UnregisterOptions = {},
+  ): Promise<boolean> {
+    const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
+    const deadline = runtime.now() + registerTimeoutMs;
+    const timeoutError = (): Error => new OperationTimeoutError(`unregistering "${name}"`, registerTimeoutMs);
+    /** The row from an earlier attempt whose reply was lost. */
+    let unanswered: Row | undefined;
+    for (;;) {
+      const hasEnded = registration !== undefined && tombstones.has(registration);
+      const row =
+        this.rowOf(name, registration) ??
+        (hasEnded ? undefined : await this.lookup.queryCoordinator(name, deadline));
+      if (row === 'unreachable' || (!row && runtime.now() >= deadline)) throw timeoutError();
+      // The name is now free or re-registered, so the old registration has ended, possibly because of that
+      // attempt.
+      if (unanswered && row?.registration !== unanswered.registration) throw unknownEndError(unanswered);
+      if (!row) {
+        const hasEndedIt = await this.endAsleep(name, registration, type);
+        if (hasEndedIt === 'claimed') continue;
+        if (!hasEndedIt && !hasEnded) this.assertNotInMinority(name);
+        return hasEndedIt;
+      }
+      if (registration !== undefined && row.registration !== registration) return false;
+      assertType(row, type);
+      // If the host hasn't ended the registration, its row may have been outdated, so look the name up again.
+      if (rows.has(row) && this.canEndHere(row)) {
+        if (isAwaited && this.endAfterHandler(row)) return true;
+        if (await this.endHereAsync(row, deadline)) return true;
+      } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
+        await this.endOrphan(row, deadline);
+        return true;
+      } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
+        const request = {
+          kind: FrameKind.Unregister,
+          name,
+          registration: row.registration,
+          isAwaited,
+        } as const;
+        let isSent = false;
+        const reply = await sendRequest(this.parts, row.node, request, deadline, () => (isSent = true));
+        if (reply?.outcome === 'ok' && reply.row === null && unanswered) throw unknownEndError(unanswered);
+        if (reply?.outcome === 'ok' && reply.row !== null) return true;
+        if (reply?.error) throw fromWireError(reply.error, this.parts.refs);
+        if (!reply && isSent) unanswered = row;
+        await jitteredDelay(this.parts, REQUEST_RETRY_MS);
+      } else {
+        await this.lookup.untilRowChanged(row, deadline);
+      }
+      if (runtime.now() >= deadline) throw timeoutError();
+    }
+  }
+
+  onUnregister(from: NodeId, { id, name, registration, timeoutMs, isAwaited }: UnregisterFrame): void {
+    const deadline = this.parts.runtime.now() + timeoutMs;
+    const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
+    const row = this.parts.rows.get(name);
+    try {
+      if (row?.registration !== registration || !this.canEndHere(row))
+        return sendResponse(this.parts, from, id, { outcome: 'elsewhere' });
+    } catch (error) {
+      return failed(error);
+    }
+    const ended = (hasEndedIt: boolean): void =>
+      sendResponse(this.parts, from, id, { outcome: 'ok', row: hasEndedIt ? row : undefined });
+    if (isAwaited && this.endAfterHandler(row)) return ended(true);
+    return this.endHere(row, deadline, from, ended, failed);
+  }
+
+  /**
+   * Unregisters a sleeping worker and resolves to true. If there is no such worker, resolves to false. If a
+   * node woke the worker in the meantime, resolves to `claimed`.
+   */
+  async endAsleep(name: string, registration?: string, type?: string): Promise<boolean | 'claimed'> {
+    const { storedNames } = this.parts;
+    storedNames?.nameSeen(name);
+    const asleep = await storedNames?.find(name);
+    if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
+      return false;
+    assertType(asleep, type);
+    this.assertNotStandingBy(asleep);
+    const tasks = await this.tasksOf(asleep);
+    if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
+    if (tasks.length > 0)
+      this.parts.typeLogger.warn(asleep.type, cancellationWarning(asleep.type, name, tasks));
+    // Broadcast a tombstone, because another node may be about to wake the worker.
+    this.stops.endEverywhere(asleep);
+    return true;
+  }
+
+  /**
+   * Returns true if this node can unregister a local worker now. Without a lease, the worker may be running
+   * elsewhere, so stopping it here wouldn't end the registration.
+   *
+   * @throws NoNodeAvailableError if the type is below its quorum
+   */
+  canEndHere(row: Row): boolean {
+    if (!row.canBeUnregistered) return false;
+    if (row.isPinned) return true;
+    this.assertQuorum(row);
+    this.assertNotStandingBy(row);
+    // A suspended worker may be running on a node whose rows haven't arrived yet.
+    if (row.isSuspended && !this.parts.completeness.isComplete) return false;
+    return this.parts.membership.leases.isHeld(row.type);
+  }
+
+  /** Ends the registration of an orphan that has no eligible host. */
+  async endOrphan(row: Row, deadline: number): Promise<void> {
+    this.assertQuorum(row);
+    this.assertNoUnreachableHost(row);
+    await this.withinDeadline(row, deadline, this.stops.endOrphan(row));
+  }
+
+  /** Reads a sleeping worker's tasks for a warning, which isn't worth failing its deletion for. */
+  private async tasksOf({ name, type }: StoredWorker): Promise<TaskSummary[]> {
+    const { host, storedWorkers } = this.parts;
+    const definition = host.definition(type);
+    if (definition && !definition.tasks) return [];
+    const [record] = (await storedWorkers?.records([name]).catch(() => undefined)) ?? [];
+    return summariesOf(remindersOfColumn(record?.reminders));
+  }
+
+  /**
+   * Returns the row of the given registration, or the name's highest-ranking row if `registration` is
+   * `undefined`. After a network partition, a name can have several rows.
+   */
+  private rowOf(name: string, registration: string | undefined): Row | undefined {
+    const { index } = this.parts;
+    if (registration === undefined) return index.get(name);
+    return index.rowsOf(name).find((row) => row.registration === registration);
+  }
+
+  /**
+   * Ends a worker as if its running handler had asked for that. The ending waits for the handler, so a request that the
+   * handler is waiting for can't wait for the ending. Returns false if there is no such handler.
+   */
+  private endAfterHandler(row: Row): boolean {
+    const { host, rows } = this.parts;
+    if (!row.isRunning || rows.isStopping(row) || !host.runsHandler(row.name)) return false;
+    void this.stops.endRegistration(row, 'unregistered', 'worker');
+    return true;
+  }
+
+  private endHereAsync(row: Row, deadline: number): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      this.endHere(row, deadline, undefined, resolve, reject);
+    });
+  }
+
+  /**
+   * Unregisters a local worker, and calls `done` once enough peers have acknowledged the removal. `done`
+   * receives false if another request unregistered the worker first. On error, calls `failed` instead.
+   */
+  private endHere(
+    row: Row,
+    deadline: number,
+    requester: NodeId | undefined,
+    done: (hasEndedIt: boolean) => void,
+    failed: (error: unknown) => void,
+  ): void {
+    // If this node was fenced in the meantime, the acknowledging peers may have restarted the worker.
+    const fencedReason = (): string =>
+      `the node was fenced while unregistering "${row.name}", which may have restarted elsewhere`;
+    const quorum = this.parts.placements.quorumOfRow(row);
+    const whenAcknowledged = this.rowAcks.watch(quorum, deadline, requester, fencedReason, failed);
+    const ended = (result: EndResult): void =>
+      result === 'unknown' ? failed(unknownEndError(row)) : whenAcknowledged(row, () => done(result));
+    const result = this.stops.endRegistration(row, 'unregistered');
+    if (result instanceof Promise) this.withinDeadline(row, deadline, result).then(ended, failed);
+    else ended(result);
+  }
+
+  /** Enforces the deadline of an `unregister`, because the worker's last handler or the store can hang. */
+  private withinDeadline<T>({ name }: Row, deadline: number, ending: Promise<T>): Promise<T> {
+    const { runtime, durability } = this.parts;
+    const timeoutMs = Math.max(0, deadline - runtime.now());
+    return new Promise((resolve, reject) => {
+      const timer = runtime.after(timeoutMs, () =>
+        reject(
+          new OperationTimeoutError(`unregistering "${name}"`, timeoutMs, durability.storeFailureOf(name)),
+        ),
+      );
+      ending.finally(() => timer.cancel()).then(resolve, reject);
+    });
+  }
+
+  /**
+   * Throws if the type is below its quorum. Unreachable nodes could then be running or restarting the worker,
+   * so it can't be unregistered.
+   */
+  private assertQuorum({ name, type }: Row): void {
+    const { placements } = this.parts;
+    if (placements.isBelowQuorum(type) && placements.isProvided(type))
+      throw noOwnerError(placements, name, type);
+  }
+
+  /** Throws if a quorum that this node can't reach may have registered the name, and no store would show that. */
+  private assertNotInMinority(name: string): void {
+    const { host, placements, membership, isStored } = this.parts;
+    for (const type of host.types)
+      if (placements.isBelowQuorum(type) && !isStored(type) && membership.fencing.isAnyUnreachable(type))
+        throw new NoNodeAvailableError(
+          `Can't tell whether "${name}" is registered, because ${type} has no quorum`,
+        );
+  }
+
+  /** Throws if the worker may be running on the other side of a partition, which wouldn't learn why its row is gone. */
+  private assertNotStandingBy({ name, type }: Pick<Row, 'name' | 'type'>): void {
+    const { roster } = this.parts;
+    if (roster?.standsByFor(type))
+      throw new NoNodeAvailableError(`"${name}" can't be unregistered now: ${roster.standby}`);
+  }
+
+  /**
+   * Throws if a quorum worker might still be running on an unreachable node. If the worker's class was
+   * removed, the name has no owner to check this, so every node that could have hosted it must be known to
+   * have stopped.
+   */
+  private assertNoUnreachableHost({ name, type }: Row): void {
+    const { placements, membership } = this.parts;
+    const unreachable =
+      placements.quorumOf(type) === undefined ? undefined : membership.unreachableHostOf(type);
+    if (unreachable === undefined) return;
+    throw new NoNodeAvailableError(
+      `"${name}" may still be running on ${unreachable}, which provided ${type} and is unreachable`,
+    );
+  }
+}
+
+/**
+ * Creates the error for an `unregister` whose reply was lost. Another attempt could end the name's next
+ * registration too.
+ */
+function unknownEndError({ name, node }: Row): NodeUnavailableError {
+  return new NodeUnavailableError(
+    node,
+    `"${name}" may have been unregistered by this request, but a link was lost before that was confirmed`,
+  );
+}
+
+function assertType(worker: Pick<Row, 'name' | 'type'>, type = worker.type): void {
+  if (type !== worker.type) throw new WorkerTypeMismatchError(worker.name, type, worker.type);
+}
