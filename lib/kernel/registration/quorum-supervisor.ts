@@ -162,11 +162,15 @@ export class QuorumSupervisor {
    * lease, so it restarts on its owner instead.
    */
   suspendIfWithoutSeat(row: Row): boolean {
-    const { leases, fencing, members } = this.parts.membership;
-    const { type } = row;
-    if (leases.isHeld(type) || fencing.seatsOf(type).members.includes(members.self)) return false;
+    if (!this.lacksSeat(row.type)) return false;
     this.suspend(row);
     return true;
+  }
+
+  /** Returns true if this node has neither a lease nor a quorum seat for the type. */
+  lacksSeat(type: string): boolean {
+    const { leases, fencing, members } = this.parts.membership;
+    return !leases.isHeld(type) && !fencing.seatsOf(type).members.includes(members.self);
   }
 
   /**
@@ -235,7 +239,7 @@ export class QuorumSupervisor {
   }
 
   /** Stops a worker for lack of a quorum. Its registration stays, unless the worker is temporary. */
-  private suspend(row: Row): void {
+  suspend(row: Row): void {
     const { rows, host, cancelMove, cancelStart, cancelIncomingMove, emit, history, idleWaiters } =
       this.parts;
     const { name, type, status } = row;

@@ -6,6 +6,7 @@ import { Drain } from '../../../lib/kernel/handoff/drain.js';
 import { FailedMoves } from '../../../lib/kernel/handoff/failed-moves.js';
 import { LastCallers } from '../../../lib/kernel/handoff/last-callers.js';
 import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
+import { PlacementRules } from '../../../lib/kernel/handoff/placement-rules.js';
 import { Rebalancer } from '../../../lib/kernel/handoff/rebalancer.js';
 import * as registryIndex from '../../../lib/kernel/tracker/registry-index.js';
 import { Row } from '../../../lib/kernel/tracker/row.js';
@@ -194,9 +195,9 @@ export const handoffMutations: readonly Mutation[] = [
     history: keeping,
     withinSeeds: 3,
     plant: () =>
-      replaceMethod<Rebalancer, [Row, string], string>(
-        Rebalancer,
-        Rebalancer.prototype['hostFor'],
+      replaceMethod<PlacementRules, [Row, string], string>(
+        PlacementRules,
+        PlacementRules.prototype['hostFor'],
         (_, __, ___, owner) => owner,
       ),
   },

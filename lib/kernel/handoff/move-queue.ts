@@ -1,0 +1,244 @@
+// Queues the workers that have to move, and decides how many move at a time. Small states go first. A leaving node
+// speeds up as much as its deadline requires.
+import { FifoMap } from '../../common/collections/fifo-map.js';
+import type { Timer } from '../../common/runtime/runtime.interface.js';
+import type { Row } from '../tracker/row.js';
+import type { NodeId } from '../../protocol/node-info.js';
+import type { HandoffParts } from './handoff-parts.js';
+import type { MoveOutcome, MoveRules, OutgoingMoves } from './outgoing-moves.js';
+import { MovePace, MoveWindow } from './move-concurrency.js';
+
+/**
+ * How long a move can wait for the worker's handlers to finish before it stops counting toward the
+ * concurrency window. This keeps a busy worker from holding up the others.
+ */
+const BUSY_AFTER_MS = 20;
+/**
+ * How long any move can take before it stops counting toward the concurrency window. Even a busy target
+ * responds faster, so a longer delay must come from the worker's own startup or shutdown code.
+ */
+const SLOW_AFTER_MS = 200;
+/**
+ * The limit on all moves in progress, including those waiting on worker code, as a multiple of
+ * `handoff.concurrency`.
+ */
+const BUSY_FACTOR = 4;
+/** The maximum total size of large states in transit. Both the source and the target hold them in memory. */
+const MAX_LARGE_BYTES = 16 * 1024 * 1024;
+
+/** Where a worker should go in a specific ring version. */
+export interface Destination {
+  readonly to: NodeId;
+  /** See `MovedWorker`. */
+  readonly isDetour: boolean;
+  readonly ringVersion: number;
+}
+
+/** A queued move of a worker with a large state. */
+interface LargeMove {
+  readonly destination: Destination;
+  /** The state's size when it was last serialized. */
+  readonly bytes: number;
+}
+
+/** One attempt to move a worker. */
+export interface Attempt {
+  readonly name: string;
+  readonly destination: Destination;
+  /** When the attempt started, in monotonic time. */
+  readonly startedAt: number;
+  /** True while the attempt counts toward the concurrency window. */
+  isCounted: boolean;
+  /** The state's size when it was last serialized, or 0 if it isn't large. */
+  bytes: number;
+  slowTimer: Timer | undefined;
+}
+
+export interface MoveQueueListener {
+  /** Called when it's a worker's turn. Returns its row if it can move now. Either way, it has left the queue. */
+  admitMove(name: string, destination: Destination): Row | undefined;
+  rulesFor(row: Row, destination: Destination, maySendLarge: MoveRules['maySendLarge']): MoveRules;
+  /** Called when an attempt has ended. If its outcome is `large`, the worker is already queued again. */
+  moveSettled(attempt: Attempt, outcome: MoveOutcome): void;
+}
+
+export class MoveQueue {
+  /** Workers waiting to move, in the order in which they were found. */
+  private readonly queue = new FifoMap<string, Destination>();
+  /** Workers with a large state. They move last, and one at a time if time permits. */
+  private readonly largeQueue = new FifoMap<string, LargeMove>();
+  private readonly window: MoveWindow;
+  private activeCount = 0;
+  /**
+   * Move attempts that are waiting for the worker's startup code on the target, and no longer count toward
+   * the concurrency window.
+   */
+  private readonly slowMoves = new Set<Attempt>();
+  /** Attempts in progress that carry a large state. */
+  private readonly activeLargeMoves = new Set<Attempt>();
+  private readonly pace = new MovePace();
+  private readonly largePace = new MovePace();
+  private isStartDue = false;
+  /**
+   * The monotonic time by which a leaving node aims to have moved all workers, since any left behind may lose
+   * their state. `Infinity` if the node isn't leaving.
+   */
+  private dueAt = Infinity;
+
+  constructor(
+    private readonly parts: Pick<HandoffParts, 'runtime' | 'handoff' | 'idleWaiters'>,
+    private readonly moves: OutgoingMoves,
+    private readonly listener: MoveQueueListener,
+  ) {
+    this.window = new MoveWindow(parts.handoff.concurrency);
+  }
+
+  /** The number of workers that are waiting for their turn. */
+  get size(): number {
+    return this.queue.size + this.largeQueue.size;
+  }
+
+  has(name: string): boolean {
+    return this.queue.has(name) || this.largeQueue.has(name);
+  }
+
+  /** Queues a worker, unless it's already waiting with a large state. */
+  add(name: string, destination: Destination): void {
+    if (this.largeQueue.has(name)) return;
+    this.queue.set(name, destination);
+    this.startMovesLater();
+  }
+
+  /** Sets the monotonic time by which all workers should have moved. */
+  finishBy(dueAt: number): void {
+    this.dueAt = dueAt;
+  }
+
+  /** Forgets how fast earlier moves were, because their targets may have changed. */
+  resetPace(): void {
+    this.window.reset();
+    this.pace.reset();
+    this.largePace.reset();
+  }
+
+  private startMovesLater(): void {
+    if (this.isStartDue) return;
+    this.isStartDue = true;
+    this.parts.runtime.deferSlice(() => {
+      this.isStartDue = false;
+      this.startMoves();
+    });
+  }
+
+  private startMoves(): void {
+    this.startQueued();
+    this.moves.flush();
+  }
+
+  private startQueued(): void {
+    const { runtime, handoff } = this.parts;
+    const now = runtime.now();
+    const until = runtime.sliceEnd(now);
+    const needed = this.pace.needed(this.queue.size, this.dueAt - now);
+    const maxActive = Math.min(Math.max(this.window.size, needed), handoff.concurrency - this.slowMoves.size);
+    while (this.queue.size > 0) {
+      if (this.activeCount >= maxActive || this.moves.size >= BUSY_FACTOR * handoff.concurrency) return;
+      if (runtime.now() >= until) return this.startMovesLater();
+      const [name, destination] = this.queue.takeFirst()!;
+      this.startMove(name, destination);
+    }
+    while (this.largeQueue.size > 0) {
+      if (!this.hasRoomForLarge()) return;
+      if (runtime.now() >= until) return this.startMovesLater();
+      const [name, { destination, bytes }] = this.largeQueue.takeFirst()!;
+      this.startMove(name, destination, bytes);
+    }
+  }
+
+  /** Starts a move attempt. `bytes` is the state's size if it's already known to be large. */
+  private startMove(name: string, destination: Destination, bytes = 0): void {
+    const { runtime } = this.parts;
+    const row = this.listener.admitMove(name, destination);
+    if (!row) return;
+    const attempt: Attempt = {
+      name,
+      destination,
+      startedAt: runtime.now(),
+      isCounted: true,
+      bytes,
+      slowTimer: undefined,
+    };
+    const rules = this.listener.rulesFor(row, destination, (size) => this.maySendLarge(attempt, size));
+    this.activeCount++;
+    if (bytes > 0) this.activeLargeMoves.add(attempt);
+    this.moves.move(row, destination.to, rules, (outcome) => this.moveSettled(attempt, outcome));
+    if (this.moves.has(name))
+      attempt.slowTimer = runtime.after(this.moves.isPacking(name) ? BUSY_AFTER_MS : SLOW_AFTER_MS, () =>
+        this.stopCountingSlow(attempt),
+      );
+  }
+
+  /** Returns true if a large state may be sent now: no small states are queued, and there is room for it. */
+  private maySendLarge(attempt: Attempt, bytes: number): boolean {
+    attempt.bytes = bytes;
+    const mayGo = this.activeLargeMoves.has(attempt) || (this.queue.size === 0 && this.hasRoomForLarge());
+    if (mayGo) this.activeLargeMoves.add(attempt);
+    return mayGo;
+  }
+
+  /**
+   * Returns true if another large state can be sent. They're sent concurrently only if sending them one by
+   * one would miss the deadline, for example because each worker starts slowly.
+   */
+  private hasRoomForLarge(): boolean {
+    const { activeLargeMoves } = this;
+    if (activeLargeMoves.size === 0) return true;
+    const { runtime, handoff } = this.parts;
+    const needed = this.largePace.needed(this.largeQueue.size, this.dueAt - runtime.now());
+    if (activeLargeMoves.size >= Math.min(needed, handoff.concurrency)) return false;
+    let sum = 0;
+    for (const { bytes } of activeLargeMoves) sum += bytes;
+    return sum < MAX_LARGE_BYTES;
+  }
+
+  /**
+   * Stops counting a slow move toward the concurrency window, so that it doesn't hold up others. The worker
+   * is either still busy here or running its startup code on the target.
+   */
+  private stopCountingSlow(attempt: Attempt): void {
+    const { runtime } = this.parts;
+    const leftMs = attempt.startedAt + SLOW_AFTER_MS - runtime.now();
+    if (!this.moves.isPacking(attempt.name) && leftMs > 0) {
+      attempt.slowTimer = runtime.after(leftMs, () => this.stopCountingSlow(attempt));
+      return;
+    }
+    if (!this.moves.isPacking(attempt.name)) this.slowMoves.add(attempt);
+    attempt.isCounted = false;
+    this.activeCount--;
+    this.startMovesLater();
+  }
+
+  private moveSettled(attempt: Attempt, outcome: MoveOutcome): void {
+    const { name, startedAt, isCounted, slowTimer } = attempt;
+    const isLarge = this.activeLargeMoves.delete(attempt);
+    if (outcome.kind === 'moved') this.measure(startedAt, isLarge, isCounted, outcome.startMs);
+    slowTimer?.cancel();
+    this.slowMoves.delete(attempt);
+    attempt.isCounted = false;
+    if (isCounted) this.activeCount--;
+    if (outcome.kind === 'large')
+      this.largeQueue.set(name, { destination: attempt.destination, bytes: attempt.bytes });
+    this.listener.moveSettled(attempt, outcome);
+    this.startMovesLater();
+    this.parts.idleWaiters.recheck();
+  }
+
+  private measure(startedAt: number, isLarge: boolean, isCounted: boolean, startMs: number): void {
+    const now = this.parts.runtime.now();
+    if (isLarge) return this.largePace.moved(now - startedAt);
+    // The time went into the worker's last handlers, so it says nothing about the target.
+    if (!isCounted && startMs === 0) return undefined;
+    this.pace.moved(now - startedAt);
+    return this.window.moved(startedAt, now, startMs);
+  }
+}
