@@ -1,5 +1,8 @@
 // Decides whether a call can be answered within its timeout. It's checked when the call arrives, so that the caller
 // learns of an overload immediately, and again when it leaves the queue, because the prediction may have been wrong.
+//
+// A prediction alone refuses nothing, because a few slow handlers, such as the misses of a cold cache, say little about
+// the rest of the queue. It counts only once a call has really been late.
 import { streamRequestOf } from '../../../protocol/stream-request.js';
 import type { Backlog } from './backlog.js';
 import type { MailboxMemory } from './mailbox-memory.js';
@@ -7,6 +10,8 @@ import type { MailboxScheduler } from './mailbox-scheduler.js';
 import type { Message } from './message.js';
 import type { Overload } from './overload.js';
 
+/** A call is late once it has waited for more than this share of the time that it had on arrival. */
+const LATE_SHARE = 0.5;
 /** The share of a call's remaining time that may be planned for. The rest covers errors, the save, and the reply. */
 const PLANNED_SHARE = 0.8;
 /**
@@ -28,6 +33,18 @@ export interface Queue {
   readonly parts: { readonly mailboxScheduler: MailboxScheduler; readonly mailboxMemory: MailboxMemory };
 }
 
+/** Records the wait of a message that leaves the queue, if it's late. */
+export function recordWait({ backlog, parts }: Queue, message: Message, now: number): void {
+  const waitMs = now - message.since;
+  if (!isLateFor(message, waitMs)) return;
+  if (backlog) backlog.lateWaitMs = Math.max(backlog.lateWaitMs, waitMs);
+  parts.mailboxScheduler.callWasLate(waitMs);
+}
+
+function isLateFor({ since, deadline }: Message, waitMs: number): boolean {
+  return waitMs > LATE_SHARE * (deadline - since);
+}
+
 /** Returns the reason to refuse a message that has just arrived, if there is one. */
 export function overloadOnArrival(queue: Queue, message: Message): Overload | undefined {
   const overload = nodeOverload(queue, message) ?? workerOverload(queue, message);
@@ -39,7 +56,7 @@ export function overloadOnArrival(queue: Queue, message: Message): Overload | un
 function nodeOverload({ size, parts }: Queue, message: Message): Overload | undefined {
   const { since: now, deadline, chain } = message;
   const { mailboxScheduler: scheduler, mailboxMemory: memory } = parts;
-  if (!scheduler.isBehind(now)) return undefined;
+  if (!scheduler.isBehind(now) || !isLateFor(message, scheduler.lateWaitMs)) return undefined;
   const waitMs = scheduler.waitMs(size, memory.size);
   const reason = size > memory.size / 2 ? 'worker' : 'node';
   // Refusing a worker's call would waste the work that its handler has already done.
@@ -52,7 +69,7 @@ function workerOverload(
   { size, backlog, isOccupied, runningHandlers }: Queue,
   message: Message,
 ): Overload | undefined {
-  if (!backlog || (size === 0 && !isOccupied)) return undefined;
+  if (!backlog || (size === 0 && !isOccupied) || !isLateFor(message, backlog.lateWaitMs)) return undefined;
   const { since: now, deadline } = message;
   const waitMs = backlog.waitMs(now);
   const isLate =
@@ -70,6 +87,7 @@ export function overloadAtStart(
   const { size, parts } = queue;
   const { mailboxScheduler: scheduler } = parts;
   const isNode = !backlog.isOverloaded && isNodeOverloaded(scheduler, message, now);
+  if (!isNode && !isLateFor(message, backlog.lateWaitMs)) return undefined;
   // A close call is worth trying, unless it would take the place of one that is sure to succeed.
   const spareMs = isNode || (backlog.isOverloaded && size > 0) ? SPARE_SHARE * message.timeoutMs : 0;
   if (message.deadline - now >= replyMs(backlog, message, queue.runningHandlers + 1) + spareMs)

@@ -21,6 +21,8 @@ export class Backlog {
   bytes = 0;
   /** True once a call has been refused on arrival, which shows that more are waiting than the worker can handle. */
   isOverloaded = false;
+  /** The longest wait of a late call. See `admission.ts`. */
+  lateWaitMs = 0;
   private readonly costs = new Map<string | symbol, Cost>();
   /** The number of queued calls with each idempotency key. */
   private keys: Map<string, number> | undefined;

@@ -22,6 +22,8 @@ interface ScheduledMailbox {
  * predicted, and not in the event loop.
  */
 export class MailboxScheduler {
+  /** The longest wait of a late call since the node fell behind. See `admission.ts`. */
+  lateWaitMs = 0;
   private waiting: ScheduledMailbox[] = [];
   /** Mailboxes that have yielded to the event loop and will continue on the next tick. */
   private interrupted: ScheduledMailbox[] = [];
@@ -122,6 +124,10 @@ export class MailboxScheduler {
     return this.hasBacklog && now < this.overloadedUntil ? this.longestRefusedMs : 0;
   }
 
+  callWasLate(waitMs: number): void {
+    if (this.pace) this.lateWaitMs = Math.max(this.lateWaitMs, waitMs);
+  }
+
   /** Called when a call is refused because of `waitMs`. */
   refused(waitMs: number, now: number): void {
     if (!this.hasBacklog) return;
@@ -130,7 +136,9 @@ export class MailboxScheduler {
   }
 
   private dropStalePace(now: number): void {
-    if (!this.hasBacklog && now >= this.overloadedUntil) this.pace = undefined;
+    if (this.hasBacklog || now < this.overloadedUntil) return;
+    this.pace = undefined;
+    this.lateWaitMs = 0;
   }
 
   private deferTurn(): void {

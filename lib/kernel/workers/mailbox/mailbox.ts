@@ -2,7 +2,7 @@
 // message is refused if there's no room for it or it can't be answered in time, and dropped if its caller has
 // timed out (guarantees P2 and P7).
 import type { Runtime, Timer } from '../../../common/runtime/runtime.interface.js';
-import { overloadAtStart, overloadOnArrival, type Queue } from './admission.js';
+import { overloadAtStart, overloadOnArrival, type Queue, recordWait } from './admission.js';
 import { Backlog } from './backlog.js';
 import { type MailboxMemory, MAX_MAILBOX_BYTES } from './mailbox-memory.js';
 import type { MailboxScheduler } from './mailbox-scheduler.js';
@@ -258,6 +258,7 @@ export class Mailbox implements Queue {
     this.compact();
     for (const message of expired) {
       this.release(message);
+      recordWait(this, message, now);
       this.owner.expired(message);
     }
   }
@@ -301,6 +302,7 @@ export class Mailbox implements Queue {
   /** Returns false if it has failed the message, because its reply would come too late. */
   private mayStart(message: Message, now: number): boolean {
     if (now > message.deadline) {
+      recordWait(this, message, now);
       this.owner.expired(message);
       return false;
     }
@@ -312,6 +314,7 @@ export class Mailbox implements Queue {
       return true;
     }
     const backlog = this.ensureBacklog();
+    recordWait(this, message, now);
     const overload = message.overload ?? overloadAtStart(this, backlog, message, now);
     if (overload && !this.owner.mayHaveRecord(message)) {
       this.owner.refuse(message, overload);

@@ -28,6 +28,11 @@ describe('an overloaded worker', () => {
     expect([...reasons]).toEqual(['worker']);
   });
 
+  it.each([2, 10])('replies at its capacity after two timeouts at %d times that load', async (load) => {
+    const { offer, goodput } = await loadedHost();
+    expect(await goodput(10_000, () => offer(10 * load, 15_000))).toBeGreaterThanOrEqual(9);
+  });
+
   it('keeps its goodput if handlers vary widely', async () => {
     const { offer, goodput } = await loadedHost();
     const random = seededRandom(1);
@@ -106,6 +111,55 @@ describe('a worker below its capacity', () => {
     expect(failed([...before, slow, ...after])).toEqual([]);
   });
 
+  it.each([
+    { workers: 1, pattern: 'wait' },
+    { workers: 100, pattern: 'sync' },
+  ])(
+    'refuses nothing while a cache is cold, even if an impatient call is late: %o',
+    async ({ workers, pattern }) => {
+      const { offer, advance } = await loadedHost(workers);
+      let count = 0;
+      const calls = await offer(100, 3_000, () => ({
+        pattern,
+        ms: ++count <= 12 ? 150 : 0,
+        timeoutMs: count === 4 ? 200 : 5_000,
+      }));
+      await advance(5_000);
+      expect(failed(calls).filter(({ timeoutMs }) => timeoutMs === 5_000)).toEqual([]);
+    },
+  );
+
+  it('refuses no call of a random mix in which each finishes within half of its timeout', async () => {
+    async function run(seed: number, timeoutOf: (index: number) => number): Promise<Call[]> {
+      const random = seededRandom(seed);
+      const pick = <T>(...values: T[]): T => values[Math.floor(random() * values.length)]!;
+      const { offer, advance } = await loadedHost(pick(1, 1, 3, 30), { concurrency: pick(1, 1, 4) });
+      const patterns = times(2, () => pick('wait', 'other', 'sync', 'afterAwait', 'afterTimer'));
+      const calls: Call[] = [];
+      let index = 0;
+      for (let burst = 0; burst < 6; burst++) {
+        const [meanMs, count] = pick([0.1, 100], [2, 60], [30, 30], [150, 12], [600, 6]) as [number, number];
+        const forMs = pick(10, 300, 1_500);
+        const options = () => ({
+          pattern: pick(...patterns),
+          ms: 2 * meanMs * random(),
+          timeoutMs: timeoutOf(index++),
+        });
+        calls.push(...(await offer((1_000 * count) / forMs, forMs, options)));
+        await advance(pick(0, 0, 700));
+      }
+      await advance(60_000);
+      return calls;
+    }
+
+    for (let seed = 0; seed < Number(process.env['SEEDS'] ?? 25); seed++) {
+      // A run without timeouts shows how long each call takes.
+      const tookMs = (await run(seed, () => Infinity)).map(({ sentAt, endedAt }) => endedAt! - sentAt);
+      const calls = await run(seed, (index) => 1 + 2 * (seed % 2 ? tookMs[index]! : Math.max(...tookMs)));
+      expect(failed(calls), `seed ${seed}`).toEqual([]);
+    }
+  });
+
   it("doesn't judge quick handlers by a slow one", async () => {
     const { call, advance } = await loadedHost();
     const slow = times(10, () => call({ ms: 400 }));
@@ -148,12 +202,16 @@ describe.each(['sync', 'afterAwait', 'afterTimer'])(
         runtime.after(5, () => tick(now));
       };
       tick(runtime.now());
-      await offer(50 * load, load < 2 ? 30_000 : 10_000, options);
+      const first = await offer(50 * load, load < 2 ? 30_000 : 10_000, options);
       expect(longestTickMs).toBeLessThan(1_500);
       longestTickMs = 0;
       const calls = await offer(50 * load, 10_000, options);
       await advance(5_000);
-      expect(calls.filter(isAnswered).length / 10).toBeGreaterThanOrEqual(45);
+      const from = calls[0]!.sentAt;
+      const ended = [...first, ...calls].filter(
+        ({ endedAt = 0 }) => endedAt > from && endedAt <= from + 10_000,
+      );
+      expect(ended.filter(isAnswered).length / 10).toBeGreaterThanOrEqual(45);
       expect(failed(calls).filter((call) => !isRefused(call) || call.hasRun)).toEqual([]);
       expect(longestTickMs).toBeLessThan(400);
       expect(reasons).toContain('node');
