@@ -4,7 +4,7 @@ export interface MemoryReading {
   readonly live: number;
   /** The share in use now, including garbage. */
   readonly used: number;
-  /** Names the limit in a log line, as in "the heap limit of 128 MiB". */
+  /** Names the limit in a log line, as in "the usable heap of 128 MiB". */
   readonly limit: string;
   /** True if garbage may exceed a limit that the garbage collector doesn't know. */
   readonly needsCollection: boolean;

@@ -5,44 +5,40 @@
 //
 // The container's own usage includes the page cache and other processes, and this process's resident size includes
 // memory that the allocator has yet to reuse. Stopping workers lowers neither, so only the heap and buffers are counted.
+import { totalmem } from 'node:os';
 import { constrainedMemory, env, execArgv, memoryUsage, versions } from 'node:process';
 import * as v8 from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
 import type { MemoryGauge, MemoryReading } from './memory-gauge.interface.js';
+import { containerLimit, MIB, usableHeap } from './memory-limits.js';
 
-const MIB = 1024 * 1024;
 /** The share of a limit from which collections are recorded. Recording slows down each of them. */
 const RECORDED_FROM = 0.5;
 /** The share of the container's limit from which garbage must be collected. */
 const COLLECTED_FROM = 0.9;
-/** The largest default size of V8's young generation. */
-const MAX_YOUNG_BYTES = 192 * MIB;
 
 type Collector = (options?: { readonly type: 'minor' }) => void;
 
-/** Returns a gauge for this process, or `undefined` if it doesn't run on V8. */
-export function processMemory(): MemoryGauge | undefined {
-  if (versions['bun'] !== undefined || typeof v8.GCProfiler !== 'function') return undefined;
-  const flags = `${env['NODE_OPTIONS'] ?? ''} ${execArgv.join(' ')}`;
+/**
+ * Returns a gauge for this process, or `undefined` if it's turned off or the process doesn't run on V8.
+ *
+ * @param limitBytes the `memoryLimitBytes` option
+ */
+export function processMemory(limitBytes: number | false | undefined): MemoryGauge | undefined {
+  if (limitBytes === false || versions['bun'] !== undefined || typeof v8.GCProfiler !== 'function')
+    return undefined;
   // Without a container limit, the result is 0, `undefined`, or 2^64, depending on the version.
-  const containerBytes = constrainedMemory() || Infinity;
-  return new ProcessMemory(oldSpaceLimit(v8.getHeapStatistics().heap_size_limit, flags), containerBytes);
-}
-
-/** Returns the heap size at which V8 gives up. The limit that it reports also includes the young generation. */
-export function oldSpaceLimit(reportedBytes: number, flags: string): number {
-  const sizeOf = (space: string): number => {
-    const matches = flags.matchAll(new RegExp(`--max[-_]${space}[-_]space[-_]size[= ](\\d+)`, 'g'));
-    return Number([...matches].at(-1)?.[1] ?? 0) * MIB;
-  };
-  const oldBytes = sizeOf('old') || (resourceLimits.maxOldGenerationSizeMb ?? 0) * MIB;
-  const youngBytes = 3 * sizeOf('semi');
-  // The process may have changed NODE_OPTIONS for its children, so use only flags that explain the limit.
-  if (oldBytes > 0 && oldBytes < reportedBytes && reportedBytes - oldBytes <= (youngBytes || MAX_YOUNG_BYTES))
-    return oldBytes;
-  const isPlausible = youngBytes > 0 && youngBytes < reportedBytes / 2;
-  return reportedBytes - (isPlausible ? youngBytes : Math.min(reportedBytes / 10, MAX_YOUNG_BYTES));
+  const constrainedBytes = constrainedMemory() || Infinity;
+  const heapBytes = usableHeap({
+    reportedBytes: v8.getHeapStatistics().heap_size_limit,
+    flags: `${env['NODE_OPTIONS'] ?? ''} ${execArgv.join(' ')}`,
+    systemBytes: Math.min(totalmem(), constrainedBytes),
+    threadMib: resourceLimits.maxOldGenerationSizeMb,
+  });
+  return limitBytes === undefined
+    ? new ProcessMemory(heapBytes, containerLimit(constrainedBytes))
+    : new ProcessMemory(heapBytes, limitBytes, 'the memoryLimitBytes');
 }
 
 export class ProcessMemory implements MemoryGauge {
@@ -59,12 +55,13 @@ export class ProcessMemory implements MemoryGauge {
   constructor(
     private readonly maxHeapBytes: number,
     private readonly maxContainerBytes: number,
+    limitName = "the container's limit",
   ) {
     const { total_physical_size: heapBytes, external_memory: bufferBytes } = v8.getHeapStatistics();
     const isLimited = maxContainerBytes <= Number.MAX_SAFE_INTEGER;
     this.runtimeBytes = isLimited ? Math.max(0, memoryUsage.rss() - heapBytes - bufferBytes) : 0;
-    this.heapLimit = `the heap limit of ${Math.round(maxHeapBytes / MIB)} MiB`;
-    this.containerLimit = `the container's limit of ${Math.round(maxContainerBytes / MIB)} MiB`;
+    this.heapLimit = `the usable heap of ${Math.round(maxHeapBytes / MIB)} MiB`;
+    this.containerLimit = `${limitName} of ${Math.round(maxContainerBytes / MIB)} MiB`;
   }
 
   read(): MemoryReading {

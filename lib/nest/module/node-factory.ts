@@ -57,7 +57,7 @@ export function createNode(
   const kernelParts: KernelParts = {
     runtime,
     // The nodes of a test cluster share their process with each other and with the test runner.
-    memoryGauge: parts.transport ? undefined : processMemory(),
+    memoryGauge: parts.transport ? undefined : processMemory(options.memoryLimitBytes),
     transport,
     host: workers,
     discovery,

@@ -42,6 +42,14 @@ export const fixedPort = wholeNumber(1, 65_535, '');
 export const flag: Rule = (value) =>
   typeof value === 'boolean' ? undefined : `must be true or false, not ${describeValue(value)}`;
 
+/** No process fits into less, so a lower number was meant in another unit. */
+const MIN_MEMORY_BYTES = 32 * 1024 * 1024;
+
+export const memoryLimit: Rule = (value) =>
+  value === false || (typeof value === 'number' && Number.isFinite(value) && value >= MIN_MEMORY_BYTES)
+    ? undefined
+    : `must be false or a number of bytes, at least ${MIN_MEMORY_BYTES} (32 MiB), not ${describeValue(value)}`;
+
 export const callback: Rule = (value) =>
   typeof value === 'function' ? undefined : `must be a function, not ${describeValue(value)}`;
 

@@ -39,6 +39,7 @@ export interface ResolvedSwarmOptions {
   readonly store: StateStore | undefined;
   readonly tls: SwarmTlsOptions | undefined;
   readonly mailboxLimit: number;
+  readonly memoryLimitBytes: number | false | undefined;
   readonly inheritAppConfig: boolean;
   readonly contextType: NonNullable<SwarmModuleOptions['contextType']>;
   /** The application's version, from its package.json. */
@@ -165,6 +166,7 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
     tls: options.tls,
     store: options.store,
     mailboxLimit: options.mailboxLimit ?? 10_000,
+    memoryLimitBytes: options.memoryLimitBytes,
     inheritAppConfig,
     contextType: options.contextType ?? 'swarm',
     version: application?.version,

@@ -321,6 +321,11 @@ export interface SwarmModuleOptions {
    */
   readonly mailboxLimit?: number | undefined;
   /**
+   * The memory that this process may use, in bytes. Near this limit or V8's heap limit, the node puts idle workers
+   * to sleep and accepts no new ones. By default, it's the container's limit. `false` turns the protection off.
+   */
+  readonly memoryLimitBytes?: number | false | undefined;
+  /**
    * The maximum size of a serialized message, reply, or worker state, in bytes. Sending a larger message or
    * reply fails with `PayloadTooLargeError`, and a worker with a larger state can't move. If two nodes have
    * different limits, the lower one applies between them.

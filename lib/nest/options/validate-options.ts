@@ -65,6 +65,7 @@ const RULES: Readonly<Record<Exclude<keyof SwarmModuleOptions, Group>, rules.Rul
   readyTimeoutMs: rules.duration,
   settledTimeoutMs: rules.duration,
   mailboxLimit: rules.limit,
+  memoryLimitBytes: rules.memoryLimit,
   maxPayloadBytes: rules.bytes,
   maxArgsBytes: rules.bytes,
   maxBackupBytes: rules.count,

@@ -29,7 +29,7 @@ it("rejects workers that don't fit, until memory is free again", async () => {
   expect(results.slice(0, 30)).toEqual(Array.from({ length: 30 }, () => 1));
   expect(results.at(-1)).toBeInstanceOf(AppError);
   expect(String(results.at(-1))).toMatch(
-    /WorkerStartError: .* out of memory \(\d+% of the heap limit of 128 MiB/,
+    /WorkerStartError: .* out of memory \(\d+% of the usable heap of 1[12]\d MiB/,
   );
   expect(await app.ask('metrics')).toMatch(/refused_calls_total\{type="Document",reason="memory"\} [1-9]/);
 

@@ -1,20 +1,18 @@
 import { getHeapStatistics } from 'node:v8';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { oldSpaceLimit, ProcessMemory } from '../../../../lib/common/runtime/process-memory.js';
+import { ProcessMemory, processMemory } from '../../../../lib/common/runtime/process-memory.js';
 
 const MIB = 1024 * 1024;
 
-describe('oldSpaceLimit', () => {
-  it.each([
-    ['--max-old-space-size=128', 176, 128],
-    ['--max-old-space-size=4096 --max_old_space_size=128', 320, 128],
-    ['--max-old-space-size=512 --max-semi-space-size=128', 896, 512],
-    ['--max-semi-space-size=128', 4_480, 4_096],
-    ['', 280, 252],
-    ['--max-old-space-size=64', 4_144, 3_952],
-  ])('takes the young generation off the limit with "%s"', (flags, reported, expected) => {
-    expect(oldSpaceLimit(reported * MIB, flags) / MIB).toBe(expected);
+describe('memoryLimitBytes', () => {
+  it("replaces the container's limit", () => {
+    const gauge = processMemory(32 * MIB)!;
+    onTestFinished(() => gauge.close());
+    expect(gauge.read().limit).toBe('the memoryLimitBytes of 32 MiB');
+    expect(gauge.read().live).toBeGreaterThan(1);
   });
+
+  it('turns the gauge off', () => expect(processMemory(false)).toBeUndefined());
 });
 
 describe('ProcessMemory', () => {
@@ -33,7 +31,7 @@ describe('ProcessMemory', () => {
     gauge.read();
     other.collect();
     const before = gauge.read();
-    expect(before.limit).toMatch(/^the heap limit of \d+ MiB$/);
+    expect(before.limit).toMatch(/^the usable heap of \d+ MiB$/);
 
     kept.push(Array.from({ length: MIB }));
     other.collect();

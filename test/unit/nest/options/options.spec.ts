@@ -345,6 +345,11 @@ describe('option validation', () => {
     ['negative acks', { acks: -1 }, 'acks must be a whole number from 0'],
     ['a mailboxLimit of 0', { mailboxLimit: 0 }, 'mailboxLimit must be a whole number from 1'],
     [
+      'a memoryLimitBytes in MiB',
+      { memoryLimitBytes: 512 },
+      'memoryLimitBytes must be false or a number of bytes',
+    ],
+    [
       'a maxPayloadBytes above 1 GiB',
       { maxPayloadBytes: 2 ** 40 },
       'maxPayloadBytes must be a whole number of bytes',
