@@ -13,11 +13,20 @@ export const RECHECK_MS = 1_000;
 export interface TimeBounds {
   readonly earliest: number;
   readonly latest: number;
+  /** The one of the two that ignores the jump. */
+  readonly confirmed: number;
+}
+
+/** Returns the time from which a delay counts. Work without a delay is due on either clock. */
+export function startOfDelay({ earliest, confirmed }: TimeBounds, delayMs: unknown): number {
+  return typeof delayMs === 'number' && delayMs <= 0 ? earliest : confirmed;
 }
 
 export class ClockBounds {
   /** Increases whenever a jump starts or ends, which may leave wrong times behind. */
   changes = 0;
+  /** The monotonic time of the last such change. */
+  changedAt = -Infinity;
   /** The wall clock minus the monotonic clock, as last confirmed. */
   private offsetMs: number;
   private jump: { readonly offsetMs: number; readonly seenAt: number } | undefined;
@@ -34,9 +43,12 @@ export class ClockBounds {
     if (Math.abs(offsetMs - this.offsetMs) <= JUMP_MS) this.jump = undefined;
     else if (!before || Math.abs(offsetMs - before.offsetMs) > JUMP_MS) this.jump = { offsetMs, seenAt: now };
     else if (now - before.seenAt >= CONFIRM_MS) this.jump = undefined;
-    if (this.jump !== before) this.changes++;
+    if (this.jump !== before) {
+      this.changes++;
+      this.changedAt = now;
+    }
     if (!this.jump) this.offsetMs = offsetMs;
     const confirmed = this.jump ? now + this.offsetMs : time;
-    return { earliest: Math.min(time, confirmed), latest: Math.max(time, confirmed) };
+    return { earliest: Math.min(time, confirmed), latest: Math.max(time, confirmed), confirmed };
   }
 }

@@ -1,6 +1,7 @@
 // Finds out whether this node's wall clock is wrong, by comparing it with the readings in its peers' pings.
 //
-// A clock is wrong if it disagrees with most nodes. If no clock has a majority, the oldest fit node's clock is right.
+// A clock is wrong if it disagrees with most nodes. If no clock has a majority, the oldest fit node's clock is right,
+// unless it has jumped and another hasn't.
 // Nodes below protocol 8 send no readings, so beside them, only a majority of the other nodes counts.
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { ClockReading } from '../../protocol/frame.js';
@@ -35,11 +36,16 @@ interface MemberClock {
   readonly offsetMs: number;
   readonly startedAt: number;
   readonly readAt: number;
+  readonly hasJumped: boolean | null;
 }
 
 export class ClockComparison {
   private readonly clocks = new WeakMap<Member, MemberClock>();
   private readonly startedAt: number;
+  /** This node's `offsetMs` when it started, or when most nodes last agreed with it. */
+  private trustedOffsetMs: number;
+  /** Monotonic time since which this node's clock has been far from that. */
+  private strayedAt: number | undefined;
   private jumpedAt = -Infinity;
   /** Monotonic time when the current disagreement makes this node unfit. */
   private verdictAt: number | undefined;
@@ -48,17 +54,23 @@ export class ClockComparison {
 
   constructor(private readonly parts: ClockComparisonParts) {
     this.startedAt = parts.runtime.now();
+    this.trustedOffsetMs = parts.runtime.wallClock() - this.startedAt;
   }
 
   /** Reads this node's clocks. */
   read(): ClockReading {
     const { runtime } = this.parts;
-    return [Math.max(0, Math.floor(runtime.wallClock())), Math.floor(runtime.now() - this.startedAt)];
+    const now = runtime.now();
+    const time = runtime.wallClock();
+    const hasJumped = Math.abs(time - now - this.trustedOffsetMs) > CLOCK_TOLERANCE_MS;
+    this.strayedAt = hasJumped ? (this.strayedAt ?? now) : undefined;
+    // Protocol 8 ranks clocks only by age, so a jump also makes this one the youngest.
+    return [Math.max(0, Math.floor(time)), Math.floor(now - (this.strayedAt ?? this.startedAt)), hasJumped];
   }
 
-  record(member: Member, [wallClock, uptimeMs]: ClockReading): MemberClock {
+  record(member: Member, [wallClock, ageMs, hasJumped]: ClockReading): MemberClock {
     const readAt = this.parts.runtime.now();
-    const clock = { member, offsetMs: wallClock - readAt, startedAt: readAt - uptimeMs, readAt };
+    const clock = { member, offsetMs: wallClock - readAt, startedAt: readAt - ageMs, readAt, hasJumped };
     const before = this.clocks.get(member) ?? clock;
     if (Math.abs(clock.offsetMs - before.offsetMs) > JUMP_MS) this.jumpedAt = readAt;
     this.clocks.set(member, clock);
@@ -106,13 +118,18 @@ export class ClockComparison {
       if (clock && own.readAt - clock.readAt <= READING_HEARTBEATS * heartbeatMs) known.push(clock);
     }
     const others = known.filter((clock) => !agree(clock, own));
-    if (others.length === 0) return undefined;
     const hasMajority = (clock: MemberClock): boolean =>
       known.filter((other) => agree(clock, other)).length > size / 2;
-    if (hasMajority(own)) return undefined;
+    if (hasMajority(own)) {
+      if (size > 1) this.trustedOffsetMs = own.offsetMs;
+      return undefined;
+    }
+    if (others.length === 0) return undefined;
     const right = others.find(hasMajority);
     if (right || known.length <= members.peerCount) return right;
-    const oldest = known.reduce((one, other) => (precedes(other, one) ? other : one));
+    // All nodes must arrive at the same order.
+    const knowsJumps = known.every(({ hasJumped }) => hasJumped !== null);
+    const oldest = known.reduce((one, other) => (precedes(other, one, knowsJumps) ? other : one));
     return agree(oldest, own) ? undefined : oldest;
   }
 }
@@ -125,9 +142,10 @@ function agree(one: MemberClock, other: MemberClock): boolean {
  * Orders nodes by age. Incarnations won't do, because a clock that is behind makes a new node look old. A clock that is
  * known to be wrong comes last, so that it doesn't become right when a node of the majority leaves.
  */
-function precedes(one: MemberClock, other: MemberClock): boolean {
+function precedes(one: MemberClock, other: MemberClock, knowsJumps: boolean): boolean {
   const [isWrong, isOtherWrong] = [one, other].map(({ member }) => member.faults.includes('clock'));
   if (isWrong !== isOtherWrong) return !isWrong;
+  if (knowsJumps && one.hasJumped !== other.hasJumped) return !one.hasJumped;
   if (Math.abs(one.startedAt - other.startedAt) > SAME_AGE_MS) return one.startedAt < other.startedAt;
   return one.member.info.id < other.member.info.id;
 }

@@ -29,6 +29,7 @@ import { FrameReader } from './frame-reader.js';
 import { FrameWriter } from './frame-writer.js';
 import { readByLayout, writeByLayout } from './frame-layouts.js';
 import {
+  bool,
   float,
   validity,
   nullable,
@@ -62,7 +63,8 @@ export interface EncodedFrame {
 const NAMES: Array<string | undefined> = [];
 for (const [name, kind] of Object.entries(FrameKind)) NAMES[kind] = name;
 const seqOrNone = nullable(uint);
-const clockReading = versioned('Ping.clock', nullable(tuple(uint, uint)), null);
+const hasJumped = versioned('Ping.clock.hasJumped', nullable(bool), null);
+const clockReading = versioned('Ping.clock', nullable(tuple(uint, uint, hasJumped)), null);
 const errorOrNone = nullable(wireError);
 
 /**

@@ -10,7 +10,7 @@
 import { UnknownPatternError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { truncate } from '../../../common/errors/truncate.js';
-import { RECHECK_MS } from '../../../common/runtime/clock-bounds.js';
+import { RECHECK_MS, startOfDelay } from '../../../common/runtime/clock-bounds.js';
 import type { Clock, Timer } from '../../../common/runtime/runtime.interface.js';
 import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message } from '../mailbox/message.js';
@@ -121,7 +121,8 @@ export class Reminders {
   ): void {
     const { definition, parts } = this.owner.hosted;
     if (!definition.handler(pattern)) throw new UnknownPatternError(definition.type, pattern);
-    const timing = timingOf(when, this.clock.wallClock());
+    const { inMs } = (when ?? {}) as { readonly inMs?: unknown };
+    const timing = timingOf(when, startOfDelay(parts.clockBounds.read(), inMs));
     const { key = '' } = when;
     const rules = { root: 'data', instances: 'flatten', maxBytes: parts.maxPayloadBytes } as const;
     const existing = this.get({ pattern, key });

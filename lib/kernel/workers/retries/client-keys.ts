@@ -90,6 +90,9 @@ export class ClientKeys extends KeyRecords {
 
   /** Called before the worker sleeps. Without it, a worker that is never awake for long would keep all of its keys. */
   expireByDate(): void {
+    const { runtime, clockBounds } = this.parts;
+    // A key from before a jump may be newer than it looks.
+    if (runtime.calendar.now() - clockBounds.changedAt < CLIENT_KEY_TTL_MS) return;
     const { now } = this;
     for (const { key, at } of this.records()) if (now - at >= CLIENT_KEY_TTL_MS) this.remove(key);
   }

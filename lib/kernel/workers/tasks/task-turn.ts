@@ -1,5 +1,6 @@
 // Changes a worker's saved tasks for its runs. A turn takes the place of one message in the mailbox, and is saved as one
 // revision. Its runs begin their next steps and updates only once that revision is saved (guarantee P14).
+import { startOfDelay, type TimeBounds } from '../../../common/runtime/clock-bounds.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { isThenable } from '../api/is-thenable.js';
 import { SwarmMap } from '../collections/swarm-map.js';
@@ -55,6 +56,7 @@ export interface TurnRuns {
 export class TaskTurn implements Outgoing {
   /** True if the turn's runs must wait for a new revision, even if the state hasn't changed. */
   needsRevision = false;
+  private readonly bounds: TimeBounds;
   private readonly now: number;
   /** Like `now`, but it doesn't follow a jump ahead until that has lasted. */
   private readonly earliest: number;
@@ -75,7 +77,8 @@ export class TaskTurn implements Outgoing {
   ) {
     const { runtime, clockBounds } = owner.hosted.parts;
     this.now = Math.ceil(runtime.calendar.wallClock());
-    this.earliest = Math.ceil(clockBounds.read().earliest);
+    this.bounds = clockBounds.read();
+    this.earliest = Math.ceil(this.bounds.earliest);
   }
 
   /** True if the turn has something to save. */
@@ -246,7 +249,8 @@ export class TaskTurn implements Outgoing {
       case 'wait': {
         request.operation.state = 'parked';
         const waits = this.newWaits.get(run) ?? [];
-        waits.push({ ...idOf(request.operation), until: Math.ceil(this.now + request.ms) });
+        const from = startOfDelay(this.bounds, request.ms);
+        waits.push({ ...idOf(request.operation), until: Math.ceil(Math.ceil(from) + request.ms) });
         return void this.newWaits.set(run, waits);
       }
       case 'resume':

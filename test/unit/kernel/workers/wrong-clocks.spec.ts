@@ -100,6 +100,17 @@ describe('a reminder', () => {
     expect(runs.map(({ at }) => at - startedAt)).toEqual([30 * MINUTE]);
   });
 
+  it.each([HOUR, -HOUR])('runs on time if it is set during a jump of %i ms', async (aheadMs) => {
+    const { account, runs, setAhead } = await ringing();
+    const startedAt = account.runtime.now();
+    setAhead(aheadMs);
+    for (const inMs of [0, MINUTE]) account.context().remind('ring', { inMs, key: `${inMs}` });
+    await account.advance(SECOND);
+    setAhead(0);
+    await account.advance(2 * HOUR);
+    expect(runs.map(({ at }) => at - startedAt)).toEqual([0, MINUTE]);
+  });
+
   it.each([{ everyMs: MINUTE }, { cron: '* * * * *' }])(
     'repeats with %j after a clock that was ahead is corrected, with new message IDs',
     async (schedule) => {
@@ -163,6 +174,21 @@ describe('a task', () => {
     clockOf(worker)(HOUR);
     await worker.begin(false, 'other');
     expect(worker.saved().log).toEqual(['other']);
+  });
+
+  it.each([HOUR, -HOUR])('sleeps for the given time from within a jump of %i ms', async (aheadMs) => {
+    const worker = await clerkWith(async (task, clerk) => {
+      await task.sleep(MINUTE);
+      await task.update('log', () => clerk.log.push('woke'));
+    });
+    const setAhead = clockOf(worker);
+    setAhead(aheadMs);
+    await worker.begin();
+    setAhead(0);
+    await worker.advance(MINUTE - 5 * SECOND);
+    expect(worker.saved().log).toEqual([]);
+    await worker.advance(6 * SECOND);
+    expect(worker.saved().log).toEqual(['woke']);
   });
 
   const waiting = { kind: 'wait', name: 'go', until: 2 * HOUR } as const;

@@ -92,7 +92,7 @@ export function frames(random: Random): Frame[] {
       seq: random.bool() ? null : whole(),
       digest: -5,
       eventLoopDelayMs: random.below(5_000),
-      clock: random.bool() ? null : [whole(), random.below(5_000)],
+      clock: random.bool() ? null : [whole(), random.below(5_000), random.bool()],
     },
     { kind: FrameKind.Pong, id: whole(), viewVersion: whole() },
     {

@@ -92,6 +92,27 @@ it('lets keys from a wrong clock expire in a worker that is never awake for long
   expect(await call('add', 'a', from('ada', 1))).toBe(4);
 });
 
+it.each([
+  [3_600_000, 1_000],
+  [-3_600_000, 1_000],
+  [3_600_000, 15_000],
+])("keeps a sleeper's keys through a jump of %i ms that lasts %i ms", async (aheadMs, lastsMs) => {
+  const clocks = { wallAheadMs: 0 };
+  const definition = { idleMs: 200 };
+  const { call, advance } = await retryingSwarm({ store: memoryStore(), hosts: 1, definition, clocks });
+  await call('add', 'a', from('ada', 1));
+  await advance(2_000);
+  clocks.wallAheadMs = aheadMs;
+  await advance(lastsMs - 800);
+  await call('add', 'a', from('ada', 2));
+  await advance(800);
+  clocks.wallAheadMs = 0;
+  await advance(2_000);
+  await call('peek');
+  await advance(2_000);
+  for (const key of [1, 2]) expect(await call('add', 'a', from('ada', key))).toBe(key);
+});
+
 describe('a pool', () => {
   const DAY_MS = 24 * 3_600_000;
   function newPool() {
