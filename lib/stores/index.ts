@@ -11,6 +11,7 @@ export {
   type CreatedTable,
   type DueRow,
   type EntryChanges,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   type ScannedRow,

@@ -7,6 +7,8 @@ import {
   type EntryChanges,
   type DueRequest,
   type DueRow,
+  checksEntry,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   type StoreEntry,
@@ -68,6 +70,7 @@ class MemoryBackend extends StoreBackend {
       const { name, revision, dueAt, entries: changes } = request;
       const row = rows.get(name);
       if (!row || !grantsSave(row, request)) return { isDone: false, row };
+      if (checksEntry(request) && !row.entries?.has(request.ifEntry)) return { isDone: false, row };
       const {
         state = row.state,
         reminders = row.reminders,
@@ -98,6 +101,11 @@ class MemoryBackend extends StoreBackend {
     const entries: StoreEntry[] = [];
     for (const entry of row.entries?.values() ?? []) if (entry.id > after) entries.push(entry);
     return orderedPageOf(entries.sort((a, b) => a.id - b.id).slice(0, request.limit), request.limit);
+  }
+
+  async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
+    const rows = this.rowsOf(cluster);
+    return requests.map(({ name, ifEntry }) => rows.get(name)?.entries?.has(ifEntry) === true);
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {

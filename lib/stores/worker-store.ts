@@ -13,6 +13,7 @@ import {
   type CreatedTable,
   type DueRow,
   type EntryChanges,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   type StoreClaim,
@@ -80,7 +81,7 @@ export interface RowVersion {
  * A request to save a worker's state. It's refused if the row has a different claim or a higher revision, or if it has entries and the
  * request doesn't.
  */
-export interface SaveRequest extends Omit<RowRemoval, 'ifRevision'> {
+export interface SaveRequest extends Omit<RowRemoval, 'ifRevision'>, Pick<RowSave, 'ifEntry'> {
   /**
    * Required with `entries`. A save that changes entries or leaves a column out is refused unless the row has exactly this revision,
    * because a save that timed out may have committed.
@@ -237,6 +238,11 @@ export class WorkerStore {
     return this.query(request.name, timeoutMs, () => this.backend.entries(this.cluster, request));
   }
 
+  /** See `StoreBackend.checkEntries`. */
+  checkEntries(requests: readonly EntryCheck[], timeoutMs: number): Promise<Array<StoreOutcome<boolean>>> {
+    return this.run('find', requests, timeoutMs, (batch) => this.backend.checkEntries(this.cluster, batch));
+  }
+
   /** Returns each name's stored row, or `undefined` if it has none. */
   async find(
     names: readonly string[],
@@ -384,7 +390,7 @@ function rowClaimOf({ insert, ...request }: ClaimRequest): RowClaim {
 }
 
 function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> {
-  const { name, fence, node, revision, base, entries } = request;
+  const { name, fence, node, revision, base, entries, ifEntry } = request;
   const columns = columnsOfState(request.state);
   const digests = digestsOf(columns);
   const unchanged = unchangedColumns(base?.digests, digests);
@@ -396,6 +402,7 @@ function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> 
     node,
     revision,
     ifRevision,
+    ifEntry,
     groups,
     entries,
     digests,

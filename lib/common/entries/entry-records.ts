@@ -130,6 +130,11 @@ export function* forEachEntry(
   }
 }
 
+/** Returns the IDs of the live entries, in the order in which they were added to the log. */
+export function* liveIdsOf(records: Uint8Array): Steps<number[]> {
+  return [...(yield* indexOf(records)).keys()];
+}
+
 /** Reduces records to one change per entry. */
 export function* changesOf(records: Uint8Array): Steps<EntryChanges> {
   const entries: Entry[] = [];

@@ -1,5 +1,12 @@
 export { EntryLog, type SavedEntries } from './entry-log.js';
-export { changesOf, type Entry, type EntryChanges, forEachEntry, recordBytesOf } from './entry-records.js';
+export {
+  changesOf,
+  type Entry,
+  type EntryChanges,
+  forEachEntry,
+  liveIdsOf,
+  recordBytesOf,
+} from './entry-records.js';
 export { freeze } from './freeze.js';
 export {
   CLIENT_KEYS,

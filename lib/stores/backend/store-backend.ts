@@ -152,6 +152,17 @@ export interface RowSave extends RowRemoval, Pick<StateColumns, 'dueAt'> {
   readonly groups?: string | undefined;
   /** If omitted, the save must not touch the entries table, which may not exist. */
   readonly entries?: EntryChanges | undefined;
+  /**
+   * If set, the save is also refused unless the worker has the entry with this ID, which `entries` leaves as it is. The row doesn't show
+   * that its entries are gone, for example after their table was truncated.
+   */
+  readonly ifEntry?: number | undefined;
+}
+
+/** A request to test `RowSave.ifEntry` without saving. */
+export interface EntryCheck {
+  readonly name: string;
+  readonly ifEntry: number;
 }
 
 /** A request for the next page of a worker's entries. It's refused if the row has a different claim or revision. */
@@ -238,6 +249,8 @@ export abstract class StoreBackend extends StateStore {
    * entries are read, or afterward.
    */
   abstract entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined>;
+  /** Returns true for each request whose entry exists. */
+  abstract checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]>;
   abstract find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>>;
   /** Returns a page of the due workers, ordered by due time and then by name. Only the last page is short. */
   abstract due(cluster: string, request: DueRequest): Promise<DueRow[]>;
@@ -280,6 +293,12 @@ export abstract class StoreBackend extends StateStore {
   async warnings(_cluster: string): Promise<string[]> {
     return [];
   }
+}
+
+export function checksEntry<R extends Pick<RowSave, 'name' | 'ifEntry'>>(
+  request: R,
+): request is R & EntryCheck {
+  return request.ifEntry !== undefined;
 }
 
 /** Converts a row's integer columns to numbers, because database clients return large integers as strings. */

@@ -147,16 +147,7 @@ export class MongoCommands {
    * while. With the read concern `linearizable`, the server reads and then proves that it's the primary by replicating an empty write.
    */
   async find(collection: string, filter: Document, options: object): Promise<Document[]> {
-    const read = (level: string): Promise<Document[]> => {
-      const all = {
-        ...this.options(),
-        readConcern: { level },
-        maxTimeMS: STATEMENT_TIMEOUT_MS,
-        batchSize: BATCH_SIZE,
-        ...options,
-      };
-      return this.db.collection(collection).find(filter, all).toArray();
-    };
+    const read = (level: string): Promise<Document[]> => this.findAt(level, collection, filter, options);
     if (!this.hasTransactions) return read('local');
     if (this.isAlone) {
       // Without secondaries, that proof waits up to 100 ms for the next journal flush. It's enough that there's still no other candidate.
@@ -164,6 +155,18 @@ export class MongoCommands {
       if (this.isAlone) return documents;
     }
     return read('linearizable');
+  }
+
+  /** Reads documents with the given read concern. */
+  findAt(level: string, collection: string, filter: Document, options: object): Promise<Document[]> {
+    const all = {
+      ...this.options(),
+      readConcern: { level },
+      maxTimeMS: STATEMENT_TIMEOUT_MS,
+      batchSize: BATCH_SIZE,
+      ...options,
+    };
+    return this.db.collection(collection).find(filter, all).toArray();
   }
 
   /**

@@ -40,6 +40,8 @@ import {
   StoreBackend,
   type DueRequest,
   type DueRow,
+  checksEntry,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   type FullRow,
@@ -124,20 +126,28 @@ class MongoBackend extends StoreBackend {
   }
 
   save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
+    let lacking: ReadonlySet<string> | undefined;
     const send = async (pending: readonly RowSave[]): Promise<readonly RowSave[]> => {
       const updates = pending.map((request) => saveUpdate(cluster, request));
       if (!pending.some(({ entries }) => entries)) return this.update(pending, updates);
       const others = entryCommands(this.entriesCollection, cluster, pending);
       const command = { update: this.workers, updates };
+      const haveEntries = async (): Promise<boolean> =>
+        (lacking = await this.lackingEntries(cluster, pending.filter(checksEntry))).size === 0;
       try {
-        return (await this.writeAllOrNone(command, pending.length, others, timeoutMs)) ? [] : pending;
+        return (await this.writeAllOrNone(command, pending.length, others, timeoutMs, haveEntries))
+          ? []
+          : pending;
       } catch (error) {
         // A small save is retried, because other writes have filled the cache. A large one would fill it again in every attempt.
         const isBulk = pending.some((one) => isLarge(one) || one.entries?.replacesAll);
         throw isBulk && error instanceof CacheFullError ? new RejectedRowError(error.message) : error;
       }
     };
-    return this.run(() => this.settle(cluster, requests, send, refusalUnless(grantsSave)));
+    const judge = refusalUnless<RowSave>(
+      (row, request) => grantsSave(row, request) && !lacking?.has(row.name),
+    );
+    return this.run(() => this.settle(cluster, requests, send, judge));
   }
 
   mark(cluster: string, requests: readonly RowMark[]): Promise<RowResult[]> {
@@ -174,6 +184,11 @@ class MongoBackend extends StoreBackend {
       return grantsRemoval(row, request) ? void formats.set(request, row.format) : { isDone: false, row };
     };
     return this.run(() => this.settle(cluster, requests, send, judge));
+  }
+
+  async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
+    const lacking = await this.run(() => this.lackingEntries(cluster, requests));
+    return requests.map(({ name }) => !lacking.has(name));
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -302,19 +317,39 @@ class MongoBackend extends StoreBackend {
     return writeErrors.map(({ index }) => requests[index]!);
   }
 
-  /** If `command` matches `count` rows, commits it together with `others`, and returns true. Otherwise, changes nothing. */
+  /**
+   * If `command` matches `count` rows, commits it together with `others`, and returns true. Otherwise, changes nothing.
+   *
+   * @param isAllowed a further condition. It runs beside `command`, so that it adds no latency.
+   */
   private writeAllOrNone(
     command: Document,
     count: number,
     others: Iterable<Document> = [],
     timeoutMs?: number,
+    isAllowed?: () => Promise<boolean>,
   ): Promise<boolean> {
     if (!this.commands.hasTransactions) throw new RejectedRowError(NEEDS_TRANSACTIONS);
     return this.commands.transaction(async (write) => {
-      if ((await write(command)).n !== count) return false;
+      const written = write(command);
+      // A session runs one command at a time, so the abort after a failed condition has to wait for the write.
+      const [{ n }, mayCommit = true] = await Promise.all([written, isAllowed?.()]).finally(() => written);
+      if (n !== count || !mayCommit) return false;
       for (const other of others) await write(other);
       return true;
     }, timeoutMs);
+  }
+
+  /** Returns the names whose entry is missing. A deposed primary may be wrong about that, but can't commit a save either. */
+  private async lackingEntries(cluster: string, checks: readonly EntryCheck[]): Promise<Set<string>> {
+    const names = new Set(checks.map(({ name }) => name));
+    if (names.size === 0) return names;
+    const filter = { _id: { $in: checks.map(({ name, ifEntry }) => ({ cluster, name, id: ifEntry })) } };
+    const found = await this.commands.findAt('local', this.entriesCollection, filter, {
+      projection: { _id: 1 },
+    });
+    for (const entry of found) names.delete(nameOf(entry));
+    return names;
   }
 
   private async rows(

@@ -2,6 +2,7 @@
 // each outcome in one statement, so the claim rules run in this process.
 import { grantsClaim, grantsRemoval, grantsSave } from '../backend/claim-rules.js';
 import {
+  checksEntry,
   RowFormat,
   type EntryChanges,
   type FullRow,
@@ -11,6 +12,7 @@ import {
   type RowResult,
   type RowSave,
 } from '../backend/store-backend.js';
+import type { SelectedRow } from './mysql-statements.js';
 import { NO_ENTRIES } from '../json/readable-entries.js';
 
 export interface RowChange {
@@ -49,8 +51,8 @@ export function decideClaim(request: RowClaim, row: FullRow | undefined): Decisi
   };
 }
 
-export function decideSave(request: RowSave, row: FullRow | undefined): Decision {
-  if (!row || !grantsSave(row, request)) return refusal(row);
+export function decideSave(request: RowSave, row: SelectedRow | undefined): Decision {
+  if (!row || !grantsSave(row, request) || (checksEntry(request) && !row.hasEntry)) return refusal(row);
   const { name, revision, state, reminders, dueAt, answers, groups, entries } = request;
   const columns = { revision, state, reminders, due_at: dueAt, answers, groups, format: entries?.format };
   return { result: DONE, change: { kind: 'save', name, columns, entries } };

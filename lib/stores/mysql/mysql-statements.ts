@@ -5,13 +5,21 @@
 import { Buffer } from 'node:buffer';
 import type { TextRow } from './mysql-sessions.js';
 import type { RowChange } from './mysql-changes.js';
-import type { DueRequest, FullRow, StoreEntry } from '../backend/store-backend.js';
+import type { DueRequest, EntryCheck, FullRow, StoreEntry } from '../backend/store-backend.js';
 
-/** How much of a row to read: only the columns of `StoreRow`, also its reminders and call records, or also its state. */
-export type Detail = 'row' | 'records' | 'state';
+/**
+ * How much of a row to read: only the columns of `StoreRow`, also its reminders and call records, or also its state. A list is like `row`,
+ * and also looks for these entries.
+ */
+export type Detail = keyof typeof SELECTED | readonly EntryCheck[];
+
+export interface SelectedRow extends FullRow {
+  /** True if the select has looked for an entry of this row, and found it. */
+  readonly hasEntry: boolean;
+}
 
 const ROW_COLUMNS = 'name, registration, type, args, `groups`, fence, node, revision, format';
-const SELECTED: Readonly<Record<Detail, string>> = {
+const SELECTED = {
   row: ROW_COLUMNS,
   records: `${ROW_COLUMNS}, reminders, answers`,
   state: `${ROW_COLUMNS}, reminders, answers, state`,
@@ -95,7 +103,17 @@ ${where(cluster, [name])} and id > ${after} order by id limit ${limit}`;
 
   /** Selects what `rowOf` reads. */
   select(cluster: string, names: readonly string[], detail: Detail, lock: Lock = ''): string {
-    return `select ${SELECTED[detail]} from ${this.table} force index (primary) ${where(cluster, names)} ${lock}`;
+    const columns =
+      typeof detail === 'string'
+        ? SELECTED[detail]
+        : `${ROW_COLUMNS}, null, null, null, ${this.hasEntry(cluster, detail)}`;
+    return `select ${columns} from ${this.table} force index (primary) ${where(cluster, names)} ${lock}`;
+  }
+
+  private hasEntry(cluster: string, checks: readonly EntryCheck[]): string {
+    const cases = checks.map(({ name, ifEntry }) => `when ${key(name)} then ${ifEntry}`);
+    return `(select 1 from ${this.entriesTable} force index (primary)
+where cluster = ${key(cluster)} and name = ${this.table}.name and id = case ${this.table}.name ${cases.join(' ')} end)`;
   }
 
   /** InnoDB appends the primary key to the index, so it's ordered by name too. */
@@ -194,9 +212,9 @@ export function entryOf([id, field, entryKey, value]: TextRow): StoreEntry {
   return { id: Number(id), field: field!, key: entryKey ?? null, value: value! };
 }
 
-export function rowOf(values: TextRow): FullRow {
-  const [name, registration, type, args, groups, fence, node, revision, format, reminders, answers, state] =
-    values;
+export function rowOf(values: TextRow): SelectedRow {
+  const [name, registration, type, args, groups, fence, node, revision, format] = values;
+  const [reminders, answers, state, hasEntry] = values.slice(9);
   return {
     name: name!,
     registration: registration!,
@@ -210,6 +228,7 @@ export function rowOf(values: TextRow): FullRow {
     reminders: reminders ?? null,
     answers: answers ?? null,
     state: state ?? null,
+    hasEntry: hasEntry === '1',
   };
 }
 

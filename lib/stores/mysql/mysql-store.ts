@@ -26,9 +26,15 @@ import {
   type TypeOrmDataSource,
   usesOtherDriver,
 } from './mysql-sessions.js';
-import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
+import {
+  type Detail,
+  entryOf,
+  type Lock,
+  MysqlStatements,
+  rowOf,
+  type SelectedRow,
+} from './mysql-statements.js';
 import { serverWarnings } from './mysql-settings.js';
-import { outdateRowsText } from '../backend/lost-entries.js';
 import { prepareTable } from './mysql-tables.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
 import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
@@ -38,6 +44,8 @@ import {
   StoreBackend,
   type DueRequest,
   type DueRow,
+  checksEntry,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   type FullRow,
@@ -117,7 +125,8 @@ class MysqlBackend extends StoreBackend {
   save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]> {
     return this.run(async (session) => {
       if (requests.some(({ entries }) => entries)) await this.prepare(session, 'entries');
-      return this.change(session, cluster, requests, decideSave);
+      const checks = requests.filter(checksEntry);
+      return this.change(session, cluster, requests, decideSave, checks.length > 0 ? checks : 'row');
     }, timeoutMs);
   }
 
@@ -155,6 +164,12 @@ class MysqlBackend extends StoreBackend {
       const row = (await this.rows(session, cluster, [name], 'row').catch(blameTable)).get(name);
       return row && grantsRemoval(row, request) ? orderedPageOf(entries.map(entryOf), limit) : undefined;
     });
+  }
+
+  async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
+    const names = requests.map(({ name }) => name);
+    const rows = await this.run((session) => this.rows(session, cluster, names, requests).catch(blameTable));
+    return names.map((name) => rows.get(name)?.hasEntry === true);
   }
 
   override prepareEntries(): Promise<void> {
@@ -207,7 +222,7 @@ class MysqlBackend extends StoreBackend {
     session: MysqlSession,
     cluster: string,
     requests: readonly Q[],
-    decide: (request: Q, row: FullRow | undefined) => Decision,
+    decide: (request: Q, row: SelectedRow | undefined) => Decision,
     detail: Detail = 'row',
   ): Promise<RowResult[]> {
     const names = requests.map(({ name }) => name);
@@ -229,7 +244,7 @@ class MysqlBackend extends StoreBackend {
     cluster: string,
     names: readonly string[],
     detail: Detail,
-  ): Promise<{ readonly rows: Map<string, FullRow>; readonly locked?: Map<string, unknown> }> {
+  ): Promise<{ readonly rows: Map<string, SelectedRow>; readonly locked?: Map<string, unknown> }> {
     try {
       return { rows: await this.rows(session, cluster, names, detail, 'for update nowait') };
     } catch (error) {
@@ -273,7 +288,7 @@ class MysqlBackend extends StoreBackend {
     names: readonly string[],
     detail: Detail,
     lock?: Lock,
-  ): Promise<Map<string, FullRow>> {
+  ): Promise<Map<string, SelectedRow>> {
     if (names.length === 0) return new Map();
     const rows = await session.query(this.statements.select(cluster, names, detail, lock));
     return new Map(rows.map(rowOf).map((row) => [row.name, row]));
@@ -296,14 +311,7 @@ class MysqlBackend extends StoreBackend {
     if (this.readyTables.has(kind)) return;
     const { statements, creation } = this;
     if (kind === 'workers') await prepareTable(session, creation, statements.table, statements.makeTable());
-    else
-      await prepareTable(
-        session,
-        creation,
-        statements.entriesTable,
-        outdateRowsText(statements.table),
-        statements.makeEntriesTable(),
-      );
+    else await prepareTable(session, creation, statements.entriesTable, statements.makeEntriesTable());
     this.readyTables.add(kind);
   }
 }

@@ -22,23 +22,21 @@ const FAULTS: ReadonlyArray<readonly [RegExp, string]> = [
   ],
 ];
 
-/** @param statements create the table if it's missing */
 export async function prepareTable(
   session: MysqlSession,
   creation: TableCreation,
   table: string,
-  ...statements: readonly string[]
+  makeTable: string,
 ): Promise<void> {
   const checked = creation.startCheck(table);
   const definition = await definitionOf(session, table);
   if (definition === undefined) {
     creation.assertAllowed(table);
-    for (const statement of statements)
-      await session.query(statement).catch((cause: unknown) => {
-        throw new Error(`the table ${table} is missing or inaccessible (${messageOf(cause)}). ${HELP}`, {
-          cause,
-        });
+    await session.query(makeTable).catch((cause: unknown) => {
+      throw new Error(`the table ${table} is missing or inaccessible (${messageOf(cause)}). ${HELP}`, {
+        cause,
       });
+    });
   }
   checked(definition === undefined);
   const faults = FAULTS.filter(([pattern]) => pattern.test(definition ?? '')).map(([, fault]) => fault);

@@ -1,6 +1,5 @@
 // The SQL and the parameters for the entries of collections, which have a table of their own.
 import { tableStatusText, type TableStatements } from './postgres-table.js';
-import { outdateRowsText } from '../backend/lost-entries.js';
 import {
   type EntryChanges,
   type EntryPage,
@@ -32,7 +31,7 @@ export function entryTableStatements(entries: string, workers: string): Omit<Tab
     foreign key (name, cluster) references ${workers} (name, cluster) on delete cascade on update cascade
   );
 end $make$`;
-  return { status: tableStatusText(entries), make: [outdateRowsText(workers), make] };
+  return { status: tableStatusText(entries), make: [make] };
 }
 
 /**
@@ -47,6 +46,7 @@ export function entryQueries(
 ): [types: Record<string, string>, queries: (done: string) => string] {
   const ofWorker = 'entry.cluster = $1::text and entry.name = gone.name';
   const types = {
+    ifEntry: 'bigint',
     written: 'json',
     ...(deletes && { deleted: 'bigint[]' }),
     ...(replacesAll && { replacesAll: 'boolean' }),
@@ -82,6 +82,12 @@ export function removalQuery(entries: string): string {
   delete from ${entries} as entry using (select name from changed offset 0) as gone
   where entry.cluster = $1::text and entry.name = gone.name
 )`;
+}
+
+/** Returns the condition that a request's `ifEntry` exists. With `exists`, the planner might hash the whole table instead. */
+export function hasEntryText(entries: string): string {
+  return `(select true from ${entries} as entry
+      where entry.cluster = $1::text and entry.name = request.name and entry.id = request.ifEntry limit 1)`;
 }
 
 /** Returns the values of the request columns that `entryQueries` declares. */

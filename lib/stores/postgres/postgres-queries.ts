@@ -43,10 +43,10 @@ export class PostgresQueries {
   private readonly prepared = new Map<string, PreparedStatement>();
   private mayPrepare = true;
   /**
-   * The logarithm of the table's size, which is part of each prepared statement's name. PostgreSQL keeps a plan until the next ANALYZE,
+   * The logarithm of each table's size, which is part of each prepared statement's name. PostgreSQL keeps a plan until the next ANALYZE,
    * and one that was made for a tiny table reads all rows, however many there are by then.
    */
-  private sizeClass = 0;
+  private sizeClass = '0';
   private sizeReadAt = -Infinity;
   private preparedSinceSizeRead = 0;
 
@@ -58,6 +58,11 @@ export class PostgresQueries {
     private readonly statements: { readonly table: { readonly name: string }; readonly tableSize: string },
   ) {
     this.tag = `/* nestjs-swarm ${statements.table.name} */ `;
+  }
+
+  /** Returns an instance on the same client, for statements whose plans depend on the size of other tables. */
+  withTableSize(tableSize: string): PostgresQueries {
+    return new PostgresQueries(this.client, { table: this.statements.table, tableSize });
   }
 
   /** True if `runPrepared` prepares its statements. */
@@ -133,9 +138,9 @@ where datname = current_database() and state = 'active' and wait_event_type is d
   private async readSize(): Promise<void> {
     this.sizeReadAt = performance.now();
     this.preparedSinceSizeRead = 0;
-    const [row] = await this.run<{ readonly bytes: string | null }>(this.statements.tableSize, []);
+    const rows = await this.run<{ readonly bytes: string | null }>(this.statements.tableSize, []);
     // A plan stays good until the table has grown fourfold.
-    const sizeClass = Math.floor(Math.log2(1 + Number(row?.bytes)) / 2);
+    const sizeClass = rows.map(({ bytes }) => Math.floor(Math.log2(1 + Number(bytes)) / 2)).join('_');
     if (sizeClass !== this.sizeClass) this.prepared.clear();
     this.sizeClass = sizeClass;
   }

@@ -10,6 +10,7 @@ import {
   entryPageText,
   entryQueries,
   entryTableStatements,
+  hasEntryText,
   removalQuery,
 } from './postgres-entries.js';
 import { tableStatusText, type TableStatements, WITH_LZ4 } from './postgres-table.js';
@@ -46,6 +47,8 @@ export interface PostgresStatements {
   readonly entryTable: TableStatements;
   /** Returns one row with the size of the workers table in `bytes`. */
   readonly tableSize: string;
+  /** Like `tableSize`, with a second row for the entries table. */
+  readonly tableSizes: string;
   readonly insert: BatchStatement;
   readonly claim: ChangeStatement;
   readonly save: ChangeStatement;
@@ -65,6 +68,8 @@ export interface PostgresStatements {
   readonly scan: string;
   readonly read: BatchStatement;
   readonly mark: ChangeStatement;
+  /** Returns the names of the requests whose entry exists. */
+  readonly checkEntries: BatchStatement;
   /** See `entryPageText`. */
   readonly entryPage: string;
 }
@@ -181,7 +186,7 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
     };
   };
 
-  const save = (moreTypes: Record<string, string>, more?: (done: string) => string) =>
+  const save = (granted: string, moreTypes: Record<string, string>, more?: (done: string) => string) =>
     change(
       {
         ...CHANGE_COLUMNS,
@@ -205,7 +210,7 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
     reminders = case when request.keepsReminders then stored.reminders else request.reminders end,
     answers = case when request.keepsAnswers then stored.answers else request.answers end,
     groups = coalesce(request.groups, stored.groups), saved_at = now()`,
-      GRANTS_SAVE,
+      granted,
       REFUSING_ROWS_AND_CHANGED_NAMES,
       COLUMNS,
       'stored.name',
@@ -228,6 +233,8 @@ select ${quickColumns}, 'done' as outcome from changed as stored`,
   const due = `select name, type, to_json(due_at) #>> '{}' as "dueAt" from ${table}
 where cluster = $1::text and due_at <= $2::text::timestamptz`;
 
+  const grantsEntrySave = `${GRANTS_SAVE}
+    and (request.ifEntry is null or ${hasEntryText(entryTable)})`;
   const entrySaves: ChangeStatement[] = [];
 
   return {
@@ -257,7 +264,8 @@ where cluster = $1::text and due_at <= $2::text::timestamptz`;
         `create index if not exists "${parts.at(-1)?.slice(1, -1)}_due_at" on ${table} (cluster, due_at, name) where due_at is not null`,
       ],
     },
-    tableSize: `select pg_relation_size(to_regclass('${table}'))::text as bytes`,
+    tableSize: sizeText(table),
+    tableSizes: `${sizeText(table)} union all ${sizeText(entryTable)}`,
     entryTable: { name: `${name}_entries`, ...entryTableStatements(entryTable, table) },
     insert: batch(
       {
@@ -285,10 +293,10 @@ select name from inserted`,
       CLAIMED_COLUMNS,
       CLAIMED_COLUMNS,
     ),
-    save: save({}),
+    save: save(GRANTS_SAVE, {}),
     saveWithEntries: (steps) => {
       const key = Number(steps.deletes) + 2 * Number(steps.replacesAll);
-      return (entrySaves[key] ??= save(...entryQueries(entryTable, steps)));
+      return (entrySaves[key] ??= save(grantsEntrySave, ...entryQueries(entryTable, steps)));
     },
     mark: change(
       { ...CHANGE_COLUMNS, ifRevision: 'bigint', answers: 'json' },
@@ -305,6 +313,10 @@ select name from inserted`,
 select ${COLUMNS} from request ${rowOf('request')}`,
     ),
     findOne: `select ${COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
+    checkEntries: batch(
+      { name: 'text', ifEntry: 'bigint' },
+      `\nselect name from request where ${hasEntryText(entryTable)}`,
+    ),
     entryPage: entryPageText(entryTable, table),
     dueLater: `${due} and ($3::text is null or due_at > $3::text::timestamptz) order by due_at, name limit $4::text::integer`,
     // Before 0.5, the index lacked the name. The planner can then read many ties through the primary key instead of sorting them.
@@ -318,6 +330,10 @@ select ${COLUMNS}, case when request.withState then stored.state::text end as st
   stored.reminders::text as reminders, stored.answers::text as answers from request ${rowOf('request')}`,
     ),
   };
+}
+
+function sizeText(table: string): string {
+  return `select pg_relation_size(to_regclass('${table}'))::text as bytes`;
 }
 
 /**

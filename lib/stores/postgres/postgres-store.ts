@@ -20,6 +20,7 @@ import {
   RowFormat,
   type DueRequest,
   type DueRow,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   StoreBackend,
@@ -75,12 +76,15 @@ interface ChangedRow extends StoreRow {
 interface RunOptions {
   readonly timeoutMs?: number | undefined;
   readonly isUnprepared?: boolean;
+  readonly queries?: PostgresQueries;
 }
 
 class PostgresBackend extends StoreBackend {
   readonly database = 'PostgreSQL';
   private readonly table: PostgresTable;
   private readonly entryTable: PostgresTable;
+  /** Only saves with entries read the size of their table, because that waits while the table is locked. */
+  private readonly entryQueries: PostgresQueries;
 
   constructor(
     private readonly queries: PostgresQueries,
@@ -91,6 +95,7 @@ class PostgresBackend extends StoreBackend {
     const creation = new TableCreation(this, options);
     this.table = new PostgresTable(queries, statements.table, creation);
     this.entryTable = new PostgresTable(queries, statements.entryTable, creation);
+    this.entryQueries = queries.withTableSize(statements.tableSizes);
   }
 
   async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -125,7 +130,7 @@ class PostgresBackend extends StoreBackend {
     const replacesAll = requests.some(({ entries }) => entries?.replacesAll);
     const statement = this.statements.saveWithEntries({ deletes, replacesAll });
     // A plan for a deletion that was cached while the table was small would scan all of it.
-    const options = { timeoutMs, isUnprepared: deletes || replacesAll };
+    const options = { timeoutMs, isUnprepared: deletes || replacesAll, queries: this.entryQueries };
     return this.withEntryTable(() => this.saveWith(statement, cluster, changes, options));
   }
 
@@ -166,6 +171,16 @@ class PostgresBackend extends StoreBackend {
     await this.save(cluster, [
       { name: '', fence: 0, node: '', ifRevision: 0, revision: 0, dueAt: null, entries },
     ]);
+  }
+
+  async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
+    const found = await this.withEntryTable(() =>
+      this.rowsOf<{ readonly name: string }>(this.statements.checkEntries, cluster, requests, {
+        isUnprepared: true,
+      }),
+    );
+    const names = new Set(found.map(({ name }) => name));
+    return requests.map(({ name }) => names.has(name));
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -316,11 +331,10 @@ class PostgresBackend extends StoreBackend {
     statement: BatchStatement,
     cluster: string,
     requests: readonly object[],
-    { timeoutMs, isUnprepared }: RunOptions = {},
+    { timeoutMs, isUnprepared, queries = this.queries }: RunOptions = {},
     quickText?: string,
   ): Promise<R[]> {
     if (requests.length === 0) return Promise.resolve([]);
-    const { queries } = this;
     const preparedSize =
       isUnprepared || !queries.prepares ? undefined : PREPARED_SIZES.find((size) => size >= requests.length);
     const size = preparedSize ?? requests.length;

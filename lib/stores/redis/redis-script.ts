@@ -107,17 +107,19 @@ for index = 2, #KEYS do
     if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
     return reject(row, row.fault)
   end
-  local fence, node, revision, if_revision, registration, if_node, due_at, entries, deleted, written, count =
-    unpack(ARGV, at, at + 10)
+  local fence, node, revision, if_revision, registration, if_node, if_entry, due_at, entries, deleted, written, count =
+    unpack(ARGV, at, at + 11)
   requests[index - 1] = {
     name = name, row = row, shadowed = shadowed, fence = fence, node = node, revision = revision,
-    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 11, at + 10 + count)},
+    registration = registration, due_at = due_at, values = {unpack(ARGV, at + 12, at + 11 + count)},
     entries = entries, deleted = deleted, written = written,
     is_own = row.is_known and row.fence == tonumber(fence) and row.node == node,
     has_revision = if_revision == '' or row.revision == tonumber(if_revision),
     has_node = if_node == '' or row.node == if_node or row.revision == 0,
+    -- An ACL that predates this check may not allow HEXISTS. Entries share their row's key, so they're rarely lost alone.
+    has_entry = if_entry == '' or redis.pcall('HEXISTS', row.key, if_entry) ~= 0,
   }
-  at = at + 11 + count
+  at = at + 12 + count
 end
 
 -- A batch has either only deletion marks or none, because they have a cluster key of their own.
@@ -136,7 +138,7 @@ for _, request in ipairs(requests) do
     end
     request.done = true
   elseif operation == 'save' and request.is_own and request.has_revision and row.revision <= tonumber(request.revision)
-      and (request.entries ~= '' or row.format == ${RowFormat.plain}) then
+      and request.has_entry and (request.entries ~= '' or row.format == ${RowFormat.plain}) then
     -- A script that fails keeps its writes, so a command that the user may lack comes first.
     local replaced = request.entries == 'all' and entry_fields(row.key) or {}
     redis.call('HSET', row.key, unpack(request.values))
@@ -159,7 +161,7 @@ if operation == 'entries' then
 end
 
 local is_read = operation == 'read' or operation == 'read state'
-if operation ~= 'find' and not is_read then redis.call('HDEL', requests[1].row.key, '') end
+if operation ~= 'find' and operation ~= 'check' and not is_read then redis.call('HDEL', requests[1].row.key, '') end
 
 local results = {}
 for index, request in ipairs(requests) do
@@ -170,6 +172,8 @@ for index, request in ipairs(requests) do
     -- Otherwise, the shadowed row's reminder would wake the worker forever.
     if shadowed then redis.call('ZREM', shadowed.due, request.name) end
     request.done = true
+  elseif operation == 'check' then
+    request.done = request.has_entry
   elseif operation == 'mark' and request.is_own and request.has_revision then
     redis.call('HSET', row.key, unpack(request.values))
     request.done = true

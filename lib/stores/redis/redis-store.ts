@@ -18,6 +18,7 @@ import {
   type EntryChanges,
   type DueRequest,
   type DueRow,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   StoreBackend,
@@ -80,7 +81,7 @@ const HASH_TAG = /\{[^}]+\}/;
 type Fields = Readonly<Record<string, string | number | null | undefined>>;
 
 /** `read state` is a `read` that includes the state. */
-type ScriptOperation = StoreOperation | 'entries' | 'read' | 'read state';
+type ScriptOperation = StoreOperation | 'entries' | 'check' | 'read' | 'read state';
 
 /** One request to `rowsScript`. */
 interface ScriptRequest extends Partial<RowRemoval> {
@@ -88,6 +89,7 @@ interface ScriptRequest extends Partial<RowRemoval> {
   readonly revision?: number;
   readonly registration?: string | undefined;
   readonly ifNode?: string | undefined;
+  readonly ifEntry?: number | undefined;
   readonly dueAt?: Date | null;
   readonly entries?: EntryChanges | undefined;
   /** The fields to write. A save deletes those that are null. */
@@ -142,6 +144,10 @@ class RedisBackend extends StoreBackend {
 
   override async prepareEntries(cluster: string): Promise<void> {
     await this.scripts.run(entryCommandsScript, [this.keyOf(cluster)], []);
+  }
+
+  async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
+    return (await this.run('check', cluster, requests)).map(({ isDone }) => isDone);
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -301,6 +307,7 @@ function argumentsOf(request: ScriptRequest): string[] {
     ifRevision,
     registration,
     ifNode,
+    request.ifEntry === undefined ? '' : fieldOfId(request.ifEntry),
     dueAt?.getTime(),
     ...changes,
     values.length,

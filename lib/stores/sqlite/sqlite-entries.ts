@@ -8,6 +8,7 @@ import {
 } from './sqlite-client.js';
 import {
   type EntryChanges,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   orderedPageOf,
@@ -59,6 +60,10 @@ export class SqliteEntries {
 
   clear(cluster: string, name: string): void {
     this.statements.clear.run(cluster, name);
+  }
+
+  has(cluster: string, { name, ifEntry }: EntryCheck): boolean {
+    return this.statements.has.all(cluster, name, ifEntry, ifEntry).length > 0;
   }
 
   page(cluster: string, { name, cursor, limit }: EntryPageRequest): EntryPage {

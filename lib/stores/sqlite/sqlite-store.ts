@@ -10,7 +10,6 @@ import {
   type SqliteDatabase,
   type SqliteStatement,
 } from './sqlite-client.js';
-import { outdateRowsText } from '../backend/lost-entries.js';
 import { SqliteEntries } from './sqlite-entries.js';
 import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
@@ -18,6 +17,8 @@ import {
   RowFormat,
   type DueRequest,
   type DueRow,
+  checksEntry,
+  type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
   StoreBackend,
@@ -141,17 +142,17 @@ class SqliteBackend extends StoreBackend {
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {
     return this.write(requests, ({ save }, request) => {
       const { name, revision, state, reminders, dueAt, answers, groups, entries } = request;
-      // Do this first, because creating the table changes the rows.
-      const entryTable = entries && this.preparedEntries();
       const row = this.rowOf(cluster, name);
       if (!row || !grantsSave(row, request)) return { isDone: false, row };
+      if (checksEntry(request) && !this.preparedEntries().has(cluster, request))
+        return { isDone: false, row };
       const due = dueAt && (dueAt < LAST_SORTED_TIME ? dueAt : LAST_SORTED_TIME).toISOString();
       const columns = [state, reminders, answers, groups].flatMap((text) => [
         Number(text === undefined),
         text ?? null,
       ]);
       assertChanged(save.run(revision, entries?.format ?? row.format, due, ...columns, cluster, name));
-      if (entries) entryTable?.change(cluster, name, entries);
+      if (entries) this.preparedEntries().change(cluster, name, entries);
       return { isDone: true };
     });
   }
@@ -176,6 +177,10 @@ class SqliteBackend extends StoreBackend {
   override async prepareEntries(): Promise<void> {
     // In a transaction of the store's own, which the application can't roll back.
     await this.write([undefined], () => this.preparedEntries());
+  }
+
+  async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
+    return requests.map((request) => this.preparedEntries().has(cluster, request));
   }
 
   async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
@@ -289,19 +294,16 @@ class SqliteBackend extends StoreBackend {
 
   private preparedEntries(): SqliteEntries {
     const table = `${this.table}_entries`;
-    return (this.entryTable ??= this.withTable(table, (isMissing) => {
-      if (isMissing) this.client.exec(outdateRowsText(this.table));
-      return new SqliteEntries(this.client, table);
-    }));
+    return (this.entryTable ??= this.withTable(table, () => new SqliteEntries(this.client, table)));
   }
 
   /** @param open creates the table if it's missing */
-  private withTable<T>(table: string, open: (isMissing: boolean) => T): T {
+  private withTable<T>(table: string, open: () => T): T {
     const { client, creation } = this;
     const checked = creation.startCheck(table);
     const isMissing = client.prepare('select 1 from pragma_table_info(?)').all(table).length === 0;
     if (isMissing) creation.assertAllowed(table);
-    const opened = open(isMissing);
+    const opened = open();
     checked(isMissing);
     return opened;
   }

@@ -233,6 +233,61 @@ describe('saving', () => {
   });
 });
 
+describe('if the store loses the entries of a running worker', () => {
+  const values = ({ entries }: { entries?: Map<number, { value: string }> }) =>
+    Array.from(entries!.values(), ({ value }) => JSON.parse(value) as unknown);
+
+  it.each([
+    ['post', ['a', 'b', 'c']],
+    ['pop', ['a']],
+  ])('writes them again before it acknowledges a %s', async (pattern, expected) => {
+    const { room, post, row, warnings } = await boot();
+    await post('a', 'b');
+    row().entries!.clear();
+    await room.call(pattern, ['c']);
+    expect(values(row())).toEqual(expected);
+    expect(warnings).toContainEqual(expect.stringContaining('were missing from the store'));
+  });
+
+  it('writes them again if the deletion has missed a concurrent save', async () => {
+    const { post, row } = await boot();
+    await post('a');
+    await post('b');
+    row().entries!.delete(1);
+    await post('c');
+    expect(values(row())).toEqual(['a', 'b', 'c']);
+  });
+
+  it('writes them again before it sleeps, even if it has only been read', async () => {
+    const { store, post, row, linesAfterSleep } = await boot();
+    await post('a', 'b');
+    store.saves.length = 0;
+    await linesAfterSleep();
+    expect(store.saves).toEqual([]);
+    row().entries!.clear();
+    expect(await linesAfterSleep()).toEqual(['a', 'b']);
+  });
+
+  it('also checks them if other statements are failing', async () => {
+    const { store, cluster, registry, post, row, warnings } = await boot();
+    await post('a', 'b');
+    row().entries!.clear();
+    vi.spyOn(store.backend, 'claim').mockRejectedValue(new Error('no such table'));
+    await expect(registry.register('other', 'Room', undefined, { timeoutMs: 100 })).rejects.toThrow();
+    await vi.waitUntil(() => warnings.some((warning) => warning.includes('is unavailable')), SOON);
+    await cluster.stop(0);
+    expect(values(row())).toEqual(['a', 'b']);
+  });
+
+  it('writes them again after a move', async () => {
+    const { cluster, post, row } = await boot({ nodes: 2 });
+    await post('a', 'b');
+    row().entries!.clear();
+    await cluster.stop(0);
+    await expect.poll(() => values(row())).toEqual(['a', 'b']);
+  });
+});
+
 describe('loading', () => {
   it('restores values, keys, and their order from several pages', async () => {
     const { store, room, post, sleep } = await boot();

@@ -14,7 +14,7 @@ import { expectMarks, expectScans, insertAll, numbered, scanned } from './suppor
 
 const SLEEPING = 100_000;
 
-function openMemory(): OpenDatabase {
+function openMemory(): Omit<OpenDatabase, 'entryLosses'> {
   const store = stores.memoryStore() as stores.StoreBackend;
   const claimOf = (name: string) => ({
     name,

@@ -36,11 +36,7 @@ import {
   urlOf,
 } from './support/mysql-clients.js';
 import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
-import {
-  expectEntriesToBeDeleted,
-  expectRewriteAfterDrop,
-  expectTableCreation,
-} from './support/schema-changes.js';
+import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
 import { insertAll } from './support/scan-contract.js';
 
 const documented = (heading: string): string => codeBelow('docs/databases.md', heading)[0]!.code;
@@ -92,6 +88,28 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
     }
 
     it('scans, reads, and marks rows', () => expectListing(mysqlStore(pool())));
+
+    it('reads only the entries that a batch of saves builds on', async () => {
+      const single = pool({ connectionLimit: 1 });
+      const node = nodeStore(mysqlStore(single));
+      const names = ['a', 'b'];
+      const written = Array.from({ length: 1_000 }, (_, at) => entryOf(at + 1));
+      const rowsRead = async (): Promise<number> => {
+        const [rows] = await single.query<Array<{ Value: string }>>(
+          `show session status like 'Handler_read_%next'`,
+        );
+        return rows.reduce((sum, { Value }) => sum + Number(Value), 0);
+      };
+      await insertAll(node, names);
+      await node.save(
+        names.map((name) => entrySave(name, 1, { replacesAll: true, written })),
+        TIMEOUT_MS,
+      );
+      const before = await rowsRead();
+      const saves = names.map((name, at) => Object.assign(entrySave(name, 2, {}), { ifEntry: 999 + at }));
+      expect(await node.save(saves, TIMEOUT_MS)).toEqual(names.map(() => ({ isDone: true })));
+      expect((await rowsRead()) - before).toBeLessThan(900);
+    });
 
     it('tells similar names apart', () => expectSimilarNamesToDiffer(mysqlStore(pool())));
 
@@ -170,12 +188,6 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       expectTableCreation(
         (createTables) => mysqlStore(pool(), { createTables }),
         () => sql('drop table swarm_workers_entries, swarm_workers'),
-      ));
-
-    it('refuses changes to entries whose table was dropped', () =>
-      expectRewriteAfterDrop(
-        () => mysqlStore(pool()),
-        () => sql('drop table swarm_workers_entries'),
       ));
 
     it('deletes entries without the foreign key', async () => {

@@ -8,11 +8,7 @@ import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.j
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { firstSave, stateWithReminder } from './support/requests.js';
-import {
-  expectEntriesToBeDeleted,
-  expectRewriteAfterDrop,
-  expectTableCreation,
-} from './support/schema-changes.js';
+import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { dueNames } from './support/node-store.js';
 
@@ -110,14 +106,6 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     );
   });
 
-  it('refuses changes to entries whose table was dropped', () => {
-    const { pool, schema } = connect();
-    return expectRewriteAfterDrop(
-      () => postgresStore(pool, { table: `${schema}.workers` }),
-      () => operator.query(`drop table ${schema}.workers_entries`),
-    );
-  });
-
   it('deletes entries without the foreign key', async () => {
     const { node, schema } = connect();
     await node.prepareEntries(TIMEOUT_MS);
@@ -205,6 +193,29 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
       expect(await rowsRead('workers_entries', () => node.entries(page, TIMEOUT_MS))).toBeLessThan(1_000);
     },
   );
+
+  it.each([1, 3])('plans the check of %i saves again once the entries table has grown', async (count) => {
+    const { node, schema, rowsRead } = connect();
+    const names = Array.from({ length: count }, (_, at) => `room-${at}`);
+    let revision = 3;
+    const save = async (ifEntry: number) => {
+      revision++;
+      const saves = names.map((name) => Object.assign(entrySave(name, revision, {}), { ifEntry }));
+      expect(await node.save(saves, TIMEOUT_MS)).toEqual(names.map(() => ({ isDone: true })));
+    };
+    for (const name of names) await firstSave(node, name, {});
+    for (const name of names) await expectEntries(node, name, 2);
+    const entries = `${schema}.workers_entries`;
+    await operator.query(`alter table ${entries} set (autovacuum_enabled = false); analyze ${entries}`);
+    for (let times = 0; times < 30; times++) await save(2);
+    await operator.query(
+      `insert into ${entries} select cluster, name, id, 'lines', null, '1' from ${schema}.workers, generate_series(100, 5000) as id`,
+    );
+
+    await expect
+      .poll(() => rowsRead('workers_entries', () => save(5_000)), { interval: 10 })
+      .toBeLessThan(20);
+  });
 
   it.each([1, 3])(
     'prepares a batch of %i saves, and plans it again once the table has grown',

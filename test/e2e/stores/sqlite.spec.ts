@@ -11,7 +11,7 @@ import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } fr
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { openSqlite } from './support/open-sqlite.mjs';
 import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
-import { expectRewriteAfterDrop, expectTableCreation } from './support/schema-changes.js';
+import { expectTableCreation } from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
 import { dueNames } from './support/node-store.js';
@@ -214,15 +214,6 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     await expectTableCreation(
       (createTables) => sqliteStore(database, { createTables }),
       () => database.exec('drop table swarm_workers; drop table swarm_workers_entries'),
-    );
-    database.close();
-  });
-
-  it('refuses changes to entries whose table was dropped', async () => {
-    const database = await openSqlite(':memory:');
-    await expectRewriteAfterDrop(
-      () => sqliteStore(database),
-      () => database.exec('drop table swarm_workers_entries'),
     );
     database.close();
   });

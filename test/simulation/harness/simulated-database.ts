@@ -10,7 +10,7 @@ const CLUSTER = 'simulation';
 
 type Rows = Pick<
   StoreBackend,
-  'claim' | 'save' | 'remove' | 'find' | 'due' | 'scan' | 'read' | 'mark' | 'entries'
+  'claim' | 'save' | 'remove' | 'find' | 'due' | 'scan' | 'read' | 'mark' | 'entries' | 'checkEntries'
 >;
 
 /** A database shared by all nodes in a simulated cluster. It survives their crashes. */
@@ -155,6 +155,7 @@ class CrashingRows implements Rows {
   readonly find = this.rows.find.bind(this.rows);
   readonly due = this.rows.due.bind(this.rows);
   readonly entries = this.rows.entries.bind(this.rows);
+  readonly checkEntries = this.rows.checkEntries.bind(this.rows);
   readonly scan = this.rows.scan.bind(this.rows);
   readonly read = this.rows.read.bind(this.rows);
 
@@ -251,6 +252,10 @@ class SimulatedClient extends StoreBackend {
 
   entries(...request: Parameters<Rows['entries']>): ReturnType<Rows['entries']> {
     return this.run((rows) => rows.entries(...request));
+  }
+
+  checkEntries(...request: Parameters<Rows['checkEntries']>): ReturnType<Rows['checkEntries']> {
+    return this.run((rows) => rows.checkEntries(...request));
   }
 
   scan(...request: Parameters<Rows['scan']>): ReturnType<Rows['scan']> {

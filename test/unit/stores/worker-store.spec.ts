@@ -41,6 +41,7 @@ class ScriptedDatabase extends StoreBackend {
   read = this.claim;
   mark = this.claim;
   entries = this.claim;
+  checkEntries = this.claim;
 }
 
 function saveOf(name: string, bytes = 1): SaveRequest {

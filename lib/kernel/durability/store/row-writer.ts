@@ -2,17 +2,16 @@
 //
 // A save sends only what the row lacks, so it depends on knowing what the row has. Under one claim, a revision identifies a row's
 // content, because the row changes its format only together with its revision. A partial save names the revision that it builds on, and
-// the store refuses it if the row has another one.
+// the store refuses it if the row has another one. It also names one of the stored entries, because those can be lost without the row.
 import { EntryLog, extraTimeMs } from '../../../common/entries/index.js';
 import { WorkerStartError } from '../../../common/errors/index.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
+import type { LoggerPerType } from '../../../common/runtime/limited-logger.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
 import { runInSlices } from '../../../common/runtime/steps.js';
 import {
   addEntries,
   type ClaimResult,
-  type EntryChanges,
-  entryChangesOf,
   MAX_ROW_FORMAT,
   NO_ENTRIES,
   RowFormat,
@@ -23,6 +22,7 @@ import {
 } from '../../../stores/index.js';
 import type { SavedStateSource } from '../../workers/state/durable-state.js';
 import type { ActivationSpec, WorkerHost } from '../../workers/worker-host.interface.js';
+import { type EntrySample, type EntrySave, partialSaveOf, sampleOf, wholeSaveOf } from './entry-samples.js';
 import type { StoreConnection } from './store-connection.js';
 
 const FIRST_PAGE_ENTRIES = 500;
@@ -40,6 +40,7 @@ export interface RowContents extends RowVersion {
    * which the activation started.
    */
   readonly position?: number | 'found' | undefined;
+  readonly sample?: EntrySample | undefined;
 }
 
 export const NO_CONTENTS: RowContents = { revision: 0, format: RowFormat.plain };
@@ -55,6 +56,7 @@ export interface WriteOutcome {
 export interface RowWriterParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
+  readonly typeLogger: LoggerPerType;
   readonly host: Pick<WorkerHost, 'extendStart'>;
   /** True if a node that can't read entries hosts workers, and may therefore have to start any of them from its row. */
   hasOlderHosts(): boolean;
@@ -138,19 +140,23 @@ export class RowWriter {
     const log = usesEntries ? state.entries : undefined;
     const position = log?.position;
     const bytes = bytesOf(state.entries && !log ? state.plainBytes() : state.bytes);
-    let entries = hasEntries ? NO_ENTRIES : undefined;
+    let entrySave: EntrySave | undefined;
     if (log) {
       const from = known.position === 'found' ? state.foundPosition : known.position;
       const delta = from === undefined ? undefined : log.since(from);
-      const changes = runInSlices<EntryChanges>(
+      const changes = runInSlices(
         this.parts.runtime,
-        entryChangesOf(delta ?? log.records, !delta),
+        delta
+          ? partialSaveOf(log.records, state.byteLength - state.bytes.length, delta, known.sample)
+          : wholeSaveOf(log.records),
       );
       // A small save is sent synchronously, before this node writes to its peers.
-      entries = changes instanceof Promise ? await changes : changes;
+      entrySave = changes instanceof Promise ? await changes : changes;
     }
+    const entries = entrySave?.entries ?? (hasEntries ? NO_ENTRIES : undefined);
+    const ifEntry = entrySave?.ifEntry;
     const { name, fence, node, groups } = target;
-    const request = { name, fence, node, groups, revision, state: bytes, base: known, entries };
+    const request = { name, fence, node, groups, revision, state: bytes, base: known, entries, ifEntry };
     // Behind a backlog, the callers of a later revision couldn't wait for a second save.
     const refresh = (): SaveRequest | undefined => {
       if (state.revision === revision || entries || state.entries || !isCurrent()) return undefined;
@@ -159,12 +165,35 @@ export class RowWriter {
     };
     const result = await this.storeConnection.save(request, { isOverdue, refresh });
     const format = log ? RowFormat.entries : RowFormat.plain;
-    const sent = { revision, format, position, digests: result.isDone ? result.digests : undefined };
-    return {
-      revision,
-      result,
-      contents: result.isDone ? sent : contentsAfterMismatch(result.worker, target, known, sent),
-    };
+    const digests = result.isDone ? result.digests : undefined;
+    const sent = { revision, format, position, digests, sample: entrySave?.sample };
+    if (result.isDone) return { revision, result, contents: sent };
+    const row = result.worker;
+    if (row?.fence !== fence || row.node !== node) return { revision, result, contents: undefined };
+    if (row.revision !== known.revision || row.format !== known.format)
+      return { revision, result, contents: contentsAfterMismatch(row, known, sent) };
+    return { revision, result, contents: ifEntry === undefined ? undefined : this.entriesLost(row) };
+  }
+
+  /**
+   * Resolves to true if the store may have lost the entries of a saved state. A save then finds out.
+   *
+   * @throws StoreError
+   */
+  async mayLackEntries(name: string, known: RowContents, { entries }: SavedStateSource): Promise<boolean> {
+    if (!entries) return false;
+    const [ifEntry] = known.sample ?? (await runInSlices(this.parts.runtime, sampleOf(entries.records)));
+    return ifEntry !== undefined && !(await this.storeConnection.hasEntry({ name, ifEntry }));
+  }
+
+  /** Returns contents without a position, so that the next save writes all entries. */
+  private entriesLost({ name, type, revision, format }: StoredWorker): RowContents {
+    this.parts.typeLogger.warn(
+      type,
+      `The entries of "${name}" were missing from the store, so they're being written again from the worker's memory. ` +
+        "Was their table dropped or emptied? A sleeping worker whose entries are gone can't start until you restore a backup",
+    );
+    return { revision, format };
   }
 
   /** Checks whether the store can hold entries. If it can't, rows stay plain, which is slower but loses nothing. */
@@ -191,15 +220,11 @@ export class RowWriter {
  * or a backup was restored.
  */
 function contentsAfterMismatch(
-  row: StoredWorker | undefined,
-  { fence, node }: Target,
+  { revision, format }: StoredWorker,
   known: RowContents,
   sent: RowContents,
 ): RowContents | undefined {
-  if (row?.fence !== fence || row.node !== node) return undefined;
-  const { revision, format } = row;
   if (format > MAX_ROW_FORMAT || revision > sent.revision) return undefined;
-  if (revision === known.revision && format === known.format) return undefined;
   if (format !== RowFormat.entries || revision < known.revision) return { revision, format };
   // The records since the known position include those of the saves that timed out, and applying them again is harmless.
   return { revision, format, position: revision === sent.revision ? sent.position : known.position };

@@ -213,12 +213,18 @@ export class StoredNames {
    * is unavailable or doesn't reply promptly.
    */
   async ifAvailable<T>(name: string, step: () => Promise<T>): Promise<T | undefined> {
+    return this.storeConnection.outage === undefined ? this.ifPrompt(name, step) : undefined;
+  }
+
+  /** Like `ifAvailable`, but also tries during an outage, which is logged once for all workers. */
+  async ifPrompt<T>(name: string, step: () => Promise<T>): Promise<T | undefined> {
     const { runtime, logger } = this.parts;
-    if (this.storeConnection.outage !== undefined) return undefined;
+    const { outage } = this.storeConnection;
     try {
       return await withTimeout(runtime, OPTIONAL_WAIT_MS, `no reply within ${OPTIONAL_WAIT_MS} ms`, step);
     } catch (error) {
-      logger.warn(`Could not check whether the store has a row of "${name}": ${messageOf(error)}`);
+      if (outage === undefined)
+        logger.warn(`Could not check whether the store has a row of "${name}": ${messageOf(error)}`);
       return undefined;
     }
   }

@@ -129,6 +129,20 @@ export function describeEntries(databaseOf: () => Database, newName: () => strin
       await expectStored(2, FIRST);
     });
 
+    it('changes nothing unless the worker has the entry that the save builds on', async () => {
+      const { saveAll, all, expectStored } = await workers();
+      const save = (ifEntry: number, changes: Partial<EntryChanges>) =>
+        saveAll((name) => ({ ...entrySave(name, 2, changes), ifEntry }));
+      for (const changes of [{ written: [entryOf(5)] }, { deleted: [1] }, {}])
+        for (const missing of [0, 4])
+          expect(await save(missing, changes)).toMatchObject(
+            all({ isDone: false, worker: { revision: 1, format: 2, fence: 1, node: 'a' } }),
+          );
+      await expectStored(1, FIRST);
+      expect(await save(3, { written: [entryOf(5)], deleted: [1, 2] })).toEqual(all({ isDone: true }));
+      await expectStored(2, [entryOf(3), entryOf(5)]);
+    });
+
     it('refuses a save that would leave the entries behind', async () => {
       const { saveAll, all, expectStored } = await workers();
       const results = await saveAll((name) => ({
@@ -200,6 +214,19 @@ export function describeEntries(databaseOf: () => Database, newName: () => strin
         [entryOf(1), entryOf(2)],
       ]);
       expect(await store.find([plain], TIMEOUT_MS)).toMatchObject([{ revision: 1, format: 1 }]);
+    });
+
+    it("doesn't take the entry of another worker or cluster for a missing one", async () => {
+      const store = open();
+      const id = Number.MAX_SAFE_INTEGER;
+      const names = [await inserted(store, [entryOf(1)]), await inserted(store, [entryOf(id)]), newName()];
+      await inserted(open('other entries'), [entryOf(id)], names[0]);
+      const unconditional = entrySave(await inserted(store, []), 2, {});
+      const saves = names.map((name) => Object.assign(entrySave(name, 2, {}), { ifEntry: id }));
+      const results = await store.save([...saves, unconditional], TIMEOUT_MS);
+      expect(results.map(({ isDone }) => isDone)).toEqual([false, true, false, true]);
+      const checks = names.map((name) => ({ name, ifEntry: id }));
+      expect(await store.checkEntries(checks, TIMEOUT_MS)).toEqual([false, true, false]);
     });
 
     it('round-trips unusual names, IDs, fields, keys, and values', async () => {

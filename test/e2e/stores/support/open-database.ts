@@ -17,6 +17,8 @@ export interface OpenDatabase {
   readonly openStore: OpenStore;
   /** Adds the sleeping workers `cart-1` to `cart-<count>` to the cluster `shop`, whose table must exist. */
   seed(count: number): Promise<unknown>;
+  /** The ways to lose the entries of all workers, but not their rows. */
+  readonly entryLosses: Readonly<Record<string, () => unknown>>;
 }
 
 const COLUMNS = 'cluster, name, type, groups, state, revision, fence, node, registration, format';
@@ -27,6 +29,11 @@ const insertInto = (table: string, count: number): string => `
 const SEED_SCRIPT = `for n = 1, tonumber(ARGV[1]) do
   redis.call('HSET', 'swarm:{shop}:cart-' .. n, 'name', 'cart-' .. n, 'type', 'Cart', 'groups', '[]', 'state', '{"total":1}',
     'revision', 1, 'fence', 1, 'node', 'gone', 'registration', 'r-' .. n, 'format', 1)
+end`;
+const DELETE_ENTRIES_SCRIPT = `for _, key in ipairs(redis.call('KEYS', 'swarm:{shop}:*')) do
+  for _, field in ipairs(redis.call('HKEYS', key)) do
+    if string.sub(field, 1, 1) == '#' then redis.call('HDEL', key, field) end
+  end
 end`;
 const documentOf = (n: number) => ({
   _id: { cluster: 'shop', name: `cart-${n}` },
@@ -51,6 +58,10 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
     return {
       openStore: ({ sqliteStore }) => sqliteStore(database),
       seed: async (count) => database.exec(insertInto('swarm_workers', count)),
+      entryLosses: {
+        delete: () => database.exec('delete from swarm_workers_entries'),
+        drop: () => database.exec('drop table swarm_workers_entries'),
+      },
     };
   }
   if (kind === 'mongodb') {
@@ -63,6 +74,11 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
           .db()
           .collection('swarm_workers')
           .insertMany(Array.from({ length: count }, (_, index) => documentOf(index + 1))),
+      entryLosses: {
+        delete: () =>
+          client.db().command({ delete: 'swarm_workers_entries', deletes: [{ q: {}, limit: 0 }] }),
+        drop: () => client.db().command({ drop: 'swarm_workers_entries' }),
+      },
     };
   }
   const { host, port } = await startServer(kind);
@@ -72,6 +88,7 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
     return {
       openStore: ({ redisStore }) => redisStore(client),
       seed: (count) => client.eval(SEED_SCRIPT, 0, count),
+      entryLosses: { delete: () => client.eval(DELETE_ENTRIES_SCRIPT, 0) },
     };
   }
   if (kind === 'mariadb') {
@@ -83,6 +100,10 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
         pool.query(`insert into swarm_workers (${COLUMNS}, saved_at)
           select 'shop', concat('cart-', seq), 'Cart', '[]', '{"total":1}', 1, 1, 'gone', concat('r-', seq), 1, now()
           from seq_1_to_${count}`),
+      entryLosses: {
+        truncate: () => pool.query('truncate swarm_workers_entries'),
+        drop: () => pool.query('drop table swarm_workers_entries'),
+      },
     };
   }
   // Connections that are still closing report an error when the test kills the server.
@@ -91,5 +112,12 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
   return {
     openStore: ({ postgresStore }) => postgresStore(pool),
     seed: (count) => pool.query(`${insertInto('swarm.workers', count)}; analyze swarm.workers`),
+    entryLosses: {
+      truncate: () => pool.query('truncate swarm.workers_entries'),
+      drop: () => pool.query('drop table swarm.workers_entries'),
+      migrate: () =>
+        pool.query(`create table swarm.next (like swarm.workers_entries including all);
+          drop table swarm.workers_entries; alter table swarm.next rename to workers_entries`),
+    },
   };
 }

@@ -33,26 +33,6 @@ export async function expectTableCreation(
   ]);
 }
 
-/** `other` learns nothing of the drop, because `first` creates the table again. */
-export async function expectRewriteAfterDrop(
-  open: () => StateStore,
-  dropEntries: () => unknown,
-): Promise<void> {
-  const [first, other] = [nodeStore(open()), nodeStore(open())];
-  const save = async (node: NodeStore, name: string, revision: number) =>
-    (await node.save([entrySave(name, revision, { written: [entryOf(revision)] })], TIMEOUT_MS))[0];
-  await insertAll(first, ['a', 'new', 'old']);
-  await save(first, 'a', 1);
-  await save(other, 'new', 1);
-  for (const revision of [1, 2, 3]) await save(other, 'old', revision);
-
-  await dropEntries();
-  await expect(save(first, 'a', 2)).rejects.toThrow();
-  expect(await save(first, 'a', 2)).toMatchObject({ isDone: false, worker: { revision: 0 } });
-  expect(await save(other, 'new', 2)).toMatchObject({ isDone: false, worker: { revision: 0 } });
-  expect(await save(other, 'old', 4)).toMatchObject({ isDone: false, worker: { revision: 1 } });
-}
-
 /** Removes rows alone and in a batch, along with a plain row and a refused one. */
 export async function expectEntriesToBeDeleted(
   node: NodeStore,
