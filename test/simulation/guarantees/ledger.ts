@@ -12,6 +12,8 @@ export interface Outside {
   isTroubled: boolean;
   /** The number of entries that handlers have made. */
   runs: number;
+  /** The IDs of the calls that have made their worker fail. */
+  readonly failedCalls: Set<number>;
   /** The IDs of the calls whose entry a cast has exposed. */
   readonly announced: Set<number>;
   log(line: string): void;
@@ -123,7 +125,10 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
       this.timers.add(node.setTimeout(() => this.announce(id), 200));
     }
 
-    fail(): void {
+    fail(id: number): void {
+      // A retry must not add a failure, or the plan wouldn't decide whether the worker exceeds `maxRestarts`.
+      if (outside.failedCalls.has(id)) return;
+      outside.failedCalls.add(id);
       this.worker.fail(new Error('a connection broke'));
     }
 

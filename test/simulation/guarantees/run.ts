@@ -62,7 +62,14 @@ class GuaranteeRun {
   ) {
     const size = sizeOf(guarantee, plan);
     const log = (line: string): void => this.world.log(line);
-    this.outside = { hasStore: hasStore(guarantee), isTroubled: false, runs: 0, announced: new Set(), log };
+    this.outside = {
+      hasStore: hasStore(guarantee),
+      isTroubled: false,
+      runs: 0,
+      failedCalls: new Set(),
+      announced: new Set(),
+      log,
+    };
     this.world = new World({
       ...{ seed, debug, latencyMs: Number(plan.latencyMs) },
       ...{ hasStore: hasStore(guarantee), hasStorePeers: plan.discovery === 'store' },
@@ -94,7 +101,13 @@ class GuaranteeRun {
       };
     }
     const history = { calls: callers.calls, announced: outside.announced, finals };
-    return { violations: violationsOf(history, this.checks()), story: world.story };
+    // Within a guarantee's budget, nothing may be lost, so every alarm is false. Older nodes raise some that can't be fixed.
+    const alarms = this.plan.build === 'current' ? [...world.alarms] : [];
+    const violations = [
+      ...violationsOf(history, this.checks()),
+      ...alarms.map((name) => `alarm: state-lost for "${name}"`),
+    ];
+    return { violations, story: world.story };
   }
 
   private checks(): Checks {

@@ -95,6 +95,8 @@ export interface WorldOptions {
 
 export class World {
   readonly story: string[] = [];
+  /** The workers for which a node has emitted `state-lost`. */
+  readonly alarms = new Set<string>();
   readonly database: SimulatedDatabase;
   private readonly nodes: Node[] = [];
   private readonly scheduler: VirtualScheduler;
@@ -236,6 +238,7 @@ export class World {
   }
 
   private logEvent({ port }: Node, event: current.SwarmEvent): void {
+    if (event.type === 'state-lost') this.alarms.add(event.name);
     if (this.options.debug || event.type === 'state-lost')
       this.log(`n${port} EVENT ${JSON.stringify(event)}`);
   }

@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest';
 import { type DistributionStrategy, staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { changedCounter } from '../harness/changed-counter.js';
+import { QuorumLedgers } from '../harness/quorum-ledgers.js';
 import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 
 const LEASE_MS = 3_000;
@@ -63,4 +64,21 @@ it('explains a registration that times out because the nodes never agree on the 
     code: 'ERR_SWARM_OPERATION_TIMEOUT',
     message: expect.stringContaining('the nodes disagreed about which of them owns it'),
   });
+});
+
+it("keeps every state if a node loses power while a leaver's seat is vacant", async () => {
+  const ledgers = new QuorumLedgers({ seed: 1, size: 2 });
+  const { swarm } = ledgers;
+  await ledgers.form(3);
+  const [leaver, victim, survivor] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+  await swarm.settle(swarm.boot().started);
+  await swarm.settle(swarm.stop(leaver));
+  for (const { key } of swarm.alive) if (key !== victim.key) swarm.network.cut(victim.key, key);
+  swarm.crash(victim);
+  await swarm.advance(5 * LEASE_MS);
+  const reads = await swarm.settle(
+    Promise.all(ledgers.names.map((name) => ledgers.call(survivor, name, null))),
+  );
+  expect(reads).toEqual(ledgers.names.map(() => [expect.any(Number)]));
+  expect(ledgers.violations).toEqual([]);
 });

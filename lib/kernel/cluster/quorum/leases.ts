@@ -30,8 +30,8 @@ interface Lease {
   until: number;
   /** When the lease expired, or `undefined` if it's valid or has never been granted. */
   ranOutAt: number | undefined;
-  /** The members that held a quorum seat when the lease was last extended. */
-  voters: readonly Member[];
+  /** The quorum seats when the lease was last extended. */
+  seats: Seats | undefined;
 }
 
 /** This node's leases, one for each worker type with a quorum. */
@@ -53,9 +53,9 @@ export class Leases {
     return this.leases.get(type)?.until ?? Infinity;
   }
 
-  /** Returns the members that had a seat when the type's lease was last extended, including this node. */
-  votersOf(type: string): readonly Member[] {
-    return this.leases.get(type)?.voters ?? [];
+  /** Returns the quorum seats as they were when the type's lease was last extended. */
+  lastSeatsOf(type: string): Seats | undefined {
+    return this.leases.get(type)?.seats;
   }
 
   /** Lists each lease's remaining time for `inspect()`. */
@@ -81,7 +81,7 @@ export class Leases {
    */
   reset(type: string): void {
     if (this.parts.quorums.has(type))
-      this.leases.set(type, { until: -Infinity, ranOutAt: undefined, voters: [] });
+      this.leases.set(type, { until: -Infinity, ranOutAt: undefined, seats: undefined });
   }
 
   /**
@@ -103,7 +103,7 @@ export class Leases {
       if (until > previousUntil && until >= now) {
         lease.until = until;
         lease.ranOutAt = undefined;
-        lease.voters = this.parts.seatsOf(type).members;
+        lease.seats = this.parts.seatsOf(type);
         this.parts.leaseExtended(type, until);
         if (previousUntil < now) regained.push(type);
       } else if (ranOutAt !== undefined && this.grantedUntil(type) >= now) {
@@ -140,7 +140,7 @@ export class Leases {
   private isGrantor(member: Member, former: Lease | undefined): boolean {
     if (!hasJoined(member) || !member.acceptedUs || member.firstAckAt === undefined) return false;
     if (former?.ranOutAt === undefined) return true;
-    const hadSeat = former.voters.some(({ info }) => info.id === member.info.id);
+    const hadSeat = former.seats?.members.some(({ info }) => info.id === member.info.id) ?? false;
     return hadSeat && member.firstAckAt <= former.ranOutAt;
   }
 }

@@ -5,7 +5,7 @@
 import { isSilence } from '../../cluster/down-reasons.js';
 import type { Member } from '../../cluster/member.js';
 import type { Members } from '../../cluster/members.js';
-import type { DownCause, Leases } from '../../cluster/quorum/index.js';
+import type { DownCause, Fencing, Leases, Seats } from '../../cluster/quorum/index.js';
 
 /** Maximum number of absences to remember. One remains after each loss of a majority. */
 const MAX_ABSENCES = 64;
@@ -15,13 +15,16 @@ interface Absence {
   readonly type: string;
   /** The incarnation that lost the lease. Later incarnations receive new replicas. */
   readonly incarnation: number;
-  /** The nodes that had a seat when the lease was last extended. */
-  readonly voters: readonly Member[];
+  /** The quorum seats when the lease was last extended. */
+  readonly seats: Seats | undefined;
+  /** The type's hosts when the lease expired, in the order in which they get a seat. */
+  readonly hosts: readonly Member[];
 }
 
 export interface MissedQuorumsParts {
   readonly members: Pick<Members, 'self' | 'get'>;
-  readonly leases: Pick<Leases, 'isHeld' | 'votersOf'>;
+  readonly leases: Pick<Leases, 'isHeld' | 'lastSeatsOf'>;
+  readonly fencing: Pick<Fencing, 'seatsOf'>;
   /** The quorum size of each worker type that has one. */
   readonly quorums: ReadonlyMap<string, number>;
 }
@@ -31,6 +34,8 @@ export class MissedQuorums {
   private absences: Absence[] = [];
   /** The former members whose processes were seen to end, as opposed to going silent. */
   private readonly ended = new WeakMap<Member, 'left' | 'crashed'>();
+  /** See `Absence.hosts`. */
+  private readonly hostsByType = new Map<string, readonly Member[]>();
 
   constructor(private readonly parts: MissedQuorumsParts) {}
 
@@ -49,8 +54,14 @@ export class MissedQuorums {
     this.absences = [...this.absences, ...current].slice(-MAX_ABSENCES);
   }
 
-  /** Forgets the absences that are accounted for, so that later crashes don't put them in doubt again. */
   membersChanged(): void {
+    const { quorums, leases, fencing } = this.parts;
+    for (const [type, size] of quorums) {
+      if (!leases.isHeld(type)) continue;
+      const { members, surplus } = fencing.seatsOf(type);
+      this.hostsByType.set(type, [...members, ...surplus.filter(({ info }) => info.quorums[type] === size)]);
+    }
+    // Forget the absences that are accounted for, so that later crashes don't put them in doubt again.
     if (this.absences.length === 0 || this.parts.members.self.status === 'joining') return;
     this.absences = this.absences.filter((absence) => this.mayHaveMissedQuorum(absence));
   }
@@ -72,17 +83,32 @@ export class MissedQuorums {
 
   private currentAbsence(type: string): Absence {
     const { members, leases } = this.parts;
-    return { type, incarnation: members.self.info.incarnation, voters: leases.votersOf(type) };
+    return {
+      type,
+      incarnation: members.self.info.incarnation,
+      seats: leases.lastSeatsOf(type),
+      hosts: this.hostsByType.get(type) ?? [],
+    };
   }
 
-  private mayHaveMissedQuorum({ type, voters }: Absence): boolean {
+  private mayHaveMissedQuorum({ type, seats, hosts }: Absence): boolean {
+    if (!seats) return false;
     const size = this.parts.quorums.get(type) ?? 1;
+    const voters = this.votersAmong(seats, hosts);
     const gone = voters.filter((voter) => !this.isPresent(voter));
     // Any quorum overlaps with these processes, and they've forgotten nothing.
     if (voters.length - gone.length >= size) return false;
     // A silent node may have formed a quorum with nodes that this node has never met.
     if (gone.some((voter) => !this.ended.has(voter))) return true;
     return gone.filter((voter) => this.ended.get(voter) === 'crashed').length >= size;
+  }
+
+  /** Returns the members that had a seat. If one has left, as in a deploy, the member that was next in line replaces it. */
+  private votersAmong({ members, unreachable, quorumSize }: Seats, hosts: readonly Member[]): Member[] {
+    const waiting = hosts.filter((host) => !members.some(({ info }) => info.id === host.info.id));
+    return [...members, ...waiting]
+      .filter((member) => this.ended.get(member) !== 'left')
+      .slice(0, 2 * quorumSize - 1 - unreachable.length);
   }
 
   /** Returns true if the former member's process is this node or is linked to it. */
