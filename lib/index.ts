@@ -26,6 +26,7 @@ export {
   multicast,
   type MulticastOptions,
   type PeersFileOptions,
+  privateAddress,
   staticPeers,
   storePeers,
 } from './discovery/index.js';
@@ -108,6 +109,7 @@ export {
   type WorkerRef,
 } from './nest/services/index.js';
 export { StateStore } from './stores/backend/state-store.js';
+export { SwarmScriptModule } from './nest/module/swarm-script.module.js';
 export { SwarmModule } from './swarm.module.js';
 export type {
   SwarmDrainOptions,

@@ -8,6 +8,7 @@ import {
   type OnModuleDestroy,
   Optional,
 } from '@nestjs/common';
+import * as nestCommon from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { setHttpExceptionClass } from './common/errors/http-exception.js';
 import { SwarmConfigurationError } from './common/errors/index.js';
@@ -20,7 +21,7 @@ import type { SwarmModuleOptions } from './nest/options/swarm-options.js';
 
 // Lets callers receive a worker's `HttpException` as an `HttpException`. This runs at import time, because
 // tests may create these errors without an application.
-setHttpExceptionClass(HttpException);
+setHttpExceptionClass(HttpException, nestCommon);
 
 /**
  * Turns your application into a cluster node. Import `SwarmModule.forRoot()` once, in the root module. You

@@ -25,7 +25,7 @@ const TYPED_ARRAYS: ReadonlyArray<new (buffer: ArrayBuffer) => ArrayBufferView> 
   BigUint64Array,
 ];
 
-/** @throws TypeError if the value is circular, is nested too deeply, or contains a function or a symbol */
+/** @throws TypeError if the value is circular, is nested too deeply, or contains a function, a symbol, or a Blob */
 export function encode(value: unknown, maxDepth: number): string {
   return JSON.stringify(toTagged(value, maxDepth));
 }
@@ -92,8 +92,16 @@ function objectToTagged(value: object, depth: number): unknown {
       const { buffer, byteOffset, byteLength } = value as ArrayBufferView;
       return ['$b', kind, base64Of(new Uint8Array(buffer, byteOffset, byteLength))];
     }
+    if ('~public' in value) return value['~public'];
     if ('toJSON' in value && typeof value.toJSON === 'function')
       return toTagged(value.toJSON(), deeper(depth));
+    // A built-in object, such as a Blob, keeps its content in internal slots, so it would arrive empty.
+    if (
+      kind === 'Blob' ||
+      kind === 'File' ||
+      (kind !== 'Object' && kind !== 'Error' && Object.keys(value).length === 0)
+    )
+      throw new TypeError(`a ${kind} cannot be serialized`);
   }
   const inner = deeper(depth);
   const copy: Record<string, unknown> = {};

@@ -40,7 +40,7 @@ export interface DiscoveryProvider {
   readonly name: string;
   /**
    * Called once, before the first `candidates` call. A provider that announces its node must do so before the
-   * promise resolves.
+   * promise resolves. With `SwarmScriptModule`, it's called again after `stop`.
    */
   start?(context: DiscoveryContext): Promise<void>;
   /**

@@ -6,5 +6,6 @@ export type { KubernetesOptions } from './kubernetes-options.js';
 export { isLocalMachine, localMachine, type LocalMachineOptions } from './local-machine-discovery.js';
 export { multicast } from './multicast-discovery.js';
 export type { MulticastOptions } from './multicast-options.js';
+export { privateAddress } from './private-address.js';
 export { type PeersFileOptions, staticPeers } from './static-peers-discovery.js';
 export { isStorePeers, storePeers } from './store-peers-discovery.js';

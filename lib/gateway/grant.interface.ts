@@ -1,4 +1,4 @@
-import type { SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.js';
+import type { GivenCaller, SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.js';
 import type { PresenceDataOf, PresenceUserOf } from '../nest/presence/presence-types.js';
 import type { Answer, HandlerOf, MessageArgs, StartArgs } from '../nest/services/message-types.js';
 import type { FeedEvent, FeedsOf, StreamItem } from '../nest/services/stream-types.js';
@@ -24,11 +24,14 @@ export interface Grant<W> {
   readonly feed?: { readonly [K in FeedsOf<W>]?: HandlerOf<W> | true | undefined } | undefined;
   /** Payloads that replace the client's, by method. Use it for a per-user query, such as `{ hand: user.id }`. */
   readonly data?: { readonly [K in HandlerOf<W>]?: MessageArgs<W, K>[0] } | undefined;
-  /** Lets the client see the members, and enter as this user. The other members see this value. */
+  /** Lets the client see the members, and enter as this user. The other members see this value, without its hidden fields. */
   readonly presence?: PresenceUserOf<W> | undefined;
   /** Ends the ticket before the module's `ticketTtlMs`, for example when the user's token expires. */
   readonly expiresAt?: Date | undefined;
 }
+
+/** A `Grant` whose caller may have a numeric `id`. */
+export type GivenGrant<W> = Omit<Grant<W>, 'caller'> & { readonly caller: GivenCaller };
 
 /** The type of member `K` of grant `G`, or `never` if it has none. */
 type Granted<G, K extends string> = G extends unknown

@@ -27,7 +27,7 @@ export class Session {
   readonly existing: WorkerRef;
   /** Starts the worker if the ticket allows that. */
   readonly ref: WorkerRef;
-  /** Like `ref`, with the ticket's caller and request context. */
+  /** Like `ref`, with the request context of the latest ticket. */
   callerRef!: WorkerRef;
   private identity!: ClientIdentity;
   /** The registration that the client was last told about. */
@@ -45,8 +45,10 @@ export class Session {
   ) {
     const { name, type, create } = (this.permit = ticket.permit);
     this.fingerprint = ticket.fingerprint;
-    this.existing = parts.swarm.existing(name, type);
-    this.ref = create ? parts.swarm.ref(name, type, create.args) : this.existing;
+    this.existing = parts.access.refFor(parts.swarm.existing(name, type), ticket.identity);
+    this.ref = create
+      ? parts.access.refFor(parts.swarm.ref(name, type, create.args), ticket.identity)
+      : this.existing;
     this.extend(ticket);
   }
 

@@ -3,8 +3,9 @@ import type { Ticket } from '../client/ticket.interface.js';
 import { NoNodeAvailableError } from '../common/errors/index.js';
 import { SwarmRegistry } from '../nest/services/swarm-registry.service.js';
 import { GatewayLifecycle } from './gateway-lifecycle.js';
-import type { ApiOf, Grant } from './grant.interface.js';
-import { ClassPermits } from './permit.js';
+import type { ApiOf, GivenGrant, Grant } from './grant.interface.js';
+import { ClassPermits, type Permit } from './permit.js';
+import { SwarmNodeLifecycle } from '../nest/module/node-lifecycle.js';
 
 /** Issues the tickets that let clients use workers. You can inject it anywhere. */
 @Injectable()
@@ -14,6 +15,7 @@ export class SwarmGateway {
   constructor(
     private readonly lifecycle: GatewayLifecycle,
     private readonly swarm: SwarmRegistry,
+    private readonly node: SwarmNodeLifecycle,
   ) {}
 
   /**
@@ -23,10 +25,10 @@ export class SwarmGateway {
    * @throws SwarmConfigurationError if the grant lists something that the class doesn't have, or that must be read-only
    * @throws NoNodeAvailableError while a node that hosts the class runs a version before 0.5.0, or this node is unfit
    * because of its clock
-   * @throws TypeError if `caller.id` isn't a string, or is empty
+   * @throws TypeError if `caller.id` isn't a non-empty string or a safe integer
    * @throws InvalidNameError, PayloadTooLargeError, or UnserializableError if the name or the grant can't be sent
    */
-  ticket<W, const G extends Grant<W>>(
+  ticket<W, const G extends GivenGrant<W>>(
     name: string,
     worker: Type<W>,
     grant: G & { readonly [K in Exclude<keyof G, keyof Grant<W>>]: never },
@@ -34,12 +36,25 @@ export class SwarmGateway {
     const { access, tickets, options } = this.lifecycle;
     const { type } = this.swarm.existing(name, worker);
     const identity = access.identify(grant.caller);
-    const permit = this.permitsOf(worker).permitOf(name, type, grant as Grant<unknown>);
+    const granted = this.permitsOf(worker).permitOf(name, type, grant as Grant<unknown>);
+    const permit = { ...granted, presence: access.publicCopyOf(granted.presence, 'grant.presence') };
+    if (this.node.skipsGlobalPipes) this.warnAboutPipes(worker, permit);
     access.assertHostsAreCurrent(type);
     if (this.lifecycle.hasWrongClock())
       throw new NoNodeAvailableError("this node can't issue tickets, because its clock is wrong");
     const expiresAt = Math.min(Date.now() + options.ticketTtlMs, grant.expiresAt?.getTime() ?? Infinity);
     return { ticket: tickets.write({ permit, identity, expiresAt }) };
+  }
+
+  private warnAboutPipes(worker: Type, permit: Permit): void {
+    const methods = this.permitsOf(worker).uncheckedIn(permit);
+    if (methods.length === 0) return;
+    this.node.logger.advise({
+      id: 'global-pipes',
+      subject: permit.type,
+      problem: `A ticket lets a browser send any payload to ${methods.join(', ')} of ${permit.type}, because your global pipes don't apply to workers`,
+      remedy: "Set inheritAppConfig: { pipes: 'gateway' }, or put a pipe on each handler",
+    });
   }
 
   private permitsOf(worker: Type): ClassPermits {

@@ -25,6 +25,8 @@ export const Header = {
   trace: 'trace',
   /** The `SwarmCaller` on whose behalf the message is sent, encoded as a payload. */
   caller: 'caller',
+  /** The results are for a user. See `Audience`. */
+  audience: 'audience',
 } as const;
 
 /**

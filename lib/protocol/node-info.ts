@@ -84,6 +84,8 @@ export interface NodeInfo extends Address {
   readonly stateVersions?: Readonly<Record<string, number>>;
   /** The script that the process was started with. Absent if there is none, as in a REPL. */
   readonly entry?: EntryFile;
+  /** True if the process runs with `NODE_ENV=test`. Not sent before 0.6.0. */
+  readonly isTest?: boolean;
 }
 
 /** The address and identity needed to dial a specific cluster member. */

@@ -14,7 +14,7 @@ import { WorkerRefs } from '../nest/services/worker-ref.js';
 import { memoryStore } from '../stores/memory-store.js';
 import { SwarmModule } from '../swarm.module.js';
 import type { PendingReminder } from '../kernel/workers/api/reminder-time.interface.js';
-import type { SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.js';
+import type { GivenCaller, SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.js';
 import type { WorkerDefinition } from '../kernel/workers/api/worker-definition.interface.js';
 import { isProvidedBy } from './is-provided-by.js';
 import { LastingHolder } from './lasting-holder.js';
@@ -35,7 +35,7 @@ export interface TestWorker<W> {
   /** The current instance of the worker class, or `undefined` if the worker is asleep or has stopped. */
   readonly instance: W | undefined;
   /** Like `ref`, but its calls, casts, and streams have this `ctx.caller`, as those of a browser client do. */
-  as(caller: SwarmCaller): WorkerRef<W>;
+  as(caller: SwarmCaller | GivenCaller): WorkerRef<W>;
   /** Returns the worker's pending reminders, earliest first, without waking it. */
   reminders(): Promise<readonly PendingReminder[]>;
   /** Returns the worker's pending tasks, earliest first, without waking it. */
@@ -175,7 +175,7 @@ class RunningTestWorker<W> implements TestWorker<W> {
     return this.node.parts.host.instanceOf(this.name) as W | undefined;
   }
 
-  as(caller: SwarmCaller): WorkerRef<W> {
+  as(caller: GivenCaller): WorkerRef<W> {
     const access = new ClientAccess(this.holder);
     return access.refFor(this.ref, access.identify(caller));
   }

@@ -3,6 +3,7 @@
 export const UNSET_KERNEL_OPTIONS = {
   isClusterUnnamed: undefined,
   entry: undefined,
+  isTest: undefined,
   isDiscoveryExact: undefined,
   minNodes: undefined,
   linearizable: undefined,

@@ -12,6 +12,8 @@ export interface HolderRef {
   readonly node: string | undefined;
   /** The fencing token, which increases with each activation of the worker. */
   readonly fence: number | undefined;
+  /** Returns a ref that acts for a user. See `WorkerRef.as`. */
+  as(caller: { readonly id: string | number }): HolderRef;
   /** Sends a message and waits for the reply. See `WorkerRef.call`. */
   call(
     pattern: string,

@@ -13,13 +13,15 @@ export interface HttpErrorResponse {
   readonly response: unknown;
   /** Set only if `response` is a string (Nest 12 and newer). */
   readonly errorCode?: string | undefined;
+  /** The name of the exception's nearest built-in class, such as `ConflictException`. */
+  readonly base?: string | undefined;
 }
 
 /**
- * Maps an error class's prototype to its variant that inherits from `HttpException`. `ORIGINAL_PROTOTYPES` is
+ * Maps an error class's prototype to its variants, by the exception that each inherits from. `ORIGINAL_PROTOTYPES` is
  * the reverse map.
  */
-const HTTP_PROTOTYPES = new WeakMap<object, object>();
+const HTTP_PROTOTYPES = new WeakMap<object, Map<object, object>>();
 const ORIGINAL_PROTOTYPES = new WeakMap<object, object>();
 const CLIENT_ERRORS = new WeakSet<object>();
 const isOrdinaryInstance = Function.prototype[Symbol.hasInstance];
@@ -29,10 +31,32 @@ const isOrdinaryInstance = Function.prototype[Symbol.hasInstance];
  * without Nest, for example in the simulation.
  */
 let httpException: object | undefined;
+/** The prototypes of Nest's subclasses of `HttpException`, by their exported names, which survive minifying. */
+const BUILT_INS = new Map<string | undefined, object>();
 
-/** Sets the `HttpException` class that `becomeHttpException` uses. */
-export function setHttpExceptionClass(cls: { readonly prototype: object }): void {
+/**
+ * Sets the classes that `becomeHttpException` uses.
+ *
+ * @param exported the exports of `@nestjs/common`
+ */
+export function setHttpExceptionClass(cls: { readonly prototype: object }, exported: object = {}): void {
   httpException = cls.prototype;
+  for (const [name, value] of Object.entries(exported))
+    if (typeof value === 'function' && isOrdinaryInstance.call(cls as never, value.prototype))
+      BUILT_INS.set(name, value.prototype as object);
+}
+
+/** Returns the name of the built-in class that an `HttpException` is an instance of, if any. Its status doesn't count. */
+export function builtInNameOf(thrown: unknown): string | undefined {
+  for (const [name, prototype] of BUILT_INS) if (prototype.isPrototypeOf(thrown as object)) return name;
+  return undefined;
+}
+
+/** Returns `RemoteFailure.base` for an exception with this name, or `undefined` if the name says the same. */
+export function baseOf(thrown: object, name: string): string | undefined {
+  const isNamesake = BUILT_INS.has(name) && httpException?.isPrototypeOf(thrown);
+  const base = builtInNameOf(thrown) ?? (isNamesake ? 'HttpException' : undefined);
+  return base === name ? undefined : base;
 }
 
 /**
@@ -53,13 +77,15 @@ export function httpResponseOf(thrown: unknown): HttpErrorResponse | undefined {
 }
 
 /** Turns `error` into an `HttpException` with the given response, preserving its class and fields. */
-export function becomeHttpException(error: Error, { response, errorCode }: HttpErrorResponse): void {
+export function becomeHttpException(error: Error, { response, errorCode, base }: HttpErrorResponse): void {
   if (!httpException) return;
   // These properties are non-enumerable so that they aren't serialized or logged.
   Object.defineProperty(error, 'response', { value: response, configurable: true, writable: true });
   if (errorCode !== undefined) Object.defineProperty(error, 'errorCode', { value: errorCode });
-  if (CLIENT_ERRORS.delete(error)) return;
-  Object.setPrototypeOf(error, httpPrototypeOf(Object.getPrototypeOf(error) as object, httpException));
+  CLIENT_ERRORS.delete(error);
+  const current = Object.getPrototypeOf(error) as object;
+  const original = ORIGINAL_PROTOTYPES.get(current) ?? current;
+  Object.setPrototypeOf(error, httpPrototypeOf(original, BUILT_INS.get(base) ?? httpException));
 }
 
 /** Turns one of the swarm's own errors into an `HttpException`, with its message or, if that isn't exposed, its status text. */
@@ -84,13 +110,14 @@ export function isInstanceOf(cls: { readonly prototype: object }, value: unknown
 
 /** Returns a prototype that inherits from `base` and has all the members of the error's class hierarchy. */
 function httpPrototypeOf(original: object, base: object): object {
-  const known = HTTP_PROTOTYPES.get(original);
+  const variants = HTTP_PROTOTYPES.get(original) ?? new Map<object, object>();
+  const known = variants.get(base);
   if (known) return known;
   const members: PropertyDescriptorMap[] = [];
   for (let at = original; at !== Error.prototype; at = Object.getPrototypeOf(at) as object)
     members.unshift(Object.getOwnPropertyDescriptors(at) as PropertyDescriptorMap);
   const form = Object.create(base, Object.assign({}, ...members) as PropertyDescriptorMap) as object;
-  HTTP_PROTOTYPES.set(original, form);
+  HTTP_PROTOTYPES.set(original, variants.set(base, form));
   ORIGINAL_PROTOTYPES.set(form, original);
   return form;
 }

@@ -1,6 +1,7 @@
-import { becomeHttpException, type HttpErrorResponse, httpResponseOf } from './http-exception.js';
+import { baseOf, becomeHttpException, type HttpErrorResponse, httpResponseOf } from './http-exception.js';
 import { isExposed, SwarmError } from './swarm.error.js';
 import { TRANSIENT_STATUSES } from './transient-statuses.js';
+import { errorNameOf } from './thrown.js';
 
 /**
  * The serializable properties of an error thrown by a handler. For an `RpcException` or `HttpException`,
@@ -9,6 +10,8 @@ import { TRANSIENT_STATUSES } from './transient-statuses.js';
 export interface RemoteFailure {
   readonly name: string;
   readonly message: string;
+  /** For a subclass of one of Nest's exceptions, the name of that built-in class, such as `ConflictException`. */
+  readonly base?: string;
   readonly code?: string | number;
   /** The HTTP status. Set only for an `HttpException`. */
   readonly statusCode?: number;
@@ -21,10 +24,10 @@ export interface RemoteFailure {
 
 /** Returns the HTTP response for a failure, or `undefined` if the handler didn't throw an `HttpException`. */
 export function httpResponseOfFailure(remote: RemoteFailure): HttpErrorResponse | undefined {
-  const { statusCode: status, message, errorCode } = remote;
+  const { statusCode: status, message, errorCode, base = remote.name } = remote;
   if (status === undefined) return undefined;
   // `payload` is absent if it couldn't be serialized, which is different from being `undefined`.
-  return { status, response: 'payload' in remote ? remote.payload : message, errorCode };
+  return { status, response: 'payload' in remote ? remote.payload : message, errorCode, base };
 }
 
 /**
@@ -32,11 +35,12 @@ export function httpResponseOfFailure(remote: RemoteFailure): HttpErrorResponse 
  */
 export function httpFieldsOf(
   thrown: unknown,
-): Pick<RemoteFailure, 'statusCode' | 'payload' | 'errorCode'> | undefined {
+): Pick<RemoteFailure, 'statusCode' | 'payload' | 'errorCode' | 'base'> | undefined {
   const answer = httpResponseOf(thrown);
   if (!answer) return undefined;
   const { status: statusCode, response: payload, errorCode } = answer;
-  return { statusCode, payload, ...(errorCode === undefined ? {} : { errorCode }) };
+  const base = baseOf(thrown as object, errorNameOf(thrown as object));
+  return { statusCode, payload, ...(base && { base }), ...(errorCode === undefined ? {} : { errorCode }) };
 }
 
 /**
@@ -44,7 +48,8 @@ export function httpFieldsOf(
  *
  * The HTTP status depends on what the handler threw:
  *
- * - For an `HttpException`, this error is also an `HttpException` with the same response. Nest and your
+ * - For an `HttpException`, this error is also an `HttpException` with the same response, and an instance of
+ *   the nearest built-in class, such as `ConflictException`. Nest and your
  *   exception filters treat it as if a controller had thrown it.
  * - For a swarm error with status 503 or 504, such as a timeout in a nested call, the status is preserved so
  *   that clients know to retry.

@@ -1,4 +1,9 @@
-import { becomeHttpException, type HttpErrorResponse, httpResponseOf } from './http-exception.js';
+import {
+  becomeHttpException,
+  builtInNameOf,
+  type HttpErrorResponse,
+  httpResponseOf,
+} from './http-exception.js';
 import { httpResponseOfFailure, RemoteError } from './remote.error.js';
 import { SwarmError } from './swarm.error.js';
 
@@ -30,7 +35,9 @@ export class WorkerStartError extends SwarmError {
  */
 function responseOfCause(cause: unknown): HttpErrorResponse | undefined {
   try {
-    return cause instanceof RemoteError ? httpResponseOfFailure(cause.remote) : httpResponseOf(cause);
+    if (cause instanceof RemoteError) return httpResponseOfFailure(cause.remote);
+    const response = httpResponseOf(cause);
+    return response && { ...response, base: builtInNameOf(cause) };
   } catch {
     return undefined;
   }

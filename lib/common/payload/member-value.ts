@@ -7,10 +7,13 @@ import { MAX_PRESENCE_BYTES } from '../presence/presence-limits.js';
  * @param root the value's name in errors
  * @throws UnserializableError, PayloadTooLargeError
  */
-export function copyMemberValue(codec: PayloadCodec, value: unknown, root: 'data' | 'user'): unknown {
-  const copy = codec.decode(
-    codec.encode(value, { root, instances: 'flatten', maxBytes: MAX_PRESENCE_BYTES }),
-  );
+export function copyMemberValue(
+  codec: PayloadCodec,
+  value: unknown,
+  root: 'data' | 'user',
+  instances: 'flatten' | 'public' = 'flatten',
+): unknown {
+  const copy = codec.decode(codec.encode(value, { root, instances, maxBytes: MAX_PRESENCE_BYTES }));
   // Batches and saved entries nest the value, which counts toward the depth limit.
   codec.encode([[[[copy]]]], { root, instances: 'flatten', maxBytes: Infinity });
   return copy;

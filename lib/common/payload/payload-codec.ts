@@ -7,6 +7,7 @@ import { PayloadDecoder } from './payload-decoder.js';
 import { PayloadEncoder } from './payload-encoder.js';
 import { explainPayloadProblem } from './payload-problem.js';
 import { StringCache } from './string-cache.js';
+import { HiddenFields, type HiddenFieldsSource } from './hidden-fields.js';
 
 /** The encoding of `undefined`, the most common reply. */
 const NOTHING = new Uint8Array(0);
@@ -19,8 +20,14 @@ const NOTHING = new Uint8Array(0);
  * Worker refs must be class instances, because `refs.describe` isn't called for plain objects, arrays, or
  * primitives.
  */
-export function createPayloadCodec({ refs }: { readonly refs: RefFactory }): PayloadCodec {
-  return new TaggedPayloadCodec(refs);
+export function createPayloadCodec({
+  refs,
+  classes,
+}: {
+  readonly refs: RefFactory;
+  readonly classes?: HiddenFieldsSource | undefined;
+}): PayloadCodec {
+  return new TaggedPayloadCodec(refs, new HiddenFields(refs, classes));
 }
 
 class TaggedPayloadCodec implements PayloadCodec {
@@ -30,7 +37,10 @@ class TaggedPayloadCodec implements PayloadCodec {
    */
   private encoder: PayloadEncoder | undefined;
 
-  constructor(private readonly refs: RefFactory) {}
+  constructor(
+    private readonly refs: RefFactory,
+    private readonly hidden: HiddenFields,
+  ) {}
 
   encode(value: unknown, rules: PayloadRules, isSentOnce = false): Uint8Array {
     if (value === undefined) return NOTHING;
@@ -44,7 +54,7 @@ class TaggedPayloadCodec implements PayloadCodec {
   }
 
   private encoded<T>(value: unknown, rules: PayloadRules, encode: (encoder: PayloadEncoder) => T): T {
-    const encoder = this.encoder ?? new PayloadEncoder(this.refs);
+    const encoder = this.encoder ?? new PayloadEncoder(this.refs, this.hidden);
     this.encoder = undefined;
     try {
       return encode(encoder);
@@ -69,8 +79,9 @@ class TaggedPayloadCodec implements PayloadCodec {
     ) {
       return value;
     }
+    if (rules.instances === 'public') return this.decode(this.encode(value, rules));
     try {
-      return new PayloadCopier(this.refs, rules, value).copy(value, 0);
+      return new PayloadCopier(this.refs, this.hidden, rules, value).copy(value, 0);
     } catch (error) {
       throw this.toPayloadError(error, value, rules);
     }
@@ -78,6 +89,6 @@ class TaggedPayloadCodec implements PayloadCodec {
 
   private toPayloadError(error: unknown, value: unknown, rules: PayloadRules): Error {
     if (error instanceof PayloadTooLargeError || error instanceof UnserializableError) return error;
-    return explainPayloadProblem(value, rules, this.refs, error);
+    return explainPayloadProblem(value, rules, this.refs, this.hidden, error);
   }
 }

@@ -7,6 +7,7 @@ import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
+import type { HiddenFields } from './hidden-fields.js';
 
 /** The number of bytes copied that triggers an estimate of the value's total size. Most values never get that far. */
 const MEASURE_FROM_BYTES = 512 * 1024;
@@ -26,6 +27,7 @@ export class PayloadCopier {
   /** @param root the top-level value, used to estimate the total size */
   constructor(
     private readonly refs: RefFactory,
+    private readonly hidden: HiddenFields,
     private readonly rules: PayloadRules,
     private readonly root: unknown,
   ) {
@@ -78,6 +80,7 @@ export class PayloadCopier {
   private otherObject(value: object, depth: number): unknown {
     const kind = kindOf(value, this.refs);
     if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) throw new PayloadProblem();
+    if (kind === 'instance') this.hidden.flattened(value);
     switch (kind) {
       case 'plain':
       case 'instance':

@@ -10,6 +10,7 @@ import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
+import type { HiddenFields } from './hidden-fields.js';
 
 /** The longest string whose length fits in its tag. */
 const SHORT_STRING = 31;
@@ -49,7 +50,10 @@ export class PayloadEncoder {
   /** The size in bytes that triggers the next `limitReached` check. */
   private checkAboveBytes = 0;
 
-  constructor(private readonly refs: RefFactory) {}
+  constructor(
+    private readonly refs: RefFactory,
+    private readonly hidden: HiddenFields,
+  ) {}
 
   /** @throws PayloadProblem, PayloadTooLargeError, or any error thrown by one of the value's getters */
   encode(value: unknown, rules: PayloadRules): Uint8Array {
@@ -211,6 +215,10 @@ export class PayloadEncoder {
     const { out } = this;
     const kind = kindOf(value, this.refs);
     if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) throw new PayloadProblem();
+    if (this.rules.instances === 'public') {
+      const form = this.hidden.publicFormOf(value, kind);
+      if (form !== value) return isPlainObject(form) ? this.fields(form, depth) : this.value(form, depth);
+    } else if (kind === 'instance') this.hidden.flattened(value);
     switch (kind) {
       case 'plain':
       case 'instance':
@@ -313,6 +321,8 @@ export class PayloadEncoder {
     const { root, maxBytes } = this.rules;
     if (bytes > maxBytes) throw new PayloadTooLargeError(root, bytes, maxBytes);
     this.checkAboveBytes = maxBytes;
+    // The estimate would include hidden fields.
+    if (this.rules.instances === 'public') return;
     const least = minPayloadBytes(this.root, this.refs);
     if (least > maxBytes) throw new PayloadTooLargeError(root, least, maxBytes);
   }

@@ -3,6 +3,7 @@ import { messageOf } from '../errors/thrown.js';
 import type { PayloadRules, RefFactory } from './payload.interface.js';
 import { kindOf, losesItsClass, whyUnserializable } from './payload-kind.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
+import type { HiddenFields } from './hidden-fields.js';
 
 /**
  * Aborts the fast pass when a value can't be serialized. `explainPayloadProblem` then finds the path and the reason.
@@ -14,10 +15,11 @@ export function explainPayloadProblem(
   value: unknown,
   rules: PayloadRules,
   refs: RefFactory,
+  hidden: HiddenFields,
   thrown: unknown,
 ): UnserializableError {
   try {
-    const problem = new Finder(rules, refs).find(value, rules.root);
+    const problem = new Finder(rules, refs, hidden).find(value, rules.root);
     if (problem !== undefined) return problem;
   } catch {
     // A proxy or getter threw again. `thrown` has the original error.
@@ -38,6 +40,7 @@ class Finder {
   constructor(
     private readonly rules: PayloadRules,
     private readonly refs: RefFactory,
+    private readonly hidden: HiddenFields,
   ) {}
 
   find(value: unknown, path: string): UnserializableError | undefined {
@@ -56,6 +59,8 @@ class Finder {
 
   private inside(value: object, path: string): UnserializableError | undefined {
     const kind = kindOf(value, this.refs);
+    const form = this.rules.instances === 'public' ? this.hidden.publicFormOf(value, kind) : value;
+    if (form !== value) return this.find(form, path);
     if (kind === 'refused')
       return new UnserializableError(path, whyUnserializable(value) ?? 'cannot be serialized');
     if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) {

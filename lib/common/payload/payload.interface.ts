@@ -4,8 +4,11 @@ import type { StateBytes } from './state-bytes.js';
 export interface PayloadRules {
   /** The value's name in error paths, such as `data` in `data.items[3].done`. */
   readonly root: string;
-  /** How to treat class instances: `flatten` converts them to plain objects, and `refuse` throws. */
-  readonly instances: 'flatten' | 'refuse';
+  /**
+   * How to treat class instances: `flatten` converts them to plain objects, `public` does so without the fields that
+   * they hide from users, and `refuse` throws.
+   */
+  readonly instances: 'flatten' | 'public' | 'refuse';
   /** The maximum encoded size, in bytes. */
   readonly maxBytes: number;
 }

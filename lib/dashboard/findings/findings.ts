@@ -10,6 +10,7 @@ import { listed, node, remedyFor, sentenceOf, withNodes, worker } from '../sente
 import type { SwarmPicture } from '../swarm-picture.js';
 import type { Finding, FindingLevel, NodeView, Sentence } from '../swarm-view.interface.js';
 import { counted, span } from '../text/quantities.js';
+import { loggedWarnings } from './warning-findings.js';
 
 /** The maximum age of an event that can produce a finding. */
 const RECENT_MS = 600_000;
@@ -43,6 +44,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...stallingNodes(source),
     ...versions(source),
     ...lostStates(source),
+    ...loggedWarnings(source),
   ];
   const ranks: readonly FindingLevel[] = ['act', 'watch', 'note'];
   return ranks.flatMap((rank) => found.filter(({ level }) => level === rank));

@@ -9,6 +9,8 @@ export interface KernelOptions {
   readonly isClusterUnnamed: boolean | undefined;
   /** The entry file of this process. */
   readonly entry: EntryFile | undefined;
+  /** True if `NODE_ENV` is `test`. */
+  readonly isTest: boolean | undefined;
   readonly node: {
     readonly name: string;
     /** The hostname or IP address that peers connect to. */

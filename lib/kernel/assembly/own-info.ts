@@ -59,7 +59,7 @@ function ownStore(host: WorkerHost, database: string): NonNullable<NodeInfo['sto
  * disables hosting.
  */
 export function ownInfo(
-  { node, leaseMs, maxPayloadBytes, ignoreList, entry }: KernelOptions,
+  { node, leaseMs, maxPayloadBytes, ignoreList, entry, isTest }: KernelOptions,
   host: WorkerHost,
   quorums: ReadonlyMap<string, number>,
   bound: Address,
@@ -92,5 +92,6 @@ export function ownInfo(
     ...ownStateVersions(host),
     ...(database !== undefined && { hasStore: true, store: ownStore(host, database) }),
     ...(entry && { entry }),
+    ...(isTest !== undefined && { isTest }),
   };
 }

@@ -1,4 +1,5 @@
 import type { WorkerStarter } from '../messaging/outgoing-call.js';
+import type { Audience } from '../../protocol/audience.js';
 
 /** Receives the items of a stream or subscription. Its methods are never called synchronously while subscribing. */
 export interface StreamObserver {
@@ -30,5 +31,6 @@ export interface SubscribeRequest {
   /** The read-only handler. Only a feed can go without one. */
   readonly pattern: string | undefined;
   readonly data: unknown;
+  readonly audience?: Audience | undefined;
   readonly starter?: WorkerStarter | undefined;
 }

@@ -79,7 +79,7 @@ export class Streams {
   /** @throws ShuttingDownError, MailboxFullError, UnserializableError, PayloadTooLargeError */
   subscribe(
     name: string,
-    { feed, pattern, data, starter }: SubscribeRequest,
+    { feed, pattern, data, starter, audience }: SubscribeRequest,
     observer: StreamObserver,
   ): StreamHandle {
     if (!this.acceptsSubscribers) throw new ShuttingDownError();
@@ -91,9 +91,10 @@ export class Streams {
       data: bytes,
       key: JSON.stringify([pattern]) + Buffer.from(bytes).toString('latin1'),
     };
-    const key = JSON.stringify([name, feed]) + (feed === undefined ? source.key : '');
+    const key = JSON.stringify([name, feed, audience]) + (feed === undefined ? source.key : '');
     const closed = (): void => void this.subscriptions.delete(key);
-    const subscription = this.subscriptions.get(key) ?? new Subscription(this.parts, name, feed, closed);
+    const subscription =
+      this.subscriptions.get(key) ?? new Subscription(this.parts, name, feed, audience, closed);
     this.subscriptions.set(key, subscription);
     // Outputs and presence aren't patterns, so their subscribers don't count as calls.
     const isCall = feed !== PRESENCE && outputOfFeed(feed) === undefined;

@@ -22,6 +22,7 @@ import { SharedItem } from './shared-item.js';
 import type { StreamObserver } from './stream-observer.interface.js';
 import type { ReaderKind, StreamParts } from './stream-parts.js';
 import { type ReportOutcome, type SnapshotSource, Subscriber, type SubscriberOwner } from './subscriber.js';
+import { type Audience, AUDIENCE_ENVELOPES } from '../../protocol/audience.js';
 
 /** The first and the longest backoff between failed requests. */
 const RETRY_MS = 10;
@@ -82,6 +83,7 @@ export class Subscription implements SubscriberOwner {
     private readonly parts: SubscriptionParts,
     readonly name: string,
     private readonly feed: string | undefined,
+    private readonly audience: Audience | undefined,
     private readonly closed: () => void,
   ) {}
 
@@ -197,7 +199,15 @@ export class Subscription implements SubscriberOwner {
     // The end of the channel is already queued, and will request the snapshot again.
     if (!reader.isOpen) return;
     const { pattern = feed } = source;
-    const call = { pattern, data: codec.decode(source.data), timeoutMs: undefined, chain: [], starter };
+    const envelope = this.audience && AUDIENCE_ENVELOPES[this.audience];
+    const call = {
+      pattern,
+      data: codec.decode(source.data),
+      timeoutMs: undefined,
+      chain: [],
+      starter,
+      envelope,
+    };
     reader.request({ mode, snapshot, feed, hasHandler: source.pattern !== undefined }, call).then(
       () => {
         if (!this.requests.has(snapshot)) return;

@@ -7,10 +7,12 @@ import { isThenable } from './api/is-thenable.js';
 import type { HandlerEntry } from './api/worker-definition.interface.js';
 import { CallScope } from './handlers/call-scope.js';
 import { MessageContext } from './handlers/message-context.js';
-import type { Message } from './mailbox/message.js';
+import type { Body, Message } from './mailbox/message.js';
 import { END_OF_ITEMS } from './readers/outgoing-stream.js';
 import { attemptRefusal } from './retries/attempt-refusal.js';
 import { applyAction, TASK_ACTION, type TaskAction } from './tasks/task-actions.js';
+import { audienceOf } from '../../protocol/audience.js';
+import { encodeItem } from './readers/item-codec.js';
 
 /** Implements `MailboxOwner.handle`. */
 export function handleMessage(
@@ -113,8 +115,17 @@ function endHandler(
   const isFinished = !context.unsettledCalls;
   if (isFinished) methodEnded(activation, message, context);
   // A cast's error has been logged. Replying with it would report the cast as dropped.
-  const error = message.kind === 'call' ? failure : undefined;
-  const answer = failure || value === END_OF_ITEMS ? undefined : { value };
+  let error = message.kind === 'call' ? failure : undefined;
+  let answer: Body | undefined = failure || value === END_OF_ITEMS ? undefined : { value };
+  const audience = message.envelope && audienceOf(message.envelope);
+  // Hidden fields are left out before the reply is recorded, so a repeat doesn't have them either.
+  if (audience && answer && message.kind === 'call') {
+    try {
+      answer = { bytes: encodeItem(activation.hosted.parts, value, 'answer', audience) };
+    } catch (problem) {
+      [error, answer] = [problem as SwarmError, undefined];
+    }
+  }
   if (activation.fields) activation.fields.handlerEnded(message, error, answer);
   else activation.reply(message, error, answer);
   if (isFinished) {

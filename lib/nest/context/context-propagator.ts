@@ -14,6 +14,7 @@ import type { ContextStorage } from './context-storage.interface.js';
 import type { Failure, HandleTrace, MessageTracer, SendTrace, SentMessage } from './message-tracer.js';
 import { RequestContext } from './request-context.js';
 import type { SwarmTelemetry } from './swarm-telemetry.js';
+import { type Audience, AUDIENCE_HEADERS } from '../../protocol/audience.js';
 
 /** The module options that need a propagator. */
 export interface PropagatorOptions {
@@ -33,7 +34,7 @@ export class ContextPropagator implements HandlerWrapper {
   private constructor(
     private readonly context: RequestContext | undefined,
     private readonly tracer: MessageTracer | undefined,
-    private readonly client?: ClientIdentity,
+    private readonly client?: ClientIdentity & { readonly audience: Audience },
   ) {}
 
   /** Returns a propagator, or `undefined` if the options give it nothing to do. */
@@ -48,7 +49,12 @@ export class ContextPropagator implements HandlerWrapper {
 
   /** Returns a propagator that sends a client's caller and request context instead of the current ones. */
   forClient(client: ClientIdentity): ContextPropagator {
-    return new ContextPropagator(undefined, this.tracer, client);
+    return new ContextPropagator(undefined, this.tracer, { ...client, audience: 'gateway' });
+  }
+
+  /** Returns a propagator that sends this caller, with the current request context. */
+  forUser(caller: Uint8Array): ContextPropagator {
+    return new ContextPropagator(this.context, this.tracer, { caller, context: undefined, audience: 'user' });
   }
 
   /** See `RequestContext.capture`. */
@@ -127,6 +133,7 @@ export class ContextPropagator implements HandlerWrapper {
     const headers = new Map<string, Uint8Array>();
     if (captured) headers.set(Header.context, captured);
     if (caller) headers.set(Header.caller, caller);
+    if (this.client) headers.set(Header.audience, AUDIENCE_HEADERS[this.client.audience]);
     if (trace?.header) headers.set(Header.trace, trace.header);
     return new Envelope(null, headers);
   }

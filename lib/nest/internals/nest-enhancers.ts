@@ -21,9 +21,14 @@ import type { Provider } from './dependencies.js';
 export interface ParameterPipes {
   /** Global, class-level, and method-level pipes. They apply to every parameter except `@Ctx`. */
   readonly shared: PipeTransform[];
+  /** The global pipes that run before `shared`, but only for browsers' messages. */
+  readonly forGateway: readonly PipeTransform[];
   /** Resolves the pipes declared on one parameter to instances. */
   resolve(pipes: readonly unknown[]): PipeTransform[];
 }
+
+/** The `inheritAppConfig` option. */
+export type InheritedConfig = boolean | { readonly pipes: 'gateway' };
 
 type Callback = (...args: unknown[]) => unknown;
 
@@ -48,22 +53,30 @@ class UnhandledErrorFilter implements ExceptionFilter {
  * global enhancers.
  */
 export class NestEnhancers {
+  /** True if the application has global pipes that don't check browsers' messages. */
+  readonly skipsGlobalPipes: boolean;
   private readonly config: ApplicationConfig;
+  /** The application's configuration, if only browsers' messages inherit its pipes. */
+  private readonly gatewayConfig: ApplicationConfig | undefined;
   private readonly contexts: ExternalContextCreator;
   private readonly container: NestContainer;
   private readonly pipes: PipesContextCreator;
 
   /**
-   * @param inheritAppConfig true to also apply the application's global enhancers
+   * @param inheritAppConfig which of the application's global enhancers apply
    * @param contextType what `ExecutionContext.getType()` returns
    */
   constructor(
     moduleRef: ModuleRef,
-    inheritAppConfig: boolean,
+    inheritAppConfig: InheritedConfig,
     readonly contextType = 'swarm',
   ) {
     const container = (moduleRef as unknown as { readonly container: NestContainer }).container;
-    this.config = (inheritAppConfig && container.applicationConfig) || new ApplicationConfig();
+    const global = container.applicationConfig ?? new ApplicationConfig();
+    this.config = inheritAppConfig === true ? global : new ApplicationConfig();
+    this.gatewayConfig = typeof inheritAppConfig === 'object' ? global : undefined;
+    this.skipsGlobalPipes =
+      !inheritAppConfig && global.getGlobalPipes().length + global.getGlobalRequestPipes().length > 0;
     this.container = Object.create(container, { applicationConfig: { value: this.config } }) as NestContainer;
     this.contexts = ExternalContextCreator.fromContainer(this.container);
     // Leave Observables unconverted. Nest's conversion ignores deadlines and throws on an empty Observable.
@@ -76,7 +89,7 @@ export class NestEnhancers {
     const scoped = [
       ...this.config.getGlobalRequestGuards(),
       ...this.config.getGlobalRequestInterceptors(),
-      ...this.config.getGlobalRequestPipes(),
+      ...(this.gatewayConfig ?? this.config).getGlobalRequestPipes(),
       ...this.config.getGlobalRequestFilters(),
     ];
     return scoped.map(
@@ -118,10 +131,19 @@ export class NestEnhancers {
     return [...names];
   }
 
+  /** True if a handler takes its payload, and neither the class, the method, nor the parameter has a pipe. */
+  static hasUnpipedPayload(cls: Type<object>, method: string): boolean {
+    if (hasEnhancer(PIPES_METADATA, cls, method)) return false;
+    const parameters = decoratedParameters(cls, method);
+    if (parameters.length === 0) return methodOf(cls, method).length > 0;
+    return parameters.some(({ kind, pipes }) => kind === 'payload' && !pipes?.length);
+  }
+
   pipesFor(provider: Provider, cls: Type<object>, method: string): ParameterPipes {
     const moduleKey = moduleKeyOf(provider);
     return {
       shared: this.pipes.create(provider.instance, methodOf(cls, method), moduleKey),
+      forGateway: this.gatewayConfig?.getGlobalPipes() ?? [],
       resolve: (pipes) => {
         this.pipes.setModuleContext(moduleKey);
         return this.pipes.createConcreteContext<unknown[], PipeTransform[]>([...pipes]);

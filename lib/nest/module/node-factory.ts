@@ -6,15 +6,15 @@ import type { WorkerRefs } from '../services/worker-ref.js';
 import type { ResolvedSwarmOptions } from '../options/resolve-options.js';
 import type { TestParts } from './test-parts.js';
 import { acceptedSecrets } from '../options/accepted-secrets.js';
-import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import { processMemory } from '../../common/runtime/process-memory.js';
 import { TcpTransport } from '../../transport/tcp/tcp-transport.js';
 import { LocalWorkerHost, type LocalWorkerHostParts } from '../../kernel/workers/local-worker-host.js';
 import type { DispatchObserver } from '../../kernel/workers/handlers/hosted-type.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 
-/** How the application's tracing, request context, and error tracking take part in the node's work. */
-type NodeHooks = Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> & Pick<KernelParts, 'wrapStatement'>;
+/** How the application's tracing, request context, error tracking, and classes take part in the node's work. */
+export type NodeHooks = Pick<LocalWorkerHostParts, 'wrapper' | 'onError'> &
+  Pick<KernelParts, 'wrapStatement' | 'codec'>;
 
 /** Builds a node without starting it. Tests can replace its components through `parts`. */
 export function createNode(
@@ -23,15 +23,14 @@ export function createNode(
   refs: WorkerRefs,
   logger: KernelLogger,
   parts: TestParts & { readonly runtime: Runtime },
-  observer: DispatchObserver & KernelParts['observer'],
-  { wrapper, onError, wrapStatement }: NodeHooks,
+  observer: (DispatchObserver & KernelParts['observer']) | undefined,
+  { wrapper, onError, wrapStatement, codec }: NodeHooks,
 ): Kernel {
   const { kernel: kernelOptions, discovery, listen, port, listenPort, tls, mailboxLimit } = options;
   const secrets = acceptedSecrets(options.secrets);
   const { maxPayloadBytes, debug } = kernelOptions;
   const { host } = kernelOptions.node;
   const { runtime, adaptWorker = (definition) => definition } = parts;
-  const codec = createPayloadCodec({ refs });
   const transport =
     parts.transport ??
     new TcpTransport({

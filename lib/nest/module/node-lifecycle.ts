@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { Server } from 'node:http';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { Inject, Injectable, Logger } from '@nestjs/common';
+import { Inject, Injectable, Logger, Optional } from '@nestjs/common';
 import { DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { stackOf } from '../../common/errors/thrown.js';
@@ -10,14 +10,13 @@ import { ContextPropagator } from '../context/context-propagator.js';
 import type { MessageTracer } from '../context/message-tracer.js';
 import { NodeMonitor } from '../monitoring/index.js';
 import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
-import { GuardedLogger } from '../../common/runtime/guarded-logger.js';
 import { NodeRuntime } from '../../common/runtime/node-runtime.js';
-import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
+import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { KernelHolder } from '../services/kernel-holder.js';
 import { WorkerRefs } from '../services/worker-ref.js';
 import { bootLine, nodeWarnings, securityWarnings, storeWarnings } from './boot-log.js';
 import { HttpShutdown } from './http-shutdown.js';
-import { createNode } from './node-factory.js';
+import { createNode, type NodeHooks } from './node-factory.js';
 import { onSigterm } from './sigterm-listener.js';
 import { resolveOptions, type ResolvedSwarmOptions } from '../options/resolve-options.js';
 import { testPartsOf } from './test-parts.js';
@@ -28,6 +27,10 @@ import { type JobClient, JobExplorer, Jobs } from '../jobs/index.js';
 import { errorListenerOf } from '../../kernel/workers/handlers/error-listener.js';
 import { onUncaughtError } from '../../kernel/workers/handlers/uncaught-errors.js';
 import { WorkerExplorer } from '../pipeline/index.js';
+import { loadClassRules } from '../internals/class-transformer.js';
+import { NodeLogger } from '../monitoring/node-logger.js';
+import { findsHost } from './find-hosts.js';
+import { OptionsOverride } from './options-override.js';
 
 /**
  * Ties the node to the application's lifecycle. The node is built in `onModuleInit`, started at bootstrap,
@@ -35,7 +38,10 @@ import { WorkerExplorer } from '../pipeline/index.js';
  */
 @Injectable()
 export class SwarmNodeLifecycle {
-  private readonly logger: KernelLogger;
+  readonly logger: NodeLogger;
+  /** See `NestEnhancers.skipsGlobalPipes`. */
+  skipsGlobalPipes = false;
+  private readonly options: SwarmModuleOptions;
   private node:
     | {
         readonly kernel: Kernel;
@@ -47,6 +53,8 @@ export class SwarmNodeLifecycle {
         readonly warnings: readonly string[];
       }
     | undefined;
+  /** Set for a script that hosts workers only if no other node does. */
+  private chooseRole: (() => Promise<void>) | undefined;
   private stopping: Promise<void> | undefined;
   private httpShutdown: HttpShutdown | undefined;
   private endsSubscriptionsWithServer = false;
@@ -56,14 +64,19 @@ export class SwarmNodeLifecycle {
   private noticePeriod: Promise<void> | undefined;
 
   constructor(
-    @Inject(SWARM_MODULE_OPTIONS) private readonly options: SwarmModuleOptions,
+    @Inject(SWARM_MODULE_OPTIONS) options: SwarmModuleOptions,
     private readonly discovery: DiscoveryService,
     private readonly moduleRef: ModuleRef,
     private readonly holder: KernelHolder,
     private readonly refs: WorkerRefs,
     private readonly http: HttpAdapterHost,
+    @Optional() @Inject(OptionsOverride) readonly override?: OptionsOverride,
   ) {
-    this.logger = new GuardedLogger(testPartsOf(options).logger ?? new Logger('Swarm'));
+    this.options = override?.apply(options) ?? options;
+    this.logger = new NodeLogger(
+      testPartsOf(options).logger ?? new Logger('Swarm'),
+      options?.ignoreWarnings ?? [],
+    );
   }
 
   /**
@@ -74,10 +87,14 @@ export class SwarmNodeLifecycle {
    */
   async build(moduleProblems: readonly string[]): Promise<void> {
     const { resolved, inheritAppConfig, problems } = resolveOptions(this.options);
+    const enhancers = new NestEnhancers(this.moduleRef, inheritAppConfig, resolved?.contextType);
+    this.skipsGlobalPipes = enhancers.skipsGlobalPipes;
+    const { store, workerDefaults } = this.options;
     const explorer = new WorkerExplorer(
       this.discovery,
-      new NestEnhancers(this.moduleRef, inheritAppConfig, resolved?.contextType),
-      this.options.store !== undefined,
+      enhancers,
+      store !== undefined,
+      resolved && workerDefaults,
     );
     const workers = await explorer.explore();
     const given = testPartsOf(this.options);
@@ -87,6 +104,7 @@ export class SwarmNodeLifecycle {
     );
     const all = [...moduleProblems, ...problems, ...workers.problems, ...found.problems];
     if (all.length > 0 || !resolved) throw new SwarmConfigurationError(all);
+    const codec = createPayloadCodec({ refs: this.refs, classes: await loadClassRules(this.logger) });
     const onError = this.options.onError && errorListenerOf(this.options.onError, this.logger);
     const jobs = new Jobs(found.crons, found.singletons, {
       runtime: parts.runtime,
@@ -105,12 +123,22 @@ export class SwarmNodeLifecycle {
     });
     const propagator = ContextPropagator.create(this.options, this.refs);
     const tracer = this.options.telemetry as MessageTracer | undefined;
-    const kernel = createNode(resolved, definitions, this.refs, this.logger, parts, monitor.meters, {
+    const hooks: NodeHooks = {
+      codec,
       wrapper: propagator,
       onError,
       // A statement serves many messages or none, so its span would start a trace of its own.
       wrapStatement: tracer && ((statement) => tracer.untraced(statement)),
-    });
+    };
+    const kernel = createNode(resolved, definitions, this.refs, this.logger, parts, monitor.meters, hooks);
+    if (this.override?.purpose === 'script' && resolved.kernel.node.hosting)
+      // This waits for bootstrap, because the store's client may connect in `onModuleInit`. A kernel reads its role when it starts.
+      this.chooseRole = async () => {
+        const role: { hosting: boolean } = resolved.kernel.node;
+        role.hosting = false;
+        const client = createNode(resolved, definitions, this.refs, this.logger, parts, undefined, hooks);
+        role.hosting = !(await findsHost(client, resolved, parts.runtime, codec));
+      };
     monitor.observe(kernel);
     const jobClient = jobs.attach(kernel);
     const warnings = [
@@ -122,7 +150,7 @@ export class SwarmNodeLifecycle {
     ];
     this.node = { kernel, monitor, options: resolved, runtime: parts.runtime, jobs, jobClient, warnings };
     this.holder.propagator = propagator;
-    const tools = { runtime: parts.runtime, codec: createPayloadCodec({ refs: this.refs }) };
+    const tools = { runtime: parts.runtime, codec };
     this.holder.setKernel(kernel, (instance) => explorer.definitionFor(instance), monitor, tools);
     given.nodeBuilt?.(() => this.stop());
   }
@@ -144,6 +172,7 @@ export class SwarmNodeLifecycle {
     if (server instanceof EventEmitter) this.httpShutdown = new HttpShutdown(server, runtime);
     monitor.start();
     try {
+      await this.chooseRole?.();
       await kernel.start({ isApplicationStarting: true });
     } catch (error) {
       // Bootstrap is failing, and an open socket or timer would keep the process alive.
@@ -222,13 +251,7 @@ export class SwarmNodeLifecycle {
     );
   }
 
-  private async close({
-    kernel,
-    monitor,
-  }: {
-    readonly kernel: Kernel;
-    readonly monitor: NodeMonitor;
-  }): Promise<void> {
+  private async close({ kernel, monitor }: NonNullable<typeof this.node>): Promise<void> {
     try {
       await kernel.stop();
       // Streams and subscriptions report their end a tick later, and the process may exit right after this.

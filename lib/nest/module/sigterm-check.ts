@@ -29,10 +29,10 @@ export class SigtermCheck implements OnModuleDestroy {
 
   /** Call this once the node has started. If it fails to, Nest runs no hook that could cancel the check. */
   start(): void {
-    // Tests close their applications explicitly. Worker threads don't receive signals, but the main thread
+    // Tests and scripts close their applications explicitly. Worker threads don't receive signals, but the main thread
     // may forward them.
     const isTest = process.env['NODE_ENV'] === 'test' || testPartsOf(this.options).transport !== undefined;
-    if (!isTest && isMainThread) this.checkLater(MAX_HTTP_START_MS);
+    if (!isTest && !this.lifecycle.override && isMainThread) this.checkLater(MAX_HTTP_START_MS);
   }
 
   onModuleDestroy(): void {

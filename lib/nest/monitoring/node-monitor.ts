@@ -17,6 +17,7 @@ import { LoadSamples, SAMPLE_INTERVAL_MS } from './load-samples.js';
 import { Meters } from './meters.js';
 import { type JobLoad, prometheusText } from './metrics.js';
 import { Topic, type NodeReport, type ReportQuery, type WorkerReport } from './node-report.js';
+import { NodeLogger } from './node-logger.js';
 
 export interface NodeMonitorParts {
   readonly runtime: Runtime;
@@ -103,6 +104,7 @@ export class NodeMonitor {
     const failures = this.failures.sums(now);
     const stateBytes = kernel.monitor.stateSizes();
     const { self } = kernel;
+    const advice = parts.logger instanceof NodeLogger ? parts.logger.advice : [];
     return {
       version: parts.version ?? null,
       cpuPercent: load ? Math.round(load.cpuPercent) : null,
@@ -129,6 +131,7 @@ export class NodeMonitor {
       activity: this.meters.report(kernel.monitor.longestMailboxes(MAX_LISTED_WORKERS)),
       store: store ? storeReportOf(store) : null,
       ...(unfit && { unfit }),
+      ...(advice.length > 0 && { advice }),
     };
   }
 

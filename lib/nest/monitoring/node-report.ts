@@ -3,6 +3,7 @@
 import type { StateLocation, UnfitVitals, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
+import type { Advice } from '../../common/runtime/advice.js';
 
 /** The query topics. Other versions may support more. */
 export const Topic = {
@@ -59,6 +60,8 @@ export interface NodeReport {
   readonly store?: StoreReport | null;
   /** Absent if the node is fit. */
   readonly unfit?: UnfitVitals;
+  /** The warnings with IDs that the node has logged. Absent if there are none. */
+  readonly advice?: readonly Advice[];
 }
 
 export interface WorkerReport extends WorkerVitals {

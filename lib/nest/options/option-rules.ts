@@ -10,6 +10,7 @@ import { MAX_WEIGHT } from '../../protocol/node-info.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { MessageTracer } from '../context/message-tracer.js';
 import { StateStore } from '../../stores/backend/state-store.js';
+import { GENERAL_WARNINGS, PRODUCTION_WARNINGS } from '../../common/runtime/advice.js';
 
 /** The upper limit for size options. A Buffer of this size works on every platform. */
 const MAX_BYTES = 1_073_741_824;
@@ -49,6 +50,22 @@ export const memoryLimit: Rule = (value) =>
   value === false || (typeof value === 'number' && Number.isFinite(value) && value >= MIN_MEMORY_BYTES)
     ? undefined
     : `must be false or a number of bytes, at least ${MIN_MEMORY_BYTES} (32 MiB), not ${describeValue(value)}`;
+
+export const inheritAppConfig: Rule = (value) =>
+  typeof value === 'boolean' ||
+  (isObject(value) && value['pipes'] === 'gateway' && Object.keys(value).length === 1)
+    ? undefined
+    : `must be true, false, or { pipes: 'gateway' }, not ${describeValue(value)}`;
+
+export const ignoreWarnings: Rule = (value) => {
+  if (!Array.isArray(value))
+    return `must be an array, such as ['retry-calls:Cart'], not ${describeValue(value)}`;
+  const ids: readonly unknown[] = [...GENERAL_WARNINGS, ...PRODUCTION_WARNINGS];
+  const wrong = value.filter((entry) => typeof entry !== 'string' || !ids.includes(entry.split(':')[0]));
+  return wrong.length > 0
+    ? `doesn't know ${wrong.map((entry) => describeValue(entry)).join(', ')}; the IDs are ${ids.join(', ')}`
+    : undefined;
+};
 
 export const callback: Rule = (value) =>
   typeof value === 'function' ? undefined : `must be a function, not ${describeValue(value)}`;

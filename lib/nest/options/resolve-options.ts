@@ -14,6 +14,7 @@ import { MAX_ARGS_BYTES } from '../../transport/tcp/wire.js';
 import { nearestPackage } from './nearest-package.js';
 import type { StateStore } from '../../stores/backend/state-store.js';
 import { ROSTER_CLUSTER_PREFIX } from '../../kernel/durability/store/roster-row.js';
+import type { InheritedConfig } from '../internals/nest-enhancers.js';
 
 /** The default port on non-loopback addresses. It's fixed because peer addresses usually omit the port. */
 const DEFAULT_PORT = 7946;
@@ -40,7 +41,7 @@ export interface ResolvedSwarmOptions {
   readonly tls: SwarmTlsOptions | undefined;
   readonly mailboxLimit: number;
   readonly memoryLimitBytes: number | false | undefined;
-  readonly inheritAppConfig: boolean;
+  readonly inheritAppConfig: InheritedConfig;
   readonly contextType: NonNullable<SwarmModuleOptions['contextType']>;
   /** The application's version, from its package.json. */
   readonly version: string | undefined;
@@ -51,16 +52,16 @@ export interface OptionsResolution {
   /** Missing if validation failed. */
   readonly resolved?: ResolvedSwarmOptions;
   /**
-   * True if global enhancers apply to workers. It's set even for invalid options, because workers are
+   * Which global enhancers apply to workers. It's set even for invalid options, because workers are
    * validated either way.
    */
-  readonly inheritAppConfig: boolean;
+  readonly inheritAppConfig: InheritedConfig;
   readonly problems: readonly string[];
 }
 
 export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
   const problems = optionProblems(options);
-  const inheritAppConfig = (options as SwarmModuleOptions | null | undefined)?.inheritAppConfig === true;
+  const inheritAppConfig = (options as SwarmModuleOptions | null | undefined)?.inheritAppConfig ?? false;
   if (problems.length > 0) return { problems, inheritAppConfig };
   const { heartbeatMs = 1000, suspectAfterMs = 3000, leaseMs = 3000 } = options;
   const { maxPayloadBytes = 64 * 1024 * 1024, maxArgsBytes = 64 * 1024 } = options;
@@ -119,6 +120,7 @@ export function resolveOptions(options: SwarmModuleOptions): OptionsResolution {
       cluster,
       isClusterUnnamed: options.cluster === undefined,
       entry: entryFile(),
+      isTest: process.env['NODE_ENV'] === 'test',
       node: {
         name: options.node?.name ?? defaultNodeName(),
         host,

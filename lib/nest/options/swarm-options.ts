@@ -5,6 +5,7 @@ import type { ContextStorage } from '../context/context-storage.interface.js';
 import type { SwarmTelemetry } from '../context/swarm-telemetry.js';
 import type { SwarmJobOverrides } from '../jobs/index.js';
 import type { StateStore } from '../../stores/backend/state-store.js';
+import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 
 /** Options for this node's identity, address, and role in the cluster. */
 export interface SwarmNodeOptions {
@@ -410,9 +411,25 @@ export interface SwarmModuleOptions {
    * If true, the application's global guards, pipes, interceptors, and filters also apply to worker messages.
    * As in Nest's hybrid applications, this is off by default, because most global enhancers assume HTTP.
    *
+   * With `{ pipes: 'gateway' }`, only the global pipes apply, and only to browsers' messages. A controller's payload has
+   * already passed them.
+   *
    * @default false
    */
-  readonly inheritAppConfig?: boolean | undefined;
+  readonly inheritAppConfig?: boolean | { readonly pipes: 'gateway' } | undefined;
+  /**
+   * Defaults for the `@SwarmWorker()` options of classes that have state fields. A class's own values win, field by field.
+   * They don't apply to a class whose `concurrency`, `durability`, or `restart` rules out `retryCalls`.
+   *
+   * @default none
+   */
+  readonly workerDefaults?: Pick<SwarmWorkerOptions, 'retryCalls' | 'idempotency'> | undefined;
+  /**
+   * The warnings not to log, each as an ID such as `'retry-calls'`, or with its subject, such as `'retry-calls:Cart'`.
+   *
+   * @default []
+   */
+  readonly ignoreWarnings?: readonly string[] | undefined;
   /**
    * What `ExecutionContext.getType()` returns for a worker's message. With `'rpc'`, guards, interceptors, and filters
    * that were written for microservices work unchanged. `isSwarmContext()` works with either value.

@@ -8,6 +8,7 @@ import type {
   SwarmNodeOptions,
 } from './swarm-options.js';
 import { WORKER_OPTION_NAMES } from '../pipeline/index.js';
+import { workerDefaultsProblem } from '../pipeline/worker-options-problems.js';
 
 const NODE_RULES: Readonly<Record<keyof SwarmNodeOptions, rules.Rule>> = {
   name: rules.nodeName,
@@ -75,7 +76,9 @@ const RULES: Readonly<Record<Exclude<keyof SwarmModuleOptions, Group>, rules.Rul
   propagate: rules.propagate,
   telemetry: rules.telemetry,
   onError: rules.callback,
-  inheritAppConfig: rules.flag,
+  inheritAppConfig: rules.inheritAppConfig,
+  workerDefaults: workerDefaultsProblem,
+  ignoreWarnings: rules.ignoreWarnings,
   contextType: rules.contextType,
   debug: rules.flag,
 };

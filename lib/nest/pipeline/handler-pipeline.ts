@@ -3,7 +3,7 @@ import type { Type } from '@nestjs/common';
 import { isObservable } from 'rxjs';
 import type { Provider } from '../internals/dependencies.js';
 import type { NestEnhancers } from '../internals/nest-enhancers.js';
-import { compileParameters, type ParameterReader } from './handler-parameters.js';
+import { type CompiledParameters, compileParameters, type ParameterReader } from './handler-parameters.js';
 import { isThenable } from '../../kernel/workers/api/is-thenable.js';
 import { MessageExecutionContext } from './message-execution-context.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
@@ -69,7 +69,21 @@ function handlerCall(
   isReadOnly: boolean,
 ): Invoke {
   const pipes = enhancers.pipesFor(provider, cls, method);
-  const parameters = compileParameters(cls, method, pipes, enhancers.contextType);
+  const callWith = (shared: typeof pipes.shared): Invoke =>
+    methodCall(
+      method,
+      compileParameters(cls, method, { ...pipes, shared }, enhancers.contextType),
+      isReadOnly,
+    );
+  const call = callWith(pipes.shared);
+  if (pipes.forGateway.length === 0) return call;
+  // A controller's payload has already been converted, and its call stays synchronous.
+  const checkedCall = callWith([...pipes.forGateway, ...pipes.shared]);
+  return (instance, payload, context) =>
+    ((context as MessageContext).audience === 'gateway' ? checkedCall : call)(instance, payload, context);
+}
+
+function methodCall(method: string, parameters: CompiledParameters, isReadOnly: boolean): Invoke {
   if ('readers' in parameters) {
     const call = synchronousCall(method, parameters.readers);
     return isReadOnly

@@ -2,6 +2,21 @@ import { DEFAULT_KEY_LIMITS, INCREMENTAL_KEY_LIMITS } from '../../kernel/workers
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import type { HandlerMethod } from './worker-methods.js';
+import { retryConflictOf } from './worker-options-problems.js';
+
+/** The module option `workerDefaults`. */
+export type WorkerDefaults = Pick<SwarmWorkerOptions, 'retryCalls' | 'idempotency'>;
+
+/** Fills in the options of a class with state fields, unless they rule out retries. */
+export function withDefaults(own: SwarmWorkerOptions, defaults: WorkerDefaults): SwarmWorkerOptions {
+  if (retryConflictOf(own) !== undefined) return own;
+  const limits = Object.entries(own.idempotency ?? {}).filter(([, value]) => value !== undefined);
+  return {
+    ...own,
+    retryCalls: own.retryCalls ?? defaults.retryCalls,
+    idempotency: { ...defaults.idempotency, ...Object.fromEntries(limits) },
+  };
+}
 
 /** Returns the part of a worker's definition that concerns retries and idempotency keys. */
 export function retryOptionsOf(

@@ -18,8 +18,10 @@ import { workerOptionProblems } from './worker-options-problems.js';
 import { convertedCollectionProblems } from './converted-collections.js';
 import { feedsOf } from './worker-feeds.js';
 import { memberMethodsOf } from './worker-presence.js';
-import { retryOptionsOf } from './retry-options.js';
+import { retryOptionsOf, withDefaults, type WorkerDefaults } from './retry-options.js';
 import { tasksOf } from './worker-tasks.js';
+import type { Advice } from '../../common/runtime/advice.js';
+import { workerAdvice } from './worker-advice.js';
 
 /** A worker class and the provider that it was found in. */
 export interface ProvidedWorker {
@@ -34,6 +36,7 @@ export interface ProvidedWorker {
 export interface CompiledWorker {
   readonly definition?: WorkerDefinition;
   readonly problems: readonly string[];
+  readonly advice?: readonly Advice[];
 }
 
 type Methods = Readonly<Record<string, (...args: unknown[]) => unknown>>;
@@ -47,6 +50,7 @@ export class WorkerCompiler {
     private readonly enhancers: NestEnhancers,
     /** True if the module has a store. */
     private readonly hasStore: boolean,
+    private readonly defaults: WorkerDefaults,
   ) {}
 
   /** Compiles a worker class that is listed in a module's `providers`. */
@@ -83,24 +87,25 @@ export class WorkerCompiler {
       const durability = durabilityOf(declared, this.hasStore);
       const isReplicated = durability === 'backup';
       const isStored = durability === 'store';
-      return {
-        definition: {
-          ...definition,
-          ...memberMethods,
-          fields: state.fields,
-          removedFields,
-          migrations,
-          version,
-          feeds,
-          tasks,
-          isReplicated,
-          isStored,
-          isLinearizable,
-          idleMs,
-          expireAfterMs,
-        },
-        problems,
+      const own = workerOptionsOf(declared)!;
+      const options = state.fields.length > 0 ? withDefaults(own, this.defaults) : own;
+      const complete: WorkerDefinition = {
+        ...definition,
+        ...retryOptionsOf(options, methods.handlers),
+        ...memberMethods,
+        fields: state.fields,
+        removedFields,
+        migrations,
+        version,
+        feeds,
+        tasks,
+        isReplicated,
+        isStored,
+        isLinearizable,
+        idleMs,
+        expireAfterMs,
       };
+      return { definition: complete, problems, advice: [...workerAdvice(complete, options)] };
     } catch (error) {
       return { problems: [`${cls.name} can't be instantiated: ${messageOf(error)}`] };
     }

@@ -94,6 +94,18 @@ function migrationsProblem(value: unknown): string | undefined {
   return undefined;
 }
 
+/** Validates the module option `workerDefaults`. */
+export function workerDefaultsProblem(value: unknown): string | undefined {
+  if (!isObject(value)) return 'must be an object, such as { retryCalls: true }';
+  for (const [key, given] of Object.entries(value)) {
+    if (key !== 'retryCalls' && key !== 'idempotency')
+      return `has no option "${key}"; valid options are retryCalls, idempotency`;
+    const problem = given === undefined ? undefined : RULES[key](given);
+    if (problem !== undefined) return `is invalid: ${key} ${problem}`;
+  }
+  return undefined;
+}
+
 export const WORKER_OPTION_NAMES: readonly string[] = Object.keys(RULES);
 
 /**

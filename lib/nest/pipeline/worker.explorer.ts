@@ -9,6 +9,8 @@ import { lifecycleHooksWarning } from './unsupported-features.js';
 import { type ProvidedWorker, WorkerCompiler } from './worker-compiler.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
+import type { Advice } from '../../common/runtime/advice.js';
+import type { WorkerDefaults } from './retry-options.js';
 
 /** An application's worker definitions, along with their configuration errors and warnings. */
 export interface ExploredWorkers {
@@ -16,6 +18,7 @@ export interface ExploredWorkers {
   readonly problems: readonly string[];
   /** Problems that don't prevent startup, such as hooks that are never called or minified class names. */
   readonly warnings: readonly string[];
+  readonly advice: readonly Advice[];
 }
 
 /**
@@ -30,8 +33,9 @@ export class WorkerExplorer {
     private readonly discovery: DiscoveryService,
     private readonly enhancers: NestEnhancers,
     hasStore = false,
+    defaults: WorkerDefaults = {},
   ) {
-    this.compiler = new WorkerCompiler(enhancers, hasStore);
+    this.compiler = new WorkerCompiler(enhancers, hasStore, defaults);
   }
 
   /** Compiles every `@SwarmWorker` class that is listed in a module's `providers`. */
@@ -40,6 +44,7 @@ export class WorkerExplorer {
     problems.push(...this.enhancers.problems(), ...this.controllerProblems());
     const definitions = new Map<string, WorkerDefinition>();
     const classes = new Map<string, Type<object>>();
+    const advice: Advice[] = [];
     const built = this.generatedTypes(workers);
     for (const worker of workers) {
       const type = workerTypeOf(worker.declared);
@@ -53,11 +58,12 @@ export class WorkerExplorer {
       classes.set(type, worker.declared);
       const compiled = await this.compiler.compileProvided(worker);
       problems.push(...compiled.problems);
+      advice.push(...(compiled.advice ?? []));
       if (compiled.definition) definitions.set(type, { ...compiled.definition, patterns: built.get(type) });
     }
     const warnings = workers.flatMap(({ cls }) => lifecycleHooksWarning(cls) ?? []);
     if (built.size > 0) warnings.push(generatedNamesWarning(built));
-    return { definitions, problems, warnings };
+    return { definitions, problems, warnings, advice };
   }
 
   /**

@@ -51,6 +51,7 @@ export class WorkerPresence {
     private readonly node: NodePresence,
     private readonly ref: { readonly name: string; readonly type: string },
     private readonly starter: () => WorkerStarter | undefined,
+    private readonly instances: 'flatten' | 'public',
   ) {}
 
   /** @throws NotStartedError, UnserializableError, PayloadTooLargeError */
@@ -59,8 +60,9 @@ export class WorkerPresence {
     const seat = {
       id: identity?.id ?? randomBytes(ID_BYTES).toString('base64url'),
       epoch: identity?.epoch ?? 0,
-      user: copyMemberValue(codec, user, 'user'),
-      data: copyMemberValue(codec, data, 'data'),
+      user: copyMemberValue(codec, user, 'user', this.instances),
+      data: copyMemberValue(codec, data, 'data', this.instances),
+      instances: this.instances,
       starter: this.starter(),
     };
     return this.attendance().enter(seat);

@@ -33,6 +33,8 @@ export interface DroppableSeat extends Seat {
 
 /** What a seat starts with. The values are copies. */
 export interface NewSeat extends SeatIdentity, Pick<Participant, 'starter'> {
+  /** How to copy the class instances in updates. */
+  readonly instances: 'flatten' | 'public';
   readonly user: unknown;
   readonly data: unknown;
 }
@@ -146,7 +148,7 @@ export class Seats {
   private update(seat: HeldSeat, data: unknown): void {
     if (!this.isSeated(seat)) return;
     try {
-      seat.data = copyMemberValue(this.parts.tools.codec, data, 'data');
+      seat.data = copyMemberValue(this.parts.tools.codec, data, 'data', seat.instances);
     } catch {
       // The data usually comes straight from a socket, whose listener would crash the process by throwing.
       return;

@@ -2,9 +2,7 @@
 // that issued it to the socket that uses it, which may be on another node.
 import type { Type } from '@nestjs/common';
 import { NoNodeAvailableError } from '../../common/errors/index.js';
-import { createPayloadCodec } from '../../common/payload/payload-codec.js';
-import type { PayloadCodec, PayloadRules } from '../../common/payload/payload.interface.js';
-import type { SwarmCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
+import type { GivenCaller, SwarmCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
 import { hashOf } from '../../kernel/workers/handlers/message-id.js';
 import { clientKeyOf } from '../../kernel/workers/retries/client-keys.js';
 import { type ClientIdentity, ContextPropagator } from '../context/context-propagator.js';
@@ -13,30 +11,23 @@ import type { KernelHolder } from './kernel-holder.js';
 import { rowIfRunning } from './send-message.js';
 import type { WorkerRef } from './worker-ref.interface.js';
 import { WorkerRefs, withSender } from './worker-ref.js';
+import { encodeCaller } from './user-sender.js';
 
 export type { ClientIdentity };
 
-/** A caller shares each message's envelope with the request context and the trace. */
-const RULES: PayloadRules = { root: 'caller', instances: 'flatten', maxBytes: 4 * 1024 };
-
 export class ClientAccess {
-  private readonly codec: PayloadCodec;
-
-  constructor(private readonly holder: KernelHolder) {
-    this.codec = createPayloadCodec({ refs: new WorkerRefs(holder) });
-  }
+  constructor(private readonly holder: KernelHolder) {}
 
   /**
    * Serializes a caller, along with the current request context.
    *
    * @throws TypeError, UnserializableError, or PayloadTooLargeError if either is invalid
    */
-  identify(caller: SwarmCaller): ClientIdentity {
-    const bytes = this.codec.encode(caller, RULES);
-    // An `id` that is a class's getter wouldn't be serialized.
-    const id: unknown = (this.codec.decode(bytes) as Partial<SwarmCaller> | null | undefined)?.id;
-    if (typeof id !== 'string' || id === '') throw new TypeError('caller.id must be a non-empty string');
-    return { caller: bytes, context: this.holder.propagator?.captureContext() };
+  identify(caller: GivenCaller): ClientIdentity {
+    return {
+      caller: encodeCaller(this.holder.tools.codec, caller),
+      context: this.holder.propagator?.captureContext(),
+    };
   }
 
   /**
@@ -48,12 +39,13 @@ export class ClientAccess {
    */
   refFor<W>(ref: WorkerRef<W>, identity: ClientIdentity, repeatedIn?: string): WorkerRef<W> {
     const { holder } = this;
-    const { id } = this.codec.decode(identity.caller) as SwarmCaller;
+    const { id } = holder.tools.codec.decode(identity.caller) as SwarmCaller;
     return withSender(ref, {
       get kernel() {
         return holder.kernel;
       },
       optionWarnings: holder.optionWarnings,
+      audience: 'gateway',
       propagator: (holder.propagator ?? ContextPropagator.CALLERS_ONLY).forClient(identity),
       clientKeyOf: (key) => clientKeyOf(id, key),
       isFirstRegistration:
@@ -61,6 +53,11 @@ export class ClientAccess {
           ? undefined
           : (registration) => this.incarnationOf(registration) === repeatedIn,
     });
+  }
+
+  /** Returns a copy of a value without its hidden fields. */
+  publicCopyOf(value: unknown, root: string): unknown {
+    return this.holder.tools.codec.copy(value, { root, instances: 'public', maxBytes: Infinity });
   }
 
   /** Returns a digest that identifies a worker from its creation to its ending, without exposing a node's ID. */

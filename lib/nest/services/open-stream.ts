@@ -24,10 +24,12 @@ import {
 import type { StreamOptions, SubscribeOptions, SwarmStream } from './stream-types.js';
 import { type OpenStream, swarmStream } from './swarm-stream.js';
 import type { FeedOptions } from './stream-types.js';
+import type { KernelHolder } from './kernel-holder.js';
 
 /** The worker that a stream or subscription reads from. */
 export interface StreamTarget {
   readonly holder: Sender;
+  readonly node: Pick<KernelHolder, 'tools'>;
   readonly name: string;
   /** Returns the starter for the next request, if the ref can start its worker. */
   starter(): WorkerStarter | undefined;
@@ -63,7 +65,7 @@ export function openLiveQuery(
     assertName('the pattern', pattern);
     return kernel.subscribe(
       target.name,
-      { feed: undefined, pattern, data, starter: target.starter() },
+      { feed: undefined, pattern, data, starter: target.starter(), audience: target.holder.audience },
       observer,
     );
   });
@@ -80,7 +82,11 @@ export function openFeed(
       const { snapshot: pattern, data } = options ?? {};
       assertName('the feed', feed);
       if (pattern !== undefined) assertName('the snapshot pattern', pattern);
-      return kernel.subscribe(target.name, { feed, pattern, data, starter: target.starter() }, observer);
+      return kernel.subscribe(
+        target.name,
+        { feed, pattern, data, starter: target.starter(), audience: target.holder.audience },
+        observer,
+      );
     }),
   );
 }
@@ -93,7 +99,10 @@ export function openOutput(
   return swarmStream(
     opener(target, options, 'fail', (kernel, observer) => {
       assertName('the output', output);
-      return new OutputFollower(target.name, output, observer).start(kernel, target.starter());
+      return new OutputFollower(target.name, output, withoutAddresses(target, observer)).start(
+        kernel,
+        target.starter(),
+      );
     }),
   );
 }
@@ -103,7 +112,8 @@ export function openMembers(
   presence: WorkerPresence,
   options: SubscribeOptions | undefined,
 ): SwarmStream<unknown> {
-  const open = opener(target, options, 'complete', (_, observer) => {
+  const open = opener(target, options, 'complete', (_, given) => {
+    const observer = withoutAddresses(target, given);
     let subscription: Subscription | undefined;
     let isCanceled = false;
     // This node may already have the members, but an observer must not be called while it subscribes.
@@ -125,6 +135,14 @@ export function openMembers(
     };
   });
   return swarmStream(open, true);
+}
+
+/** Outputs and members have no class instances, so users share their subscriptions with the application. They can have refs. */
+function withoutAddresses({ holder, node }: StreamTarget, observer: StreamObserver): StreamObserver {
+  if (!holder.audience) return observer;
+  const { codec } = node.tools;
+  const rules = { root: 'item', instances: 'public', maxBytes: Infinity } as const;
+  return { ...observer, next: (value, weight) => observer.next(codec.copy(value, rules), weight) };
 }
 
 const NO_HANDLE: StreamHandle = { taken() {}, cancel() {} };

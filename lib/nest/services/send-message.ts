@@ -8,15 +8,18 @@ import type { SentMessage } from '../context/message-tracer.js';
 import type { KernelHolder } from './kernel-holder.js';
 import { yieldIfDue } from './yield-if-due.js';
 import type { CallOptions, MessageOptions } from './message-types.js';
+import type { Audience } from '../../protocol/audience.js';
 
 const NO_WORKER_WAITS: readonly string[] = [];
 
 /** The parts of a node that send messages. */
 export interface Sender extends Pick<KernelHolder, 'kernel' | 'optionWarnings'> {
   readonly propagator?: ContextPropagator | undefined;
-  /** Set if the messages are a browser client's. Returns the key to send in place of a call's `idempotencyKey`. */
+  /** Set if the results are for a user. */
+  readonly audience?: Audience;
+  /** Set if the messages are a user's. Returns the key to send in place of a call's `idempotencyKey`. */
   readonly clientKeyOf?: (key: string) => string;
-  /** Set if that client is resending its calls. */
+  /** Set if a browser client is resending its calls. */
   readonly isFirstRegistration?: OutgoingCall['isFirstRegistration'];
 }
 

@@ -394,7 +394,14 @@ export class SwarmRegistry {
     data?: unknown,
     options?: MessageOptions,
   ): Promise<unknown> {
-    return sendCall(this.holder, target, pattern, data, options, this.refs.starterFor(target));
+    return sendCall(
+      this.refs.senderFor(target),
+      target,
+      pattern,
+      data,
+      options,
+      this.refs.starterFor(target),
+    );
   }
 
   /**
@@ -405,7 +412,7 @@ export class SwarmRegistry {
    * Modeled on `send/2` in Elixir's swarm.
    */
   cast(target: string | WorkerRef, pattern: string, data?: unknown): void {
-    sendCast(this.holder, nameOfTarget(target), pattern, data, this.refs.starterFor(target));
+    sendCast(this.refs.senderFor(target), nameOfTarget(target), pattern, data, this.refs.starterFor(target));
   }
 
   /**

@@ -14,6 +14,7 @@ import type {
   SubscribeOptions,
   SwarmStream,
 } from './stream-types.js';
+import type { GivenCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
 
 declare const workerType: unique symbol;
 
@@ -44,6 +45,22 @@ export interface WorkerRef<W = unknown> {
    */
   readonly fence: number | undefined;
   readonly [workerType]?: () => W;
+
+  /**
+   * Returns a ref that acts for a user. Use it in a controller that passes a worker's results on:
+   *
+   * - Its calls, casts, and streams set `ctx.caller`. Live queries and feeds have none, because users share them.
+   * - Its results lack the fields that their classes hide with `toJSON()` or class-transformer. A ref among them
+   *   arrives as `{ name, type }`.
+   * - Its idempotency keys belong to `caller.id`, so they match neither another user's nor those of a plain ref.
+   *
+   * If you send the returned ref in a message, it arrives as a plain ref.
+   *
+   * @throws TypeError if `caller.id` isn't a non-empty string or a safe integer
+   * @throws PayloadTooLargeError or UnserializableError if the caller exceeds 4 KiB, or can't be serialized
+   * @throws NotStartedError if the application hasn't been initialized
+   */
+  as(caller: GivenCaller): WorkerRef<W>;
 
   /**
    * Sends a message to the worker and resolves to its reply. The payload is always copied, even if the worker
@@ -173,5 +190,5 @@ export interface WorkerRef<W = unknown> {
  */
 export type OwnRef = Omit<
   WorkerRef,
-  'call' | 'cast' | 'stream' | 'live' | 'feed' | 'follow' | 'enter' | 'members'
+  'as' | 'call' | 'cast' | 'stream' | 'live' | 'feed' | 'follow' | 'enter' | 'members'
 >;

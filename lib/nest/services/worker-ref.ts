@@ -19,6 +19,8 @@ import {
 } from './open-stream.js';
 import type { StreamOptions, SubscribeOptions, SwarmStream } from './stream-types.js';
 import type { FeedOptions } from './stream-types.js';
+import type { GivenCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
+import { userSender } from './user-sender.js';
 
 /**
  * Implements `WorkerRef`. It addresses the worker by name and stores the registration ID only for
@@ -50,6 +52,10 @@ class SwarmWorkerRef {
     return copy;
   }
 
+  static senderOf(ref: SwarmWorkerRef): Sender | undefined {
+    return ref.#sender.audience && ref.#sender;
+  }
+
   static contentOf(ref: SwarmWorkerRef): RefContent {
     return { name: ref.name, type: ref.type, registration: ref.#registration };
   }
@@ -70,6 +76,15 @@ class SwarmWorkerRef {
 
   get fence(): number | undefined {
     return this.#row()?.fence;
+  }
+
+  /** What a browser gets in place of `toJSON()`, which has a node's address. */
+  get '~public'(): object {
+    return { name: this.name, type: this.type };
+  }
+
+  as(caller: GivenCaller): SwarmWorkerRef {
+    return SwarmWorkerRef.withSender(this, userSender(this.#holder, caller));
   }
 
   call(pattern: string, data?: unknown, options?: MessageOptions): Promise<unknown> {
@@ -114,11 +129,21 @@ class SwarmWorkerRef {
   }
 
   [PRESENCE_OF](): WorkerPresence {
-    return new WorkerPresence(this.#holder.presence, this, () => SwarmWorkerRef.starterFor(this));
+    return new WorkerPresence(
+      this.#holder.presence,
+      this,
+      () => SwarmWorkerRef.starterFor(this),
+      this.#sender.audience ? 'public' : 'flatten',
+    );
   }
 
   #target(): StreamTarget {
-    return { holder: this.#sender, name: this.name, starter: () => SwarmWorkerRef.starterFor(this) };
+    return {
+      holder: this.#sender,
+      name: this.name,
+      starter: () => SwarmWorkerRef.starterFor(this),
+      node: this.#holder,
+    };
   }
 
   toJSON(): { name: string; node: string | undefined; type: string; fence: number | undefined } {
@@ -162,6 +187,11 @@ export class WorkerRefs implements RefFactory {
    */
   starterFor(target: unknown): WorkerStarter | undefined {
     return target instanceof SwarmWorkerRef ? SwarmWorkerRef.starterFor(target) : undefined;
+  }
+
+  /** Returns the sender for a message to `target`, which is a user's if the target is a ref from `as()`. */
+  senderFor(target: unknown): Sender {
+    return (target instanceof SwarmWorkerRef && SwarmWorkerRef.senderOf(target)) || this.holder;
   }
 
   /**

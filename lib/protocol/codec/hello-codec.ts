@@ -99,6 +99,7 @@ function nodeOf(fields: Fields): NodeInfo {
   const store = fields.optional('store', () => storeOf(fields.child('store')));
   const retryable = fields.optional('retryable', () => retryableOf(fields));
   const entry = fields.optional('entry', () => entryOf(fields.child('entry')));
+  const isTest = fields.optional('isTest', () => fields.flag('isTest'));
   const node: NodeInfo = {
     ...memberOf(fields),
     name: fields.text('name'),
@@ -117,6 +118,7 @@ function nodeOf(fields: Fields): NodeInfo {
     ...(retryable !== undefined && { retryable }),
     ...(stateVersions !== undefined && { stateVersions }),
     ...(entry !== undefined && { entry }),
+    ...(isTest !== undefined && { isTest }),
   };
   if (node.id !== nodeIdOf(node.name, node)) fields.fail('id', "does not match the node's name and address");
   return node;

@@ -2,6 +2,7 @@
 // JSON conversion, deadlines, batching, and error handling.
 import { withProperties } from '../../common/collections/with-properties.js';
 import { StateStore } from './state-store.js';
+import type { OwnedPool } from './owned-pool.js';
 
 /**
  * An activation's exclusive right to write its worker's row. Two nodes can generate the same fencing token,
@@ -234,6 +235,10 @@ export const STATEMENT_TIMEOUT_MS = 5_000;
 export abstract class StoreBackend extends StateStore {
   /** Called when the backend has created a table. */
   onTableCreated: ((table: CreatedTable) => void) | undefined;
+  /** True if the backend may create a missing SQL table. */
+  createsTables = false;
+  /** Set if the store has a pool of its own, which a node must open first. */
+  ownedPool: OwnedPool | undefined;
   /** The name of the database for error messages. */
   abstract readonly database: string;
   /** True if `scan` returns rows in name order, and accepts any name as its cursor. */
@@ -289,6 +294,11 @@ export abstract class StoreBackend extends StateStore {
    */
   countStalled?(ageMs: number): Promise<number>;
 
+  /** Returns the settings with which a crash of the database loses commits, unless `warnings` covers them. */
+  async unsafeSettings(_cluster: string): Promise<UnsafeSetting[]> {
+    return [];
+  }
+
   /** Returns warnings about client or server settings that put state at risk. Called once the store has replied. */
   async warnings(_cluster: string): Promise<string[]> {
     return [];
@@ -299,6 +309,13 @@ export function checksEntry<R extends Pick<RowSave, 'name' | 'ifEntry'>>(
   request: R,
 ): request is R & EntryCheck {
   return request.ifEntry !== undefined;
+}
+
+export interface UnsafeSetting {
+  readonly name: string;
+  readonly value: string;
+  /** What to set it to. */
+  readonly safe: string;
 }
 
 /** Converts a row's integer columns to numbers, because database clients return large integers as strings. */

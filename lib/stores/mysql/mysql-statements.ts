@@ -43,9 +43,9 @@ export class MysqlStatements {
   /** A comment that starts each statement, so that it can be found among those that the server is running. */
   readonly tag: string;
 
-  /** Every statement names the database, because the application may run `use` on a pooled connection, for example for a tenant. */
-  constructor(database: string, table: string) {
-    this.table = `${quoted(database)}.${quoted(table)}`;
+  /** A store's statements name the database, because the application may run `use` on a pooled connection, for example for a tenant. */
+  constructor(database: string | undefined, table: string) {
+    this.table = database === undefined ? quoted(table) : `${quoted(database)}.${quoted(table)}`;
     this.entriesTable = `${this.table.slice(0, -1)}_entries\``;
     this.tag = `/* nestjs-swarm ${`${database}.${table}`.replaceAll(/[^\w.-]/g, '_')} */ `;
   }

@@ -58,13 +58,23 @@ import {
   type ScanRequest,
   type StoreRow,
 } from '../backend/store-backend.js';
+import { type ConnectionOptions, isConnectionOptions } from '../backend/owned-pool.js';
+import { ownMysqlPool } from './mysql-pool.js';
 
 export type { Mysql2Pool, TypeOrmDataSource };
 
 /** Matches a table name with an optional database. The names that are derived from the table's must fit in 64 characters. */
 const TABLE = /^([\w-]{1,64}\.)?[a-z_]\w{0,47}$/i;
+const DEFAULT_TABLE = 'swarm_workers';
 const LOCKED: Decision = { result: { isDone: false, isLocked: true } };
 
+/**
+ * Creates a store that persists worker state as readable JSON in MySQL or MariaDB, by default in the table `swarm_workers`. It has
+ * its own pool of five connections while a node is running, and needs the package `mysql2`.
+ *
+ * @throws SwarmConfigurationError if the connection string is missing, or an option is invalid
+ */
+export function mysqlStore(options: ConnectionOptions): StateStore;
 /**
  * Creates a store that persists worker state as readable JSON in a table of MySQL 8 or later, or MariaDB 10.11 or later.
  *
@@ -74,9 +84,47 @@ const LOCKED: Decision = { result: { isDone: false, isLocked: true } };
  */
 export function mysqlStore(
   client: Mysql2Pool | TypeOrmDataSource,
-  options: { readonly table?: string | undefined; readonly createTables?: boolean | undefined } = {},
+  options?: { readonly table?: string | undefined; readonly createTables?: boolean | undefined },
+): StateStore;
+export function mysqlStore(
+  given: Mysql2Pool | TypeOrmDataSource | ConnectionOptions,
+  options: TableOptions = {},
 ): StateStore {
-  const { table = 'swarm_workers' } = options;
+  if (!isConnectionOptions(given)) return backendFor(given, options);
+  const { client, pool } = ownMysqlPool(given);
+  const backend = backendFor(client, { ...options, ...given });
+  backend.ownedPool = pool;
+  return backend;
+}
+
+/**
+ * Returns the statements that create the store's tables, for a migration. Run them in order, one per query. Running them again
+ * changes nothing.
+ *
+ * @param options.table the `table` option of `mysqlStore`. If it names a database, that must exist.
+ * @throws SwarmConfigurationError if the table name is invalid
+ */
+export function mysqlSchema(options: { readonly table?: string | undefined } = {}): string[] {
+  const { table = DEFAULT_TABLE } = options;
+  const faults = tableNameFaults(table);
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlSchema');
+  const [name, database] = table.split('.').toReversed();
+  const statements = new MysqlStatements(database, name!);
+  return [statements.makeTable(), statements.makeEntriesTable()];
+}
+
+type TableOptions = Omit<ConnectionOptions, 'connectionString'>;
+
+function tableNameFaults(table: string): string[] {
+  return TABLE.test(table)
+    ? []
+    : [
+        `table must be a name such as "swarm_workers", of at most 48 characters, not ${JSON.stringify(table)}`,
+      ];
+}
+
+function backendFor(client: Mysql2Pool | TypeOrmDataSource, options: TableOptions): MysqlBackend {
+  const { table = DEFAULT_TABLE } = options;
   const { getConnection, options: source } = (client ?? {}) as Partial<Mysql2Pool & TypeOrmDataSource>;
   const faults = tableOptionFaults(options);
   if (typeof getConnection !== 'function' && source?.type !== 'mysql' && source?.type !== 'mariadb')
@@ -84,10 +132,7 @@ export function mysqlStore(
       'the client must be a pool from createPool() of mysql2, or a TypeORM DataSource of the type "mysql" or "mariadb"',
     );
   else if (usesOtherDriver(client)) faults.push(OTHER_DRIVER);
-  if (!TABLE.test(table))
-    faults.push(
-      `table must be a name such as "swarm_workers", of at most 48 characters, not ${JSON.stringify(table)}`,
-    );
+  faults.push(...tableNameFaults(table));
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlStore');
   const [name, database = databaseOf(client)] = table.split('.').toReversed();
   if (!database)

@@ -16,11 +16,11 @@ export interface EntrySteps {
 /** A row of `entryPageText`. If there are no more entries, the only row has nulls. */
 export type EntryPageRow = Omit<StoreEntry, 'id'> & { readonly id: string | null };
 
-export function entryTableStatements(entries: string, workers: string): Omit<TableStatements, 'name'> {
-  // The foreign key needs a lock on the workers table. While it waits for that, it blocks every node's saves.
-  const make = `do $make$ begin
-  perform set_config('lock_timeout', '250ms', true);
-  create table if not exists ${entries} (
+export function entryTableStatements(
+  entries: string,
+  workers: string,
+): Omit<TableStatements, 'name'> & { readonly definition: string } {
+  const definition = `create table if not exists ${entries} (
     cluster text collate "C" not null,
     name text collate "C" not null,
     id bigint not null,
@@ -29,9 +29,13 @@ export function entryTableStatements(entries: string, workers: string): Omit<Tab
     value json,
     primary key (name, cluster, id),
     foreign key (name, cluster) references ${workers} (name, cluster) on delete cascade on update cascade
-  );
+  )`;
+  // The foreign key needs a lock on the workers table. While it waits for that, it blocks every node's saves.
+  const make = `do $make$ begin
+  perform set_config('lock_timeout', '250ms', true);
+  ${definition};
 end $make$`;
-  return { status: tableStatusText(entries), make: [make] };
+  return { status: tableStatusText(entries), make: [make], definition };
 }
 
 /**

@@ -44,7 +44,7 @@ export interface ChangeStatement extends BatchStatement {
 
 export interface PostgresStatements {
   readonly table: TableStatements;
-  readonly entryTable: TableStatements;
+  readonly entryTable: TableStatements & { readonly definition: string };
   /** Returns one row with the size of the workers table in `bytes`. */
   readonly tableSize: string;
   /** Like `tableSize`, with a second row for the entries table. */

@@ -10,7 +10,7 @@ import {
   type ChangeStatement,
   type PostgresStatements,
 } from './postgres-statements.js';
-import { PostgresTable } from './postgres-table.js';
+import { PostgresTable, WITH_LZ4 } from './postgres-table.js';
 import { grantsRemoval } from '../backend/claim-rules.js';
 import { duePageOf } from '../backend/due-page.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
@@ -35,15 +35,27 @@ import {
   type ScannedRow,
   type ScanPage,
   type ScanRequest,
+  type UnsafeSetting,
 } from '../backend/store-backend.js';
+import { connectionFaults, type ConnectionOptions, isConnectionOptions } from '../backend/owned-pool.js';
+import { ownPostgresPool } from './postgres-pool.js';
 
 export type { PostgresClient };
 
 /** Matches a table name with an optional schema. Both parts are quoted in SQL, so they're case-sensitive. */
 const TABLE = /^[a-z_]\w*(\.[a-z_]\w*)?$/i;
 
+const DEFAULT_TABLE = 'swarm.workers';
+
 /**
- * Creates a store that persists worker state as readable JSON in a PostgreSQL table.
+ * Creates a store that persists worker state as readable JSON in a PostgreSQL table, by default `swarm.workers`. It has
+ * its own pool of five connections while a node is running, and needs the package `pg`.
+ *
+ * @throws SwarmConfigurationError if the connection string is missing, or an option is invalid
+ */
+export function postgresStore(options: ConnectionOptions): StateStore;
+/**
+ * Creates a store that persists worker state as readable JSON in a PostgreSQL table, through a client of yours.
  *
  * @param options.table the table name, optionally qualified with a schema. The default is `swarm.workers`.
  * @param options.createTables false to treat a missing table as an error. By default, it's created.
@@ -51,17 +63,56 @@ const TABLE = /^[a-z_]\w*(\.[a-z_]\w*)?$/i;
  */
 export function postgresStore(
   client: PostgresClient,
-  options: { readonly table?: string | undefined; readonly createTables?: boolean | undefined } = {},
+  options?: { readonly table?: string | undefined; readonly createTables?: boolean | undefined },
+): StateStore;
+export function postgresStore(
+  given: PostgresClient | ConnectionOptions,
+  more: Omit<ConnectionOptions, 'connectionString'> = {},
 ): StateStore {
-  const { table = 'swarm.workers' } = options;
+  const ownsPool = isConnectionOptions(given);
+  const options = ownsPool ? { ...more, ...given } : more;
+  const { table = DEFAULT_TABLE } = options;
   const faults = tableOptionFaults(options);
-  if (typeof client?.query !== 'function')
-    faults.push('the client must have a query(text, values) method, like a pg Pool');
-  if (!TABLE.test(table))
-    faults.push(`table must be a name such as "swarm.workers", not ${JSON.stringify(table)}`);
+  if (ownsPool) faults.push(...connectionFaults(given));
+  else if (typeof given?.query !== 'function')
+    faults.push(
+      'the client must have a query(text, values) method, like a pg Pool; or pass { connectionString }',
+    );
+  faults.push(...tableNameFaults(table));
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'postgresStore');
+  const { client, pool } = ownsPool
+    ? ownPostgresPool(given.connectionString!)
+    : { client: given, pool: undefined };
   const statements = postgresStatements(table);
-  return new PostgresBackend(new PostgresQueries(client, statements), statements, options);
+  const backend = new PostgresBackend(new PostgresQueries(client, statements), statements, options);
+  backend.ownedPool = pool;
+  return backend;
+}
+
+/**
+ * Returns the SQL that creates the store's schema, tables, and index, for a migration. Running it again changes nothing.
+ *
+ * @param options.table the `table` option of `postgresStore`
+ * @throws SwarmConfigurationError if the table name is invalid
+ */
+export function postgresSchema(options: { readonly table?: string | undefined } = {}): string {
+  const { table: name = DEFAULT_TABLE } = options;
+  const faults = tableNameFaults(name);
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'postgresSchema');
+  const { table, entryTable } = postgresStatements(name);
+  const statements = [
+    ...(name.includes('.') ? [table.makeSchema] : []),
+    ...table.make,
+    entryTable.definition,
+  ];
+  // Not every server supports lz4, and a migration can't try again without it.
+  return `${statements.join(';\n')};\n`.replaceAll(WITH_LZ4, '');
+}
+
+function tableNameFaults(table: string): string[] {
+  return TABLE.test(table)
+    ? []
+    : [`table must be a name such as "swarm.workers", not ${JSON.stringify(table)}`];
 }
 
 /** A row as it was before a statement tried to change it, along with the outcome. */
@@ -245,6 +296,13 @@ class PostgresBackend extends StoreBackend {
 
   override countStalled(ageMs: number): Promise<number> {
     return this.queries.countStalled(ageMs);
+  }
+
+  override unsafeSettings(): Promise<UnsafeSetting[]> {
+    return this.queries.run(
+      `select name, setting as value, 'on' as safe from pg_settings where name in ('fsync', 'synchronous_commit') and setting = 'off'`,
+      [],
+    );
   }
 
   override async warnings(): Promise<string[]> {

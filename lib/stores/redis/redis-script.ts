@@ -221,3 +221,8 @@ redis.call('HSCAN', KEYS[1] .. ':', '0')`);
 export const evictionScript = new RedisScript(`
 local info = redis.pcall('INFO', 'memory')
 return type(info) == 'string' and string.match(info, 'maxmemory_policy:(%S+)')`);
+
+/** Returns "1" if Redis has an append-only file, "0" if it has none, or nil like `evictionScript`. */
+export const appendOnlyScript = new RedisScript(`
+local info = redis.pcall('INFO', 'persistence')
+return type(info) == 'string' and string.match(info, 'aof_enabled:(%d)')`);

@@ -5,6 +5,7 @@ import { dueScript } from './redis-due.js';
 import { entryLinesOf, entryPageOf, fieldOfId } from './redis-entries.js';
 import {
   alternateScript,
+  appendOnlyScript,
   entryCommandsScript,
   evictionScript,
   RETURNED_FIELDS,
@@ -32,6 +33,7 @@ import {
   type RowSave,
   type ScanPage,
   type ScanRequest,
+  type UnsafeSetting,
 } from '../backend/store-backend.js';
 import type { StoreOperation } from '../backend/store.error.js';
 
@@ -192,6 +194,13 @@ class RedisBackend extends StoreBackend {
 
   override isRowError(error: unknown): boolean {
     return messageOf(error).startsWith(ROW_ERROR);
+  }
+
+  override async unsafeSettings(cluster: string): Promise<UnsafeSetting[]> {
+    const enabled = await this.scripts.run(appendOnlyScript, [this.keyOf(cluster)], []);
+    return enabled === '0'
+      ? [{ name: 'appendonly', value: 'no', safe: 'yes, and appendfsync to always' }]
+      : [];
   }
 
   override async warnings(cluster: string): Promise<string[]> {

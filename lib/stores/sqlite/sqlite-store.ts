@@ -32,6 +32,7 @@ import {
   type ScannedRow,
   type ScanPage,
   type ScanRequest,
+  type UnsafeSetting,
 } from '../backend/store-backend.js';
 
 export type { SqliteDatabase };
@@ -237,6 +238,12 @@ class SqliteBackend extends StoreBackend {
       (['CONSTRAINT', 'TOOBIG', 'MISMATCH'] as const).some((code) => hasResultCode(error, code)) ||
       (hasResultCode(error, 'ERROR') && VALUE_ERROR.test(messageOf(error)))
     );
+  }
+
+  override async unsafeSettings(): Promise<UnsafeSetting[]> {
+    const [row] = this.client.prepare('pragma synchronous').all() as Array<{ readonly synchronous: unknown }>;
+    const value = ['off', 'normal'][Number(row?.synchronous)];
+    return value === undefined ? [] : [{ name: 'synchronous', value, safe: 'full' }];
   }
 
   override async warnings(): Promise<string[]> {

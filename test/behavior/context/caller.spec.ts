@@ -126,7 +126,7 @@ it("keeps each caller's keys apart from the application's, and rejects invalid c
   const idempotencyKey = clientKeyOf('ada', 'one');
   await expect(worker.ref.call('add', undefined, { idempotencyKey })).rejects.toThrow(InvalidNameError);
 
-  for (const caller of [undefined, null, 'ada', { id: '' }, { id: 1 }])
+  for (const caller of [undefined, null, 'ada', { id: '' }, { id: 1.5 }])
     expect(() => worker.as(caller as SwarmCaller)).toThrow('caller.id must be a non-empty string');
   expect(() => worker.as({ id: 'x'.repeat(5_000) })).toThrow(PayloadTooLargeError);
 });

@@ -98,6 +98,7 @@ describe.each(ALL_RELEASES)('compatibility with %s', (release) => {
       patterns: { Lamp: [1] },
       zone: 'a',
       hasStore: true,
+      isTest: true,
       retryable: { Lamp: { readOnly: ['level'], recorded: ['dim'] } },
       store: { database: 'SQLite', types: ['Lamp'] },
       stateVersions: { Lamp: 2 },

@@ -1,6 +1,7 @@
 import { PayloadTooLargeError, RemoteError, type RemoteFailure } from '../../../common/errors/index.js';
 import type { ActivationParts } from './hosted-type.js';
 import { toRemoteFailure } from './remote-failure.js';
+import type { Audience } from '../../../protocol/audience.js';
 
 /**
  * Maximum size of an exception's payload. This is half of a link's size limit for all of an error's details.
@@ -17,10 +18,25 @@ export interface HandlerFailure {
   readonly error: RemoteError;
 }
 
-export function handlerFailure(thrown: unknown, parts: ActivationParts): HandlerFailure {
+export function handlerFailure(thrown: unknown, parts: ActivationParts, audience?: Audience): HandlerFailure {
   const failure = toRemoteFailure(thrown, parts.debug);
   const isDeliberate = failure.statusCode !== undefined || failure.payload !== undefined;
-  return { isDeliberate, error: new RemoteError(encodable(failure, parts)) };
+  return {
+    isDeliberate,
+    error: new RemoteError(encodable(audience ? forUser(failure, parts) : failure, parts)),
+  };
+}
+
+/** Leaves the hidden fields out of the failure's payload. */
+function forUser(failure: RemoteFailure, { codec }: ActivationParts): RemoteFailure {
+  if (failure.payload === undefined) return failure;
+  const rules = { root: 'payload', instances: 'public', maxBytes: MAX_ERROR_PAYLOAD_BYTES } as const;
+  try {
+    return { ...failure, payload: codec.copy(failure.payload, rules) };
+  } catch {
+    // `encodable` drops such a payload, or sends its JSON, as Nest does for a controller's exception.
+    return failure;
+  }
 }
 
 /** Drops the failure's payload if it can't be serialized, so that the other details can still be sent. */

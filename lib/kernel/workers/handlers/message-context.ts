@@ -18,6 +18,7 @@ import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import { messageIdOf, reminderIdOf } from './message-id.js';
 import type { SavedReminder } from '../../../stores/index.js';
 import type { OwningActivation } from './owning-activation.interface.js';
+import { type Audience, audienceOf } from '../../../protocol/audience.js';
 
 /** The delay between a call's deadline and aborting its handler, which lets the caller time out first. */
 const STOP_DELAY_MS = 100;
@@ -83,6 +84,10 @@ export class MessageContext extends SwarmContext {
   get caller(): SwarmCaller | undefined {
     const bytes = this.message.envelope?.headers.get(Header.caller);
     return bytes && (this.decodedCaller ??= this.owner.hosted.parts.codec.decode(bytes) as SwarmCaller);
+  }
+
+  get audience(): Audience | undefined {
+    return audienceOf(this.message.envelope);
   }
 
   get deadline(): number | undefined {
@@ -208,7 +213,7 @@ export class MessageContext extends SwarmContext {
   /** Converts what the handler threw into the caller's error, and logs it unless it's expected. */
   failure(thrown: unknown): RemoteError {
     this.thrown ??= thrown;
-    const { isDeliberate, error } = handlerFailure(thrown, this.owner.hosted.parts);
+    const { isDeliberate, error } = handlerFailure(thrown, this.owner.hosted.parts, this.audience);
     if (!isDeliberate || !this.hasCaller) this.inContext(() => this.write(thrown));
     return error;
   }

@@ -95,6 +95,8 @@ export class LiveMembers {
 
   /** Returns false if the data is invalid. */
   private enter(session: string, id: string, epoch: number, data: unknown, user: unknown): boolean {
+    // Only the gateway's seats have an epoch.
+    if (epoch > 0 && !this.saved.parse) this.warnAboutParse();
     const known = this.byId.get(id);
     const member = known ?? { user, data: undefined, hasData: false, epoch, session, grace: undefined };
     const isValid = this.setData(member, data);
@@ -131,6 +133,16 @@ export class LiveMembers {
     freeze(member.data, true);
     member.hasData = true;
     return true;
+  }
+
+  private warnAboutParse(): void {
+    const { definition, parts } = this.owner.hosted;
+    parts.logger.advise?.({
+      id: 'presence-parse',
+      subject: definition.type,
+      problem: `A browser has entered the presence of ${definition.type}, which has no parse function, so it can send any data to the other members`,
+      remedy: 'Validate the data with new Presence({ parse })',
+    });
   }
 
   private remove(id: string): void {

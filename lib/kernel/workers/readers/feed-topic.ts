@@ -8,6 +8,7 @@ import { NotHandledError } from '../api/not-handled.error.js';
 import { encodeItem } from './item-codec.js';
 import type { ReadParts } from './read-only-run.js';
 import { type SnapshotEncoder, Topic } from './topic.js';
+import type { Audience } from '../../../protocol/audience.js';
 
 export class FeedTopic extends Topic {
   /** True once an event couldn't be serialized. Later events would leave a gap, so they aren't sent. */
@@ -18,6 +19,7 @@ export class FeedTopic extends Topic {
     closed: () => void,
     private readonly property: string,
     private readonly isImmediate: boolean,
+    private readonly audience?: Audience,
   ) {
     super(parts, closed);
   }
@@ -26,7 +28,7 @@ export class FeedTopic extends Topic {
     if (this.hasFailed) return;
     const { name, hosted } = this.parts.owner;
     try {
-      this.hold(++this.position, encodeItem(hosted.parts, value, this.property));
+      this.hold(++this.position, encodeItem(hosted.parts, value, this.property, this.audience));
     } catch (error) {
       // Throwing from a Subject's subscriber would crash the process.
       hosted.parts.handlerFailed(hosted.definition.type, name, `${this.property}.next()`, error);
@@ -47,7 +49,7 @@ export class FeedTopic extends Topic {
 
   beginSnapshot(context: MessageContext | undefined): SnapshotEncoder {
     const { name, hosted } = this.parts.owner;
-    const encode = (value: unknown): Uint8Array => encodeItem(hosted.parts, value, 'snapshot');
+    const encode = (value: unknown): Uint8Array => encodeItem(hosted.parts, value, 'snapshot', this.audience);
     const encodeOrSkip = (value: unknown): Uint8Array | undefined => {
       try {
         return encode(value);

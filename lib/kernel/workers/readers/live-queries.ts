@@ -17,7 +17,7 @@ const MAX_HOLD_MS = 1_000;
 
 export class LiveQueries implements LiveTopicOwner {
   readonly results: ResultBatches;
-  /** The queries that have subscribers, by pattern and payload. */
+  /** The queries that have subscribers, by audience, pattern, and payload. */
   private readonly byKey = new Map<string, LiveTopic>();
   /** The queries to evaluate, oldest first. */
   private readonly stale = new Set<LiveTopic>();
@@ -51,7 +51,7 @@ export class LiveQueries implements LiveTopicOwner {
   }
 
   topicOf(query: LiveQuery): LiveTopic {
-    const key = `${query.pattern.length}:${query.pattern}${Buffer.from(query.data).toString('latin1')}`;
+    const key = `${query.audience ?? ''}${query.pattern.length}:${query.pattern}${Buffer.from(query.data).toString('latin1')}`;
     const known = this.byKey.get(key);
     if (known) return known;
     const closed = (): void => {

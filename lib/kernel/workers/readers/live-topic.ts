@@ -9,11 +9,13 @@ import type { Channel } from '../handlers/channel.interface.js';
 import { encodeItem } from './item-codec.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import { type SnapshotEncoder, Topic } from './topic.js';
+import { type Audience, AUDIENCE_ENVELOPES } from '../../../protocol/audience.js';
 
 export interface LiveQuery {
   readonly handler: HandlerEntry;
   readonly pattern: string;
   readonly data: Uint8Array;
+  readonly audience: Audience | undefined;
 }
 
 /** What a `LiveTopic` needs from `LiveQueries`. */
@@ -62,7 +64,7 @@ export class LiveTopic extends Topic {
       this.hasNewSubscriber = true;
       // The subscriber skips every evaluation that has started by now, and one of them may be newer.
       if (changes !== this.parts.changes) this.stateSettled();
-      return [this.position, encodeItem(this.parts.owner.hosted.parts, value, 'result')];
+      return [this.position, encodeItem(this.parts.owner.hosted.parts, value, 'result', this.query.audience)];
     };
   }
 
@@ -86,13 +88,14 @@ export class LiveTopic extends Topic {
   evaluate(now: number): Promise<void> | undefined {
     const { name, hosted } = this.parts.owner;
     const { runtime, services } = hosted.parts;
-    const { handler, pattern, data } = this.query;
+    const { handler, pattern, data, audience } = this.query;
+    const envelope = audience && AUDIENCE_ENVELOPES[audience];
     const { callTimeoutMs: timeoutMs } = services;
     const position = ++this.position;
     const mustSend = this.hasNewSubscriber;
     this.isStale = this.hasNewSubscriber = false;
     const message = Message.call(
-      { name, pattern, body: { bytes: data }, envelope: undefined, from: services.node },
+      { name, pattern, body: { bytes: data }, envelope, from: services.node },
       { hops: 0, deadline: now + timeoutMs, timeoutMs, replyTo: undefined },
     );
     message.isEvaluation = true;
@@ -123,7 +126,7 @@ export class LiveTopic extends Topic {
     if (this.hasFailed) return;
     let body: Uint8Array;
     try {
-      body = encodeItem(this.parts.owner.hosted.parts, value, 'result');
+      body = encodeItem(this.parts.owner.hosted.parts, value, 'result', this.query.audience);
     } catch (error) {
       return this.fail(error as SwarmError);
     }

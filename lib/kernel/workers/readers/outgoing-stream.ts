@@ -11,6 +11,7 @@ import { encodeItem } from './item-codec.js';
 import type { ReleaseBarrier } from './release-barrier.js';
 import type { HandlerStream, StreamScope } from '../mailbox/handler-stream.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import { type Audience, audienceOf } from '../../../protocol/audience.js';
 
 /**
  * What a handler returns after it has pushed its own items. Any other return value becomes the stream's last
@@ -27,6 +28,7 @@ export class OutgoingStream implements HandlerStream, ReplyTarget, ChannelListen
   /** The handler's scope, once it has started. */
   scope: StreamScope | undefined;
   private readonly cancellation: Cancellation;
+  private readonly audience: Audience | undefined;
   private readonly held = new HeldItems(this);
   /** Why the stream was cut short. It takes precedence over the handler's outcome. */
   private failure: SwarmError | undefined;
@@ -47,6 +49,7 @@ export class OutgoingStream implements HandlerStream, ReplyTarget, ChannelListen
     this.message.stream = this;
     this.message.since = request.since;
     this.cancellation = new Cancellation(this.message);
+    this.audience = audienceOf(request.envelope);
     channel.listener = this;
   }
 
@@ -153,7 +156,8 @@ export class OutgoingStream implements HandlerStream, ReplyTarget, ChannelListen
   private hold(body: Body): void {
     const { name, hosted } = this.owner;
     try {
-      const bytes = 'bytes' in body ? body.bytes : encodeItem(hosted.parts, body.value, 'item');
+      const bytes =
+        'bytes' in body ? body.bytes : encodeItem(hosted.parts, body.value, 'item', this.audience);
       if (this.held.add([0, 0, bytes])) return this.held.commit();
       const reason = `the stream from "${name}" has more than ${MAX_BUFFER_BYTES} bytes waiting for a save`;
       return this.interrupt(new MailboxFullError(name, MAX_BUFFER_BYTES, reason));

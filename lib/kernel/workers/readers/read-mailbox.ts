@@ -13,6 +13,8 @@ import { END_OF_ITEMS } from './outgoing-stream.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import { resolveSubscription } from './subscription-request.js';
 import type { Topics } from './topics.js';
+import { audienceOf } from '../../../protocol/audience.js';
+import { encodeItem } from './item-codec.js';
 
 export interface ReadMailboxParts extends ReadParts {
   readonly topics: Topics;
@@ -80,7 +82,10 @@ export class ReadMailbox implements MailboxOwner {
         if (message.kind !== 'call') return message.reply(undefined);
         if (error || value === END_OF_ITEMS) return reply(error);
         try {
-          const body = copyOfReply(parts, { value }, message.from);
+          const audience = message.envelope && audienceOf(message.envelope);
+          const body = audience
+            ? { bytes: encodeItem(parts, value, 'answer', audience) }
+            : copyOfReply(parts, { value }, message.from);
           return reply(undefined, () => body);
         } catch (failure) {
           return reply(failure as SwarmError);

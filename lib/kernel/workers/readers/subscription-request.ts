@@ -7,6 +7,7 @@ import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import { encodeItem } from './item-codec.js';
 import type { Topic } from './topic.js';
 import type { Topics } from './topics.js';
+import { audienceOf } from '../../../protocol/audience.js';
 
 /** The handler for feeds that have no snapshot handler. Browsers drop SSE messages without data, so it returns `{}`. */
 const EMPTY_SNAPSHOT: HandlerEntry = { accepts: 'message', isReadOnly: true, invoke: () => ({}) };
@@ -18,7 +19,7 @@ const EMPTY_SNAPSHOT: HandlerEntry = { accepts: 'message', isReadOnly: true, inv
  */
 export function resolveSubscription(
   { definition, parts }: HostedType,
-  { pattern, body }: Message,
+  { pattern, body, envelope }: Message,
   { mode, feed: property, hasHandler }: StreamRequest,
 ): { readonly handler: HandlerEntry; topicIn(topics: Topics): Topic } {
   const { type, feeds } = definition;
@@ -37,8 +38,9 @@ export function resolveSubscription(
       "can't subscribe",
     );
   }
-  if (mode === 'feed' && feed) return { handler, topicIn: (topics) => topics.feed(property, feed) };
+  const audience = audienceOf(envelope);
+  if (mode === 'feed' && feed) return { handler, topicIn: (topics) => topics.feed(property, feed, audience) };
   // A copy, because the topic outlives the receive buffer.
   const data = 'bytes' in body ? new Uint8Array(body.bytes) : encodeItem(parts, body.value, 'data');
-  return { handler, topicIn: (topics) => topics.queries.topicOf({ handler, pattern, data }) };
+  return { handler, topicIn: (topics) => topics.queries.topicOf({ handler, pattern, data, audience }) };
 }

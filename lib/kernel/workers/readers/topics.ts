@@ -12,12 +12,16 @@ import { LiveQueries } from './live-queries.js';
 import { OutputTopic } from './output-topic.js';
 import { ReadOnlyRun, type ReadParts } from './read-only-run.js';
 import type { Topic } from './topic.js';
+import type { Audience } from '../../../protocol/audience.js';
+
+/** Returns the key of a feed's topic for users, whose events have no hidden fields. No feed has such a name. */
+const publicKeyOf = (property: string): string => `\n${property}`;
 
 export class Topics {
   readonly queries: LiveQueries;
   /** Set once a worker with `@SwarmPresence()` has started. */
   presence: HostedPresence | undefined;
-  /** The feeds and outputs that have subscribers, by property name. */
+  /** The feeds and outputs that have subscribers, by property name or `publicKeyOf`. */
   private readonly feeds = new Map<string, FeedTopic>();
   /** The instance's outputs, by property name. */
   private readonly outputs = new Map<string, OutputLog>();
@@ -44,7 +48,11 @@ export class Topics {
   listen(instance: object): void {
     const { name, hosted } = this.parts.owner;
     for (const [property, feed] of hosted.definition.feeds ?? []) {
-      const emit = (value: unknown): void => this.emit(property, feed.isImmediate, value);
+      const publicKey = publicKeyOf(property);
+      const emit = (value: unknown): void => {
+        this.emit(property, feed.isImmediate, value);
+        this.feeds.get(publicKey)?.emit(value);
+      };
       const failed = (error: unknown): void =>
         hosted.parts.handlerFailed(hosted.definition.type, name, `${property}.error()`, error);
       this.stopListening.push(feed.listen(instance, emit, failed));
@@ -90,10 +98,11 @@ export class Topics {
     else topic.sendSnapshots();
   }
 
-  feed(property: string, { isImmediate }: FeedDefinition): Topic {
-    const closed = (): void => void this.feeds.delete(property);
-    const topic = this.feeds.get(property) ?? new FeedTopic(this.parts, closed, property, isImmediate);
-    this.feeds.set(property, topic);
+  feed(property: string, { isImmediate }: FeedDefinition, audience: Audience | undefined): Topic {
+    const key = audience ? publicKeyOf(property) : property;
+    const closed = (): void => void this.feeds.delete(key);
+    const topic = this.feeds.get(key) ?? new FeedTopic(this.parts, closed, property, isImmediate, audience);
+    this.feeds.set(key, topic);
     return topic;
   }
 

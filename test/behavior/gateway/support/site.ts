@@ -25,6 +25,7 @@ import {
   staticPeers,
   SwarmCluster,
   SwarmModule,
+  type SwarmModuleOptions,
   SwarmRegistry,
   type WorkerRef,
 } from '../../../../lib/index.js';
@@ -47,6 +48,7 @@ export interface SiteOptions extends Partial<SwarmGatewayOptions> {
   readonly cluster?: string;
   readonly joins?: Site;
   readonly store?: StateStore;
+  readonly swarm?: SwarmModuleOptions;
   readonly adapter?: AbstractHttpAdapter;
   readonly module?: ModuleMetadata;
   beforeListen?(app: INestApplication): void;
@@ -68,6 +70,7 @@ export class Site {
       joins,
       cluster = joins?.cluster ?? randomUUID(),
       store,
+      swarm: more,
       adapter,
       module,
       beforeListen,
@@ -80,6 +83,7 @@ export class Site {
       store,
       propagate: { tenant: tenants },
       ...(peer ? { discovery: [staticPeers([peer])] } : { discovery: [], aloneAfterMs: 1 }),
+      ...more,
     });
     @Module({
       ...module,

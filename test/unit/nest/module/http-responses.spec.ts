@@ -220,7 +220,7 @@ describe('an HttpException thrown by a worker', () => {
       expect(error).toBeInstanceOf(SwarmError);
       expect(error).toBeInstanceOf(HttpException);
       expect(error).not.toBeInstanceOf(UnknownPatternError);
-      expect(error).not.toBeInstanceOf(NotFoundException);
+      expect(error).toBeInstanceOf(NotFoundException);
       expect(error).toMatchObject({
         name: 'RemoteError',
         message: 'no such lamp',

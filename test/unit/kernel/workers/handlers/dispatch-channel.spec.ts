@@ -17,6 +17,7 @@ import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/wor
 import type { WorkerHost } from '../../../../../lib/kernel/workers/worker-host.interface.js';
 import { hostOf } from '../support/host.js';
 import { messageOf } from '../support/message.js';
+import { createPayloadCodec } from '../../../../../lib/common/payload/payload-codec.js';
 
 const told: DispatchMessage[] = [];
 const listener = (message: unknown): void => void told.push(message as DispatchMessage);
@@ -71,7 +72,12 @@ describe('the dispatch channel', () => {
       definitions: undefined,
       jobs: undefined,
     });
-    const hooks = { wrapper: undefined, onError: undefined, wrapStatement: undefined };
+    const hooks = {
+      wrapper: undefined,
+      onError: undefined,
+      wrapStatement: undefined,
+      codec: createPayloadCodec({ refs }),
+    };
     createNode(resolved!, new Map([['Device', definition]]), refs, logger, parts, meters, hooks);
     host?.attach({
       callTimeoutMs: 5_000,

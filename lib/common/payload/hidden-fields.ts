@@ -1,0 +1,122 @@
+// A class can hide fields from users, with `toJSON()` or with decorators. Serializing an instance drops its class, so
+// that's the last moment at which they can be left out.
+import type { RefFactory } from './payload.interface.js';
+import { kindOf, type PayloadKind } from './payload-kind.js';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** What a class's decorators say about its fields. */
+export interface ClassRules {
+  isHidden(key: string): boolean;
+  /** Returns the class whose rules apply to a field's value, even if that value isn't an instance of it. */
+  typeOf(key: string, object: object): unknown;
+}
+
+/** The application's side of `HiddenFields`. */
+export interface HiddenFieldsSource {
+  /** Returns `undefined` if there are no rules, for example because `cls` isn't a class. */
+  rulesOf(cls: unknown): ClassRules | undefined;
+  /** Called once for a class whose hidden fields have been serialized. */
+  exposed(className: string, keys: readonly string[]): void;
+}
+
+/** These have a `toJSON()` that hides nothing, or none at all, and keep their type. */
+const UNCONVERTED: ReadonlySet<PayloadKind> = new Set([
+  'plain',
+  'date',
+  'buffer',
+  'typed-array',
+  'array-buffer',
+]);
+
+export class HiddenFields {
+  private readonly reported = new WeakSet<object>();
+  /** The prototypes whose `toJSON()` has been tried. */
+  private readonly tried = new WeakSet<object>();
+
+  constructor(
+    private readonly refs: RefFactory,
+    private readonly source: HiddenFieldsSource | undefined,
+  ) {}
+
+  /**
+   * Returns what a user may see of an object, or the object itself if it needs no conversion. The result's own values
+   * have yet to be converted.
+   */
+  publicFormOf(value: object, kind: PayloadKind): unknown {
+    if (UNCONVERTED.has(kind)) return value;
+    const ref = kind === 'ref' && this.refs.describe(value);
+    if (ref) return { name: ref.name, type: ref.type };
+    const form = hasToJson(value) ? value.toJSON() : value;
+    const rules = this.source?.rulesOf(value.constructor);
+    if (!rules) return form;
+    // A `toJSON()` that copies all fields must not undo a decorator, but it may add fields of its own.
+    const isHidden = (key: string): boolean => key in value && rules.isHidden(key);
+    if (form !== value) return this.isPlain(form) ? this.visibleFields(form, { ...rules, isHidden }) : form;
+    const hasFields = kind === 'instance' || (kind === 'error' && Object.keys(value).some(isHidden));
+    return hasFields ? this.visibleFields(value, rules) : value;
+  }
+
+  /** Called for an instance that is serialized with all of its fields. Reports those that its class hides. */
+  flattened(value: object): void {
+    const prototype = Object.getPrototypeOf(value) as object;
+    if (!this.source || this.reported.has(prototype)) return;
+    const rules = this.source.rulesOf(value.constructor);
+    const json =
+      hasToJson(value) && !this.tried.has(prototype) ? this.tryToJson(value, prototype) : undefined;
+    if (!rules && !json) return;
+    const keys = Object.keys(value).filter(
+      (key) =>
+        (rules?.isHidden(key) || (json && json[key] === undefined)) && (value as Fields)[key] !== undefined,
+    );
+    if (keys.length === 0) return;
+    this.reported.add(prototype);
+    this.source.exposed(value.constructor?.name || 'anonymous', keys);
+  }
+
+  /** Calls `toJSON()` on a copy, because some implementations delete fields from their object. */
+  private tryToJson(value: object, prototype: object): Fields | undefined {
+    this.tried.add(prototype);
+    try {
+      const json = (
+        Object.setPrototypeOf(structuredClone(value), prototype) as { toJSON(): unknown }
+      ).toJSON();
+      return typeof json === 'object' && json !== null ? (json as Fields) : undefined;
+    } catch {
+      // The method needs the original, for example for its private fields. A warning must not fail the message.
+      return undefined;
+    }
+  }
+
+  private visibleFields(value: object, rules: ClassRules): Fields {
+    return Object.fromEntries(
+      Object.keys(value)
+        .filter((key) => !rules.isHidden(key))
+        .map((key) => [key, this.asType((value as Fields)[key], rules.typeOf(key, value))]),
+    );
+  }
+
+  /** Applies the rules of a field's declared class to its value, or to each of its items. */
+  private asType(value: unknown, cls: unknown): unknown {
+    const rules = this.source?.rulesOf(cls);
+    if (!rules || typeof value !== 'object' || value === null || value.constructor === cls) return value;
+    const kind = kindOf(value, this.refs);
+    const form = this.publicFormOf(value, kind);
+    if (Array.isArray(form)) return Array.from(form, (item) => this.asType(item, cls));
+    if (form !== value) return this.isPlain(form) ? this.visibleFields(form, rules) : form;
+    if (kind === 'set') return new Set(Array.from(value as Set<unknown>, (item) => this.asType(item, cls)));
+    if (kind === 'map')
+      return new Map(
+        Array.from(value as Map<unknown, unknown>, ([key, item]) => [key, this.asType(item, cls)]),
+      );
+    return kind === 'plain' || kind === 'instance' ? this.visibleFields(value, rules) : value;
+  }
+
+  private isPlain(value: unknown): value is Fields {
+    return typeof value === 'object' && value !== null && kindOf(value, this.refs) === 'plain';
+  }
+}
+
+function hasToJson(value: object): value is { toJSON(): unknown } {
+  return typeof (value as Fields)['toJSON'] === 'function';
+}

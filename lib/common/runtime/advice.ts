@@ -1,0 +1,32 @@
+/** The checks that apply in every environment. */
+export const GENERAL_WARNINGS = ['hidden-fields', 'global-pipes', 'mixed-env', 'presence-parse'] as const;
+
+/** The checks that apply only with `NODE_ENV=production`, in the order in which they're logged. */
+export const PRODUCTION_WARNINGS = [
+  'no-store',
+  'create-tables',
+  'min-nodes',
+  'npm-start',
+  'worker-type',
+  'retry-calls',
+  'concurrent-state',
+  'begin-conflict',
+  'tls-expiry',
+  'store-durability',
+] as const;
+
+export type WarningId = (typeof GENERAL_WARNINGS | typeof PRODUCTION_WARNINGS)[number];
+
+/** A warning that has an ID, and an entry in docs/warnings.md. Its texts are sentences without the final period. */
+export interface Advice {
+  readonly id: WarningId;
+  /** The class, worker type, or setting that it's about. */
+  readonly subject?: string;
+  readonly problem: string;
+  readonly remedy: string;
+}
+
+/** Returns `id` or `id:Subject`. */
+export function labelOf({ id, subject }: Advice): string {
+  return subject === undefined ? id : `${id}:${subject}`;
+}

@@ -1,0 +1,36 @@
+// Implements `ref.as()`.
+import type { PayloadCodec, PayloadRules } from '../../common/payload/payload.interface.js';
+import type { GivenCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
+import { savedKeysOf } from '../../kernel/workers/retries/idempotency-key.js';
+import { ContextPropagator } from '../context/context-propagator.js';
+import type { KernelHolder } from './kernel-holder.js';
+import type { Sender } from './send-message.js';
+
+/** A caller shares each message's envelope with the request context and the trace. */
+const RULES: PayloadRules = { root: 'caller', instances: 'flatten', maxBytes: 4 * 1024 };
+
+/** @throws TypeError, UnserializableError, or PayloadTooLargeError if the caller is invalid */
+export function encodeCaller(codec: PayloadCodec, caller: GivenCaller): Uint8Array {
+  // An `id` that is a class's getter wouldn't be serialized.
+  const copy = codec.copy(caller, RULES) as Partial<GivenCaller> | null | undefined;
+  // A larger number may have been rounded to another user's ID.
+  const id = Number.isSafeInteger(copy?.id) ? String(copy?.id) : copy?.id;
+  if (typeof id !== 'string' || id === '')
+    throw new TypeError('caller.id must be a non-empty string or a safe integer');
+  return codec.encode({ ...copy, id }, RULES);
+}
+
+/** Returns a sender whose messages have this caller. Unlike a browser's keys, its keys last as long as the class says. */
+export function userSender(holder: KernelHolder, caller: GivenCaller): Sender {
+  const bytes = encodeCaller(holder.tools.codec, caller);
+  const id = String(caller.id);
+  return {
+    get kernel() {
+      return holder.kernel;
+    },
+    optionWarnings: holder.optionWarnings,
+    audience: 'user',
+    propagator: (holder.propagator ?? ContextPropagator.CALLERS_ONLY).forUser(bytes),
+    clientKeyOf: (key) => savedKeysOf(key, id)[0]!,
+  };
+}

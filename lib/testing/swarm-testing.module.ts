@@ -1,0 +1,72 @@
+import { Global, Module } from '@nestjs/common';
+import { OptionsOverride } from '../nest/module/options-override.js';
+import { TEST_PARTS, type TestParts, testPartsOf } from '../nest/module/test-parts.js';
+import { KernelHolder } from '../nest/services/kernel-holder.js';
+import { memoryStore } from '../stores/memory-store.js';
+
+/** A worker can start others while it stops, but not forever. */
+const MAX_ROUNDS = 100;
+
+const adaptWorker: TestParts['adaptWorker'] = (definition) => ({
+  ...definition,
+  strategy: undefined,
+  labels: undefined,
+});
+
+const override = new OptionsOverride('test', (options) => ({
+  ...options,
+  node: { name: options.node?.name },
+  minNodes: 1,
+  discovery: [],
+  aloneAfterMs: undefined,
+  tls: undefined,
+  strategy: undefined,
+  nodeWhitelist: undefined,
+  nodeBlacklist: [],
+  store: options.store && memoryStore(),
+  [TEST_PARTS]: { ...testPartsOf(options), adaptWorker },
+}));
+
+/**
+ * Import it beside your `AppModule` in an end-to-end test. The application then runs as a single node on loopback,
+ * without discovery, TLS, strategies, or labels. If it has a store, an empty `memoryStore()` replaces it.
+ */
+@Global()
+@Module({ providers: [{ provide: OptionsOverride, useValue: override }], exports: [OptionsOverride] })
+export class SwarmTestingModule {
+  constructor(private readonly holder: KernelHolder) {}
+
+  /**
+   * Unregisters all workers, including sleeping ones, which deletes their state, reminders, tasks, and idempotency keys.
+   * Jobs and the objects of `registerLocal` stay.
+   *
+   * @throws Error if the application keeps starting workers
+   */
+  async reset(): Promise<void> {
+    const { kernel } = this.holder;
+    for (let round = 0; ; round++) {
+      await kernel.settled({});
+      const names = await this.workerNames();
+      if (names.length === 0) return;
+      if (round === MAX_ROUNDS)
+        throw new Error(
+          `reset() can't finish, because the application keeps starting workers, such as "${names[0]}"`,
+        );
+      await Promise.all(names.map((name) => kernel.unregister(name)));
+    }
+  }
+
+  private async workerNames(): Promise<string[]> {
+    const { kernel } = this.holder;
+    const names = new Set<string>();
+    for (const type of kernel.self.types) {
+      let cursor: string | undefined;
+      do {
+        const page = await kernel.list(type, { prefix: '', cursor, limit: 1_000 });
+        for (const { name } of page.items) names.add(name);
+        ({ cursor } = page);
+      } while (cursor !== undefined);
+    }
+    return [...names];
+  }
+}

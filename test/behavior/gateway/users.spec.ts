@@ -1,0 +1,286 @@
+// One worker serves browsers, controllers that use `ref.as()`, and plain refs.
+import {
+  BadRequestException,
+  ClassSerializerInterceptor,
+  ConflictException,
+  HttpException,
+  Inject,
+  NotFoundException,
+  SerializeOptions,
+  UseInterceptors,
+} from '@nestjs/common';
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
+import { firstValueFrom, Subject } from 'rxjs';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Grant } from '../../../lib/gateway/index.js';
+import {
+  Presence,
+  ReadOnly,
+  RemoteError,
+  SwarmCluster,
+  SwarmContext,
+  SwarmFeed,
+  type SwarmModuleOptions,
+  SwarmOutput,
+  SwarmPresence,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+  TaskOutput,
+  UnserializableError,
+  type WorkerRef,
+  WorkerStartError,
+} from '../../../lib/index.js';
+import { Exclude, Expose } from '../../support/class-transformer.js';
+import { eventually } from '../../support/eventually.js';
+import { tenants } from './support/room.js';
+import { collect, Site, User, watch } from './support/site.js';
+
+class Person {
+  @Exclude() hash = 'secret';
+  @Expose({ groups: ['admin'] }) email = 'secret@example.com';
+  constructor(readonly n: number) {}
+}
+
+class SoldOut extends ConflictException {}
+const EXCEPTIONS = {
+  exact: () => new ConflictException({ holder: new Person(0) }),
+  subclass: () => new SoldOut(),
+  status: () => new HttpException('taken', 409),
+  namesake: () => Object.assign(new HttpException('taken', 409), { name: 'ConflictException' }),
+};
+
+@SwarmWorker()
+class Show {
+  @SwarmState() private sold = 0;
+  @SwarmFeed() readonly buyers = new Subject<Person>();
+  @SwarmOutput() readonly log = new TaskOutput<unknown>();
+  @SwarmPresence() readonly people = new Presence<unknown>();
+
+  constructor(@Inject(SwarmRegistry) private readonly swarm: SwarmRegistry) {}
+
+  onWorkerStart({ name }: { name: string }) {
+    if (name === 'canceled') throw new SoldOut();
+  }
+
+  @MessagePattern('buy')
+  buy() {
+    this.buyers.next(new Person(++this.sold));
+    return new Person(this.sold);
+  }
+
+  @ReadOnly()
+  @MessagePattern('last')
+  last() {
+    return new Person(this.sold);
+  }
+
+  @ReadOnly()
+  @MessagePattern('all')
+  async *all() {
+    yield new Person(this.sold);
+  }
+
+  @UseInterceptors(ClassSerializerInterceptor)
+  @SerializeOptions({ groups: ['admin'] })
+  @MessagePattern('audit')
+  audit() {
+    return new Person(0);
+  }
+
+  @ReadOnly()
+  @MessagePattern('echo')
+  echo(@Payload() value: unknown) {
+    return [value, this.sold];
+  }
+
+  @MessagePattern('ask')
+  async ask(@Ctx() { caller }: SwarmContext): Promise<unknown> {
+    const { hash } = await this.swarm.ref('other', Show).call('last');
+    return { caller, tenant: tenants.getStore(), hasHash: hash !== undefined };
+  }
+
+  @MessagePattern('write')
+  write(@Payload() item: unknown) {
+    this.log.open(item ?? new Person(0));
+    this.log.close();
+  }
+
+  @MessagePattern('photo')
+  photo() {
+    return new Blob(['a']);
+  }
+
+  @MessagePattern('fail')
+  fail(@Payload() how: keyof typeof EXCEPTIONS) {
+    this.sold++;
+    throw EXCEPTIONS[how]();
+  }
+}
+
+const doublingPipe = {
+  transform(value: unknown) {
+    if (typeof value !== 'number') throw new BadRequestException();
+    return value * 2;
+  },
+};
+
+async function start(isRemote = false, swarm: SwarmModuleOptions = {}) {
+  const options = { swarm, module: { providers: [Show] } };
+  const host = await Site.start({ ...options, beforeListen: (app) => app.useGlobalPipes(doublingPipe) });
+  const site = isRemote
+    ? await Site.start({ ...options, joins: host, swarm: { node: { hosting: false } } })
+    : host;
+  await site.app.get(SwarmCluster).ready({ nodes: isRemote ? 2 : 1 });
+  const registry = site.app.get(SwarmRegistry);
+  const ticket = (grant: Partial<Grant<Show>>) =>
+    site.gateway.ticket('show', Show, { ...grant, create: true, caller: { id: 7 } }).ticket;
+  const visit = (grant: Partial<Grant<Show>>) => new User(site, () => ticket(grant)).room;
+  const warnings = () => site.logs.flatMap((line) => /^\[(\S+)\]/.exec(line)?.[1] ?? []);
+  return { registry, show: registry.ref('show', Show), ticket, visit, warnings };
+}
+
+function follow(ref: WorkerRef<Show>) {
+  const [results, events]: [unknown[], unknown[]] = [[], []];
+  const subscription = ref.live('last').subscribe((item) => results.push(item));
+  subscription.add(ref.feed('buyers', { snapshot: 'last' }).subscribe((item) => events.push(item)));
+  onTestFinished(() => subscription.unsubscribe());
+  return { results, events };
+}
+
+describe.each([false, true])('with the worker on another node: %s', (isRemote) => {
+  it('hides fields in replies, repeats, items, and exceptions', async () => {
+    const { registry, show, visit, warnings } = await start(isRemote);
+    const ada = show.as({ id: 'ada' });
+    const page = visit({ call: ['buy', 'last'], stream: ['all'] });
+    for (const _ of ['first', 'repeat'])
+      expect(await ada.call('buy', undefined, { idempotencyKey: 'a' })).toEqual({ n: 1 });
+    expect(await page.call('buy')).toEqual({ n: 2 });
+    for (const reply of [ada.call('last'), registry.call(ada, 'last'), page.call('last')])
+      expect(await reply).toEqual({ n: 2 });
+    for (const items of [ada.stream('all'), ada.stream('last'), page.stream('all')])
+      expect(await collect(items)).toEqual([{ n: 2 }]);
+    await expect(ada.call('fail', 'exact')).rejects.toHaveProperty('response', { holder: { n: 0 } });
+    expect(await ada.call('audit')).toEqual({ n: 0, email: 'secret@example.com' });
+    expect(warnings()).toEqual([]);
+    expect(await show.call('last')).toEqual(new Person(3));
+    expect(warnings()).toEqual(['hidden-fields:Person']);
+  });
+
+  it("doesn't share subscriptions between users and plain refs", async () => {
+    const { show, visit } = await start(isRemote);
+    const page = visit({ live: ['last'], feed: { buyers: 'last' } });
+    const plain = follow(show);
+    const users = [
+      follow(show.as({ id: 'ada' })),
+      { results: watch(page.live('last')).items, events: watch(page.feed('buyers')).items },
+    ];
+    await eventually(() => expect([plain, ...users].flatMap(Object.values).flat()).toHaveLength(6));
+    await show.call('buy');
+    const seen = (first: object, second: object) => ({
+      results: [first, second],
+      events: [
+        { type: 'snapshot', data: first },
+        { type: 'event', data: second },
+      ],
+    });
+    for (const user of users) await eventually(() => expect(user).toEqual(seen({ n: 0 }, { n: 1 })));
+    await eventually(() => expect(plain).toEqual(seen(new Person(0), new Person(1))));
+  });
+
+  it("runs global pipes only for browsers' payloads", async () => {
+    const { show, visit, warnings } = await start(isRemote, { inheritAppConfig: { pipes: 'gateway' } });
+    const page = visit({ call: ['echo'], live: ['echo'], stream: ['echo'] });
+    await expect(page.call('echo', '1')).rejects.toMatchObject({ status: 400 });
+    expect(await collect(page.stream('echo', 1))).toEqual([[2, 0]]);
+    expect(await visit({ call: ['echo'], data: { echo: 4 } }).call('echo')).toEqual([8, 0]);
+    for (const ref of [show, show.as({ id: 1 })]) expect(await ref.call('echo', 1)).toEqual([1, 0]);
+    const { items } = watch(page.live('echo', 1));
+    await eventually(() => expect(items).toEqual([[2, 0]]));
+    expect(await firstValueFrom(show.as({ id: 1 }).live('echo', 1))).toEqual([1, 0]);
+    await show.as({ id: 1 }).call('buy');
+    await eventually(() => expect(items.at(-1)).toEqual([2, 1]));
+    expect(warnings()).toEqual([]);
+  });
+
+  it("makes an error an instance of its exception's built-in class", async () => {
+    const { registry, show } = await start(isRemote);
+    const classesOf = (error: unknown) =>
+      [RemoteError, WorkerStartError, HttpException, ConflictException, NotFoundException].filter(
+        (cls) => error instanceof cls,
+      );
+    const fail = (how: keyof typeof EXCEPTIONS) =>
+      show.call('fail', how, { idempotencyKey: how }).catch(classesOf);
+    for (const how of ['exact', 'subclass', 'subclass'] as const)
+      expect(await fail(how)).toEqual([RemoteError, HttpException, ConflictException]);
+    for (const how of ['status', 'namesake'] as const)
+      expect(await fail(how)).toEqual([RemoteError, HttpException]);
+    expect(await registry.register('canceled', Show).catch(classesOf)).toEqual([
+      WorkerStartError,
+      HttpException,
+      ConflictException,
+    ]);
+  });
+});
+
+it("hides members' fields, and warns about a presence without parse", async () => {
+  const { show, visit, warnings } = await start();
+  const page = visit({ presence: new Person(1) });
+  const { items } = watch(page.members());
+  show.as({ id: 2 }).enter(new Person(2), new Person(3)).update(new Person(4));
+  await eventually(() => expect(items.at(-1)).toMatchObject([{ user: { n: 2 }, data: { n: 4 } }]));
+  expect(warnings()).toEqual([]);
+  page.enter(null);
+  await eventually(() => expect(items.at(-1)?.[1]?.user).toEqual({ n: 1 }));
+  expect(JSON.stringify(items)).not.toContain('secret');
+  expect(warnings()).toEqual(['presence-parse:Show']);
+});
+
+it("doesn't expose a ref's address", async () => {
+  const { show, visit } = await start();
+  const ada = show.as({ id: 'ada' });
+  const bare = { name: 'show', type: 'Show' };
+  expect(await ada.call('echo', show)).toStrictEqual([bare, 0]);
+  await show.call('write', show);
+  expect(await collect(ada.follow('log'))).toStrictEqual([bare]);
+  show.enter(show, null);
+  const { items } = watch(visit({ presence: 'Ada' }).members());
+  await eventually(() => expect(items.at(-1)?.[0]?.user).toStrictEqual(bare));
+  expect((await firstValueFrom(ada.members()))[0]?.user).toStrictEqual(bare);
+});
+
+it('refuses a Blob, and an instance in an output', async () => {
+  const { show, visit } = await start();
+  await expect(show.as({ id: 1 }).call('photo')).rejects.toThrow(UnserializableError);
+  await expect(async () => visit({ call: ['echo'] }).call('echo', new Blob(['a']))).rejects.toThrow('Blob');
+  await expect(show.call('write', null)).rejects.toThrow('instance of Person');
+});
+
+it('warns once about a granted payload that global pipes skip', async () => {
+  const { ticket, warnings } = await start();
+  ticket({ call: ['buy', 'ask', 'echo'], data: { echo: 1 } });
+  expect(warnings()).toEqual([]);
+  ticket({ feed: { buyers: 'echo' } });
+  expect(warnings()).toEqual(['global-pipes:Show']);
+  ticket({ call: ['echo'] });
+  expect(warnings()).toHaveLength(1);
+});
+
+describe('ref.as()', () => {
+  it("sends the caller and the current context, and doesn't convert nested replies", async () => {
+    const { show, visit } = await start();
+    const ref = show.as({ id: 7 });
+    const reply = { caller: { id: '7' }, hasHash: true };
+    expect(await tenants.run('acme', () => ref.call('ask'))).toEqual({ ...reply, tenant: 'acme' });
+    expect(await visit({ call: ['ask'] }).call('ask')).toEqual(reply);
+    for (const id of ['', NaN, 2 ** 53, undefined]) expect(() => show.as({ id } as never)).toThrow(TypeError);
+  });
+
+  it("keeps users' keys apart", async () => {
+    const { show } = await start();
+    const numbers = [];
+    for (const ref of [show, show.as({ id: 7 }), show.as({ id: 8 }), show.as({ id: '7' })])
+      numbers.push((await ref.call('buy', undefined, { idempotencyKey: 'a' })).n);
+    expect(numbers).toEqual([1, 2, 3, 2]);
+  });
+});

@@ -1,0 +1,108 @@
+import { expect, it } from 'vitest';
+import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
+import type { Advice } from '../../../../lib/common/runtime/advice.js';
+import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
+import { Exclude, Expose, instanceToPlain, Type } from '../../../support/class-transformer.js';
+import { QuietLogger } from '../../../support/quiet.logger.js';
+
+const advice: Advice[] = [];
+const classes = await loadClassRules(
+  Object.assign(new QuietLogger(), { advise: (one: Advice) => advice.push(one) }),
+);
+const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) }, classes });
+const copy = (value: unknown, instances: 'public' | 'flatten' = 'public') =>
+  codec.copy(value, { root: 'answer', instances, maxBytes: 8_000_000 });
+
+class User {
+  name = 'Ada';
+  @Exclude() hash: unknown = 'secret';
+}
+const ADA = { name: 'Ada' };
+
+it('hides the same fields as instanceToPlain', () => {
+  const onClass = [() => {}, Exclude(), Expose()];
+  const onField = [
+    ...onClass,
+    Exclude({ toPlainOnly: true }),
+    Exclude({ toClassOnly: true }),
+    Expose({ toClassOnly: true }),
+    Expose({ groups: ['admin'] }),
+  ];
+  for (const strategy of onClass)
+    for (const inherited of onField)
+      for (const own of onField) {
+        class Base {
+          field = 1;
+        }
+        class Derived extends Base {
+          other = 2;
+        }
+        inherited(Base.prototype, 'field');
+        own(Derived.prototype, 'field');
+        strategy(Derived);
+        expect(copy(new Derived())).toStrictEqual(instanceToPlain(new Derived()));
+      }
+});
+
+it('converts instances at any depth, and keeps the built-in types', () => {
+  const around = (user: object) => [new Map([[user, new Set([{ user }])]]), new Date(1), Buffer.from('a')];
+  expect(copy(around(new User()))).toStrictEqual(around(ADA));
+});
+
+it('applies the class of @Type() to plain objects', () => {
+  class Team {
+    @Type(() => User) lead = { ...new User() };
+    @Type(() => User) members = [{ ...new User() }];
+    @Type(() => User) byId = new Map([[1, { ...new User() }]]);
+    @Type(() => Date) since = new Date(1);
+  }
+  expect(copy(new Team())).toStrictEqual({
+    lead: ADA,
+    members: [ADA],
+    byId: new Map([[1, ADA]]),
+    since: new Date(1),
+  });
+});
+
+it("uses toJSON(), which can't undo a decorator", () => {
+  class Id {
+    bytes = Buffer.from('a');
+    toJSON() {
+      return this.bytes.toString('hex');
+    }
+  }
+  class Spread extends User {
+    toJSON() {
+      return { ...this, id: new Id(), friend: new User() };
+    }
+  }
+  class Itself extends User {
+    toJSON() {
+      return this;
+    }
+  }
+  expect(copy([new Spread(), new Itself()])).toStrictEqual([{ ...ADA, id: '61', friend: ADA }, ADA]);
+});
+
+it("ignores what is wrong with a hidden field, and reports a visible field's path", () => {
+  const user = Object.assign(new User(), { hash: [() => {}, 'x'.repeat(9_000_000)] });
+  expect(copy([user, 'x'.repeat(5_000_000)])).toHaveProperty('0', ADA);
+  expect(() => copy(Object.assign(user, { self: user }))).toThrow(/answer\.self.*circular/);
+  expect(() => copy({ photo: new Blob(['a']) })).toThrow(/answer\.photo.*Blob/);
+});
+
+it("reports each flattened class once, and doesn't let its toJSON() change the value", () => {
+  class Deleting {
+    hash?: string = 'secret';
+    toJSON() {
+      delete this.hash;
+      return this;
+    }
+  }
+  copy(Object.assign(new User(), { hash: undefined }), 'flatten');
+  expect(advice).toEqual([]);
+  expect(copy([new User(), new User(), new Deleting()], 'flatten')).toMatchObject(
+    [1, 2, 3].map(() => ({ hash: 'secret' })),
+  );
+  expect(advice.map(({ subject }) => subject)).toEqual(['User', 'Deleting']);
+});
