@@ -4,7 +4,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import { Inject, Injectable, Logger, Optional } from '@nestjs/common';
 import { DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
-import { stackOf } from '../../common/errors/thrown.js';
+import { messageOf, stackOf } from '../../common/errors/thrown.js';
 import { createPayloadCodec } from '../../common/payload/payload-codec.js';
 import { ContextPropagator } from '../context/context-propagator.js';
 import type { MessageTracer } from '../context/message-tracer.js';
@@ -29,8 +29,11 @@ import { onUncaughtError } from '../../kernel/workers/handlers/uncaught-errors.j
 import { WorkerExplorer } from '../pipeline/index.js';
 import { loadClassRules } from '../internals/class-transformer.js';
 import { NodeLogger } from '../monitoring/node-logger.js';
+import { withTimeout } from '../../common/runtime/with-timeout.js';
+import { STATEMENT_TIMEOUT_MS, type StoreBackend } from '../../stores/index.js';
 import { findsHost } from './find-hosts.js';
 import { OptionsOverride } from './options-override.js';
+import { ProductionChecks } from './production-checks.js';
 
 /**
  * Ties the node to the application's lifecycle. The node is built in `onModuleInit`, started at bootstrap,
@@ -53,8 +56,10 @@ export class SwarmNodeLifecycle {
         readonly warnings: readonly string[];
       }
     | undefined;
+  private productionChecks: ProductionChecks | undefined;
   /** Set for a script that hosts workers only if no other node does. */
   private chooseRole: (() => Promise<void>) | undefined;
+  private closePool: (() => Promise<void>) | undefined;
   private stopping: Promise<void> | undefined;
   private httpShutdown: HttpShutdown | undefined;
   private endsSubscriptionsWithServer = false;
@@ -139,6 +144,8 @@ export class SwarmNodeLifecycle {
         const client = createNode(resolved, definitions, this.refs, this.logger, parts, undefined, hooks);
         role.hosting = !(await findsHost(client, resolved, parts.runtime, codec));
       };
+    if (process.env['NODE_ENV'] === 'production' && !this.override)
+      this.productionChecks = new ProductionChecks(this.options, workers, parts.runtime, this.logger);
     monitor.observe(kernel);
     const jobClient = jobs.attach(kernel);
     const warnings = [
@@ -163,6 +170,7 @@ export class SwarmNodeLifecycle {
     if (!this.node) throw new Error('the swarm node was started before it was built');
     const { kernel, monitor, options, runtime, jobs, warnings } = this.node;
     for (const warning of warnings) this.logger.warn(warning);
+    this.productionChecks?.start();
     this.stopReportingErrors = onUncaughtError((worker, error) => kernel.reportUncaughtError(worker, error));
     if (options.noticeMs > 0)
       this.stopListeningForSigterm = onSigterm(() =>
@@ -172,6 +180,7 @@ export class SwarmNodeLifecycle {
     if (server instanceof EventEmitter) this.httpShutdown = new HttpShutdown(server, runtime);
     monitor.start();
     try {
+      this.closePool = await (options.store as StoreBackend | undefined)?.ownedPool?.open();
       await this.chooseRole?.();
       await kernel.start({ isApplicationStarting: true });
     } catch (error) {
@@ -180,6 +189,7 @@ export class SwarmNodeLifecycle {
       throw error;
     }
     this.holder.nodeStarted(runtime);
+    this.productionChecks?.watchStore(kernel, options.kernel.cluster);
     const facts = {
       cluster: options.kernel.cluster,
       self: kernel.self,
@@ -251,7 +261,7 @@ export class SwarmNodeLifecycle {
     );
   }
 
-  private async close({ kernel, monitor }: NonNullable<typeof this.node>): Promise<void> {
+  private async close({ kernel, monitor, runtime }: NonNullable<typeof this.node>): Promise<void> {
     try {
       await kernel.stop();
       // Streams and subscriptions report their end a tick later, and the process may exit right after this.
@@ -264,7 +274,12 @@ export class SwarmNodeLifecycle {
       monitor.close();
       this.stopReportingErrors?.();
       this.stopListeningForSigterm?.();
+      this.productionChecks?.stop();
     }
+    if (this.closePool)
+      await withTimeout(runtime, STATEMENT_TIMEOUT_MS, 'it timed out', this.closePool).catch(
+        (error: unknown) => this.logger.warn(`Could not close the store's pool: ${messageOf(error)}`),
+      );
   }
 
   /**

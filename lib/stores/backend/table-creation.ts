@@ -17,9 +17,11 @@ export class TableCreation {
   private readonly creations = new Map<string, number>();
 
   constructor(
-    private readonly backend: Pick<StoreBackend, 'onTableCreated'>,
+    private readonly backend: Pick<StoreBackend, 'onTableCreated' | 'createsTables'>,
     private readonly options: SqlStoreOptions,
-  ) {}
+  ) {
+    backend.createsTables = options.createTables !== false;
+  }
 
   /** Throws if a missing table must not be created. */
   assertAllowed(table: string): void {

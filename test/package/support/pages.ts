@@ -64,6 +64,9 @@ declare module 'mysql2/promise' {
   };
 }
 declare module 'typeorm' {
+  export interface QueryRunner {
+    query(sql: string): Promise<unknown>;
+  }
   export class DataSource {
     readonly options: { readonly type: string };
     readonly driver: { obtainMasterConnection(): Promise<unknown> };

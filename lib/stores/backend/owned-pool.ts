@@ -1,0 +1,72 @@
+// A pool that a store creates from a connection string. It exists only while a node uses the store, so importing a module
+// opens nothing, and a closed application leaves nothing that keeps its process alive.
+import { SwarmConfigurationError } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
+
+/** A node runs four statements at a time for its workers, and one for the roster. */
+export const POOL_SIZE = 5;
+export const CONNECT_TIMEOUT_MS = 5_000;
+
+/** Options for a store that has a pool of its own. */
+export interface ConnectionOptions {
+  /** The database's URL. It's required, but may be typed as `undefined`, like an environment variable. */
+  readonly connectionString: string | undefined;
+  /** The table name, optionally qualified with a schema or a database. */
+  readonly table?: string | undefined;
+  /** False to treat a missing table as an error. By default, it's created. */
+  readonly createTables?: boolean | undefined;
+}
+
+/** True if a store was given options instead of a client. */
+export function isConnectionOptions(given: unknown): given is ConnectionOptions {
+  return (
+    typeof given === 'object' &&
+    given !== null &&
+    'connectionString' in given &&
+    !('query' in given || 'getConnection' in given)
+  );
+}
+
+/** Never quotes the string, which has a password. */
+export function connectionFaults({ connectionString, ...others }: ConnectionOptions): string[] {
+  const faults = Object.keys(others)
+    .filter((key) => key !== 'table' && key !== 'createTables')
+    .map(
+      (key) => `${key} is not a known option; put it in the connection string, or pass a pool of your own`,
+    );
+  if (typeof connectionString !== 'string' || connectionString.trim() === '')
+    faults.push('connectionString must be a non-empty string; check that its environment variable is set');
+  return faults;
+}
+
+export function missingDriverError(store: string, driver: string, cause: unknown): Error {
+  return new SwarmConfigurationError(
+    [`connectionString needs the package ${driver}; run \`npm install ${driver}\` (${messageOf(cause)})`],
+    store,
+  );
+}
+
+export class OwnedPool<Pool extends { end(): Promise<void> } = { end(): Promise<void> }> {
+  private pool: Pool | undefined;
+  private users = 0;
+
+  /** @param load imports the driver, and resolves to a function that creates a pool without connecting */
+  constructor(private readonly load: () => Promise<() => Pool>) {}
+
+  get current(): Pool {
+    if (!this.pool) throw new Error("the store's pool is closed, because no node is running");
+    return this.pool;
+  }
+
+  /** Opens the pool for a node. Call the result once, after that node has stopped. */
+  async open(): Promise<() => Promise<void>> {
+    const create = await this.load();
+    const pool = (this.pool ??= create());
+    this.users++;
+    return async () => {
+      if (--this.users > 0) return;
+      this.pool = undefined;
+      await pool.end();
+    };
+  }
+}

@@ -1,0 +1,51 @@
+import { SwarmConfigurationError } from '../../common/errors/index.js';
+import {
+  CONNECT_TIMEOUT_MS,
+  connectionFaults,
+  type ConnectionOptions,
+  missingDriverError,
+  OwnedPool,
+  POOL_SIZE,
+} from '../backend/owned-pool.js';
+import type { Mysql2Pool } from './mysql-sessions.js';
+
+interface Driver {
+  readonly default?: Driver;
+  createPool(options: object): { promise(): { readonly pool: Mysql2Pool; end(): Promise<void> } };
+}
+
+/**
+ * Returns the store's own pool, and a client that uses it whenever it's open.
+ *
+ * @throws SwarmConfigurationError if the options are invalid
+ */
+export function ownMysqlPool(given: ConnectionOptions): { pool: OwnedPool; client: Mysql2Pool } {
+  const { connectionString: uri = '' } = given;
+  const faults = connectionFaults(given);
+  if (faults.length === 0 && !URL.canParse(uri))
+    faults.push('connectionString must be a URL, such as mysql://user:password@localhost/shop');
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlStore');
+  const options = { uri, connectionLimit: POOL_SIZE, connectTimeout: CONNECT_TIMEOUT_MS };
+  const pool = new OwnedPool(async () => {
+    const driver = await loadDriver();
+    return () => (driver.default ?? driver).createPool(options).promise();
+  });
+  const client = {
+    config: { connectionConfig: { database: decodeURIComponent(new URL(uri).pathname.slice(1)) } },
+    getConnection: (done: never) => pool.current.pool.getConnection(done),
+  };
+  return { pool, client };
+}
+
+/** Bundlers accept a missing package only if the import is directly inside `try`, and Jest may support only `require`. */
+async function loadDriver(): Promise<Driver> {
+  try {
+    return await import(/* webpackMode: "eager" */ 'mysql2' as string);
+  } catch (error) {
+    try {
+      return require('mysql2');
+    } catch {
+      throw missingDriverError('mysqlStore', 'mysql2', error);
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import { CONNECT_TIMEOUT_MS, missingDriverError, OwnedPool, POOL_SIZE } from '../backend/owned-pool.js';
+import type { PostgresClient } from './postgres-queries.js';
+
+interface Pool extends PostgresClient {
+  on(event: 'error', listener: () => void): this;
+  end(): Promise<void>;
+}
+
+interface Driver {
+  readonly default?: Driver;
+  readonly Pool: new (options: object) => Pool;
+}
+
+/** Returns the store's own pool, and a client that uses it whenever it's open. */
+export function ownPostgresPool(connectionString: string): { pool: OwnedPool; client: PostgresClient } {
+  const options = { connectionString, max: POOL_SIZE, connectionTimeoutMillis: CONNECT_TIMEOUT_MS };
+  const pool = new OwnedPool(async () => {
+    const driver = await loadDriver();
+    // The event says that an idle connection was closed. The pool replaces it, and the node reports any statement that fails.
+    return () => new (driver.default ?? driver).Pool(options).on('error', () => {});
+  });
+  const client = {
+    query: (text: string, values: unknown[]) => pool.current.query(text, values),
+    // Like a TypeORM DataSource, it exposes the current pool, which `PostgresQueries` needs to prepare statements.
+    driver: {
+      get master() {
+        return pool.current;
+      },
+    },
+  };
+  return { pool, client };
+}
+
+/** Bundlers accept a missing package only if the import is directly inside `try`, and Jest may support only `require`. */
+async function loadDriver(): Promise<Driver> {
+  try {
+    return await import(/* webpackMode: "eager" */ 'pg' as string);
+  } catch (error) {
+    try {
+      return require('pg');
+    } catch {
+      throw missingDriverError('postgresStore', 'pg', error);
+    }
+  }
+}
