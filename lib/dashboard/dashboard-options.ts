@@ -20,7 +20,7 @@ export interface SwarmDashboardOptions {
   /** Modules that export the providers your guards inject. */
   readonly imports?: ModuleMetadata['imports'] | undefined;
   /**
-   * Whether dashboard users can drain nodes, unregister workers, and run cron jobs.
+   * Whether dashboard users can drain nodes, restart or unregister workers, and run cron jobs.
    *
    * @default false
    */

@@ -66,6 +66,17 @@ export function sleepingName(
   };
 }
 
+/** Returns the details of a sleeping worker that has failed to wake. */
+export function withWakeFailure(view: NameView, reason: string): NameView {
+  return {
+    ...view,
+    wakeFailure: reason,
+    where: 'asleep in the store, and cannot start',
+    answer: ['Asleep, and cannot start'],
+    why: [`A reminder or task is overdue: ${sentenceOf(reason)}`],
+  };
+}
+
 function whereOf(
   { status: rowStatus, node: at, owner, pinned }: KnownName,
   status: NameHit['status'],

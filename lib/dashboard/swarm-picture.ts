@@ -151,6 +151,7 @@ export class SwarmPicture {
       ...(zone !== undefined && { zone }),
       messagesPerSecond: rounded(report?.messagesPerSecond),
       cpuPercent: report?.cpuPercent ?? null,
+      memoryPercent: report?.memoryPercent,
       loopDelayMs: report?.loopDelayMs ?? null,
       version: report?.version ?? null,
       upSince: startedAt,

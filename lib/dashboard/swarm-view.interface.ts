@@ -67,6 +67,8 @@ export interface NodeView {
    */
   readonly messagesPerSecond: number | null;
   readonly cpuPercent: number | null;
+  /** The percentage of its memory limit that the node uses, if it reports that. */
+  readonly memoryPercent?: number | undefined;
   /** The longest event loop delay in the last minute. */
   readonly loopDelayMs: number | null;
   /** The application's version, from its package.json. */
@@ -259,6 +261,8 @@ export interface NameView extends NameHit {
   /** The candidate nodes for this worker, starting with its owner. */
   readonly mayRunOn: ReadonlyArray<{ readonly node: string; readonly what: string }>;
   readonly moreNodes: number;
+  /** Why a sleeping worker has failed to wake for a reminder or task, if it has. */
+  readonly wakeFailure?: string;
   /** The reason why the worker can't currently be unregistered, if any. */
   readonly cannotUnregister?: string | undefined;
 }
@@ -309,6 +313,8 @@ export interface SwarmView {
   actOnTask(name: string, action: TaskActionView): Promise<boolean>;
   /** Asks a node to drain. Resolves when the drain has started. */
   drain(id: string): Promise<void>;
+  /** Restarts a worker from its saved state. Resolves to false if the name isn't registered. */
+  restart(name: string): Promise<boolean>;
   /** Unregisters a worker. Resolves to false if the name isn't registered. */
   unregister(name: string): Promise<boolean>;
   /**

@@ -1,9 +1,10 @@
 // Serves the dashboard's and CLI's queries from this node's view of the cluster.
-import { NotFoundException } from '@nestjs/common';
-import { WorkerNotFoundError } from '../common/errors/index.js';
+import { HttpException, NotFoundException } from '@nestjs/common';
+import { SwarmError, WorkerNotFoundError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
 import { LIBRARY_VERSION, sendTaskAction, Topic, type WorkerReport } from '../nest/monitoring/index.js';
 import type { Kernel } from '../kernel/assembly/kernel.interface.js';
+import type { FailedWake } from '../kernel/registration/due-reminders.js';
 import { timeOfStamp } from '../common/runtime/hybrid-logical-clock.js';
 import { NodeRuntime } from '../common/runtime/node-runtime.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
@@ -14,7 +15,15 @@ import { Activity } from './activity.js';
 import type { ActivityView } from './activity-view.interface.js';
 import { EventFeed } from './event-feed.js';
 import { findingsOf } from './findings/findings.js';
-import { explain, hitOf, isKnown, type KnownName, sleepingHit, whyPaused } from './name-text.js';
+import {
+  explain,
+  hitOf,
+  isKnown,
+  type KnownName,
+  sleepingHit,
+  whyPaused,
+  withWakeFailure,
+} from './name-text.js';
 import { sentenceOf, withNodes } from './sentences.js';
 import { type SleepingOf, SleepingWorkers } from './sleeping-workers.js';
 import { sumOf, SwarmPicture } from './swarm-picture.js';
@@ -178,7 +187,9 @@ export class LiveSwarmView implements SwarmView {
     // store.
     const asleep = isKnown(kernel.explain(name)) ? undefined : await this.sleeping.locate(name, showState);
     const explanation = kernel.explain(name);
-    const view = isKnown(explanation) ? await this.awakeName(explanation, showState) : asleep;
+    const view = isKnown(explanation)
+      ? await this.awakeName(explanation, showState)
+      : asleep && (await this.sleepingName(asleep));
     if (!view) return { name, status: 'unknown', similar: await this.similarTo(name) };
     return { ...view, errors: this.activityNow().errors((error) => error.name === name) };
   }
@@ -216,6 +227,11 @@ export class LiveSwarmView implements SwarmView {
     await this.kernel.monitor.ask(id, Topic.drain, undefined, DRAIN_TIMEOUT_MS);
   }
 
+  async restart(name: string): Promise<boolean> {
+    assertName('the name', name);
+    return this.kernel.restart(name).catch(exposed);
+  }
+
   async unregister(name: string): Promise<boolean> {
     assertName('the name', name);
     return this.kernel.unregister(name).finally(() => this.sleeping.forget());
@@ -226,7 +242,9 @@ export class LiveSwarmView implements SwarmView {
   }
 
   actOnTask(name: string, action: TaskActionView): Promise<boolean> {
-    return sendTaskAction(this.kernel, name, action).finally(() => this.tasks.forget());
+    return sendTaskAction(this.kernel, name, action)
+      .catch(exposed)
+      .finally(() => this.tasks.forget());
   }
 
   async run(job: string): Promise<boolean> {
@@ -297,6 +315,19 @@ export class LiveSwarmView implements SwarmView {
     }
   }
 
+  /** Adds why a sleeping worker can't wake. Only the node that has tried knows that. */
+  private async sleepingName(view: NameView): Promise<NameView> {
+    const { nodes } = (await this.picture()).vitals;
+    const poller = nodes.find(({ id }) => this.reports.of(id)?.failedWakes);
+    if (!poller) return view;
+    const failure = (await this.kernel.monitor
+      .ask(poller.id, Topic.failedWake, view.name, WORKER_TIMEOUT_MS)
+      .catch(() => this.reports.of(poller.id)?.failedWakes?.first.find(({ name }) => name === view.name))) as
+      | FailedWake
+      | undefined;
+    return failure ? withWakeFailure(view, failure.reason) : view;
+  }
+
   private async awakeName(explanation: KnownName, showState: boolean): Promise<NameView> {
     const [picture, report, content] = await Promise.all([
       this.picture(),
@@ -337,6 +368,12 @@ export class LiveSwarmView implements SwarmView {
       }),
     };
   }
+}
+
+/** Shows an operator why a repair has failed. Other HTTP clients wouldn't get the message of such an error. */
+function exposed(error: unknown): never {
+  if (!(error instanceof SwarmError) || error.expose) throw error;
+  throw new HttpException(error.message, Math.max(error.status, 500), { cause: error });
 }
 
 const typesOf = ({ types }: SwarmPicture, sleepingOf: SleepingOf): TypeView[] =>

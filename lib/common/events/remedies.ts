@@ -34,7 +34,7 @@ export const REMEDIES: Readonly<Record<SwarmEvent['type'], string>> = {
   'handoff-failed':
     "Fix the worker's `@OnHandoff` hook, `onWorkerStart`, or `@SwarmState` field, or a service they depend on",
   'worker-failed': 'Fix the cause given in the `reason` field, such as an unavailable database',
-  'worker-blocked': 'Fix the uncaught error, and then `unregister` the name',
+  'worker-blocked': 'Fix the uncaught error, and then `restart` the worker, which keeps its state',
   'state-lost':
     "If the loss is certain (`certain`), restore the changes from your own records. Otherwise, check the worker's state if several nodes crashed, both sides of a partition had traffic, or its row was deleted. To prevent losses, use a store, or increase `acks` (under a quorum, `size`)",
   'worker-stopped': '',

@@ -16,6 +16,7 @@ const COMMANDS = {
   tasks: undefined,
   retry: 'NAME',
   cancel: 'NAME',
+  restart: 'NAME',
 } as const;
 export type CommandName = keyof typeof COMMANDS;
 
@@ -29,6 +30,7 @@ export const HELP = `Inspects a running cluster through its SwarmDashboardModule
   nestjs-swarm tasks         List the failing tasks
   nestjs-swarm retry NAME    Run a worker's failing task now. Needs --task and --key
   nestjs-swarm cancel NAME   Delete a worker's task. Needs --task and --key
+  nestjs-swarm restart NAME  Restart a worker from its saved state
 
   --url URL      The dashboard's URL. Default: $SWARM_URL or ${DEFAULT_URL}
   --token TOKEN  Sent to the guards as "Authorization: Bearer TOKEN". Default: $SWARM_TOKEN

@@ -24,6 +24,7 @@ export const COMMANDS: Readonly<Record<CommandName, Command>> = {
   tasks,
   retry: actOnTask,
   cancel: actOnTask,
+  restart,
 };
 
 async function status(
@@ -64,9 +65,9 @@ async function why(client: DashboardClient, line: CommandLine, terminal: Termina
   return codeOf(found);
 }
 
-/** A sleeping worker counts as healthy, because the next message wakes it. */
-const codeOf = ({ status: now }: NameView): ExitCode =>
-  now === 'running' || now === 'asleep' ? EXIT.ok : EXIT.unhealthy;
+/** A sleeping worker counts as healthy, unless it has failed to wake. */
+const codeOf = ({ status: now, wakeFailure }: NameView): ExitCode =>
+  now === 'running' || (now === 'asleep' && wakeFailure === undefined) ? EXIT.ok : EXIT.unhealthy;
 
 async function find(
   client: DashboardClient,
@@ -80,6 +81,18 @@ async function find(
   const hint = similar.length > 0 ? ['Similar names:', ...similar] : [];
   if (!isJson) terminal.complain(text([`No worker is registered as "${visibleText(subject)}".`, ...hint]));
   return undefined;
+}
+
+async function restart(
+  client: DashboardClient,
+  { subject, isJson }: CommandLine,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const answer = await client.post<{ readonly done: boolean }>('restart', { name: subject });
+  if (!answer.done)
+    throw new CommandError(EXIT.unknown, `No worker is registered as "${visibleText(subject)}".`);
+  terminal.print(isJson ? json(answer) : 'The worker was restarted.\n');
+  return EXIT.ok;
 }
 
 async function drain(client: DashboardClient, line: CommandLine, terminal: Terminal): Promise<ExitCode> {

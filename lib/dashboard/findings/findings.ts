@@ -5,7 +5,7 @@ import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
 import { evictedKeys, failingCalls, standby, unavailableStore, unfitNodes } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
 import { refusedCalls } from './overload-findings.js';
-import { failingTasks } from './task-findings.js';
+import { failedWakes, failingTasks } from './task-findings.js';
 import { listed, node, remedyFor, sentenceOf, withNodes, worker } from '../sentences.js';
 import type { SwarmPicture } from '../swarm-picture.js';
 import type { Finding, FindingLevel, NodeView, Sentence } from '../swarm-view.interface.js';
@@ -29,6 +29,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...unavailableStore(source),
     ...unfitNodes(source),
     ...blockedWorkers(source),
+    ...failedWakes(source),
     ...refusedCalls(source),
     ...failingCalls(source),
     ...evictedKeys(source),

@@ -32,7 +32,7 @@ const ADVICE: Readonly<Record<RefusalReport['reason'], Advice>> = {
   'mailbox-limit': {
     title: 'A mailbox is full',
     cause: 'the mailbox had reached mailboxLimit',
-    remedy: `Check whether the worker is stuck. If it isn't, it's too slow. ${SPLIT}`,
+    remedy: `Check whether the worker is stuck, and restart it if so. If it isn't, it's too slow. ${SPLIT}`,
   },
   'mailbox-bytes': {
     title: 'A mailbox is out of memory',
@@ -41,7 +41,7 @@ const ADVICE: Readonly<Record<RefusalReport['reason'], Advice>> = {
   },
   memory: {
     title: 'A node is out of memory',
-    cause: 'it had no memory to start their workers',
+    cause: 'it had no memory to start their workers, which other nodes took if they had room',
     remedy: 'Raise its memory limit, add nodes, or give stored workers idleMs.',
   },
 };

@@ -1,4 +1,4 @@
-// Findings about tasks that keep failing.
+// Findings about tasks that keep failing, or whose workers can't wake.
 import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
 import { listed, sentenceOf, worker } from '../sentences.js';
 import type { FailingTasksView, Finding } from '../swarm-view.interface.js';
@@ -23,6 +23,28 @@ export function failingTasks({ tasks: found }: FindingsSource): Finding[] {
       remedy: [`Fix the cause. The tasks are retried automatically.${all}`],
     }),
   ];
+}
+
+export function failedWakes({ reports }: FindingsSource): Finding[] {
+  return [...reports.values()].flatMap(({ failedWakes: found }): Finding | [] => {
+    const [first, ...others] = found?.first ?? [];
+    if (!found || !first) return [];
+    const more =
+      others.length > 0 ? [' See also ', ...listed(others.map(({ name }) => worker(name))), '.'] : [];
+    return {
+      level: 'act',
+      title: `${counted(found.count, 'sleeping worker')} cannot start`,
+      text: [
+        'A reminder or task of ',
+        worker(first.name),
+        ` is overdue: ${sentenceOf(first.reason)}`,
+        ...more,
+      ],
+      remedy: [
+        'Deploy a fix, or correct the stored state. The start is retried at least once a minute, or when you restart the worker.',
+      ],
+    };
+  });
 }
 
 function findingOf(

@@ -114,6 +114,12 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
       this.sendJson(response, { done: true });
     }
 
+    @Post('api/restart')
+    async restart(@Req() request: HttpRequest, @Res() response: HttpResponse): Promise<void> {
+      const name = needed(actionQuery(request), 'name');
+      this.sendJson(response, { done: await this.view.restart(name) });
+    }
+
     @Post('api/unregister')
     async unregister(@Req() request: HttpRequest, @Res() response: HttpResponse): Promise<void> {
       const name = needed(actionQuery(request), 'name');

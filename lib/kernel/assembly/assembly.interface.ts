@@ -53,6 +53,7 @@ import type { EndingWitness } from '../registration/ending-witness.js';
 import type { Expiry } from '../registration/expiry.js';
 import type { Failover } from '../registration/failover.js';
 import type { GroupChanges } from '../registration/group-changes.js';
+import type { ManualRestarts } from '../registration/manual-restarts.js';
 import type { MisdatedSleepers } from '../registration/misdated-sleepers.js';
 import type { NameCoordinator } from '../registration/name-coordinator.js';
 import type { NameLookup } from '../registration/name-lookup.js';
@@ -219,6 +220,7 @@ export interface Assembly extends HandoffLayer {
   readonly groups: GroupFanOut;
   readonly streams: Streams;
   readonly queries: Queries;
+  readonly manualRestarts: ManualRestarts;
 }
 
 /**

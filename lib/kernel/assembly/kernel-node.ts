@@ -2,6 +2,7 @@
 // that the services call.
 import { PROVIDER_TIMEOUT_MS } from '../../discovery/discovery-provider.interface.js';
 import { NotStartedError, OperationTimeoutError, ShuttingDownError } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
 import type { ListQuery, WorkerPage } from './worker-list.js';
 import type { DrainReport } from '../handoff/drain-report.js';
 import { LastCallers } from '../handoff/last-callers.js';
@@ -203,6 +204,17 @@ export class KernelNode implements Kernel {
       supervisor.requestStop(name, row.fence, 'unregistered');
       return true;
     });
+  }
+
+  restart(name: string): Promise<boolean> {
+    const scope = scopeStorage.getStore();
+    const restarting = this.interruptible(({ manualRestarts }) => manualRestarts.restart(name));
+    if (!scope?.isRunning || !scope.chain.includes(name)) return restarting;
+    // The restart waits for the calling method, so that method can't wait for the restart.
+    restarting.catch((error: unknown) =>
+      this.parts.logger.warn(`"${name}" wasn't restarted: ${messageOf(error)}`),
+    );
+    return Promise.resolve(true);
   }
 
   hasStopped(name: string, registration: string): Promise<boolean> {

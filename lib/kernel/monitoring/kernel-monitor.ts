@@ -1,5 +1,6 @@
 // A node's data for metrics, health checks, and the dashboard.
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
+import type { FailedWake } from '../registration/due-reminders.js';
 import type { FoundNames, NameQuery } from '../tracker/name-search.js';
 import type { MailboxLength } from '../workers/worker-host.interface.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
@@ -64,6 +65,11 @@ export class KernelMonitor {
   /** Returns an object that lists upcoming reminders. */
   pendingReminders(): PendingReminders {
     return new PendingReminders(this.node());
+  }
+
+  /** See `DueReminders.failedWakes`. */
+  failedWakes(): FailedWake[] {
+    return this.node().dueReminders?.failedWakes() ?? [];
   }
 
   /** Returns an object that finds tasks. */

@@ -3,6 +3,7 @@ import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { type DueRow, MAX_BATCH_NAMES, remindersOfColumn } from '../../stores/index.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
+import type { DueReminders } from '../registration/due-reminders.js';
 import type { OwnRows } from '../tracker/own-rows.js';
 import { QUARANTINE_MS } from '../workers/reminders/reminder-retry.js';
 import { summariesOf, type TaskSummary } from '../workers/tasks/task-summary.js';
@@ -30,6 +31,7 @@ export interface TaskSearchParts {
   /** Returns true if the type's state is persisted to a store. */
   readonly isStored: (type: string) => boolean;
   readonly storedWorkers: Pick<StoredWorkers, 'duePage' | 'records'> | undefined;
+  readonly dueReminders: Pick<DueReminders, 'failedWakes'> | undefined;
 }
 
 export class TaskSearch {
@@ -41,10 +43,11 @@ export class TaskSearch {
     return [...rows.values()].flatMap((row) => foundIn(row, host.tasksOf(row.name)));
   }
 
-  /** Lists the failing tasks of the local workers that don't use a store. */
-  failingOfNode(): Promise<FoundTasks> {
+  /** Lists the failing tasks of the local workers that don't use a store, and of those that this node has failed to wake. */
+  async failingOfNode(): Promise<FoundTasks> {
     const { runtime, rows, host, isStored } = this.parts;
-    const tasks: FoundTask[] = [];
+    const stranded = await this.ofFailedWakes();
+    const tasks = [...stranded.tasks];
     return new Promise((resolve) => {
       runSliced(
         runtime,
@@ -53,9 +56,23 @@ export class TaskSearch {
           if (!isStored(row.type) && tasks.length <= MAX_LISTED_TASKS)
             tasks.push(...foundIn(row, host.tasksOf(row.name)).filter(isFailing));
         },
-        () => resolve(limited(tasks, true)),
+        () => resolve(limited(tasks, stranded.isComplete)),
       );
     });
+  }
+
+  /** Lists the due tasks of sleeping workers that can't start. Their rows show no failure, because they never ran. */
+  private async ofFailedWakes(): Promise<FoundTasks> {
+    const { dueReminders, storedWorkers, runtime } = this.parts;
+    const all = dueReminders?.failedWakes() ?? [];
+    if (!storedWorkers || all.length === 0) return limited([], true);
+    const failures = new Map(all.slice(0, MAX_BATCH_NAMES).map((one) => [one.name, one]));
+    const records = await storedWorkers.records([...failures.keys()]);
+    const tasks = records
+      .flatMap((one) => foundIn(one, summariesOf(remindersOfColumn(one.reminders))))
+      .filter(({ due }) => due <= runtime.calendar.wallClock())
+      .map((task) => Object.assign(task, failures.get(task.name), { status: 'retrying' } as const));
+    return limited(tasks, failures.size === all.length);
   }
 
   /**

@@ -95,6 +95,8 @@ export interface SwarmVitals extends Omit<SwarmSnapshot, 'rows'> {
 /** A node's memory pressure, and what the node has done about it since it started. */
 export interface MemoryVitals {
   readonly pressure: PressureLevel;
+  /** See `MemoryPressure.percent`. */
+  readonly percent?: number | undefined;
   readonly earlySleeps: number;
   readonly rejections: { readonly start: number; readonly replica: number };
 }

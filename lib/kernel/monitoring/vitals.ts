@@ -50,6 +50,7 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
     unfit: unfitVitalsOf(parts),
     memory: {
       pressure: parts.memory.level,
+      percent: parts.memory.percent,
       earlySleeps: parts.earlySleep.count,
       rejections: { ...parts.memory.rejections },
     },

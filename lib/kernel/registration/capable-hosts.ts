@@ -1,9 +1,11 @@
 // Finds a node whose code can read a worker's state (guarantee P17). During a deploy, the worker's owner may run another
 // version of its class. Each node announces the newest state version that it can read. Whether an `unpack` function or a
 // migration throws shows only at a start, so the node that has the worker's row remembers where that has happened.
+// A node that has no memory for the worker is passed over in the same way.
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { incarnationKey, newestVersionAt, type NodeId, type NodeInfo } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
+import { isOutOfMemory } from '../cluster/memory-pressure.js';
 import type { Row } from '../tracker/row.js';
 import { unreadableVersionOf } from '../workers/fields/unreadable-state.error.js';
 import type { RegistrationParts } from './registration-parts.js';
@@ -30,9 +32,9 @@ export class CapableHosts {
 
   constructor(private readonly parts: CapableHostsParts) {}
 
-  /** Called when a worker has failed to start on a node. Returns true if that node can't read its state. */
+  /** Called when a worker has failed to start on a node. Returns true if the cause is that node's code or memory. */
   startFailed(row: Row, node: NodeId, failure: unknown, wasAsleep = false): boolean {
-    const version = unreadableVersionOf(failure);
+    const version = isOutOfMemory(failure, row.name, node) ? 0 : unreadableVersionOf(failure);
     const info = this.parts.membership.members.get(node)?.info;
     if (version === undefined || !info) return false;
     const before = this.searchOf(row);
@@ -48,7 +50,8 @@ export class CapableHosts {
     return true;
   }
 
-  workerRuns({ registration }: Row): void {
+  /** Ends a worker's search. */
+  forget({ registration }: Row): void {
     if (this.searches.size > 0) this.searches.delete(registration);
   }
 
@@ -95,6 +98,21 @@ export class CapableHosts {
     const search = this.searches.size > 0 ? this.searches.get(registration) : undefined;
     return search && this.parts.runtime.now() < search.until ? search : undefined;
   }
+}
+
+/** Returns a node that may start a new or waking worker in place of the `full` ones, if there is one. */
+export function substituteHost(
+  { self, membership, placements, runtime }: Omit<CapableHostsParts, 'host'>,
+  type: string,
+  full: readonly NodeId[],
+): NodeId | undefined {
+  const hosts = placements.eligible(type).filter(({ id }) => {
+    const member = membership.members.get(id);
+    if (member?.status !== 'up' || full.includes(id) || placements.stepsAsideFor(id, type) !== undefined)
+      return false;
+    return id === self || (member.linked && protocolHas(member.protocol, 'Register.isDetour'));
+  });
+  return hosts.length > 0 ? hosts[Math.floor(runtime.random() * hosts.length)]!.id : undefined;
 }
 
 function processOf({ id, firstIncarnation }: NodeInfo): string {

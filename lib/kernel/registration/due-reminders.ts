@@ -7,6 +7,7 @@
 import type { Members } from '../cluster/members.js';
 import type { StoreConnection } from '../durability/store/store-connection.js';
 import { UnknownWorkerTypeError } from '../../common/errors/index.js';
+import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { LimitedLogger } from '../../common/runtime/limited-logger.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
@@ -37,6 +38,7 @@ const RETRY_MAX_MS = 60_000;
  * must not exhaust the node's overall log rate limit.
  */
 const WARNINGS_PER_MINUTE = 5;
+const MAX_REASON_CHARS = 500;
 
 export interface DueRemindersParts {
   readonly runtime: Runtime;
@@ -52,7 +54,15 @@ export interface DueRemindersParts {
   emit(event: SwarmEventContent): void;
 }
 
+/** A sleeping worker that has something due, but has failed to start. */
+export interface FailedWake {
+  readonly name: string;
+  readonly attempts: number;
+  readonly reason: string;
+}
+
 interface Failure {
+  readonly reason: string;
   readonly count: number;
   readonly retryAt: number;
 }
@@ -94,6 +104,15 @@ export class DueReminders {
     );
   }
 
+  /** Lists the workers that are still asleep because they've failed to start. Only the poller knows any. */
+  failedWakes(): FailedWake[] {
+    const { failures, parts } = this;
+    if (failures.size === 0 || !this.isPoller) return [];
+    return [...failures].flatMap(([name, { count, reason }]) =>
+      parts.index.get(name)?.isRunning ? [] : { name, attempts: Math.max(count, 1), reason },
+    );
+  }
+
   /** Starts polling the store. Polling continues until the runtime is closed. */
   start(): void {
     this.parts.runtime.after(POLL_MS, () => void this.poll().finally(() => this.start()));
@@ -101,7 +120,8 @@ export class DueReminders {
 
   /** Called when a node is up. It may be able to start the workers that have failed to, so their backoff ends. */
   nodeUp(): void {
-    for (const name of this.failures.keys()) this.failures.set(name, { count: 0, retryAt: -Infinity });
+    for (const [name, { reason }] of this.failures)
+      this.failures.set(name, { reason, count: 0, retryAt: -Infinity });
   }
 
   /** Queries the store once, and starts waking the workers that have a reminder due. */
@@ -168,8 +188,9 @@ export class DueReminders {
       this.failures.delete(name);
     } catch (error) {
       const { count } = this.failures.get(name) ?? { count: 0 };
+      const reason = truncate(messageOf(error), MAX_REASON_CHARS);
       const pauseMs = backoffMs(RETRY_MS, count, RETRY_MAX_MS);
-      this.failures.set(name, { count: count + 1, retryAt: runtime.calendar.now() + pauseMs });
+      this.failures.set(name, { reason, count: count + 1, retryAt: runtime.calendar.now() + pauseMs });
       this.report(name, error, count + 1);
     }
   }
@@ -184,7 +205,7 @@ export class DueReminders {
     } else if (!this.missingTypes.has(error.workerType)) {
       this.missingTypes.add(error.workerType);
       this.parts.logger.warn(
-        `stored workers of type ${error.workerType}, such as "${name}", have due reminders, but no node provides that type: restore the class, or unregister its workers`,
+        `stored workers of type ${error.workerType}, such as "${name}", have due reminders, but no node provides that type: restore the class, or unregister its workers, which deletes their state`,
       );
     }
   }

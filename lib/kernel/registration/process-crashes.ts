@@ -118,6 +118,13 @@ export class ProcessCrashes {
     return false;
   }
 
+  /** Clears a local worker's crash record. */
+  forgive(row: Row): void {
+    this.uncaught.get(row.registration)?.survivalTimer.cancel();
+    this.uncaught.delete(row.registration);
+    if (row.crashes) this.parts.rows.setCrashes(row, undefined);
+  }
+
   /** Returns true if the worker must not start on any node, because it could crash another process. */
   isBlockedElsewhere(row: Row): boolean {
     const { crashes } = row;
@@ -143,7 +150,7 @@ export class ProcessCrashes {
     emit({ type: 'worker-blocked', name, workerType: type, reason });
     history.note(name, `blocked: ${reason}`);
     logger.error(
-      `${type} "${name}" is blocked: ${reason}. Catch the error or add an 'error' listener. The worker will be retried in an hour, or you can unregister it to free the name`,
+      `${type} "${name}" is blocked: ${reason}. Catch the error or add an 'error' listener. The worker will be retried in an hour, or when you call SwarmRegistry.restart(), which keeps its state`,
     );
   }
 

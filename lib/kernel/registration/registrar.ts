@@ -1,5 +1,5 @@
 // Registers names and wakes sleeping workers from any node (guarantees P4 and P7). A name's owner starts its
-// worker, so other nodes send their requests to the owner.
+// worker, so other nodes send their requests to the owner. If it has no memory, they ask another node.
 import {
   NodeUnavailableError,
   NoNodeAvailableError,
@@ -16,6 +16,8 @@ import { Row } from '../tracker/row.js';
 import { FrameKind, type RegisterFrame, type RegistrationResponseFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
+import { isOutOfMemory } from '../cluster/memory-pressure.js';
+import { substituteHost } from './capable-hosts.js';
 import type { NameLookup } from './name-lookup.js';
 import { noOwnerError } from './no-owner-error.js';
 import type { RowAcks } from './row-acks.js';
@@ -55,7 +57,10 @@ const MISSING_ROW_RETRY_MS = 5;
 
 type StartRequest = Pick<StartSpec, 'name' | 'type' | 'args' | 'registration'> & {
   readonly isAsleep: boolean;
+  readonly isDetour: boolean;
 };
+
+type StartResult = Row | { readonly owner: NodeId | null } | 'unreachable';
 
 /** A start request in progress on this node. */
 class PendingStart implements LinkedItem {
@@ -123,7 +128,7 @@ export class Registrar {
       args === undefined
         ? null
         : codec.encode(args, { root: 'args', instances: 'refuse', maxBytes: maxArgsBytes });
-    const request = { name, type, args: encoded, registration, isAsleep: false };
+    const request = { name, type, args: encoded, registration, isAsleep: false, isDetour: false };
     return this.startOnOwner(request, deadline, timeoutMs);
   }
 
@@ -134,7 +139,9 @@ export class Registrar {
   private async startOnOwner(content: StartRequest, deadline: number, timeoutMs: number): Promise<Row> {
     const { runtime, index, placements, self, tombstones, waiters } = this.parts;
     const { name, type, registration } = content;
-    const request = { kind: FrameKind.Register, ...content } as const;
+    const request = { kind: FrameKind.Register, ...content };
+    /** The nodes that had no memory for the worker. */
+    let full: NodeId[] | undefined;
     /** How many attempts ended without a node that considers itself the owner. */
     let disputes = 0;
     const timeoutError = (): Error =>
@@ -155,7 +162,9 @@ export class Registrar {
       const isStale = known !== undefined && tombstones.has(known.registration);
       if (known?.isRunningOrPrepared && !isStale && (!wasReplyLost || known.registration === registration))
         return known;
-      const owner = redirectedTo ?? placements.ownerOf(name, type);
+      const substitute = full && substituteHost(this.parts, type, full);
+      request.isDetour = substitute !== undefined;
+      const owner = substitute ?? redirectedTo ?? placements.ownerOf(name, type);
       hops = redirectedTo === undefined ? 0 : hops + 1;
       redirectedTo = undefined;
       if (owner === undefined) {
@@ -169,11 +178,22 @@ export class Registrar {
         if (runtime.now() < deadline) continue;
         throw timeoutError();
       }
-      this.parts.trace(() => `Asking ${owner} to start "${name}", which it owns`);
-      const started =
-        owner === self
-          ? resultOf(await this.startHereAsync(request, deadline))
-          : this.startResultOf(await sendRequest(this.parts, owner, request, deadline));
+      this.parts.trace(
+        () =>
+          `Asking ${owner} to start "${name}", ${substitute ? 'because its owner is full' : 'which it owns'}`,
+      );
+      let started: StartResult;
+      try {
+        started =
+          owner === self
+            ? resultOf(await this.startHereAsync(request, deadline))
+            : this.startResultOf(await sendRequest(this.parts, owner, request, deadline));
+      } catch (error) {
+        if (!isOutOfMemory(error, name, owner)) throw error;
+        (full ??= []).push(owner);
+        if (substituteHost(this.parts, type, full) === undefined) throw error;
+        continue;
+      }
       if (started instanceof Row) {
         // The start succeeded, even though another caller has already made the worker stop itself.
         if (started.registration === registration && tombstones.hasStopped(registration)) return started;
@@ -253,7 +273,7 @@ export class Registrar {
     // It may have been unregistered while the coordinator was replying.
     if (!asleep || this.parts.tombstones.has(asleep.registration)) throw new WorkerNotFoundError(name);
     const { type, args, registration } = asleep;
-    const request = { name, type, args, registration, isAsleep: true };
+    const request = { name, type, args, registration, isAsleep: true, isDetour: false };
     try {
       await this.startOnOwner(request, deadline, deadline - runtime.now());
     } catch (error) {
@@ -293,7 +313,10 @@ export class Registrar {
       if (pending.requester === node) pending.isAbandoned = true;
   }
 
-  onRegister(from: NodeId, { id, name, type, args, registration, isAsleep, timeoutMs }: RegisterFrame): void {
+  onRegister(
+    from: NodeId,
+    { id, name, type, args, registration, isAsleep, isDetour, timeoutMs }: RegisterFrame,
+  ): void {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
     if (this.parts.placements.ownerOf(name, type) === undefined)
@@ -307,7 +330,7 @@ export class Registrar {
         return sendResponse(this.parts, from, id, { outcome: 'ok', row });
       return sendResponse(this.parts, from, id, { outcome: 'taken', row });
     };
-    const request = { name, type, args, registration, isAsleep };
+    const request = { name, type, args, registration, isAsleep, isDetour };
     return this.startHere(request, deadline, from, started, failed);
   }
 
@@ -348,7 +371,11 @@ export class Registrar {
     if (tombstones.has(registration)) return failed(endedSinceError(self, name));
     const pending = new PendingStart(requester);
     const isWanted = (): boolean =>
-      !pending.isAbandoned && !tombstones.has(registration) && placements.ownerOf(name, type) === self;
+      !pending.isAbandoned &&
+      !tombstones.has(registration) &&
+      (request.isDetour
+        ? placements.eligible(type).some(({ id }) => id === self)
+        : placements.ownerOf(name, type) === self);
     const gaveUp = (error: unknown): void => {
       removeItem(pending);
       failed(error);
@@ -424,9 +451,7 @@ export class Registrar {
     return undefined;
   }
 
-  private startResultOf(
-    reply: RegistrationResponseFrame | undefined,
-  ): Row | { readonly owner: NodeId | null } | 'unreachable' {
+  private startResultOf(reply: RegistrationResponseFrame | undefined): StartResult {
     if (!reply) return 'unreachable';
     if (reply.row && reply.node !== null) return new Row(reply.row, reply.node);
     if (reply.error) throw fromWireError(reply.error, this.parts.refs);

@@ -14,6 +14,6 @@ export function describeCrashes({ count, reason }: Crashes): string {
 export function blockedError({ name, crashes }: Row): NoNodeAvailableError {
   const why = crashes ? ` because it ${describeCrashes(crashes)}` : '';
   return new NoNodeAvailableError(
-    `"${name}" is blocked${why}. It will be retried an hour after the crash, or you can unregister it to free the name`,
+    `"${name}" is blocked${why}. It will be retried an hour after the crash, or when you call SwarmRegistry.restart(), which keeps its state`,
   );
 }

@@ -8,7 +8,6 @@ import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
 import { Topic } from './node-report.js';
 
 const TIMEOUT_MS = 2_000;
-const NO_REPLY: FoundTasks = { tasks: [], isComplete: false };
 
 /**
  * Lists the cluster's failing tasks. Those that need an operator come first, and then those with the most attempts.
@@ -16,10 +15,13 @@ const NO_REPLY: FoundTasks = { tasks: [], isComplete: false };
  * @throws NoNodeAvailableError if the store fails
  */
 export async function failingTasksOf({ monitor }: Kernel): Promise<FoundTasks> {
-  const ofNode = ({ id }: { readonly id: string }): Promise<FoundTasks> =>
-    (monitor.ask(id, Topic.tasks, undefined, TIMEOUT_MS) as Promise<FoundTasks>).catch(() => NO_REPLY);
-  const hosts = monitor.vitals().nodes.filter(({ hosting }) => hosting);
-  const lists = await Promise.all([monitor.taskSearch().failingInStore(), ...hosts.map(ofNode)]);
+  // A node that hosts nothing can still be the one that wakes sleeping workers.
+  const { nodes } = monitor.vitals();
+  const ofNode = ({ id, hosting }: (typeof nodes)[number]): Promise<FoundTasks> =>
+    (monitor.ask(id, Topic.tasks, undefined, TIMEOUT_MS) as Promise<FoundTasks>).catch(() =>
+      limited([], !hosting),
+    );
+  const lists = await Promise.all([monitor.taskSearch().failingInStore(), ...nodes.map(ofNode)]);
   // A worker that is moving can be on two nodes.
   const byAddress = new Map(lists.flatMap(({ tasks }) => tasks).map((task) => [addressOf(task), task]));
   const tasks = [...byAddress.values()].sort(

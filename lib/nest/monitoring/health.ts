@@ -21,17 +21,20 @@ export function healthOf(kernel: Kernel | undefined): NodeHealth {
     const { status } = kernel.self;
     const nodes = kernel.nodes().filter((node) => node.status === 'up').length;
     if (status !== 'up') return { status: 'down', nodes, reason: `this node is ${status}` };
-    const { withoutQuorum, store, standby, unfit } = kernel.monitor.vitals();
+    const { withoutQuorum, store, standby, unfit, memory } = kernel.monitor.vitals();
     if (standby !== undefined) return { status: 'down', nodes, reason: standby };
     if (unfit?.isReplaced) return { status: 'down', nodes, reason: `this node is unfit: ${unfit.reason}` };
     // A node that has never reached its store is probably misconfigured, so a rolling deploy must stop here.
     if (store?.hasReplied === false)
       return { status: 'down', nodes, reason: store.outage ?? 'this node is connecting to its store' };
-    // These problems affect all nodes alike. Reporting them as down would take the whole application out of the load balancer.
+    // These problems can affect all nodes alike. Reporting them as down would take the whole application out of the load balancer.
     const problems = [
       ...(withoutQuorum.length > 0 ? [`no quorum for ${withoutQuorum.join(', ')}`] : []),
       ...(store?.outage === undefined ? [] : [store.outage]),
       ...(unfit?.faults.includes('clock') ? [`this node is unfit: ${unfit.reason}`] : []),
+      ...(memory?.pressure === 'critical'
+        ? ['this node is out of memory, and leaves new workers to other nodes']
+        : []),
     ];
     return problems.length > 0
       ? { status: 'up', nodes, reason: problems.join('; ') }

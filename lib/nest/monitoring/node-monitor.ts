@@ -99,9 +99,10 @@ export class NodeMonitor {
   private report({ since, limit }: ReportQuery): NodeReport {
     const { observed: kernel, parts } = this;
     const now = parts.runtime.now();
-    const { leases, eventLoopDelayMs, types, store, unfit } = kernel.monitor.vitals();
+    const { leases, eventLoopDelayMs, types, store, unfit, memory } = kernel.monitor.vitals();
     const load = this.load.load(now);
     const failures = this.failures.sums(now);
+    const failedWakes = kernel.monitor.failedWakes();
     const stateBytes = kernel.monitor.stateSizes();
     const { self } = kernel;
     const advice = parts.logger instanceof NodeLogger ? parts.logger.advice : [];
@@ -130,6 +131,10 @@ export class NodeMonitor {
       position: this.events.position,
       activity: this.meters.report(kernel.monitor.longestMailboxes(MAX_LISTED_WORKERS)),
       store: store ? storeReportOf(store) : null,
+      ...(memory?.percent !== undefined && { memoryPercent: memory.percent }),
+      ...(failedWakes.length > 0 && {
+        failedWakes: { count: failedWakes.length, first: failedWakes.slice(0, MAX_LISTED_WORKERS) },
+      }),
       ...(unfit && { unfit }),
       ...(advice.length > 0 && { advice }),
     };
@@ -149,6 +154,8 @@ export class NodeMonitor {
         return kernel.monitor.pendingReminders().ofNode();
       case Topic.tasks:
         return kernel.monitor.taskSearch().failingOfNode();
+      case Topic.failedWake:
+        return kernel.monitor.failedWakes().find(({ name }) => name === data);
       case Topic.drain:
         this.drain(kernel);
         return true;

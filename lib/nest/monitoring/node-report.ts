@@ -1,6 +1,7 @@
 // The queries that the dashboard's node sends to its peers, and their replies. Nodes of different versions
 // exchange these, so only add fields, and don't assume that a peer sends every field.
 import type { StateLocation, UnfitVitals, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
+import type { FailedWake } from '../../kernel/registration/due-reminders.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
 import type { Advice } from '../../common/runtime/advice.js';
@@ -17,6 +18,8 @@ export const Topic = {
   reminders: 'reminders',
   /** Requests the node's failing tasks as `FoundTasks`, which exclude those in the store. */
   tasks: 'tasks',
+  /** Requests a sleeping worker's `FailedWake`, if it has one. The payload is the worker's name. */
+  failedWake: 'failedWake',
   /** Drains the node, which replies as soon as the drain has started. */
   drain: 'drain',
 } as const;
@@ -58,6 +61,10 @@ export interface NodeReport {
   readonly activity?: ActivityReport;
   /** `null` if the node has no store. Absent if the node's version doesn't report it. */
   readonly store?: StoreReport | null;
+  /** The percentage of its memory limit that the node uses. Absent if it doesn't measure or report that. */
+  readonly memoryPercent?: number;
+  /** The number of due workers that the node has failed to wake, and the first few. Absent if there are none. */
+  readonly failedWakes?: { readonly count: number; readonly first: readonly FailedWake[] };
   /** Absent if the node is fit. */
   readonly unfit?: UnfitVitals;
   /** The warnings with IDs that the node has logged. Absent if there are none. */

@@ -222,8 +222,8 @@ export class SwarmRegistry {
   }
 
   /**
-   * Stops a worker on whichever node it's running, and frees its name. For an object registered with
-   * `registerLocal`, it only frees the name.
+   * Stops a worker on whichever node it's running, deletes its state, and frees its name. For an object
+   * registered with `registerLocal`, it only frees the name.
    *
    * If you pass a ref, only the registration that the ref was created for is removed, even if the worker has
    * since moved or restarted. A newer registration of the same name is left alone, so you can safely clean up
@@ -249,6 +249,26 @@ export class SwarmRegistry {
       const name = nameOfTarget(target);
       const ref = typeof target === 'string' ? undefined : this.refs.describe(target);
       return kernel.unregister(name, ref?.registration, ref?.type);
+    });
+  }
+
+  /**
+   * Restarts a worker from its saved state, and clears its crash record and its backoff. Use it if a worker is
+   * blocked or hangs, or after you've edited its row. A sleeping worker wakes.
+   *
+   * Running steps and handlers get five seconds each to finish, and queued messages go to the new activation. If the
+   * worker is waiting for the calling handler, this resolves immediately, and the restart follows that handler.
+   *
+   * @returns true once the new activation is running, or false if the name isn't registered
+   * @throws OperationTimeoutError with the reason if the worker doesn't start; the swarm keeps trying
+   * @throws WorkerStartError if a sleeping worker fails to start
+   * @throws SwarmConfigurationError for a `registerLocal` object, or state fields that are neither replicated nor stored
+   * @throws NodeUnavailableError if the worker's node runs a release before 0.6.0
+   */
+  restart(name: string): Promise<boolean> {
+    return this.holder.run((kernel) => {
+      assertMayAct('change');
+      return kernel.restart(nameOfTarget(name));
     });
   }
 

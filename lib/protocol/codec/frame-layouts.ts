@@ -99,6 +99,7 @@ const LAYOUTS: { readonly [F in LaidOutFrame as F['kind']]: FieldsOf<F> } = {
     args: nullable(copiedBytes),
     registration: text,
     isAsleep: versioned('Register.isAsleep', bool, false),
+    isDetour: versioned('Register.isDetour', bool, false),
   },
   [FrameKind.Claim]: {
     id: uint,

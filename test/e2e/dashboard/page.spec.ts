@@ -155,6 +155,11 @@ describe.skipIf(!hasBrowser())('the dashboard in a browser', () => {
     await says('#said', 'The worker was unregistered.');
     expect(view.done.splice(0)).toEqual(['drain eu-1@10.0.4.17:7946', `unregister ${MARKUP}`]);
 
+    await page.click('Restart…');
+    await page.click('Restart');
+    await says('#said', 'The worker was restarted.');
+    expect(view.done.splice(0)).toEqual([`restart ${MARKUP}`]);
+
     await page.click('Unregister…');
     view.fault = new Error('secret');
     await page.click('Unregister');

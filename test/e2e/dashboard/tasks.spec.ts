@@ -17,6 +17,7 @@ import {
   SwarmTask,
   SwarmWorker,
 } from '../../../lib/index.js';
+import { memoryStore } from '../../../lib/stores/memory-store.js';
 import * as stores from '../../support/all-stores.js';
 import { openDatabase } from '../stores/support/open-database.js';
 import { currentDatabaseKinds } from '../support/databases.js';
@@ -25,12 +26,14 @@ import { Browser, hasBrowser } from './support/browser.js';
 
 const COMMAND = fileURLToPath(new URL('../../../dist/dashboard/cli/main.js', import.meta.url));
 const HOUR_MS = 3_600_000;
+/** Long enough for a worker to fall asleep in between. */
+const DUNNING_MS = 4_000;
 const WAYS = ['api', 'cli', 'page'];
 const NAMES = WAYS.flatMap((way) => [`${way}-stuck`, `${way}-down`, `${way}-obsolete`]);
 
 /** Starts two nodes, whose tasks fail until `service.isFixed` is set. Returns the first. */
 async function startCluster(openStore: (() => StateStore) | undefined) {
-  const service = { isFixed: false, requests: [] as string[] };
+  const service = { isFixed: false, canStart: true, requests: [] as string[] };
 
   @SwarmWorker({ idleMs: openStore && 50 })
   class Invoice {
@@ -47,6 +50,19 @@ async function startCluster(openStore: (() => StateStore) | undefined) {
       await task.step('send', send, { retry: () => HOUR_MS });
       await task.update('sent', () => (this.isSent = true));
     });
+
+    @SwarmTask() private readonly dunning = new DurableTask(async (task) => {
+      for (let round = 0; round < 100; round++) await task.sleep(DUNNING_MS);
+    });
+
+    onWorkerStart() {
+      if (!service.canStart) throw new Error('the template is missing');
+    }
+
+    @MessagePattern('dun')
+    dun() {
+      this.dunning.start(undefined, { key: 'first' });
+    }
 
     @MessagePattern('issue')
     issue() {
@@ -80,13 +96,34 @@ async function startCluster(openStore: (() => StateStore) | undefined) {
   return { service, url: `${await app.getUrl()}/swarm`, swarm: app.get(SwarmRegistry) };
 }
 
-function cli(url: string, ...args: string[]): Promise<{ code: number; stdout: string }> {
+function cli(url: string, ...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [COMMAND, '--url', url, ...args], (error, stdout) =>
-      resolve({ code: Number(error?.code ?? 0), stdout }),
+    execFile(process.execPath, [COMMAND, '--url', url, ...args], (error, stdout, stderr) =>
+      resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
     );
   });
 }
+
+it("shows a sleeping worker that can't start, and restarts it", async () => {
+  const store = memoryStore();
+  const { service, url, swarm } = await startCluster(() => store);
+  await swarm.ref('late', 'Invoice').call('dun');
+  service.canStart = false;
+  await expect
+    .poll(async () => (await swarm.failingTasks()).tasks)
+    .toMatchObject([{ name: 'late', task: 'dunning' }]);
+  const cause = expect.stringContaining('the template is missing');
+  for (const command of [['status'], ['tasks'], ['why', 'late']])
+    expect(await cli(url, ...command)).toMatchObject({ code: 1, stdout: cause });
+  expect(await cli(url, 'restart', 'late')).toMatchObject({ code: 4, stderr: cause });
+
+  service.canStart = true;
+  expect(await cli(url, 'restart', 'late')).toMatchObject({ code: 0 });
+  expect(await cli(url, 'restart', 'nobody')).toMatchObject({ code: 3 });
+  await expect
+    .poll(async () => (await cli(url, 'status')).stdout)
+    .toMatch(/is healthy[^]*MEMORY[^]*\d %\s+\d+ ms/);
+});
 
 describe.skipIf(!hasBrowser())('failing tasks', () => {
   let browser: Browser;

@@ -7,7 +7,7 @@ import type { Node, World } from './world.js';
 export interface Call {
   readonly id: number;
   readonly name: string;
-  /** A handler's pattern, or `cast` or `unregister`. */
+  /** A handler's pattern, or `cast`, `unregister`, or `restart`. */
   readonly pattern: string;
   /** Identifies the caller's process. */
   readonly node: object;
@@ -50,6 +50,9 @@ export class Callers {
     if (plan.workers === 'new' && random() < 0.3) names.push(this.nameAt(names.length));
     const name = this.anyOf(plan.workers === 'new' ? names.slice(-4) : names)!;
     const choice = random();
+    // The latest release can't restart a worker.
+    if (plan.restarts === 'yes' && plan.build === 'current' && random() < 0.1)
+      void this.send(name, 'restart');
     if (choice < 0.1 && this.deleteFrom(name)) return;
     if (choice < 0.3) void this.send(name, 'read');
     else if (choice < 0.6 && plan.writer !== 'none' && plan.writer !== 'ticks')
@@ -97,6 +100,7 @@ export class Callers {
   private invoke({ app, library }: Node, { id, name, pattern, target }: Call): unknown {
     const registry = app!.get(library.SwarmRegistry);
     if (pattern === 'unregister') return registry.unregister(name);
+    if (pattern === 'restart') return registry.restart(name);
     const ledger = registry.ref(name, 'Ledger');
     if (pattern === 'cast') return ledger.cast('put', id);
     const hasKey = (this.plan.calls === 'keyed' || this.plan.calls === 'incremental') && pattern !== 'fail';

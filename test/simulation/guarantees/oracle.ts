@@ -37,7 +37,9 @@ export function violationsOf({ calls, announced, finals }: History, checks: Chec
         .map((kind) => `${kind}: call ${call.id}, ${call.pattern} "${name}" ${call.error ?? ''}`),
     );
   });
-  const writes = calls.filter((call) => call.pattern !== 'read' && isAcknowledged(call));
+  const writes = calls.filter(
+    (call) => call.pattern !== 'read' && call.pattern !== 'restart' && isAcknowledged(call),
+  );
   return writes.length < Math.min(finals.size, 8)
     ? [...violations, 'idle: almost no write was acknowledged']
     : violations;

@@ -34,6 +34,8 @@ const FEATURES = {
   fault: [0.6, 'crash', 'pause', 'pause', 'powerLoss'],
   /** With `upgrade`, the first nodes run the latest release. With `released`, all do. */
   build: [0, 'current', 'upgrade', 'released'],
+  /** Whether an operator restarts workers. */
+  restarts: [0.3, 'no', 'yes'],
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -162,6 +162,7 @@ describe.each(adapters)('the dashboard on %s', (_, adapter) => {
     ];
     for (const headers of others) {
       expect((await post('/api/unregister?name=a', headers)).status, JSON.stringify(headers)).toBe(403);
+      expect((await post('/api/restart?name=a', headers)).status, JSON.stringify(headers)).toBe(403);
       expect((await post('/api/run?job=a', headers)).status, JSON.stringify(headers)).toBe(403);
       expect((await get('/api/overview', headers)).status, JSON.stringify(headers)).toBe(403);
     }

@@ -84,7 +84,12 @@ function alike(names: readonly NameHit[]): Content {
 }
 
 function known(one: NameView, situation: Situation): Content {
-  const level = one.status === 'paused' ? 'act' : one.status === 'waiting' ? 'watch' : undefined;
+  const level =
+    one.status === 'paused' || one.wakeFailure !== undefined
+      ? 'act'
+      : one.status === 'waiting'
+        ? 'watch'
+        : undefined;
   return [
     h(
       'p',
@@ -94,7 +99,13 @@ function known(one: NameView, situation: Situation): Content {
       situation.isLost && `, as of ${clock(situation.head.at)}`,
     ),
     h('p', { class: 'why' }, say(one.why)),
-    h('div', { class: 'acts' }, copyButton(one.name), unregisterButton(one, situation)),
+    h(
+      'div',
+      { class: 'acts' },
+      copyButton(one.name),
+      restartButton(one, situation),
+      unregisterButton(one, situation),
+    ),
     h(
       'div',
       { class: 'cols three' },
@@ -127,6 +138,26 @@ function copyButton(name: string): Content {
     }
   };
   return clipboard && h('button', { class: 'do', type: 'button', onclick: () => void press() }, 'Copy name');
+}
+
+function restartButton({ name }: NameView, situation: Situation): Content {
+  const ask = (): Question => ({
+    title: 'Restart this worker?',
+    lines: [
+      short(name),
+      'It keeps its saved state, reminders, tasks, and queued messages. Anything else in its memory is lost.',
+      'A handler or step that is still running after five seconds is abandoned.',
+    ],
+    yes: 'Restart',
+    request: `restart?${new URLSearchParams({ name })}`,
+    said: {
+      begun: 'Restarting…',
+      done: 'The worker was restarted.',
+      failed: 'Failed to restart the worker.',
+      refused: 'The name is no longer registered.',
+    },
+  });
+  return situation.head.actions && action('Restart…', situation, ask);
 }
 
 function unregisterButton(one: NameView, situation: Situation): Content {

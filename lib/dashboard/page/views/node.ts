@@ -93,6 +93,10 @@ function facts(node: NodeDetailsView, { head }: Situation): Content {
     ...(paused > 0 ? [['Paused', count(paused)] as const] : []),
     ['CPU', node.cpuPercent === null ? 'unknown' : measured(node.cpuPercent, '%')],
     [
+      'Memory',
+      node.memoryPercent === undefined ? 'unknown' : `${measured(node.memoryPercent, '%')} of its limit`,
+    ],
+    [
       'Loop lag',
       node.loopDelayMs === null ? 'unknown' : `${measured(node.loopDelayMs, 'ms')} (max in the last minute)`,
     ],

@@ -24,6 +24,7 @@ export function nodesTable(overview: OverviewView): Content {
     { key: 'workers', title: 'Workers' },
     { key: 'messages', title: 'Messages/s', isNumber: true },
     { key: 'cpu', title: 'CPU', isNumber: true },
+    { key: 'memory', title: 'Memory', isNumber: true },
     { key: 'loop', title: 'Loop lag', isNumber: true },
     { key: 'version', title: 'Version' },
     // Hide the lease column if no worker type uses a quorum.
@@ -80,6 +81,7 @@ function rowOf(node: NodeView, { self, at, workers }: OverviewView, most: number
       workers: node.workers,
       messages,
       cpu,
+      memory: node.memoryPercent,
       loop,
       version,
       lease: node.lostLeases?.length,
@@ -92,6 +94,7 @@ function rowOf(node: NodeView, { self, at, workers }: OverviewView, most: number
         : h('div', { class: 'share' }, h('span', {}, count(node.workers)), track),
       count(messages),
       measured(cpu, '%'),
+      measured(node.memoryPercent ?? null, '%'),
       measured(loop, 'ms'),
       version === null ? '–' : own(version),
       ...(hasLeases ? [!isUp(node) ? '–' : node.lostLeases === null ? 'not needed' : lease] : []),
@@ -132,6 +135,10 @@ function sumOf(nodes: readonly NodeView[], most: number, hasLeases: boolean): Ro
       h('div', {}, range(workers), spread(workers, most * 1.04)),
       range(values((node) => node.messagesPerSecond)),
       h('div', {}, range(cpu, ' %'), spread(cpu, 100)),
+      range(
+        values((node) => node.memoryPercent ?? null),
+        ' %',
+      ),
       range(
         values((node) => node.loopDelayMs),
         ' ms',

@@ -30,7 +30,10 @@ export const DieReason = {
   'no-quorum': 'no-quorum',
   /** The worker moved to another node because its own node is leaving the cluster. */
   drained: 'drained',
-  /** The worker called `WorkerContext.fail()`. Its `restart` option decides whether it restarts. */
+  /**
+   * The worker called `WorkerContext.fail()`, and its `restart` option decides whether it restarts. It's also the
+   * reason for `SwarmRegistry.restart()`.
+   */
   failed: 'failed',
 } as const;
 export type DieReason = keyof typeof DieReason;

@@ -453,6 +453,11 @@ export class SampleView implements SwarmView {
     this.done.push(`drain ${id}`);
   }
 
+  async restart(name: string): Promise<boolean> {
+    this.done.push(`restart ${name}`);
+    return NAMES.includes(name);
+  }
+
   async unregister(name: string): Promise<boolean> {
     if (this.fault) throw this.fault;
     this.done.push(`unregister ${name}`);

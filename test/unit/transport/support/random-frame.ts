@@ -153,6 +153,7 @@ export function frames(random: Random): Frame[] {
       args: bytes(),
       registration: random.name(),
       isAsleep: random.bool(),
+      isDetour: random.bool(),
     },
     { kind: FrameKind.Claim, ...request(), registration: random.name(), countsUnreachable: random.bool() },
     {

@@ -1,0 +1,169 @@
+// Implements `SwarmRegistry.restart`. The caller's node asks the node that has the worker's row to suspend it, and then
+// waits for a newer activation. That starts like any other restart, from the replicas or the store.
+import {
+  NodeUnavailableError,
+  OperationTimeoutError,
+  SwarmConfigurationError,
+  WorkerNotFoundError,
+} from '../../common/errors/index.js';
+import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
+import { isHiddenType } from '../../protocol/hidden-types.js';
+import type { NodeId } from '../../protocol/node-info.js';
+import { protocolHas } from '../../protocol/versions.js';
+import type { Row } from '../tracker/row.js';
+import type { NameLookup } from './name-lookup.js';
+import type { NotRunningReasons } from './not-running-reasons.js';
+import type { ProcessCrashes } from './process-crashes.js';
+import type { Registrar } from './registrar.js';
+import type { RegistrationParts } from './registration-parts.js';
+import type { Supervisor } from './supervisor.js';
+
+/** The topic of the query. Its payload is a `RestartRequest`. */
+export const RESTART_TOPIC = 'restart';
+
+/** How long running steps may take to finish, and then running handlers. */
+const GRACE_MS = 5_000;
+/** The time for both of those waits, and for the two of `Activation.die`. */
+const STOP_MS = 4 * GRACE_MS;
+const RETRY_MS = 250;
+const REASON_TIMEOUT_MS = 1_000;
+
+export type RestartRequest = Pick<Row, 'name' | 'fence'>;
+
+type RestartReply =
+  | { readonly outcome: 'suspended' }
+  | { readonly outcome: 'later' | 'refused'; readonly reason: string };
+
+const CHANGING: RestartReply = { outcome: 'later', reason: "it's starting, moving, or stopping" };
+
+export interface ManualRestartsParts extends Pick<
+  RegistrationParts,
+  'runtime' | 'membership' | 'index' | 'rows' | 'waiters' | 'host' | 'durability' | 'registerTimeoutMs'
+> {
+  readonly lookup: Pick<NameLookup, 'find'>;
+  readonly registrar: Pick<Registrar, 'awaitRow'>;
+  readonly supervisor: Pick<Supervisor, 'restartNow'>;
+  readonly crashes: Pick<ProcessCrashes, 'forgive'>;
+  readonly notRunningReasons: Pick<NotRunningReasons, 'reasonFor'>;
+  isContested(name: string): boolean;
+  /** Calls `onRequest` on a node, which may be this one. */
+  ask(node: NodeId, request: RestartRequest, timeoutMs: number): Promise<unknown>;
+}
+
+export class ManualRestarts {
+  constructor(private readonly parts: ManualRestartsParts) {}
+
+  /** Resolves to true once a new activation has started, or to false if the name isn't registered. */
+  async restart(name: string): Promise<boolean> {
+    const { runtime, index, lookup, waiters, notRunningReasons, registerTimeoutMs } = this.parts;
+    const timeoutMs = STOP_MS + registerTimeoutMs;
+    const deadline = runtime.now() + timeoutMs;
+    const leftMs = (): number => Math.max(1, Math.ceil(deadline - runtime.now()));
+    /** Any activation with a higher fencing token has started after the request. */
+    let oldFence: number | undefined;
+    let obstacle: string | undefined;
+    while (runtime.now() < deadline) {
+      const row = index.get(name) ?? (await lookup.find(name, leftMs()));
+      if (!row) {
+        if (!(await this.wake(name, leftMs()))) return false;
+        oldFence = 0;
+      } else if (oldFence === undefined && !row.orphaned) {
+        const reply = await this.request(row, leftMs());
+        if (reply.outcome === 'refused')
+          throw new SwarmConfigurationError([reply.reason], `"${name}" can't be restarted`);
+        if (reply.outcome === 'suspended') oldFence = row.fence;
+        obstacle = reply.outcome === 'later' ? reply.reason : undefined;
+      }
+      const current = index.get(name);
+      if (current?.isRunning && current.fence > (oldFence ?? Infinity)) return true;
+      await waiters.untilChanged(name, Math.min(deadline, runtime.now() + RETRY_MS));
+    }
+    const why = (await notRunningReasons.reasonFor(name, REASON_TIMEOUT_MS)) ?? obstacle;
+    throw new OperationTimeoutError(`restarting "${name}"`, timeoutMs, why);
+  }
+
+  /** Suspends a local worker, and lets it restart without any delay. */
+  async onRequest({ name, fence }: RestartRequest): Promise<RestartReply> {
+    const { rows, crashes, supervisor } = this.parts;
+    const row = rows.get(name);
+    if (row?.fence !== fence) return CHANGING;
+    if (rows.phaseOf(row) === 'running') {
+      const objection = this.objectionTo(row);
+      if (objection) return objection;
+      await this.finishWork(row);
+    }
+    if (rows.phaseOf(row) !== 'running' && rows.phaseOf(row) !== 'suspended') return CHANGING;
+    crashes.forgive(row);
+    supervisor.restartNow(row);
+    return { outcome: 'suspended' };
+  }
+
+  /** Resolves to false if the name isn't registered. */
+  private async wake(name: string, timeoutMs: number): Promise<boolean> {
+    try {
+      await this.parts.registrar.awaitRow(name, timeoutMs);
+      return true;
+    } catch (error) {
+      if (error instanceof WorkerNotFoundError) return false;
+      throw error;
+    }
+  }
+
+  private async request({ name, fence, node }: Row, timeoutMs: number): Promise<RestartReply> {
+    const { members } = this.parts.membership;
+    const member = members.get(node);
+    if (member && member !== members.self && !protocolHas(member.protocol, 'Query.restart'))
+      throw new NodeUnavailableError(
+        node,
+        `"${name}" is on a node with an older release, which can't restart a worker. Try again after the upgrade`,
+      );
+    try {
+      return (await this.parts.ask(node, { name, fence }, timeoutMs)) as RestartReply;
+    } catch (error) {
+      if (error instanceof NodeUnavailableError) return { outcome: 'later', reason: error.message };
+      throw error;
+    }
+  }
+
+  /** Returns why stopping a running worker would lose something, if it would. */
+  private objectionTo({ name, type, isPinned }: Row): RestartReply | undefined {
+    const { host, durability, membership, isContested } = this.parts;
+    if (isPinned)
+      return { outcome: 'refused', reason: "it's a registerLocal object, which the swarm can't create" };
+    if (isHiddenType(type))
+      return { outcome: 'refused', reason: "it's a job, which could then run twice; restart its node" };
+    const isSaved = host.stateOf(name) !== undefined && !durability.ignoresReplicas(type);
+    if (host.definition(type)?.fields?.length && !isSaved)
+      return {
+        outcome: 'refused',
+        reason: 'its state is neither replicated nor stored, so it would be lost',
+      };
+    if (membership.members.self.status === 'leaving') return CHANGING;
+    if (membership.stall.isStalled || isContested(name))
+      return { outcome: 'later', reason: 'it may be running on two nodes' };
+    const reason = durability.storeFailureOf(name);
+    return reason === undefined ? undefined : { outcome: 'later', reason };
+  }
+
+  /** Waits until the worker is paused and its replies are sent, or until it has had its time. */
+  private async finishWork(row: Row): Promise<void> {
+    const { runtime, host, rows } = this.parts;
+    const { name } = row;
+    await this.within(GRACE_MS, (done) => host.holdSteps(name, GRACE_MS, done) || done());
+    const until = runtime.now() + GRACE_MS;
+    const mayWait = (): boolean => rows.phaseOf(row) === 'running' && host.has(name) && runtime.now() < until;
+    // A move that fails ends the pause.
+    for (let isIdle = false; !isIdle && mayWait();)
+      isIdle = await host.pause(name, Math.ceil(until - runtime.now()));
+    const state = mayWait() && host.stateOf(name);
+    if (state) await this.within(until - runtime.now(), (done) => state.whenSaved(done));
+  }
+
+  private async within(ms: number, work: (done: () => void) => unknown): Promise<void> {
+    const { promise, resolve } = promiseWithResolvers<void>();
+    const timer = this.parts.runtime.after(ms, resolve);
+    work(resolve);
+    await promise;
+    timer.cancel();
+  }
+}

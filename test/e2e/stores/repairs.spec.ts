@@ -1,0 +1,117 @@
+// Runs the manual's SQL for correcting and restoring a worker, while that worker gets traffic.
+import { MessagePattern } from '@nestjs/microservices';
+import { Pool } from 'pg';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { SwarmList, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
+import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
+import { SwarmTestCluster } from '../../../lib/testing/index.js';
+import { codeBelow } from '../../package/support/pages.js';
+import { PATIENCE_MS } from '../support/patience.js';
+import { DatabaseServer, whyNoServer } from './support/database-server.js';
+
+const NAME = 'wallet-7';
+const EDIT = codeBelow('docs/stores.md', '## Editing rows')[0]!.code;
+const RESTORE = codeBelow('docs/stores.md', '### Restoring one worker')[0]!.code;
+
+@SwarmWorker({ retryCalls: true, migrations: [{ up: () => undefined }] })
+class Wallet {
+  @SwarmState() cents = 0;
+  @SwarmState() deposits = new SwarmList<number>();
+
+  @MessagePattern('deposit')
+  deposit(cents: number): void {
+    this.cents += cents;
+    this.deposits.push(cents);
+  }
+
+  @MessagePattern('read')
+  read() {
+    return { cents: this.cents, deposits: [...this.deposits] };
+  }
+}
+
+describe.skipIf(whyNoServer('postgres') !== undefined)('a stored worker', () => {
+  let server: DatabaseServer;
+  let pool: Pool;
+  let cluster: SwarmTestCluster;
+  let host: number;
+  let registry: SwarmRegistry;
+  const wallet = () => registry.ref(NAME, Wallet);
+
+  beforeAll(async () => {
+    server = await DatabaseServer.postgres();
+    pool = new Pool({ host: server.host, port: server.port, user: 'postgres', database: 'postgres' });
+  });
+  afterAll(async () => {
+    await pool?.end();
+    await server?.end();
+  });
+  beforeEach(async () => {
+    await pool.query('drop schema if exists swarm, backup cascade');
+    cluster = await SwarmTestCluster.create({
+      nodes: 2,
+      module: (options) => ({
+        module: class {},
+        imports: [
+          SwarmModule.forRoot({
+            ...options,
+            cluster: 'shop',
+            store: postgresStore(pool),
+            callTimeoutMs: PATIENCE_MS,
+          }),
+        ],
+        providers: [Wallet],
+      }),
+    });
+    await cluster.settled();
+    registry = cluster.app(0).get(SwarmRegistry);
+    await wallet().call('deposit', 7);
+    host = wallet().node!.startsWith('node-1@') ? 0 : 1;
+    registry = cluster.app(1 - host).get(SwarmRegistry);
+  });
+  afterEach(() => cluster.close());
+
+  /** Follows the manual while callers deposit single cents, and returns how many they've deposited. */
+  async function repairUnderLoad(sql: string): Promise<number> {
+    const load = { isOn: true, count: 0 };
+    const callers = [1, 2, 3].map(async () => {
+      for (; load.isOn; load.count++) await wallet().call('deposit', 1);
+    });
+    await wallet().call('read');
+    await pool.query(sql);
+    expect(await registry.restart(NAME)).toBe(true);
+    load.isOn = false;
+    await Promise.all(callers);
+    return load.count;
+  }
+
+  it('keeps an edit, and every acknowledged change', async () => {
+    const count = await repairUnderLoad(EDIT);
+    const { cents, deposits } = await wallet().call('read');
+    expect([cents, deposits.length]).toEqual([507 + count, 1 + count]);
+  });
+
+  it('shows an edit after the restart, even without a change', async () => {
+    await pool.query(EDIT);
+    await registry.restart(NAME);
+    expect(await wallet().call('read')).toEqual({ cents: 507, deposits: [7] });
+  });
+
+  it('keeps an edit if it moves before the restart', async () => {
+    await pool.query(EDIT);
+    await cluster.stop(host);
+    await wallet().call('deposit', 1);
+    expect(await wallet().call('read')).toEqual({ cents: 508, deposits: [7, 1] });
+  });
+
+  it('returns to a backup', async () => {
+    await pool.query(`create schema backup;
+      create table backup.workers as table swarm.workers;
+      create table backup.workers_entries as table swarm.workers_entries`);
+    await wallet().call('deposit', -1_000);
+    await repairUnderLoad(RESTORE);
+    await registry.restart(NAME);
+    const { cents, deposits } = await wallet().call('read');
+    expect([cents, deposits.filter((one) => one !== 1)]).toEqual([6 + deposits.length, [7]]);
+  });
+});

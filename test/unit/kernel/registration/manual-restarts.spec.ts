@@ -1,0 +1,127 @@
+import { describe, expect, it } from 'vitest';
+import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
+import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { memoryStore } from '../../../../lib/stores/memory-store.js';
+import { workerType } from '../assembly/support/kernel-swarm.js';
+import { type Counter, type RetryingOptions, retryingSwarm } from '../messaging/support/retrying-swarm.js';
+
+/** Starts a worker whose log is `['saved']`. Its calls aren't retried, so any interruption shows. */
+async function started({ definition, ...options }: RetryingOptions = {}) {
+  const starts = { count: 0, fail: false };
+  const hung: Array<() => void> = [];
+  const own: Partial<WorkerDefinition> = {
+    retryCalls: false,
+    retryable: { readOnly: [], recorded: [] },
+    start() {
+      if (starts.fail) throw new Error('no license');
+      starts.count++;
+    },
+    handler: (pattern) => ({
+      accepts: 'message',
+      async invoke(counter, data) {
+        const { log } = counter as Counter;
+        if (pattern !== 'peek') log.push(data);
+        if (pattern === 'hang') await new Promise<void>((resolve) => hung.push(resolve));
+        if (pattern === 'restart') await made.host().kernel.restart(made.name);
+        return [...log];
+      },
+    }),
+  };
+  const made = await retryingSwarm({ ...options, definition: { ...own, ...definition } });
+  await made.call('add', 'saved');
+  const restart = (withinMs = 60_000, name = made.name) =>
+    made.swarm.settle(made.client.kernel.restart(name), withinMs);
+  return { ...made, starts, restart, release: () => hung.pop()!() };
+}
+
+describe.each<[string, () => RetryingOptions]>([
+  ['replicas', () => ({})],
+  ['one node', () => ({ hosts: 1 })],
+  ['a quorum', () => ({ definition: { strategy: staticQuorumRing({ size: 2 }) } })],
+  ['a store', () => ({ store: memoryStore() })],
+])('a restart with %s', (_, options) => {
+  it('lets the running handler finish, and passes on the queued calls', async () => {
+    const { swarm, client, name, start, advance, release, starts } = await started(options());
+    const calls = [start('hang', 1), start('add', 2), client.kernel.restart(name)];
+    await advance(1_000);
+    release();
+    expect(await swarm.settle(Promise.all(calls))).toEqual([['saved', 1], ['saved', 1, 2], true]);
+    expect(starts.count).toBe(2);
+  });
+
+  it('replaces a worker that hangs, whose handler then changes nothing', async () => {
+    const { swarm, start, call, restart, release } = await started(options());
+    const [hanging, queued] = [start('hang', 1), start('add', 2)];
+    expect(await restart(11_000)).toBe(true);
+    expect(await swarm.settle(queued)).toEqual(['saved', 2]);
+    release();
+    expect(await swarm.settle(hanging)).toMatchObject({ code: 'ERR_SWARM_NODE_UNAVAILABLE' });
+    expect(await call('peek')).toEqual(['saved', 2]);
+  });
+});
+
+it.each([undefined, memoryStore()])('unblocks a worker, and forgets its crashes (%#)', async (store) => {
+  const { host, name, advance, crashHost, call, restart } = await started({ hosts: 5, store });
+  async function crash(): Promise<unknown> {
+    host().kernel.reportUncaughtError(name, new Error('boom'));
+    await advance(500);
+    crashHost();
+    await advance(15_000);
+    return call('peek');
+  }
+  await crash();
+  expect(await crash()).toMatchObject({ message: expect.stringMatching(/is blocked.*restart\(\)/) });
+  expect(await restart(1_000)).toBe(true);
+  expect(await crash()).toEqual(['saved']);
+});
+
+it('says why a worker fails to start, and ends its backoff', async () => {
+  const { starts, restart, advance, call } = await started();
+  starts.fail = true;
+  await expect(restart()).rejects.toThrow('no license');
+  await advance(60_000);
+  starts.fail = false;
+  expect(await restart(100)).toBe(true);
+  expect(await call('peek')).toEqual(['saved']);
+});
+
+it.each(['transient', 'temporary'] as const)("doesn't count as a failure of a %s worker", async (policy) => {
+  const supervision = { restart: policy, maxRestarts: 1, withinMs: 60_000 };
+  const { restart, call } = await started({ definition: { supervision } });
+  for (let times = 0; times < 3; times++) await restart();
+  expect(await call('peek')).toEqual(['saved']);
+});
+
+it('follows the handler that asks for it', async () => {
+  const { swarm, start, call, advance, starts } = await started();
+  expect(await swarm.settle(start('restart', 1), 100)).toEqual(['saved', 1]);
+  await advance(100);
+  expect([await call('peek'), starts.count]).toEqual([['saved', 1], 2]);
+});
+
+it('completes if the host crashes', async () => {
+  const { swarm, client, name, start, advance, crashHost, call } = await started();
+  void start('hang', 1);
+  const restarting = client.kernel.restart(name);
+  await advance(1_000);
+  crashHost();
+  expect([await swarm.settle(restarting), await call('peek')]).toEqual([true, ['saved']]);
+});
+
+it('wakes a sleeping worker once, and creates none', async () => {
+  const { restart, advance, starts } = await started({ store: memoryStore(), definition: { idleMs: 2_000 } });
+  await advance(5_000);
+  expect([await restart(), await restart(1_000, 'nobody'), starts.count]).toEqual([true, false, 2]);
+});
+
+it('refuses a worker whose state is saved nowhere', async () => {
+  const { restart, call } = await started({ definition: { isReplicated: false } });
+  await expect(restart()).rejects.toThrow('neither replicated nor stored');
+  expect(await call('peek')).toEqual(['saved']);
+});
+
+it('refuses a local object', async () => {
+  const { swarm, host, restart } = await started();
+  await swarm.settle(host().kernel.registerLocal('socket', workerType('Socket'), {}));
+  await expect(restart(1_000, 'socket')).rejects.toThrow('registerLocal');
+});
