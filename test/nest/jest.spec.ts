@@ -5,14 +5,41 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { kitSpecs } from '../package/support/kit-specs.js';
+import { KIT_ENV, kitSpecs } from '../package/support/kit-specs.js';
 import { codeFiles, SKILL } from '../package/support/pages.js';
 
 /** Inside the current folder, so that the application resolves that folder's packages. */
 const APP = resolve('jest-app');
 const TIMEOUT_MS = 170_000;
 
-const SPECS = kitSpecs();
+/** Jest has its own module registry, in which the library must find the application's class-transformer. */
+const USERS_SPEC = `
+import { ConflictException } from '@nestjs/common';
+import { MessagePattern } from '@nestjs/microservices';
+import { Exclude } from 'class-transformer';
+import { SwarmWorker } from 'nestjs-swarm';
+import { createTestWorker } from 'nestjs-swarm/testing';
+
+class User {
+  name = 'Ada';
+  @Exclude() hash = 'secret';
+}
+
+@SwarmWorker()
+class Account {
+  @MessagePattern('owner') owner() { return new User(); }
+  @MessagePattern('open') open() { throw new ConflictException(); }
+}
+
+it('hides fields, and keeps the classes of exceptions', async () => {
+  const account = await createTestWorker(Account);
+  expect(await account.ref.as({ id: 1 }).call('owner')).toEqual({ name: 'Ada' });
+  await expect(account.ref.call('open')).rejects.toThrow(ConflictException);
+  await account.close();
+});
+`;
+
+const SPECS = kitSpecs().set('src/users.spec.ts', USERS_SPEC);
 
 /** Makes the changes that docs/testing.md lists for Jest. */
 function forJest(code: string): string {
@@ -40,7 +67,7 @@ beforeAll(async () => {
   const workers = [
     ...codeFiles(['README.md', 'docs/workers.md', 'docs/sleep.md', 'docs/state.md', SKILL]),
   ].filter(([name]) => /^src\/(counters|orders|carts|boards|checkout)\/\w+\.worker\.ts$/.test(name));
-  for (const [name, code] of [...workers, ...SPECS]) {
+  for (const [name, code] of [...workers, ...codeFiles(['docs/production.md']), ...SPECS]) {
     await mkdir(dirname(`${APP}/${name}`), { recursive: true });
     await writeFile(`${APP}/${name}`, forJest(code));
   }
@@ -52,8 +79,8 @@ it.each<[string, readonly string[], Settings]>([
   ['with the current compiler settings', [...SPECS.keys()], {}],
   [
     'with the compiler settings of Nest 11.1 and earlier',
-    // The compiler settings only affect how the library is loaded, so one spec is enough.
-    ['src/orders/fake-timers.spec.ts'],
+    // The compiler settings only affect how packages are loaded, so two specs are enough.
+    ['src/orders/fake-timers.spec.ts', 'src/users.spec.ts'],
     {
       module: 'commonjs',
       moduleResolution: undefined,
@@ -71,9 +98,10 @@ it.each<[string, readonly string[], Settings]>([
       process.execPath,
       // Jest's default of five seconds is too short for a busy machine.
       [resolve('node_modules/jest/bin/jest.js'), '--runInBand', '--testTimeout=60000', ...specs],
-      { cwd: APP },
+      { cwd: APP, env: { ...process.env, ...KIT_ENV } },
     );
     expect(stderr).toContain(`Test Suites: ${specs.length} passed, ${specs.length} total`);
+    expect(stderr).not.toContain('did not exit');
   },
   TIMEOUT_MS,
 );

@@ -36,6 +36,7 @@ const NEST_FACING = [
   'test/unit/testing/test-worker.spec.ts',
   'test/behavior/elixir/integration.spec.ts',
   'test/behavior/gateway/requests.spec.ts',
+  'test/behavior/gateway/users.spec.ts',
   ...(manifest.devDependencies['@nestjs/platform-ws'] ? ['test/behavior/gateway/platforms.spec.ts'] : []),
 ];
 

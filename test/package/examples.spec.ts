@@ -35,7 +35,7 @@ import { setEnv, startApp, startCluster, startWorker } from './support/start.js'
 import { transpilePages } from './support/transpiled-pages.js';
 
 const PAGES =
-  'capacity collections dashboard databases deployment observability partitions recipes schedule sleep state stores workers';
+  'capacity collections dashboard databases deployment observability partitions recipes schedule sleep state stores users workers';
 
 let folder: string;
 
@@ -45,7 +45,6 @@ beforeAll(async () => {
   await mkdir(join(folder, 'node_modules'));
   const link = (name: string, target: string) =>
     symlink(root + target, join(folder, 'node_modules', name), 'junction');
-  await link('mysql2', 'build/clients/node_modules/mysql2');
   // better-sqlite3 needs Node.js 22, and libsql has the same API.
   const isOldNode = Number.parseInt(process.versions.node, 10) < 22;
   await link(
@@ -74,6 +73,17 @@ async function addToCart(swarmModule: Type | DynamicModule): Promise<unknown> {
 const addWith = (store: StateStore) => addToCart(SwarmModule.forRoot({ cluster: 'shop', store }));
 
 describe('workers', () => {
+  it('books a seat once, and hides its margin', async () => {
+    const Seats = await documented<Type<{ book(id: string, request: object): Promise<unknown> }>>(
+      'seats/seats',
+      'SeatsController',
+    );
+    const { worker } = await startWorker(await documented('seats/seats', 'Seat'));
+    const book = () => new Seats(worker.registry).book('a', { user: { id: 7 } });
+    expect(await book()).toEqual({ holder: '7' });
+    await expect(book()).rejects.toMatchObject({ status: 409 });
+  });
+
   it("adds up a device's readings until its group is reset", async () => {
     const cluster = await startCluster([
       await documented('device.worker', 'DeviceWorker'),

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { waitUntil } from '../support/wait-until.js';
 import { FreshApp } from './support/fresh-app.js';
 import { importedBy } from './support/imports.js';
-import { kitSpecs } from './support/kit-specs.js';
+import { KIT_ENV, kitSpecs } from './support/kit-specs.js';
 import { linksOf } from './support/links.js';
 import { type Counted, QuickStart } from './support/quick-start.js';
 import { codeBelow, codeFiles, PAGES, READINGS_SERVICE } from './support/pages.js';
@@ -196,6 +196,7 @@ describe('the packed library in a fresh application', () => {
     await app.write([['own.config.mjs', 'export default {};']]);
     const printed = await app.command(
       `npx vitest run --config own.config.mjs --no-isolate --maxWorkers=1 ${[...SPECS.keys()].join(' ')}`,
+      KIT_ENV,
     );
     expect(SPECS.size).toBeGreaterThan(4);
     expect(printed).toContain(`${SPECS.size} passed (${SPECS.size})`);

@@ -1,13 +1,18 @@
-// Runs the application of docs/production.md in real processes, on the tables of docs/databases.md.
+// Runs the application of docs/production.md in real processes, after its migration and its seed.
 import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { Client } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { whyNoServer } from '../e2e/stores/support/database-server.js';
 import { startServer } from '../e2e/support/databases.js';
-import { codeBelow } from './support/pages.js';
+import { codeFiles } from './support/pages.js';
+import { runShell } from './support/run.js';
 import { ServerProcess } from './support/server-process.js';
 import { transpilePages } from './support/transpiled-pages.js';
 
+const PAGE = 'docs/production.md';
+const MODULE = 'src/production/app.module.ts';
 const WALLETS = Array.from({ length: 12 }, (_, index) => index);
 
 /** Deposits 5 cents into every wallet, and expects this balance in each reply. */
@@ -28,19 +33,22 @@ it.skipIf(whyNoServer('postgres') !== undefined)(
   async () => {
     const { host, port } = await startServer('postgres');
     const DATABASE_URL = `postgres://postgres@${host}:${port}/postgres`;
+    // On loopback, each node gets a port of its own.
+    const onLoopback = codeFiles([PAGE])
+      .get(MODULE)!
+      .replace('privateAddress()', "privateAddress('127.0.0.1/32')");
+    const { folder } = await transpilePages([PAGE], { [MODULE]: onLoopback });
+    onTestFinished(() => rm(folder, { recursive: true, force: true }));
     const client = new Client(DATABASE_URL);
     await client.connect();
-    for (const { code } of codeBelow('docs/databases.md', '## PostgreSQL').slice(0, 2))
-      await client.query(code);
-    await client.end();
-
-    const { folder } = await transpilePages(['docs/production.md']);
-    onTestFinished(() => rm(folder, { recursive: true, force: true }));
+    onTestFinished(() => client.end());
+    const migration = await import(pathToFileURL(join(folder, 'src/production/create-swarm-tables.js')).href);
+    for (let run = 0; run < 2; run++) await new migration.CreateSwarmTables1800000000000().up(client);
     const settings = {
       DATABASE_URL,
       SWARM_CLUSTER: 'shop',
       SWARM_SECRET: 's'.repeat(32),
-      SWARM_HOST: '127.0.0.1',
+      NODE_ENV: 'production',
     };
     const start = async () => {
       const server = await ServerProcess.start('src/production/main.js', folder, settings);
@@ -50,11 +58,17 @@ it.skipIf(whyNoServer('postgres') !== undefined)(
     const readiness = (server: ServerProcess) =>
       expect.poll(async () => (await server.request('GET', 'health/ready')).status, { timeout: 60_000 });
 
+    await runShell(`"${process.execPath}" src/production/seed.js`, folder, settings);
+    expect(
+      (await client.query("select state from swarm.workers where name = 'wallet:demo'")).rows,
+    ).toMatchObject([{ state: { cents: 500 } }]);
+
     const one = await start();
     await readiness(one).toBe(503);
     const two = await start();
     for (const server of [one, two]) await readiness(server).toBe(200);
     await expectDeposits(one, 'first', 5);
+    expect(two.problems).toEqual([]);
 
     await two.end('SIGKILL');
     await expectDeposits(one, 'first', 5);

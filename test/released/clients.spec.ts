@@ -113,3 +113,18 @@ it("refuses every kind of a client's message for a 0.4.0 host", async () => {
   expect(await room.call('say')).toBe(2);
   expect(JSON.stringify(dropped)).toContain('too old');
 });
+
+it("keeps users' keys when their worker moves from a 0.5.0 host", async () => {
+  const boot = await newCluster(false);
+  const older = await boot(await releasedModule<Library>('0.5.0', 'index'), 1);
+  const { room } = await boot(current, 2, []);
+  const sayAll = async () => [
+    ...(await say(room.as({ id: 1 }), 'a')),
+    ...(await say(room.as({ id: 2 }), 'a')),
+  ];
+  expect(await sayAll()).toEqual([1, 2]);
+  await boot(current, 3);
+  await older.cluster.ready({ nodes: 3 });
+  await older.app.close();
+  expect(await sayAll()).toEqual([1, 2]);
+});

@@ -14,7 +14,7 @@ const OURS = join(root, 'node_modules');
 const TOOLS = ['@nestjs/cli', '@nestjs/schematics', '@types/node', 'typescript', 'vitest'];
 
 /** npm settings for the README's commands. The npm cache already has this repository's dependencies. */
-const NPM_SETTINGS = {
+export const NPM_SETTINGS = {
   npm_config_prefer_offline: 'true',
   npm_config_ignore_scripts: 'true',
   npm_config_audit: 'false',
@@ -65,8 +65,8 @@ export class FreshApp {
   }
 
   /** Runs a shell command in the application's folder, and returns its output. */
-  async command(line: string): Promise<string> {
-    return runShell(line, this.path, NPM_SETTINGS);
+  async command(line: string, env: NodeJS.ProcessEnv = {}): Promise<string> {
+    return runShell(line, this.path, { ...NPM_SETTINGS, ...env });
   }
 
   async write(files: Iterable<readonly [string, string]>): Promise<void> {
@@ -100,7 +100,7 @@ export class FreshApp {
 }
 
 /** Packs the current build into `folder`, which stands in for the clone that the README installs from. */
-async function pack(folder: string): Promise<Packed> {
+export async function pack(folder: string): Promise<Packed> {
   await mkdir(folder);
   const flags = ['--json', '--ignore-scripts', '--pack-destination', folder];
   const printed = await run('npm', ['pack', ...flags], root);

@@ -20,14 +20,6 @@ declare module '@nestjs/bullmq' {
     abstract process(job: import('bullmq').Job): Promise<unknown>;
   }
 }
-declare module 'pg' {
-  export class Pool {
-    constructor(config: { connectionString?: string; max?: number; connectionTimeoutMillis?: number });
-    on(event: 'error', listener: (error: Error) => void): this;
-    query(text: string, values: unknown[]): Promise<{ rows: any[] }>;
-    end(): Promise<void>;
-  }
-}
 declare module 'bullmq' {
   export class Job<T = any> {
     id?: string;
@@ -56,12 +48,6 @@ declare module 'redis' {
     connect(): Promise<unknown>;
     destroy(): void;
   }
-}
-declare module 'mysql2/promise' {
-  export function createPool(options: { uri?: string; connectionLimit?: number }): {
-    getConnection(): Promise<unknown>;
-    end(): Promise<void>;
-  };
 }
 declare module 'typeorm' {
   export interface QueryRunner {

@@ -53,6 +53,8 @@ export class QuickStart {
   }
 
   private async command(line: string): Promise<void> {
+    // FreshApp pins this package, and install.spec.ts runs the command.
+    if (line.includes('@nestjs/microservices@')) return;
     if (line.startsWith('curl -N ')) return this.subscribe(line);
     const [, port = '', path = '', told] =
       /^curl -X POST localhost:(\d+)\/(\S+) +# (\{.*\})/.exec(line) ?? [];

@@ -32,6 +32,14 @@ it('reports no findings for a healthy cluster', () => {
   expect(found({})).toEqual([]);
 });
 
+it('reports a logged warning once, as a note', () => {
+  const advice = [{ id: 'retry-calls', subject: 'Cart', problem: 'Calls fail', remedy: 'Retry' }] as const;
+  const reports = new Map(NAMES.map((name) => [idOf(name), reportOf({ advice })]));
+  expect(found({ reports })).toMatchObject([
+    { level: 'note', title: expect.stringContaining('retry-calls:Cart'), remedy: ['Retry.'] },
+  ]);
+});
+
 it('reports why this node is standing by', () => {
   const picture = pictureOf(NAMES);
   Object.assign(picture.vitals, { standby: 'a is standing by: a network partition separates it from d' });

@@ -1,0 +1,67 @@
+// An existing application, which has pinned an older Nest, installs the library and bundles it.
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { build } from 'rolldown';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { NPM_SETTINGS, pack, versionsOf } from './support/fresh-app.js';
+import { codeBelow } from './support/pages.js';
+import { run, runShell } from './support/run.js';
+
+const MAIN = `
+import { NestFactory } from '@nestjs/core';
+import { MessagePattern } from '@nestjs/microservices';
+import { Exclude } from 'class-transformer';
+import { SwarmModule, SwarmRegistry, SwarmWorker } from 'nestjs-swarm';
+import { postgresStore } from 'nestjs-swarm/postgres';
+
+class User { name = 'Ada'; hash = 'secret'; }
+Exclude()(User.prototype, 'hash');
+class Account { owner() { return new User(); } }
+Reflect.decorate([MessagePattern('owner')], Account.prototype, 'owner', Object.getOwnPropertyDescriptor(Account.prototype, 'owner'));
+SwarmWorker()(Account);
+
+const store = process.argv[2] && postgresStore({ connectionString: process.argv[2] });
+const imports = [SwarmModule.forRoot({ discovery: [], store })];
+const app = await NestFactory.createApplicationContext({ module: class App {}, imports, providers: [Account] }, { logger: false });
+console.log(JSON.stringify(await app.get(SwarmRegistry).ref('a', Account).as({ id: 1 }).call('owner')));
+await app.close();
+`;
+
+let folder: string;
+let app: string;
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'nestjs-swarm-install-'));
+  await mkdir((app = join(folder, 'app')));
+  const others = await versionsOf(['class-transformer', 'reflect-metadata', 'rxjs']);
+  const dependencies = { ...others, '@nestjs/common': '11.1.18', '@nestjs/core': '11.1.18' };
+  await writeFile(join(app, 'package.json'), JSON.stringify({ name: 'pinned', dependencies }));
+  await writeFile(join(app, 'main.mjs'), MAIN);
+  await Promise.all([pack(join(folder, 'nestjs-swarm')), runShell('npm install', app, NPM_SETTINGS)]);
+  for (const line of codeBelow('README.md', '## Installation')[1]!.code.trim().split('\n'))
+    await runShell(line, app, NPM_SETTINGS);
+});
+
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+it("runs after the README's commands", async () => {
+  expect(await run(process.execPath, ['main.mjs'], app)).toBe('{"name":"Ada"}\n');
+});
+
+it("hides fields in a bundle that has class-transformer's ES modules, as webpack's does", async () => {
+  await build({
+    input: join(app, 'main.mjs'),
+    platform: 'node',
+    external: [/^@nestjs\//, 'rxjs', 'pg'],
+    resolve: { mainFields: ['module', 'main'] },
+    output: { file: join(app, 'bundle.mjs'), codeSplitting: false, keepNames: true },
+  });
+  expect(await run(process.execPath, ['bundle.mjs'], app)).toBe('{"name":"Ada"}\n');
+});
+
+it("says how to install a store's missing driver", async () => {
+  await expect(run(process.execPath, ['main.mjs', 'postgres://unused'], app)).rejects.toThrow(
+    'npm install pg',
+  );
+});
