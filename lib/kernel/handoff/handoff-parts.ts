@@ -4,6 +4,7 @@ import type { ProcessCrashes } from '../registration/process-crashes.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { CapableHosts } from '../registration/capable-hosts.js';
 import type { Supervisor } from '../registration/supervisor.js';
+import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -16,6 +17,7 @@ export interface HandoffParts extends RegistrationParts {
   readonly rowAcks: RowAcks;
   readonly starts: WorkerStarts;
   readonly stops: WorkerStops;
+  readonly tombstoneQuery: TombstoneQuery;
   readonly recovery: ReplicaRecovery;
   readonly supervisor: Supervisor;
   readonly capableHosts: CapableHosts;

@@ -82,11 +82,13 @@ export class ActivationContext extends WorkerContext {
 
   cancelReminder(pattern: string, key?: string): void {
     this.assertWritable('cancelReminder');
-    if (!this.source.isEnded) this.source.fields?.cancelReminder(pattern, key);
+    if (!this.source.isEnded) this.source.ensureFields().cancelReminder(pattern, key);
   }
 
   reminders(): readonly PendingReminder[] {
-    return this.source.fields?.pendingReminders() ?? [];
+    const { source } = this;
+    // Even an empty list is a state. Only its save shows whether another activation has set reminders.
+    return (source.isEnded ? source.fields : source.ensureFields())?.pendingReminders() ?? [];
   }
 
   now(): number {

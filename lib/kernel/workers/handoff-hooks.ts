@@ -8,6 +8,10 @@ import { RECORDS, REMINDERS, type SavedReminder } from '../../stores/index.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 import { readDecision, restart } from './api/handoff-decision.js';
 import { unpackedFields } from './fields/state-field.js';
+import { tableOf } from './collections/entry-table.js';
+import { SwarmList } from './collections/swarm-list.js';
+import { SwarmMap } from './collections/swarm-map.js';
+import { UnreadableStateError } from './fields/unreadable-state.error.js';
 import { migrateState } from './fields/migrate-state.js';
 import type { Lineage } from './state/lineage.js';
 import { StayHook } from './stay-hook.js';
@@ -28,12 +32,13 @@ export class HandoffHooks {
    * Implements `WorkerHost.packState`. If the `begin` hook throws synchronously, this method throws too
    * instead of rejecting.
    */
-  packState(timeoutMs: number): PackedDecision | Promise<PackedDecision> {
+  packState(timeoutMs: number, fields?: Uint8Array): PackedDecision | Promise<PackedDecision> {
     const { instance } = this.owner;
     const { definition, isPinned } = this.owner.hosted;
     if (!this.owner.hasStarted || !instance) throw this.owner.refusal();
     if (isPinned) return { kind: 'ignore' };
     if (!definition.begin) return { kind: 'restart' };
+    if (fields) this.replaceFields(instance, fields);
     if (definition.stay) this.stayHook ??= new StayHook(this.owner, timeoutMs);
     let isLate = false;
     const result: unknown = this.owner.ensurePause().runMethod('begin', timeoutMs, () => {
@@ -48,6 +53,45 @@ export class HandoffHooks {
         throw error;
       },
     );
+  }
+
+  private replaceFields(instance: object, fields: Uint8Array): void {
+    const { codec } = this.owner.hosted.parts;
+    try {
+      const saved = codec.decode(bytesOf(toPlainForm(codec, fields))) as Record<string, unknown>;
+      const values = this.valuesOf(saved);
+      this.owner.runHook('begin', () => {
+        for (const [key, value] of values) {
+          const own: unknown = Reflect.get(instance, key);
+          if (own instanceof SwarmMap || own instanceof SwarmList) own.replaceAll(value as never);
+          else if (!tableOf(own)) Reflect.set(instance, key, value);
+        }
+      });
+    } catch (error) {
+      // The hook must run anyway, because nothing else saves the rest of its result.
+      if (!(error instanceof UnreadableStateError)) throw error;
+    }
+  }
+
+  /**
+   * Converts another activation's decoded state to this class's fields.
+   *
+   * @throws UnreadableStateError
+   */
+  private valuesOf(saved: Record<string, unknown>): ReturnType<typeof unpackedFields> {
+    const { type, fields = [] } = this.owner.hosted.definition;
+    migrateState(this.owner, saved);
+    try {
+      return this.owner.runMethod(() =>
+        unpackedFields(
+          type,
+          fields.filter(({ isPresence }) => !isPresence),
+          saved,
+        ),
+      );
+    } catch (error) {
+      throw new UnreadableStateError(messageOf(error), 0, { cause: error });
+    }
   }
 
   private encodeDecision(result: unknown): PackedDecision {
@@ -72,7 +116,7 @@ export class HandoffHooks {
   async mergeState({ state, fields }: MovedState, timeoutMs: number, lineage?: Lineage): Promise<void> {
     const { instance } = this.owner;
     const { definition, parts, isPinned } = this.owner.hosted;
-    const { type, begin, conflict } = definition;
+    const { begin, conflict } = definition;
     if (!this.owner.hasStarted || !instance) throw this.owner.refusal();
     // Only a hook and the journals of tasks need the entries.
     const bytes =
@@ -89,20 +133,16 @@ export class HandoffHooks {
       mergeReminders(false);
       return this.owner.fields?.saveChanges();
     }
-    const other = (): unknown => {
-      if (state) return parts.codec.decode(state);
-      if (bytes) migrateState(this.owner, saved);
-      const ownFields = definition.fields?.filter(({ isPresence }) => !isPresence) ?? [];
-      return Object.fromEntries(unpackedFields(type, ownFields, saved));
-    };
-    const hook = async (): Promise<void> => {
-      await this.owner.runHook('conflict', () => conflict(instance, other()));
-    };
+    const other = (): unknown =>
+      state ? parts.codec.decode(state) : Object.fromEntries(bytes ? this.valuesOf(saved) : []);
     // Everything is saved in one revision when the exclusive access ends. The other activation stops even if the
     // hook fails, so its reminders come first.
     return this.owner.ensurePause().runExclusively(timeoutMs, async (leftMs) => {
+      const argument = other();
       mergeReminders(true);
-      await this.owner.ensurePause().runMethod('conflict', leftMs, hook);
+      await this.owner.ensurePause().runMethod('conflict', leftMs, async () => {
+        await this.owner.runHook('conflict', () => conflict(instance, argument));
+      });
       const text = Buffer.isBuffer(records) ? records.toString('latin1') : undefined;
       if (lineage) this.owner.fields?.mergeRecords(text, plainClientKeysOf(saved));
     });

@@ -250,9 +250,9 @@ export class LocalWorkerHost implements WorkerHost {
     this.activations.get(name)?.wake();
   }
 
-  packState(name: string, timeoutMs: number): PackedDecision | Promise<PackedDecision> {
+  packState(name: string, timeoutMs: number, fields?: Uint8Array): PackedDecision | Promise<PackedDecision> {
     try {
-      return this.activationOf(name).hooks.packState(timeoutMs);
+      return this.activationOf(name).hooks.packState(timeoutMs, fields);
     } catch (error) {
       return Promise.reject(error as Error);
     }

@@ -178,8 +178,10 @@ export interface WorkerHost {
    * - `UnserializableError` or `PayloadTooLargeError` if the state can't be serialized or is too large.
    * - `OperationTimeoutError` after `timeoutMs`.
    * - `WorkerNotFoundError` or `NodeUnavailableError` if the worker stops.
+   *
+   * @param fields another activation's state, which replaces the worker's state fields before the hook runs
    */
-  packState(name: string, timeoutMs: number): PackedDecision | Promise<PackedDecision>;
+  packState(name: string, timeoutMs: number, fields?: Uint8Array): PackedDecision | Promise<PackedDecision>;
   /**
    * Serializes a paused worker's state fields and reminders. Returns `undefined` if it has neither.
    *
@@ -209,6 +211,7 @@ export interface WorkerHost {
    *
    * If the worker is busy, paused for a move, or stopped, the hook isn't called, and this method rejects with
    * `WorkerBusyError`, `WorkerNotFoundError`, or `NodeUnavailableError`. In that case, offer the state again.
+   * After an `UnreadableStateError`, nothing has been merged either.
    * An error from the hook, or any other `OperationTimeoutError`, means that the worker received the state.
    *
    * @param lineage the other state's lineage, if both states are replicated. The call records are then merged too.

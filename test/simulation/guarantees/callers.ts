@@ -16,6 +16,8 @@ export interface Call {
   readonly target?: number | undefined;
   /** Set if the caller has received a reply. */
   acknowledgedAt?: number;
+  /** Set if the call has ended without being acknowledged. */
+  failedAt?: number;
   /** For `read`, the IDs of the entries. */
   seen?: number[];
   /** Set if the call failed while its own node was running normally. */
@@ -91,6 +93,7 @@ export class Callers {
       outcome = String(error);
       if (!node.isStopping && !node.isGone && !this.paused.has(node)) call.error = outcome;
     }
+    if (call.acknowledgedAt === undefined) call.failedAt = world.now;
     world.log(
       `call ${call.id} from n${node.port} at ${call.sentAt.toFixed(0)}, ${pattern} "${name}" ${target ?? ''}: ${outcome}`,
     );

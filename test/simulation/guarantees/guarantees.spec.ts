@@ -39,6 +39,11 @@ describe('the oracle', () => {
     ['doubled', [first], [1, 1]],
     ['returned', [first, call(2, 'remove', { target: 1 })], [1]],
     ['failed', [first, call(2, 'put', { acknowledgedAt: undefined, error: 'timeout' })], [1]],
+    [
+      'failed',
+      [call(1, 'unregister'), call(2, 'put', { acknowledgedAt: undefined, failedAt: 21, error: 'timeout' })],
+      [],
+    ],
     ['stale', [first, call(2, 'read', { seen: [] })], [1]],
     ['reordered', [first, second], [2, 1]],
     ['unavailable', [first], undefined],

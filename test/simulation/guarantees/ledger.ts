@@ -144,7 +144,7 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
       if (plan.begin === 'ignore') return library.ignore();
       if (plan.begin !== 'resume') return library.restart();
       this.release();
-      return library.resume(null);
+      return library.resume({ entries: this.read() });
     }
 
     end(): void {}

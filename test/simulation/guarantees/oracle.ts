@@ -3,7 +3,7 @@ import { type Call, PUTS } from './callers.js';
 
 /** What a guarantee promises besides that no acknowledged change is lost, doubled, undone, or reordered. */
 export interface Checks {
-  /** No call fails, unless its own node does. */
+  /** No call fails, unless its own node does, or a caller unregisters its worker. */
   readonly noFailures: boolean;
   readonly noStaleReads: boolean;
   /** The calls of one node are applied in the order in which it sent them. */
@@ -76,11 +76,19 @@ class ListHistory {
       announced: isMissing && this.announced.has(id),
       doubled: final.indexOf(id) !== final.lastIndexOf(id),
       returned: isPresent && this.isDeleted(call),
-      failed: checks.noFailures && call.error !== undefined && pattern !== 'fail',
+      failed:
+        checks.noFailures && call.error !== undefined && pattern !== 'fail' && !this.overlapsEnding(call),
       stale: checks.noStaleReads && this.isStale(call),
       reordered: checks.isOrdered && isPresent && this.puts.includes(call) && this.hasOvertaken(call),
     };
     return Object.entries(anomalies).flatMap(([kind, isFound]) => (isFound ? kind : []));
+  }
+
+  /** True if the call's worker may have been unregistered during the call. Its replies are deleted with it. */
+  private overlapsEnding(call: Call): boolean {
+    const overlaps = (one: Call): boolean =>
+      one.sentAt <= call.failedAt! && (one.acknowledgedAt ?? one.failedAt ?? Infinity) >= call.sentAt;
+    return this.deletions.some((one) => one.pattern === 'unregister' && overlaps(one));
   }
 
   /** A deletion that has failed can still take effect at any time. */

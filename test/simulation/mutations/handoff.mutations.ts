@@ -1,7 +1,7 @@
 // Mutations in moves, conflict resolution, and drains, which must preserve a worker's state and its calls
 // (guarantees P1, P3, and P5).
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
-import { Conflicts } from '../../../lib/kernel/handoff/conflicts/conflicts.js';
+import { StateOffers } from '../../../lib/kernel/handoff/conflicts/state-offers.js';
 import { Drain } from '../../../lib/kernel/handoff/drain.js';
 import { FailedMoves } from '../../../lib/kernel/handoff/failed-moves.js';
 import { LastCallers } from '../../../lib/kernel/handoff/last-callers.js';
@@ -161,7 +161,7 @@ export const handoffMutations: readonly Mutation[] = [
     promise: /^P3/,
     history: split,
     withinSeeds: 10,
-    plant: () => replaceMethod(Conflicts, Conflicts.prototype['offerState'], () => Promise.resolve(true)),
+    plant: () => replaceMethod(StateOffers, StateOffers.prototype['send'], () => Promise.resolve(true)),
   },
   {
     name: "leaves before its peers have read its workers' new locations and acknowledged its departure",

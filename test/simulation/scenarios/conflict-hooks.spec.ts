@@ -21,6 +21,8 @@ interface Ledger {
 
 interface Setup {
   readonly worker?: Partial<WorkerDefinition>;
+  /** What differs on the second and the third node. */
+  readonly newer?: Partial<WorkerDefinition>;
   /** The index of the node that runs release 0.4.0. */
   readonly released?: number;
   /** True to leave the ledger without a saved state. */
@@ -28,7 +30,7 @@ interface Setup {
 }
 
 /** Starts a ledger with the entry "first" on the first of three nodes. The second has its replica. */
-async function threeNodes({ worker, released, isUnused }: Setup = {}) {
+async function threeNodes({ worker, newer, released, isUnused }: Setup = {}) {
   const world = { database: 'old', merges: 0, lastId: 0, pausesAt: '', gate: Promise.resolve() };
   const add = (ledger: Ledger, entry: string): void => {
     ledger.entries.set(++world.lastId, entry);
@@ -69,7 +71,7 @@ async function threeNodes({ worker, released, isUnused }: Setup = {}) {
   });
   const swarm = new SimulatedSwarm({
     seed: 1,
-    definitions: () => new Map([['Ledger', type]]),
+    definitions: ({ key }) => new Map([['Ledger', key.endsWith('7000') ? type : { ...type, ...newer }]]),
     isReleased: (index) => index === released,
     release: '0.4.0',
   });
@@ -208,6 +210,37 @@ describe('with a begin hook', () => {
     expect(await entriesAfterPauseIn(pattern, hooks())).toEqual(['first', 'once']);
   });
 
+  it("passes on what a worker keeps outside its state fields, even if it's paused in a change", async () => {
+    const { calls, worker } = hooks();
+    await entriesAfterPauseIn('add', { worker });
+    expect(calls).toContain('old merges old');
+  });
+
+  describe('that returns the state fields', () => {
+    const worker = {
+      begin: (ledger: object) => resume({ entries: (ledger as Ledger).entries }),
+      end: () => undefined,
+    };
+
+    it('applies an interrupted call once', async () => {
+      expect(await entriesAfterPauseIn('add', { worker })).toEqual(['first', 'once']);
+    });
+
+    it("doesn't bring back what the successor has deleted", async () => {
+      const { world, successor, third, call, whileSplit } = await threeNodes({ worker });
+      await whileSplit('pause', () => call(successor, 'clear'));
+      expect([await call(third, 'read'), world.merges]).toEqual([[], 1]);
+    });
+  });
+
+  it('reports no loss if the hook throws', async () => {
+    const { third, call, whileSplit, alarms } = await threeNodes({
+      worker: { begin: () => Promise.reject(new Error('no')) },
+    });
+    await whileSplit('pause', () => call(third, 'read'));
+    expect([await call(third, 'read'), alarms()]).toEqual([['first'], []]);
+  });
+
   it("keeps the successor's changes if the hook doesn't return resume()", async () => {
     expect(await entriesAfterPauseIn('add', { worker: { begin: () => undefined } })).toEqual([
       'first',
@@ -238,6 +271,32 @@ it("keeps the successor's reminders after a pause, if the class has no other sta
   await call(third, 'read');
   await whileSplit('pause', () => call(successor, 'replace'));
   expect(await call(third, 'read')).toEqual(['second']);
+});
+
+describe("if the winner's code can't read the other state", () => {
+  const field = { key: 'entries', name: 'entries' };
+  const unpackMap = (saved: unknown) => new Map((saved as Map<number, string>).entries());
+  const unpackBoth = (saved: unknown) => (saved as { all?: unknown }).all ?? saved;
+
+  it.each<[string, Setup]>([
+    ['version', { newer: { version: 1, migrations: [{ up() {} }] } }],
+    [
+      'format',
+      {
+        worker: { fields: [{ ...field, unpack: unpackMap }] },
+        newer: { fields: [{ ...field, pack: (all) => ({ all }), unpack: unpackBoth }] },
+      },
+    ],
+  ])('merges in the activation with the newer %s', async (_, setup) => {
+    const { host, successor, third, call, whileSplit, alarms } = await threeNodes(setup);
+    await whileSplit('partition', async () => {
+      await call(host, 'add', 'here', 'key');
+      await call(successor, 'add', 'there');
+    });
+    await call(third, 'add', 'here', 'key');
+    expect(await call(third, 'read')).toEqual(['first', 'here', 'there']);
+    expect(alarms()).toEqual([]);
+  });
 });
 
 it("doesn't offer a state to a third activation while its hook is merging", async () => {

@@ -3,53 +3,35 @@
 // worker's state, offers the state to the winner, and stops the worker once the winner has accepted it.
 //
 //   rivals.ts          makes workers with replicated state wait until the conflict is resolved
+//   loser-states.ts    serializes the loser's state
+//   state-offers.ts    sends it to the winner
 //   rival-states.ts    merges the loser's state, or makes an outdated winner step down
 //   replica-offers.ts  does the same for a replica whose activation has crashed
-import { messageOf } from '../../../common/errors/thrown.js';
-import { jitteredDelay } from '../../../common/runtime/backoff.js';
 import { RowStatus, type Row } from '../../tracker/row.js';
 import { winsConflict } from '../../tracker/registry-index.js';
-import { keepLatest } from '../../../common/collections/keep-latest.js';
 import { FifoMap } from '../../../common/collections/fifo-map.js';
 import { runSliced } from '../../../common/runtime/slices.js';
-import { FrameKind, type StateOfferResultFrame, type StateOfferFrame } from '../../../protocol/frame.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import { rowContentOf } from '../../../protocol/row-content.js';
-import { joinState, splitState, type MovedState } from '../../../protocol/moved-state.js';
-import { payloadSizeError } from '../../../protocol/payload-limit.js';
-import { withInlineJournals } from '../../workers/tasks/journal-forms.js';
-import { protocolHas, takesEntries, takesFields } from '../../../protocol/versions.js';
-import { FrameBatches } from '../../tracker/frame-batches.js';
+import { splitState } from '../../../protocol/moved-state.js';
+import { protocolHas } from '../../../protocol/versions.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
-import { isDifferentClass } from '../class-identity.js';
-import type { PackedFields } from '../../workers/worker-host.interface.js';
+import { LoserStates } from './loser-states.js';
 import { RivalStates } from './rival-states.js';
 import { Rivals } from './rivals.js';
-import { forOlderReleases } from '../../../common/entries/index.js';
-import { bytesOf } from '../../../common/payload/state-bytes.js';
-import { reportPossibleLoss } from '../../workers/state/state-loss.js';
-
-/** The delay before a rejected offer is retried, with ±50% jitter. */
-const RETRY_MS = 50;
-/** How long to wait before rechecking a winner that isn't running yet or is unreachable. */
-const RECHECK_MS = 1_000;
-/** The number of merge results to remember, so that a state isn't merged twice if the reply is lost. */
-const MAX_MERGED = 65_536;
-
-type Offer = StateOfferFrame['offers'][number];
+import { type Offer, StateOffers } from './state-offers.js';
 
 /**
  * The placeholder that a conflict's loser offers if it has no state. A real serialized state is never empty.
  */
 const NO_STATE = new Uint8Array(0);
 
-/** A losing worker's serialized state. */
-type PackedState = MovedState & Partial<PackedFields>;
-
 export class Conflicts {
   readonly rivals: Rivals;
   readonly rivalStates: RivalStates;
+  readonly offers: StateOffers;
+  private readonly states: LoserStates;
   /**
    * Local workers that lost a name conflict and must give up their name (yield). Those that haven't started
    * yielding are also in `queue`.
@@ -68,15 +50,6 @@ export class Conflicts {
   /** Local names whose workers need a new fencing token once this node has a lease again. */
   private readonly awaitingLease = new Set<string>();
   private readonly toCheck = new Set<string>();
-  /** State offers sent to conflict winners and still awaiting a reply, by name. */
-  private readonly offers = new Map<
-    string,
-    { to: NodeId; loserFence: number; answer: (taken: boolean) => void }
-  >();
-  /** The result of merging each offer received from another node. */
-  private readonly merged = new Map<string, Promise<boolean>>();
-  private readonly offerBatches: FrameBatches<Offer>;
-  private readonly resultBatches: FrameBatches<StateOfferResultFrame['results'][number]>;
   private active = 0;
   private isStartDue = false;
 
@@ -84,28 +57,18 @@ export class Conflicts {
     private readonly parts: HandoffParts,
     private readonly moves: OutgoingMoves,
   ) {
-    const { runtime, sender, stateSender } = parts;
-    this.rivalStates = new RivalStates(parts, moves, {
+    this.states = new LoserStates(parts);
+    this.rivalStates = new RivalStates(parts, moves, this.states, {
       check: (name) => this.check(name),
       renewFence: (name) => this.renewFenceLater(name),
       isYielding: (name) => this.yielding.has(name),
       isContested: (name) => this.rivals.isContested(name),
     });
     this.rivals = new Rivals(parts, moves, this.rivalStates, (name) => this.check(name));
-    this.offerBatches = new FrameBatches(
-      runtime,
-      stateSender,
-      ([name, , , state]) => name.length + state.length + 24,
-      (offers) => ({ kind: FrameKind.StateOffer, offers }),
-    );
-    this.resultBatches = new FrameBatches(
-      runtime,
-      sender,
-      ([name]) => name.length + 16,
-      (results) => ({ kind: FrameKind.StateOfferResult, results }),
-      // If the winner has stepped down, the loser then sees that along with the reply.
-      () => parts.logPublisher.log.flush(),
-    );
+    this.offers = new StateOffers(parts, {
+      consider: (from, offer) => this.consider(from, offer),
+      isLosing: (row) => this.winnerOver(row) !== undefined,
+    });
   }
 
   /** The number of local workers that are giving up their name after losing a conflict. */
@@ -147,22 +110,6 @@ export class Conflicts {
       return false;
     const row = this.parts.rows.get(name);
     return row !== undefined && this.parts.durability.pausesSaving(row);
-  }
-
-  /** Fails the pending offers to a node, because their replies can't arrive. */
-  nodeUnlinked(node: NodeId): void {
-    for (const { to, answer } of [...this.offers.values()]) if (to === node) answer(false);
-  }
-
-  onStateOffer(from: NodeId, { offers }: StateOfferFrame): void {
-    runSliced(this.parts.runtime, offers, (offer) => void this.takeOffer(from, offer));
-  }
-
-  onStateOfferResult(from: NodeId, { results }: StateOfferResultFrame): void {
-    for (const [name, loserFence, taken] of results) {
-      const offer = this.offers.get(name);
-      if (offer?.to === from && offer.loserFence === loserFence) offer.answer(taken === 1);
-    }
   }
 
   private resolveAll(): void {
@@ -272,11 +219,11 @@ export class Conflicts {
   }
 
   private async yieldToWinner(name: string): Promise<void> {
-    const { rows, host, emit, history, trace, stops, orphans } = this.parts;
+    const { rows, host, emit, history, trace, stops, orphans, durability, logger } = this.parts;
     const row = rows.get(name);
     if (!row?.occupiesName || !this.winnerOver(row)) return;
     this.parts.cancelMove(row);
-    let packed: PackedState = this.rivalStates.leftoverOf(row);
+    let packed = this.rivalStates.leftoverOf(row);
     let isPacked = false;
     while (rows.has(row)) {
       const winner = this.winnerOver(row);
@@ -289,26 +236,31 @@ export class Conflicts {
       }
       if (row.status === RowStatus.running && !isPacked) {
         if (this.needsProbe(row) && !(await this.probe(row, winner))) continue;
-        packed = await this.packState(row);
+        // Such a worker is already waiting, and a pause would wait in turn for changes that aren't being saved.
+        const isHeld = durability.pausesSaving(row) && !this.finishing.has(name);
+        packed = isHeld
+          ? this.states.packFields(row, { isAcknowledgedOnly: true })
+          : await this.states.pack(row);
         isPacked = true;
         continue;
       }
       // The worker was suspended after its state was serialized. Drop the state to avoid a deadlock: the
       // winner accepts state only once it's running, and can't start while this row exists.
       if (row.isSuspended && winner.isSuspended) packed = {};
-      let given = this.canTakeState(row, winner) ? this.stateFor(winner, packed) : null;
-      if (given && this.isTooLarge(row, winner, given.length - (packed.recordBytes ?? 0))) {
+      const given = this.states.encode(row, winner, packed);
+      if (given instanceof Error) {
+        logger.warn(`${row.type} "${name}" lost a conflict, and its state is lost: ${given.message}`);
         packed = {};
-        given = null;
+        continue;
       }
       // Make an offer even without state, because the winner must confirm that it's staying. Otherwise, two
       // workers acting on outdated rows could each yield to the other.
-      if (!(await this.offerState(row, winner, given ?? NO_STATE))) continue;
+      if (!(await this.offers.send(row, winner, given ?? NO_STATE))) continue;
       if (!rows.has(row)) return;
       // The worker was still starting when the offer was made. It may have handled messages since, and may
       // now be the winner.
       if (row.status === RowStatus.running && !isPacked) continue;
-      this.discardState(row, winner, given !== null);
+      this.states.discard(row, winner, given !== null);
       orphans.yieldedTo(winner);
       stops.yieldName(row);
       emit({ type: 'conflict-resolved', name, winner: winner.node, loser: row.node });
@@ -330,92 +282,15 @@ export class Conflicts {
   private async probe(row: Row, winner: Row): Promise<boolean> {
     const { rows, membership, durability } = this.parts;
     const protocol = membership.members.get(winner.node)?.protocol ?? 0;
-    if (protocolHas(protocol, 'StateOffer.isProbe') && this.canTakeState(row, winner)) {
-      const state = joinState(await this.packState(row, false));
-      const fits =
-        state &&
-        !payloadSizeError(winner.node, this.parts.maxPayloadBytesFor(winner.node), 'state', state.length);
-      if (fits && !(await this.offerState(row, winner, state, true))) return false;
+    if (protocolHas(protocol, 'StateOffer.isProbe')) {
+      const state = this.states.encode(row, winner, this.states.packFields(row));
+      if (state instanceof Uint8Array && !(await this.offers.send(row, winner, state, { isProbe: true })))
+        return false;
     }
     if (!rows.has(row) || !row.isRunning) return false;
     this.finishing.add(row.name);
     durability.resumeSaving(row.name);
     return true;
-  }
-
-  private canTakeState(row: Row, { type, isPinned, node }: Row): boolean {
-    const { members } = this.parts.membership;
-    return (
-      type === row.type && !isPinned && !isDifferentClass(type, members.self.info, members.get(node)?.info)
-    );
-  }
-
-  private stateFor({ node }: Row, packed: MovedState): Uint8Array | null {
-    const { state, fields } = packed;
-    const protocol = this.parts.membership.members.get(node)?.protocol ?? 0;
-    // An older release skips its `conflict` hook if the result of `begin` comes with fields.
-    if (state && !protocolHas(protocol, 'StateOffer.lineage')) return state;
-    if (!fields || protocolHas(protocol, 'State.journals')) return joinState(packed);
-    if (!takesFields(protocol)) return null;
-    const { codec } = this.parts;
-    const inline = withInlineJournals(codec, fields);
-    return joinState({
-      ...packed,
-      fields: bytesOf(takesEntries(protocol) ? inline : forOlderReleases(codec, inline)),
-    });
-  }
-
-  /**
-   * Drops a losing worker's unacknowledged changes. Reports its acknowledged changes as lost if the winner neither
-   * merged nor compared them.
-   */
-  private discardState(row: Row, winner: Row, wasOffered: boolean): void {
-    const { host, durability, membership } = this.parts;
-    if (!row.isRunning || !durability.mayDiverge(row)) return;
-    const state = host.stateOf(row.name);
-    if (durability.pausesSaving(row) && !state?.isSaved) state?.reject();
-    const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
-    const isConsidered = wasOffered && (isCompared || host.definition(row.type)?.conflict !== undefined);
-    if (state?.lineage?.saved.entries.length && !isConsidered)
-      reportPossibleLoss(this.parts, row, "it lost a conflict, and the winner couldn't compare its state");
-  }
-
-  /**
-   * Pauses a worker and serializes its state for the winner. Uses the result of `@OnHandoff('begin')` if
-   * there is one, and the state fields if they're replicated or there is none. Returns an empty object if there is no state to offer.
-   */
-  private async packState(row: Row, isAcknowledgedOnly = true): Promise<PackedState> {
-    const { rows, host, handoff, logger, membership, durability } = this.parts;
-    const { name, type } = row;
-    // Without a lease, the worker may already have a successor, which must not receive this stale state.
-    if (row.isPinned || !membership.leases.isHeld(type)) return {};
-    try {
-      // The worker is already waiting, and a pause would wait in turn for changes that aren't being saved.
-      if (durability.pausesSaving(row) && !this.finishing.has(name))
-        return { ...host.packFields(name, isAcknowledgedOnly) };
-      await host.pause(name, handoff.timeoutMs);
-      // The winner continues from the state in the store. Only a worker with no stored fields has anything to
-      // offer.
-      const isInStore = this.parts.isStored(type) && host.stateOf(name) !== undefined;
-      if (!rows.has(row) || isInStore) return {};
-      const answer = await host.packState(name, handoff.timeoutMs);
-      const state = answer.kind === 'resume' ? answer.state : undefined;
-      if (!rows.has(row) || (state && !host.stateOf(name)?.lineage)) return { state };
-      return { state, ...host.packFields(name) };
-    } catch (error) {
-      logger.warn(
-        `${type} "${name}" lost a conflict, and its state is lost because it couldn't be serialized: ${messageOf(error)}`,
-      );
-      return {};
-    }
-  }
-
-  private isTooLarge({ type, name }: Row, { node }: Row, bytes: number): boolean {
-    const { maxPayloadBytesFor, logger } = this.parts;
-    const tooLarge = payloadSizeError(node, maxPayloadBytesFor(node), 'state', bytes);
-    if (tooLarge)
-      logger.warn(`${type} "${name}" lost a conflict, and its state is lost: ${tooLarge.message}`);
-    return tooLarge !== undefined;
   }
 
   /**
@@ -441,47 +316,6 @@ export class Conflicts {
       .find((other) => other !== row && this.isSyncedRival(other) && winsConflict(other, row));
   }
 
-  /**
-   * Offers a losing worker's state to the conflict's winner, and resolves to true if the offer is accepted.
-   * Otherwise, resolves to false after a delay, and the caller must look up the winner again.
-   */
-  private async offerState(row: Row, winner: Row, state: Uint8Array, isProbe = false): Promise<boolean> {
-    const { runtime, membership, handoff, waiters } = this.parts;
-    const { name, fence } = row;
-    const isReady = winner.isRunning || state.length === 0;
-    if (!isReady || !membership.members.get(winner.node)?.linked) {
-      await waiters.untilChanged(name, runtime.now() + RECHECK_MS);
-      return false;
-    }
-    const taken = await new Promise<boolean>((resolve) => {
-      const answer = (isTaken: boolean): void => {
-        timeout.cancel();
-        this.offers.delete(name);
-        resolve(isTaken);
-      };
-      const timeout = runtime.after(2 * handoff.timeoutMs, () => answer(false));
-      this.offers.set(name, { to: winner.node, loserFence: fence, answer });
-      const delivered = this.parts.host.stateOf(name)?.lineage?.deliveredRevision(membership.members) ?? 0;
-      this.offerBatches.add(winner.node, [name, winner.fence, fence, state, delivered, isProbe]);
-    });
-    if (taken) return true;
-    if (this.winnerOver(row)) await jitteredDelay(this.parts, RETRY_MS);
-    return false;
-  }
-
-  /** Passes an offered state to the local winner. A repeated offer isn't merged again. */
-  private async takeOffer(from: NodeId, offer: Offer): Promise<void> {
-    const [name, , loserFence, , , isProbe] = offer;
-    const key = `${from} ${loserFence} ${isProbe ? 'probe' : 'offer'} ${name}`;
-    const merged = this.merged.get(key) ?? this.consider(from, offer);
-    keepLatest(this.merged, key, merged, MAX_MERGED);
-    const isTaken = await merged;
-    // Nothing was merged, so treat a retry as a new offer.
-    if (!isTaken || isProbe) this.merged.delete(key);
-    this.resultBatches.add(from, [name, loserFence, isTaken ? 1 : 0]);
-  }
-
-  /** Resolves to true if the local winner stays, and the loser can stop. */
   private async consider(from: NodeId, offer: Offer): Promise<boolean> {
     const [name, winnerFence, loserFence, bytes, delivered, isProbe] = offer;
     const { rows, peerRows, durability, membership } = this.parts;
@@ -491,7 +325,12 @@ export class Conflicts {
     if (this.moves.has(name) || this.yielding.has(name) || (bytes.length > 0 && !row.isRunning)) return false;
     const state = bytes.length > 0 ? splitState(bytes) : undefined;
     const rival = peerRows.tableOf(from)?.get(name);
-    const loser = { registration: rival?.registration ?? row.registration, fence: loserFence, delivered };
+    const loser = {
+      registration: rival?.registration ?? row.registration,
+      fence: loserFence,
+      delivered,
+      isRunning: rival?.isRunning,
+    };
     if (isProbe) return this.rivalStates.takeProbe(row, state ?? {}, loser);
     if (!durability.mayDiverge(row)) return !state || this.rivalStates.takeOffer(row, state, loser);
     // A stalled node may not know all of its rivals yet.

@@ -6,6 +6,7 @@
 // - If that would lose a change, and the class has a `conflict` hook, the hook merges the two instead. Merging an
 //   outdated state would bring back what the other has deleted, and double the changes that both have made.
 // - Some hooks merge more than state fields (`mergesEveryConflict`). Such a hook also gets an outdated state.
+// - If this node's code can't read the state to merge, the worker steps down, and its rival merges instead (guarantee P17).
 //
 // Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
 import { messageOf } from '../../../common/errors/thrown.js';
@@ -13,7 +14,7 @@ import { jitteredDelay } from '../../../common/runtime/backoff.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
 import type { MovedState } from '../../../protocol/moved-state.js';
 import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
-import type { Row } from '../../tracker/row.js';
+import { type Row, RowStatus } from '../../tracker/row.js';
 import type { SavedStateSource } from '../../workers/state/durable-state.js';
 import {
   includes,
@@ -25,6 +26,8 @@ import {
 import { lineageTextOf } from '../../workers/state/record-format.js';
 import { mergesEveryConflict } from '../../workers/api/worker-definition.interface.js';
 import { WorkerBusyError } from '../../workers/worker-busy.error.js';
+import { UnreadableStateError } from '../../workers/fields/unreadable-state.error.js';
+import type { LoserStates, PackedState } from './loser-states.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
 import { reportCertainLoss, reportPossibleLoss } from '../../workers/state/state-loss.js';
@@ -35,6 +38,7 @@ const REPLICAS_GONE = 'another activation is gone, and so are the replicas that 
 interface Source extends Pick<Row, 'registration' | 'fence'> {
   /** See `OwnLineage.deliveredRevision`. Only a live activation can tell. */
   readonly delivered?: number;
+  readonly isRunning?: boolean | undefined;
 }
 
 const HEAL_POLL_MS = 50;
@@ -44,7 +48,7 @@ type RivalStatesParts = Pick<
   | 'clock'
   | 'codec'
   | 'rows'
-  | 'tombstones'
+  | 'tombstoneQuery'
   | 'host'
   | 'durability'
   | 'recovery'
@@ -55,6 +59,7 @@ type RivalStatesParts = Pick<
   | 'history'
   | 'emit'
   | 'rowSettled'
+  | 'cancelMove'
   | 'handoff'
   | 'runtime'
   | 'lostNodes'
@@ -79,11 +84,12 @@ export class RivalStates {
   /** The states of the workers that have won a conflict without their `conflict` hook. */
   private readonly overtaken = new WeakSet<SavedStateSource>();
   /** What the workers that have stepped down left for their rival's `conflict` hook. */
-  private readonly leftovers = new WeakMap<Row, MovedState>();
+  private readonly leftovers = new WeakMap<Row, PackedState>();
 
   constructor(
     private readonly parts: RivalStatesParts,
     private readonly moves: Pick<OutgoingMoves, 'has'>,
+    private readonly loserStates: Pick<LoserStates, 'packFields' | 'packOutdated'>,
     private readonly contests: Contests,
   ) {}
 
@@ -98,7 +104,7 @@ export class RivalStates {
     const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
     const { keeps, isLoss } = own.lineage.compare(lineage);
     const runsHook = mergesEveryConflict(host.definition(row.type));
-    if (runsHook && this.isOutdated(row, lineage)) return this.handOver(row, lineage);
+    if (runsHook && this.isOutdated(row, lineage)) return this.handOver(row, offer.fields);
     if (this.hasHook(row, offer)) {
       // During a merge, the state has a third activation's acknowledged changes, which its saved lineage doesn't show yet.
       if (isLoss || runsHook || !durability.pausesSaving(row) || this.isMerging(row.name))
@@ -119,11 +125,11 @@ export class RivalStates {
   /** Like `takeOffer`, but merges nothing. Resolves to true if the local worker stays. */
   async takeProbe(row: Row, { fields, revision = 0 }: MovedState, loser: Source): Promise<boolean> {
     const lineage = fields && this.lineageOf(row, fields, revision, loser);
-    return lineage && this.isOutdated(row, lineage) ? this.handOver(row, lineage) : true;
+    return lineage && this.isOutdated(row, lineage) ? this.handOver(row, fields) : true;
   }
 
   /** Returns what a worker that has stepped down has to offer. */
-  leftoverOf(row: Row): MovedState {
+  leftoverOf(row: Row): PackedState {
     return this.leftovers.get(row) ?? {};
   }
 
@@ -132,6 +138,8 @@ export class RivalStates {
    * if the local worker has stepped down.
    */
   async compareReplicas(row: Row, rivals: readonly Row[]): Promise<boolean> {
+    // A rival that is still starting has acknowledged nothing, and its own start reports any earlier loss.
+    const started = rivals.filter(({ status, orphaned }) => orphaned || status !== RowStatus.starting);
     for (const registration of new Set(rivals.map((rival) => rival.registration))) {
       const found = await this.parts.recovery.find(row.name, registration);
       if (!this.stays(row)) return false;
@@ -142,7 +150,7 @@ export class RivalStates {
         const wasReplaced = registration === row.registration && !rival.orphaned;
         return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
       };
-      if (rivals.some((rival) => rival.registration === registration && isLost(rival)))
+      if (started.some((rival) => rival.registration === registration && isLost(rival)))
         reportPossibleLoss(this.parts, row, REPLICAS_GONE);
       for (const replica of found.replicas)
         if (!(await this.takeReplica(row, replica, registration))) return false;
@@ -179,9 +187,10 @@ export class RivalStates {
    * new worker, but no other node may know that there should be any.
    */
   async reportIfLost(orphan: Row): Promise<void> {
-    const { recovery, tombstones } = this.parts;
+    const { recovery, tombstoneQuery } = this.parts;
     const found = await recovery.find(orphan.name, orphan.registration);
-    if (!tombstones.has(orphan.registration) && found.mayLackChangesOf(orphan))
+    // If its host crashed while ending it, only the witness may have the tombstone.
+    if (found.mayLackChangesOf(orphan) && !(await tombstoneQuery.hasEnded(orphan)))
       reportPossibleLoss(this.parts, orphan, REPLICAS_GONE);
   }
 
@@ -226,29 +235,25 @@ export class RivalStates {
   }
 
   /** Makes an outdated worker step down, and keeps the argument for its rival's `conflict` hook. */
-  private async handOver(row: Row, other: Lineage): Promise<false> {
-    const state = await this.hookArgumentOf(row);
-    if (!this.stays(row)) return false;
-    if (this.isOutdated(row, other)) {
-      this.leftovers.set(row, { state });
-      this.stepDown(row);
-    } else this.parts.host.resume(row.name);
+  private async handOver(row: Row, winnerFields: Uint8Array): Promise<false> {
+    const { rows, host } = this.parts;
+    if (this.leftovers.has(row)) return false;
+    this.leftovers.set(row, {});
+    const state = host.stateOf(row.name);
+    const packed = await this.loserStates.packOutdated(row, winnerFields);
+    // If the rival has crashed in the meantime, the worker may have a new row.
+    const current = rows.get(row.name);
+    if (current && host.stateOf(row.name) === state) this.stepDownWith(current, packed);
     return false;
   }
 
-  private async hookArgumentOf({ name, type }: Row): Promise<Uint8Array | undefined> {
-    const { host, codec, handoff, logger } = this.parts;
-    if (!host.definition(type)?.begin)
-      return codec.encode({}, { root: 'state', instances: 'refuse', maxBytes: Infinity });
-    // A busy worker has unacknowledged changes. The rival may have repeated them, so a merge could double them.
-    if (!(await host.pause(name, 0))) return undefined;
-    try {
-      const decision = await host.packState(name, handoff.timeoutMs);
-      return decision.kind === 'resume' ? decision.state : undefined;
-    } catch (error) {
-      logger.warn(`${type} "${name}" lost a conflict, and @OnHandoff('begin') failed: ${messageOf(error)}`);
-      return undefined;
-    }
+  private stepDownWith(row: Row, leftover: PackedState): void {
+    const { rows, cancelMove, rowSettled } = this.parts;
+    if (rows.phaseOf(row) !== 'running') return;
+    cancelMove(row);
+    this.leftovers.set(row, leftover);
+    this.stepDown(row);
+    rowSettled(row);
   }
 
   private stays(row: Row): boolean {
@@ -319,7 +324,12 @@ export class RivalStates {
     }
   }
 
-  private async absorb(row: Row, state: MovedState, { fence }: Source, lineage?: Lineage): Promise<boolean> {
+  private async absorb(
+    row: Row,
+    state: MovedState,
+    { fence, isRunning }: Source,
+    lineage?: Lineage,
+  ): Promise<boolean> {
     const { rows, host, durability, clock, handoff, logger } = this.parts;
     const { name, type } = row;
     try {
@@ -327,6 +337,10 @@ export class RivalStates {
     } catch (error) {
       // The worker never received the state, because it was busy or has stopped.
       if (error instanceof WorkerBusyError || rows.get(name)?.fence !== row.fence) return false;
+      if (error instanceof UnreadableStateError && isRunning) {
+        this.stepDownWith(row, this.loserStates.packFields(row));
+        return false;
+      }
       logger.error(`${type} "${name}" threw in @OnHandoff('conflict'): ${messageOf(error)}`);
       if (lineage) reportPossibleLoss(this.parts, row, "its conflict hook didn't finish merging");
     }

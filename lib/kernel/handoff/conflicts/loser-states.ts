@@ -1,0 +1,143 @@
+// Serializes what a conflict's loser offers to the winner, in a form that the winner's release can read.
+import { forOlderReleases } from '../../../common/entries/index.js';
+import { messageOf } from '../../../common/errors/thrown.js';
+import { bytesOf } from '../../../common/payload/state-bytes.js';
+import { jitteredDelay } from '../../../common/runtime/backoff.js';
+import { joinState, type MovedState } from '../../../protocol/moved-state.js';
+import { payloadSizeError } from '../../../protocol/payload-limit.js';
+import { protocolHas, takesEntries, takesFields } from '../../../protocol/versions.js';
+import type { Row } from '../../tracker/row.js';
+import { reportPossibleLoss, type StateLossParts } from '../../workers/state/state-loss.js';
+import { withInlineJournals } from '../../workers/tasks/journal-forms.js';
+import type { PackedFields } from '../../workers/worker-host.interface.js';
+import { isDifferentClass } from '../class-identity.js';
+import type { HandoffParts } from '../handoff-parts.js';
+
+const HANDLER_POLL_MS = 10;
+
+/** A losing worker's serialized state. It's empty if the worker has nothing to offer. */
+export type PackedState = MovedState & Partial<PackedFields>;
+
+type LoserStatesParts = StateLossParts &
+  Pick<
+    HandoffParts,
+    | 'runtime'
+    | 'codec'
+    | 'membership'
+    | 'rows'
+    | 'host'
+    | 'durability'
+    | 'handoff'
+    | 'isStored'
+    | 'maxPayloadBytesFor'
+  >;
+
+export class LoserStates {
+  constructor(private readonly parts: LoserStatesParts) {}
+
+  /** Serializes a worker's state fields, without waiting for it. See `WorkerHost.packFields`. */
+  packFields({ name, type }: Row, { isAcknowledgedOnly = false } = {}): PackedState {
+    try {
+      return { ...this.parts.host.packFields(name, isAcknowledgedOnly) };
+    } catch (error) {
+      this.parts.logger.warn(
+        `${type} "${name}" lost a conflict, and its state is lost because it couldn't be serialized: ${messageOf(error)}`,
+      );
+      return {};
+    }
+  }
+
+  /**
+   * Pauses a worker, and serializes the result of `@OnHandoff('begin')`. Adds the state fields if they're replicated, or
+   * if there is no such result.
+   */
+  async pack(row: Row): Promise<PackedState> {
+    const { rows, host, handoff, membership, isStored } = this.parts;
+    const { name, type } = row;
+    // Without a lease, the worker may already have a successor, which must not receive this stale state.
+    if (row.isPinned || !membership.leases.isHeld(type)) return {};
+    await host.pause(name, handoff.timeoutMs);
+    // The winner continues from the state in the store. Only a worker with no stored fields has anything to offer.
+    if (!rows.has(row) || (isStored(type) && host.stateOf(name))) return {};
+    const state = await this.begin(row);
+    if (!rows.has(row) || (state && !host.stateOf(name)?.lineage)) return { state };
+    return { state, ...this.packFields(row) };
+  }
+
+  /**
+   * Serializes what an outdated worker has besides its state fields. Its `begin` hook sees the winner's fields instead of
+   * its own, or else a merge could undo a deletion, or double a change that the winner has repeated. The worker must stop
+   * afterward.
+   */
+  async packOutdated(row: Row, winnerFields: Uint8Array): Promise<PackedState> {
+    const { rows, host, codec, runtime, handoff } = this.parts;
+    const { name, type } = row;
+    if (!host.definition(type)?.begin)
+      return { state: codec.encode({}, { root: 'state', instances: 'refuse', maxBytes: Infinity }) };
+    // A pause would also wait for the unsaved changes, which will never be saved.
+    await host.pause(name, 0);
+    const deadline = runtime.now() + handoff.timeoutMs;
+    while (host.runsHandler(name) && runtime.now() < deadline)
+      await jitteredDelay(this.parts, HANDLER_POLL_MS);
+    return rows.has(row) && row.isRunning ? { state: await this.begin(row, winnerFields) } : {};
+  }
+
+  /** Returns the bytes to offer, `null` if there are none for this winner, or an error if they exceed its limit. */
+  encode(row: Row, winner: Row, packed: PackedState): Uint8Array | Error | null {
+    const { node } = winner;
+    const bytes = this.canTakeState(row, winner) ? this.stateFor(winner, packed) : null;
+    if (!bytes) return null;
+    const size = bytes.length - (packed.recordBytes ?? 0);
+    return payloadSizeError(node, this.parts.maxPayloadBytesFor(node), 'state', size) ?? bytes;
+  }
+
+  /**
+   * Drops a losing worker's unacknowledged changes. Reports its acknowledged changes as lost if the winner neither
+   * merged nor compared them.
+   */
+  discard(row: Row, winner: Row, wasOffered: boolean): void {
+    const { host, durability, membership } = this.parts;
+    if (!row.isRunning || !durability.mayDiverge(row)) return;
+    const state = host.stateOf(row.name);
+    if (durability.pausesSaving(row) && !state?.isSaved) state?.reject();
+    const isCompared = protocolHas(membership.members.get(winner.node)?.protocol ?? 0, 'StateOffer.lineage');
+    const isConsidered = wasOffered && (isCompared || host.definition(row.type)?.conflict !== undefined);
+    if (state?.lineage?.saved.entries.length && !isConsidered)
+      reportPossibleLoss(this.parts, row, "it lost a conflict, and the winner couldn't compare its state");
+  }
+
+  private async begin({ name, type }: Row, fields?: Uint8Array): Promise<Uint8Array | undefined> {
+    const { host, handoff, logger } = this.parts;
+    try {
+      const decision = await host.packState(name, handoff.timeoutMs, fields);
+      return decision.kind === 'resume' ? decision.state : undefined;
+    } catch (error) {
+      logger.warn(
+        `${type} "${name}" lost a conflict, and its handoff state is lost because @OnHandoff('begin') failed: ${messageOf(error)}`,
+      );
+      return undefined;
+    }
+  }
+
+  private canTakeState(row: Row, { type, isPinned, node }: Row): boolean {
+    const { members } = this.parts.membership;
+    return (
+      type === row.type && !isPinned && !isDifferentClass(type, members.self.info, members.get(node)?.info)
+    );
+  }
+
+  private stateFor({ node }: Row, packed: MovedState): Uint8Array | null {
+    const { state, fields } = packed;
+    const protocol = this.parts.membership.members.get(node)?.protocol ?? 0;
+    // An older release skips its `conflict` hook if the result of `begin` comes with fields.
+    if (state && !protocolHas(protocol, 'StateOffer.lineage')) return state;
+    if (!fields || protocolHas(protocol, 'State.journals')) return joinState(packed);
+    if (!takesFields(protocol)) return null;
+    const { codec } = this.parts;
+    const inline = withInlineJournals(codec, fields);
+    return joinState({
+      ...packed,
+      fields: bytesOf(takesEntries(protocol) ? inline : forOlderReleases(codec, inline)),
+    });
+  }
+}
