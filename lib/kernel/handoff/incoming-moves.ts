@@ -7,7 +7,8 @@ import { isSameList } from '../../common/collections/same-list.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { EarlySleep } from '../registration/early-sleep.js';
-import { SHOULD_SLEEP } from './outgoing-moves.js';
+import { SHOULD_SLEEP } from '../../protocol/refusals.js';
+import { type NotStarted, notStartedError } from '../durability/store/not-started.js';
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { type Row, RowStatus, UntrackReason } from '../tracker/row.js';
@@ -225,7 +226,7 @@ export class IncomingMoves {
     if (refusal !== undefined) return this.results.add(from, [name, fence, 'refused', refusal, 0]);
     const replicaFields = durability.replicaFieldsAfter(content, state !== null);
     const brought = splitState(state);
-    const origin = { isRestart: true, previous: durability.newestRowOf(content) ?? content };
+    const restart = { origin: 'restart', previous: durability.newestRowOf(content) ?? content } as const;
     const move: IncomingMove = {
       row: rows.track({
         ...content,
@@ -254,26 +255,26 @@ export class IncomingMoves {
     const admit = isHiddenType(type) ? undefined : () => memory.admitStart(name, type, isLastChance);
     const activation = { name, type, args, fence, ...brought, isMove: true, mayLackRecords, admit };
     // No state was transferred, so start the worker as a restart would, from its replicas or the store.
-    const starting = state === null ? durability.start(activation, move.row, origin) : host.start(activation);
+    const starting =
+      state === null ? durability.start(activation, move.row, restart) : host.start(activation);
     if (starting) this.awaitStart(starting, move, deadline);
     else this.workerReady(move, deadline);
     return undefined;
   }
 
-  private awaitStart(starting: Promise<void>, move: IncomingMove, deadline: number): void {
+  private awaitStart(starting: Promise<NotStarted | void>, move: IncomingMove, deadline: number): void {
     const ended = setStartTimeout(this.parts, this.deadlines, move.row.name, deadline, (at) =>
       this.startFailed(move, `starting it on the target timed out after ${at - move.startedAt} ms`),
     );
-    starting.then(
-      () => {
-        move.startMs = Math.round(this.parts.runtime.now() - move.startedAt);
-        this.workerReady(move, ended());
-      },
-      (error: unknown) => {
-        ended();
-        this.startFailed(move, messageOf(error));
-      },
-    );
+    const failed = (error: unknown): void => {
+      ended();
+      this.startFailed(move, messageOf(error));
+    };
+    starting.then((notStarted) => {
+      if (notStarted) return failed(notStartedError(move.row.name, notStarted));
+      move.startMs = Math.round(this.parts.runtime.now() - move.startedAt);
+      return this.workerReady(move, ended());
+    }, failed);
   }
 
   /** Returns the reason why this node can't accept the worker right now, or `undefined` if it can. */

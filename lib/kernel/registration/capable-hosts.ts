@@ -4,10 +4,9 @@
 // A node that has no memory for the worker is passed over in the same way.
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import { incarnationKey, newestVersionAt, type NodeId, type NodeInfo } from '../../protocol/node-info.js';
+import type { Refusal } from '../../protocol/refusals.js';
 import { protocolHas } from '../../protocol/versions.js';
-import { isOutOfMemory } from '../cluster/memory-pressure.js';
 import type { Row } from '../tracker/row.js';
-import { unreadableVersionOf } from '../workers/fields/unreadable-state.error.js';
 import type { RegistrationParts } from './registration-parts.js';
 
 /** How long after its last new refusal a search starts over, because someone may have fixed the state. */
@@ -33,10 +32,11 @@ export class CapableHosts {
   constructor(private readonly parts: CapableHostsParts) {}
 
   /** Called when a worker has failed to start on a node. Returns true if the cause is that node's code or memory. */
-  startFailed(row: Row, node: NodeId, failure: unknown, wasAsleep = false): boolean {
-    const version = isOutOfMemory(failure, row.name, node) ? 0 : unreadableVersionOf(failure);
+  startFailed(row: Row, node: NodeId, refusal: Refusal | undefined, { wasAsleep = false } = {}): boolean {
+    if (refusal?.kind !== 'unreadable' && refusal?.kind !== 'out-of-memory') return false;
+    const version = refusal.kind === 'unreadable' ? refusal.version : 0;
     const info = this.parts.membership.members.get(node)?.info;
-    if (version === undefined || !info) return false;
+    if (!info) return false;
     const before = this.searchOf(row);
     const { refused = [], until = 0 } = before ?? {};
     const isNew = !refused.includes(processOf(info));

@@ -217,7 +217,7 @@ export class Failover {
       groups: this.changedGroups.get(orphan) ?? orphan.groups,
       crashes: latestCrashes(this.parts.index, orphan),
       isWanted: () => this.isWanted(orphan),
-      isRestart: true,
+      origin: 'restart',
       replicaNodes,
       previous: orphan,
     };

@@ -16,7 +16,7 @@ import { Row } from '../tracker/row.js';
 import { FrameKind, type RegisterFrame, type RegistrationResponseFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';
-import { isOutOfMemory } from '../cluster/memory-pressure.js';
+import { isOutOfMemory } from '../../protocol/refusals.js';
 import { substituteHost } from './capable-hosts.js';
 import type { NameLookup } from './name-lookup.js';
 import { noOwnerError } from './no-owner-error.js';
@@ -241,17 +241,14 @@ export class Registrar {
     const deadline = runtime.now() + registerTimeoutMs;
     const pinned = { definition, instance };
     const kept = { registration, groups: [], crashes: undefined };
-    const claim = { name, type: definition.type, args: null, ...kept, pinned };
+    const claim: NameClaim = { origin: 'local', name, type: definition.type, args: null, ...kept, pinned };
     if (storedNames && !replace && !index.get(name)) {
       const asleep = await storedNames.ifAvailable(name, () => storedNames.find(name));
       if (asleep) throw alreadyRegistered(this.parts, asleep);
     }
     const row = replace
       ? await this.replacementFor(claim, deadline).run()
-      : await this.starts.startOrFindHolder(
-          withProperties(claim, { isRestart: false, isWanted: () => true }),
-          deadline,
-        );
+      : await this.starts.startOrFindHolder(withProperties(claim, { isWanted: () => true }), deadline);
     if (row === 'elsewhere') throw new NoNodeAvailableError(`Failed to claim the name "${name}"`);
     if (storedNames && replace) await storedNames.ifAvailable(name, () => this.unregistrar.endAsleep(name));
     if (row.registration === registration) await this.rowAcks.acknowledged(row, deadline);
@@ -398,9 +395,10 @@ export class Registrar {
       if (row === 'elsewhere' || row.registration !== registration) found(row);
       else whenAcknowledged(row, () => this.whenStateSaved(row, deadline, () => found(row), gaveUp));
     };
+    const origin = request.isAsleep ? 'wake' : 'new';
     appendItem(this.pendingStarts, pending);
     const row = this.starts.startOrFindHolder(
-      withProperties(request, { groups: [], crashes: undefined, isRestart: false, isWanted }),
+      withProperties(request, { groups: [], crashes: undefined, origin, isWanted } as const),
       deadline,
     );
     if (row instanceof Promise) row.then(started, gaveUp);

@@ -84,10 +84,7 @@ export class Replacement {
     else this.withdrawClaim();
     const { claim } = this;
     const isWanted = (): boolean => !this.holder && this.shouldPublishClaim === (claim !== undefined);
-    const started = starts.startOrFindHolder(
-      withProperties(spec, { isRestart: false, isWanted, claim }),
-      deadline,
-    );
+    const started = starts.startOrFindHolder(withProperties(spec, { isWanted, claim }), deadline);
     const row = started instanceof Promise ? await started : started;
     if (row === 'elsewhere') return undefined;
     if (row.registration === spec.registration) return row;

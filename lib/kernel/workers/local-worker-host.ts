@@ -195,7 +195,7 @@ export class LocalWorkerHost implements WorkerHost {
     }
   }
 
-  async startLater(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<void>): Promise<void> {
+  async startLater<T>(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<T>): Promise<T> {
     const { name } = spec;
     const isWanted = (): boolean => this.loading.get(name) === spec;
     const assertWanted = (): void => {
@@ -203,7 +203,7 @@ export class LocalWorkerHost implements WorkerHost {
     };
     this.loading.set(name, spec);
     try {
-      await load(withProperties(spec, { assertWanted }));
+      return await load(withProperties(spec, { assertWanted }));
     } finally {
       if (isWanted()) this.loading.delete(name);
     }

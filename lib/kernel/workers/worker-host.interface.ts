@@ -132,7 +132,7 @@ export interface WorkerHost {
    * Until then, `stop` or another `startLater` cancels the start, so that a slow load can't create an activation
    * that has no row.
    */
-  startLater(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<void>): Promise<void>;
+  startLater<T>(spec: ActivationSpec, load: (spec: ActivationSpec) => Promise<T>): Promise<T>;
   /** Gives a start more time than its timeout, because the worker has many entries to load. Calls add up. */
   extendStart(name: string, ms: number): void;
   /** Returns the time that a start has been given since the last call. Call it when its timeout expires. */

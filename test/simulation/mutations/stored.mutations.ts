@@ -1,11 +1,10 @@
 import { DurabilityRouter } from '../../../lib/kernel/durability/durability-router.js';
 import { RowWriter, type WriteOutcome } from '../../../lib/kernel/durability/store/row-writer.js';
 import { DeletionMarks } from '../../../lib/kernel/durability/store/deletion-marks.js';
-import { type StartOrigin, StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
+import { StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js';
 import { DurableState, type SavedStateSource } from '../../../lib/kernel/workers/state/durable-state.js';
 import { LastMessages } from '../../../lib/kernel/workers/state/last-messages.js';
 import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
-import type { ActivationSpec } from '../../../lib/kernel/workers/worker-host.interface.js';
 import { WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import { RemainingWorkers } from '../../../lib/kernel/handoff/remaining-workers.js';
 import { TombstoneQuery } from '../../../lib/kernel/registration/tombstone-query.js';
@@ -51,13 +50,11 @@ export const storedMutations: readonly Mutation[] = [
     history: stored,
     withinSeeds: 10,
     plant: () =>
-      replaceMethod<
+      replaceMethod<StoreSaver, Parameters<StoreSaver['start']>, Promise<unknown>>(
         StoreSaver,
-        [ActivationSpec, Row, StartOrigin, (spec: ActivationSpec) => Promise<void> | void],
-        Promise<void>
-      >(StoreSaver, StoreSaver.prototype['start'], async (_, start, spec, row, origin, recover) => {
-        await start(spec, row, origin, recover).catch(() => recover(spec));
-      }),
+        StoreSaver.prototype['start'],
+        (_, start, spec, row, from, recover) => start(spec, row, from, recover).catch(() => recover(spec)),
+      ),
   },
   {
     name: 'starts a worker whose start was abandoned while it waited for the store',
@@ -65,7 +62,7 @@ export const storedMutations: readonly Mutation[] = [
     history: { name: 'a claim that outlasts a conflict', run: (seed) => lateClaim(seed, 'conflict', false) },
     withinSeeds: 1,
     plant: () =>
-      replaceMethod<LocalWorkerHost, Parameters<LocalWorkerHost['startLater']>, Promise<void>>(
+      replaceMethod<LocalWorkerHost, Parameters<LocalWorkerHost['startLater']>, Promise<unknown>>(
         LocalWorkerHost,
         LocalWorkerHost.prototype['startLater'],
         (_, _startLater, spec, load) => load(spec),
