@@ -80,6 +80,8 @@ export interface SimulationOptions {
   readonly memoryOf?: (key: string) => MemoryGauge | undefined;
   /** Returns a node's worker types, replacing `simulatedWorkers`. */
   readonly definitions?: (node: SimulatedApp) => ReadonlyMap<string, WorkerDefinition>;
+  /** Worker types that every node provides as well. */
+  readonly moreDefinitions?: readonly WorkerDefinition[];
 }
 
 /** What a simulated application knows about its node. */
@@ -359,7 +361,7 @@ export class SimulatedSwarm {
     this.log(`stop ${node.key}${noticeMs > 0 ? `, callers come for ${noticeMs.toFixed(0)} ms` : ''}`);
     if (noticeMs > 0) node.kernel.serveRequestsFor(noticeMs);
     const report = await node.kernel.drain({});
-    for (const { name } of report.left) this.activations.stateMayBeLost(name);
+    for (const { name } of report.left) this.activations.instanceLost(name);
     node.alive = false;
     this.activations.nodeDied(node.key);
     this.log(`stopped ${node.key}: ${JSON.stringify(report)}`);
@@ -399,7 +401,10 @@ export class SimulatedSwarm {
   }
 
   private definitionsOf(app: SimulatedApp): ReadonlyMap<string, WorkerDefinition> {
-    const types = this.options.definitions?.(app) ?? this.defaultDefinitions(app);
+    const types = new Map(this.options.definitions?.(app) ?? this.defaultDefinitions(app));
+    for (const definition of this.options.moreDefinitions ?? []) types.set(definition.type, definition);
+    for (const { type, fields, isReplicated } of types.values())
+      if (fields && isReplicated) this.activations.replicatedTypes.add(type);
     return new Map(Array.from(types, ([type, definition]) => [type, app.build.definition(definition)]));
   }
 

@@ -7,10 +7,11 @@ import {
 import { wasNotHandled } from '../../../lib/kernel/workers/api/not-handled.error.js';
 import type { Runtime } from '../../../lib/common/runtime/runtime.interface.js';
 import { RowStatus } from '../../../lib/kernel/tracker/row.js';
-import type {
-  DieReason,
-  HandlerEntry,
-  WorkerDefinition,
+import {
+  DEFAULT_SUPERVISION,
+  type DieReason,
+  type HandlerEntry,
+  type WorkerDefinition,
 } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
@@ -67,6 +68,11 @@ export class Activations {
    * These count even during a partition.
    */
   readonly falseRejections: string[] = [];
+  readonly replicatedTypes = new Set<string>();
+  /** The type of the worker that last handled a message for each name. */
+  private readonly types = new Map<string, string | undefined>();
+  /** How often each name's worker has called `fail()`. */
+  private readonly failures = new Map<string, number>();
   private readonly handled = new Set<string>();
   /** Errors that claimed a message wasn't handled, by message token. */
   private readonly rejected = new Map<string, string>();
@@ -129,7 +135,7 @@ export class Activations {
 
   nodeDied(node: string): void {
     for (const name of new Set([...this.running.keys(), ...this.packed.keys()])) {
-      if (this.nodesOf(name).includes(node)) this.stateMayBeLost(name);
+      if (this.nodesOf(name).includes(node)) this.instanceLost(name);
       this.ended(name, node);
     }
   }
@@ -157,6 +163,7 @@ export class Activations {
     if (this.handled.has(token)) this.violations.push(`a message was handled twice: ${token}`);
     this.handled.add(token);
     this.checkRejection(token);
+    this.types.set(name, this.ownRows(name).find((row) => row.node === node)?.type);
     this.handledIn.set(token, this.losses.get(name) ?? 0);
     if (this.packed.get(name)?.has(node)) {
       remove(this.packed, name, node);
@@ -224,10 +231,20 @@ export class Activations {
     });
   }
 
-  /**
-   * Records that the name's state may be lost, because its node crashed, the worker failed, or it was
-   * unregistered.
-   */
+  /** Records that a worker has stopped without handing off its state. That's no excuse if the state is replicated. */
+  instanceLost(name: string): void {
+    if (!this.replicatedTypes.has(this.types.get(name) ?? '')) this.stateMayBeLost(name);
+  }
+
+  /** Records a call of `fail()`. Beyond its restart limit, the worker is deleted. */
+  workerFailed(name: string): void {
+    const failures = (this.failures.get(name) ?? 0) + 1;
+    this.failures.set(name, failures);
+    if (failures > DEFAULT_SUPERVISION.maxRestarts) this.stateMayBeLost(name);
+    else this.instanceLost(name);
+  }
+
+  /** Records that the name's state may be lost whatever its type is, for example because it was unregistered. */
   stateMayBeLost(name: string): void {
     this.losses.set(name, (this.losses.get(name) ?? 0) + 1);
   }
@@ -290,7 +307,7 @@ export function simulatedWorkers(
     breakDown: {
       accepts: 'message',
       invoke(instance, _, context: SwarmContext) {
-        activations.stateMayBeLost((instance as SimulatedWorker).name);
+        activations.workerFailed((instance as SimulatedWorker).name);
         context.worker.fail(new Error('broken'));
       },
     },
@@ -341,7 +358,7 @@ export function simulatedWorkers(
       // The worker may have been unregistered and stopped during a slow `begin`.
       if ((instance as SimulatedWorker).live) activations.statePacked(name, node);
       if (plan.handoff !== 'restarts') return resume(total);
-      activations.stateMayBeLost(name);
+      activations.instanceLost(name);
       return restart();
     },
     async end(instance, state) {
