@@ -89,10 +89,8 @@ type IncomingMovesParts = Pick<
   | 'trace'
   | 'rowSettled'
   | 'suspendIfWithoutSeat'
-> & {
-  /** See `Rebalancer.workerArrived`. */
-  workerArrived(name: string, startMs: number): void;
-};
+  | 'workerArrived'
+>;
 
 export class IncomingMoves {
   private readonly moves = new Map<string, IncomingMove>();

@@ -65,6 +65,8 @@ export interface MoveQueueListener {
 export class MoveQueue {
   /** Workers waiting to move, in the order in which they were found. */
   private readonly queue = new FifoMap<string, Destination>();
+  /** See `addFirst`. */
+  private readonly urgentQueue = new FifoMap<string, Destination>();
   /** Workers with a large state. They move last, and one at a time if time permits. */
   private readonly largeQueue = new FifoMap<string, LargeMove>();
   private readonly window: MoveWindow;
@@ -95,17 +97,23 @@ export class MoveQueue {
 
   /** The number of workers that are waiting for their turn. */
   get size(): number {
-    return this.queue.size + this.largeQueue.size;
+    return this.urgentQueue.size + this.queue.size + this.largeQueue.size;
   }
 
   has(name: string): boolean {
-    return this.queue.has(name) || this.largeQueue.has(name);
+    return this.urgentQueue.has(name) || this.queue.has(name) || this.largeQueue.has(name);
   }
 
   /** Queues a worker, unless it's already waiting with a large state. */
   add(name: string, destination: Destination): void {
     if (this.largeQueue.has(name)) return;
     this.queue.set(name, destination);
+    this.startMovesLater();
+  }
+
+  /** Queues a worker that isn't running. Its callers are waiting, so it doesn't wait for the slow starts of others. */
+  addFirst(name: string, destination: Destination): void {
+    this.urgentQueue.set(name, destination);
     this.startMovesLater();
   }
 
@@ -141,6 +149,10 @@ export class MoveQueue {
     const until = runtime.sliceEnd(now);
     const needed = this.pace.needed(this.queue.size, this.dueAt - now);
     const maxActive = Math.min(Math.max(this.window.size, needed), handoff.concurrency - this.slowMoves.size);
+    while (this.urgentQueue.size > 0 && this.moves.size < 2 * handoff.concurrency) {
+      if (runtime.now() >= until) return this.startMovesLater();
+      this.startMove(...this.urgentQueue.takeFirst()!);
+    }
     while (this.queue.size > 0) {
       if (this.activeCount >= maxActive || this.moves.size >= BUSY_FACTOR * handoff.concurrency) return;
       if (runtime.now() >= until) return this.startMovesLater();

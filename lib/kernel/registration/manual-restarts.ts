@@ -45,6 +45,7 @@ export interface ManualRestartsParts extends Pick<
   readonly supervisor: Pick<Supervisor, 'restartNow'>;
   readonly crashes: Pick<ProcessCrashes, 'forgive'>;
   readonly notRunningReasons: Pick<NotRunningReasons, 'reasonFor'>;
+  readonly rebalancer: { hasJustArrived(name: string): boolean };
   isContested(name: string): boolean;
   /** Calls `onRequest` on a node, which may be this one. */
   ask(node: NodeId, request: RestartRequest, timeoutMs: number): Promise<unknown>;
@@ -138,7 +139,8 @@ export class ManualRestarts {
         outcome: 'refused',
         reason: 'its state is neither replicated nor stored, so it would be lost',
       };
-    if (membership.members.self.status === 'leaving') return CHANGING;
+    if (membership.members.self.status === 'leaving' || this.parts.rebalancer.hasJustArrived(name))
+      return CHANGING;
     if (membership.stall.isStalled || isContested(name))
       return { outcome: 'later', reason: 'it may be running on two nodes' };
     const reason = durability.storeFailureOf(name);

@@ -95,4 +95,6 @@ export interface RegistrationParts {
    * unless the ring hasn't changed since the given version (`ringVersion`).
    */
   rowSettled(row: Row, ringVersion?: number): void;
+  /** See `Rebalancer.workerArrived`. */
+  workerArrived(name: string, startMs: number): void;
 }

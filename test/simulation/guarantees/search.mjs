@@ -7,6 +7,8 @@ import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { compile } from '../../tools/compile.mjs';
 
+const JOBS_PER_PROCESS = 300;
+
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
@@ -39,18 +41,28 @@ for (const [guarantee, failed] of failures)
   console.log(`${guarantee}: ${seeds.length - failed} passed, ${failed} failed`);
 process.exitCode = [...failures.values()].some(Boolean) ? 1 : 0;
 
+/** Runs jobs until none is left. Each process takes only some, because the nodes that a run kills stay in memory. */
 async function work() {
+  while (jobs.length > 0) await runInProcess(JOBS_PER_PROCESS);
+}
+
+async function runInProcess(count) {
   const child = fork(join(folder, 'search.js'), [], {
     execArgv: ['--enable-source-maps', '--max-semi-space-size=128'],
   });
   const exited = once(child, 'exit');
-  for (let job = jobs.shift(); job; job = jobs.shift()) {
+  for (let left = count; left > 0 && jobs.length > 0; left--) {
+    const job = jobs.shift();
     child.send(job);
-    const [report] = await Promise.race([once(child, 'message'), exited]);
-    if (typeof report?.text !== 'string')
-      throw new Error(`${job.guarantee}, seed ${job.seed}, crashed its process`);
+    const [message] = await Promise.race([once(child, 'message'), exited]);
+    const hasExited = typeof message?.text !== 'string';
+    const command = `${job.guarantee} --seeds 1 --first ${job.seed}`;
+    const report = hasExited
+      ? { text: `FAILED ${command}\n  its process crashed or hung\n`, failed: true }
+      : message;
     process.stdout.write(report.text);
     if (report.failed) failures.set(job.guarantee, failures.get(job.guarantee) + 1);
+    if (hasExited) return;
   }
   child.disconnect();
 }

@@ -14,7 +14,14 @@ interface Job {
 
 const kindOf = (violation: string): string => violation.slice(0, violation.indexOf(':'));
 
-process.on('message', (job: Job) => void reportOf(job).then((report) => process.send!(report)));
+process.on('message', (job: Job) => {
+  // A run that hangs then ends this process, instead of blocking the search.
+  process.channel!.unref();
+  void reportOf(job).then((report) => {
+    process.channel!.ref();
+    process.send!(report);
+  });
+});
 
 async function reportOf({
   guarantee,

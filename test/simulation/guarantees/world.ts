@@ -3,6 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { EventLoopYielder } from '../../../lib/common/runtime/event-loop-yielder.js';
+import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import {
   seededRandom,
   VirtualRuntime,
@@ -145,7 +146,7 @@ export class World {
       ]);
     } finally {
       for (const [index, yielder] of yielders.entries()) yielder.yieldIfDue = originals[index]!;
-      for (const { runtime } of this.nodes) runtime.kill();
+      for (const node of this.nodes) this.exit(node);
       await Promise.all(this.cleanups.map((cleanup) => cleanup()));
     }
   }
@@ -259,7 +260,12 @@ export class World {
           store: given.store && build.kernel.store(this.database.clientFor(key, runtime, true)),
         })),
       // A killed node can't leave its cluster, but it has to remove its listeners from the real process.
-      nodeBuilt: (stop) => this.cleanups.push(() => ((kernel.stop = () => Promise.resolve()), stop())),
+      nodeBuilt: (stop) => {
+        const { promise: killed, resolve } = promiseWithResolvers<void>();
+        const leave = kernel.stop.bind(kernel);
+        kernel.stop = () => (node.isGone ? killed : Promise.race([leave(), killed]));
+        this.cleanups.push(() => (resolve(), stop()));
+      },
     };
     const list = {
       name: 'list',

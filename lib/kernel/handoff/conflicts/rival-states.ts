@@ -148,6 +148,7 @@ export class RivalStates {
         // The replicas of an older activation are released in the normal course of events. If its host has returned,
         // the restart that replaced it has already reported what earlier failures lost.
         const wasReplaced = registration === row.registration && !rival.orphaned;
+        if (wasReplaced && found.witnesses.includes(rival.node)) return false;
         return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
       };
       if (started.some((rival) => rival.registration === registration && isLost(rival)))

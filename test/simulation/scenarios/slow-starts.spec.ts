@@ -1,0 +1,65 @@
+// A worker's start takes more than half of a call's timeout, so no call may have to wait for two of them (guarantee P5).
+import { expect, it } from 'vitest';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+const START_MS = 3_000;
+
+async function threeNodes() {
+  const world = { failsOnce: '' };
+  const swarm: SimulatedSwarm = new SimulatedSwarm({
+    seed: 1,
+    definitions: () => new Map([['Slow', type]]),
+  });
+  const sleep = (ms: number) =>
+    new Promise<void>((resolve) => void swarm.scheduler.schedule(swarm.now + ms, resolve));
+  const type = workerType('Slow', {
+    isReplicated: true,
+    fields: [{ key: 'count', name: 'count' }],
+    create: () => ({ count: 0 }),
+    async start(_, { name }) {
+      if (world.failsOnce !== name) return sleep(START_MS);
+      world.failsOnce = '';
+      await sleep(500);
+      throw new Error('a dependency is down');
+    },
+    handler: () => ({ accepts: 'message', invoke: (slow) => ++(slow as { count: number }).count }),
+  });
+  await swarm.form(3);
+  const [host, , caller] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+  const register = (name: string) => caller.kernel.register(name, 'Slow', undefined, {});
+  const call = (name: string) =>
+    caller.kernel.call(name, { pattern: 'add', data: undefined, timeoutMs: 5_000, chain: [] });
+  return { swarm, world, host, caller, register, call };
+}
+
+const onFirstNode = (count: number) =>
+  namesWhere(count, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7001);
+const [NAME] = onFirstNode(1) as [string];
+
+it('serves the calls that have waited for a first start before the worker moves', async () => {
+  const { swarm, host, register, call } = await threeNodes();
+  const registered = register(NAME);
+  await swarm.advance(100);
+  const [reply] = await swarm.settle(Promise.all([call(NAME), registered, swarm.stop(host)]));
+  expect(reply).toBe(1);
+});
+
+it('serves the calls that have waited for a start before the worker restarts', async () => {
+  const { swarm, host, register, call } = await threeNodes();
+  const registered = register(NAME);
+  await swarm.advance(100);
+  const [reply] = await swarm.settle(Promise.all([call(NAME), registered, host.kernel.restart(NAME)]));
+  expect(reply).toBe(1);
+});
+
+it('hands off a worker first if its restart fails during a long drain', async () => {
+  const { swarm, world, host, caller, register, call } = await threeNodes();
+  await swarm.settle(Promise.all(onFirstNode(200).map(register)));
+  await swarm.advance(1_000);
+  world.failsOnce = NAME;
+  const restarted = caller.kernel.restart(NAME);
+  await swarm.advance(100);
+  const [reply] = await swarm.settle(Promise.all([call(NAME), restarted, swarm.stop(host)]));
+  expect(reply).toBe(1);
+});
