@@ -12,8 +12,12 @@ import {
   type RowResult,
   type RowSave,
 } from '../backend/store-backend.js';
-import type { SelectedRow } from './mysql-statements.js';
 import { NO_ENTRIES } from '../json/readable-entries.js';
+
+export interface SelectedRow extends FullRow {
+  /** True if the select has looked for an entry of this row, and found it. */
+  readonly hasEntry: boolean;
+}
 
 export interface RowChange {
   /** A `save` is an update that also sets `saved_at`. */

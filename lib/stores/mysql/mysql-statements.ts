@@ -4,19 +4,14 @@
 // character set and SQL mode. Parameters would need a prepared statement for each batch size, and a server allows only so many.
 import { Buffer } from 'node:buffer';
 import type { TextRow } from './mysql-sessions.js';
-import type { RowChange } from './mysql-changes.js';
-import type { DueRequest, EntryCheck, FullRow, StoreEntry } from '../backend/store-backend.js';
+import type { RowChange, SelectedRow } from './mysql-changes.js';
+import type { DueRequest, EntryCheck, StoreEntry } from '../backend/store-backend.js';
 
 /**
  * How much of a row to read: only the columns of `StoreRow`, also its reminders and call records, or also its state. A list is like `row`,
  * and also looks for these entries.
  */
 export type Detail = keyof typeof SELECTED | readonly EntryCheck[];
-
-export interface SelectedRow extends FullRow {
-  /** True if the select has looked for an entry of this row, and found it. */
-  readonly hasEntry: boolean;
-}
 
 const ROW_COLUMNS = 'name, registration, type, args, `groups`, fence, node, revision, format';
 const SELECTED = {

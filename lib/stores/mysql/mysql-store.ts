@@ -7,6 +7,7 @@ import {
   decideSave,
   type Decision,
   type RowChange,
+  type SelectedRow,
 } from './mysql-changes.js';
 import {
   blameTable,
@@ -26,14 +27,7 @@ import {
   type TypeOrmDataSource,
   usesOtherDriver,
 } from './mysql-sessions.js';
-import {
-  type Detail,
-  entryOf,
-  type Lock,
-  MysqlStatements,
-  rowOf,
-  type SelectedRow,
-} from './mysql-statements.js';
+import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
 import { serverWarnings } from './mysql-settings.js';
 import { prepareTable } from './mysql-tables.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
