@@ -12,9 +12,10 @@ import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 
 /**
- * The size limit for a query or reply. Replies have a bounded number of items, so only a bug could exceed it.
+ * A query or reply can have the size of two payloads plus this, which still fits in a frame. The largest ones are saves, whose entries
+ * are JSON, and have about 50 bytes of overhead each.
  */
-const MAX_BYTES = 4 * 1024 * 1024;
+const SLACK_BYTES = 15 * 1024 * 1024;
 
 /** Handles a query from any node, including this one. If it throws, the error is sent to the caller. */
 export type QueryHandler = (topic: string, data: unknown) => unknown;
@@ -23,6 +24,8 @@ export interface QueriesParts {
   readonly self: NodeId;
   readonly runtime: Runtime;
   readonly transport: Transport;
+  readonly maxPayloadBytes: number;
+  maxPayloadBytesFor(node: NodeId): number;
   readonly codec: PayloadCodec;
   readonly refs: RefFactory;
 }
@@ -52,7 +55,7 @@ export class Queries {
     if (node === self) return this.queryHandler(topic, data);
     if (!this.canAsk(node))
       throw new NotHandledError(node, "the node isn't connected, or is too old to support queries");
-    const body = this.encode(data);
+    const body = this.encode(node, data);
     const pending = (this.pending ??= new PendingRequests(runtime));
     const answer = await new Promise<QueryAnswerFrame | undefined>((resolve, reject) => {
       const id = pending.add(node, timeoutMs, {
@@ -70,7 +73,7 @@ export class Queries {
   onQuery(from: NodeId, { id, topic, body }: QueryFrame): void {
     // Decode the body synchronously, because it's a view into the receive buffer.
     const answer = async (): Promise<Uint8Array> =>
-      this.encode(await this.queryHandler(topic, this.parts.codec.decode(body)));
+      this.encode(from, await this.queryHandler(topic, this.parts.codec.decode(body)));
     answer().then(
       (encoded) => this.send(from, id, encoded, null),
       (error: unknown) => this.send(from, id, new Uint8Array(0), toWireError(asSwarmError(error))),
@@ -96,8 +99,10 @@ export class Queries {
     this.parts.transport.send(to, { kind: FrameKind.QueryAnswer, id, body, error });
   }
 
-  private encode(value: unknown): Uint8Array {
-    return this.parts.codec.encode(value, { root: 'query', instances: 'flatten', maxBytes: MAX_BYTES });
+  private encode(to: NodeId, value: unknown): Uint8Array {
+    const { codec, maxPayloadBytes, maxPayloadBytesFor } = this.parts;
+    const maxBytes = 2 * Math.min(maxPayloadBytes, maxPayloadBytesFor(to)) + SLACK_BYTES;
+    return codec.encode(value, { root: 'query', instances: 'flatten', maxBytes });
   }
 }
 

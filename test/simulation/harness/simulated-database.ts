@@ -1,6 +1,7 @@
 import { memoryStore } from '../../../lib/stores/memory-store.js';
 import { StoreBackend } from '../../../lib/stores/index.js';
-import { RowFormat, type RowResult } from '../../../lib/stores/backend/store-backend.js';
+import { RejectedRowError } from '../../../lib/stores/backend/rejected-row.error.js';
+import { RowFormat, type RowResult, type RowSave } from '../../../lib/stores/backend/store-backend.js';
 import type { VirtualRuntime, VirtualScheduler } from '../../../lib/common/runtime/virtual-runtime.js';
 
 /** Maximum one-way latency for a statement or its result. */
@@ -29,6 +30,8 @@ export class SimulatedDatabase {
   delayMs: (key: string) => number = () => 0;
   /** Returns when a statement's connection is cut, if it is: before the statement runs, or after it has taken effect. */
   cut: () => 'before' | 'after' | undefined = () => undefined;
+  /** Returns true for a save that violates a constraint. */
+  rejects: ((request: RowSave) => boolean) | undefined;
   /** The statements that are held up on their way to the database, by node. */
   private readonly stalled = new Map<string, Array<() => void>>();
   /** The results that are held up on their way back, by node. */
@@ -235,7 +238,20 @@ class SimulatedClient extends StoreBackend {
   }
 
   save(...[cluster, requests]: Parameters<Rows['save']>): ReturnType<Rows['save']> {
+    const { rejects } = this.server;
+    if (rejects && requests.some(rejects))
+      return this.find(cluster, []).then(() =>
+        Promise.reject(new RejectedRowError('it violates a constraint')),
+      );
     return this.change(cluster, requests, (rows, allowed) => rows.save(cluster, allowed), requests.length);
+  }
+
+  override isRowError(error: unknown): boolean {
+    return error instanceof RejectedRowError;
+  }
+
+  override async prepareEntries(cluster: string): Promise<void> {
+    await this.find(cluster, []);
   }
 
   remove(...[cluster, requests]: Parameters<Rows['remove']>): ReturnType<Rows['remove']> {

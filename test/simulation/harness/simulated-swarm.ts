@@ -226,7 +226,7 @@ export class SimulatedSwarm {
       runtime,
       codec,
       mailboxLimit: this.options.mailboxLimit ?? 10_000,
-      maxPayloadBytes: 1 << 20,
+      maxPayloadBytes: this.options.kernel?.maxPayloadBytes ?? 1 << 20,
       debug: false,
       logger,
     });

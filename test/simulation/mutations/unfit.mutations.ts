@@ -6,6 +6,9 @@ import { PeerStores, type ProbeResult } from '../../../lib/kernel/durability/sto
 import { Roster } from '../../../lib/kernel/durability/store/roster.js';
 import { StoreComparison } from '../../../lib/kernel/durability/store/store-comparison.js';
 import { StoreConnection } from '../../../lib/kernel/durability/store/store-connection.js';
+import { StoreRequests } from '../../../lib/kernel/durability/store/store-requests.js';
+import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
+import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import type { NodeFault } from '../../../lib/protocol/node-info.js';
 import type { Outcome } from '../runs/outcome.js';
 import {
@@ -15,6 +18,7 @@ import {
   ownFault,
   sharedFault,
   slowDatabase,
+  unsavedCasts,
   wrongClockJoins,
 } from '../runs/unfit-nodes.run.js';
 import type { SimulatedHistory } from './histories.js';
@@ -41,6 +45,35 @@ export const unfitMutations: readonly Mutation[] = [
     history: historyOf(ownFault, 'hangingStatements'),
     withinSeeds: 4,
     plant: () => replaceMethod(StoreConnection, StoreConnection.prototype.abandonRequests, () => undefined),
+  },
+  {
+    name: "doesn't abandon its hanging saves",
+    promise: /^P16: replies were/,
+    history: historyOf(ownFault, 'hangingStatements'),
+    withinSeeds: 4,
+    plant: () =>
+      replaceMethod<unknown, Parameters<StoreRequests<{ name: string }, unknown>['abandon']>, void>(
+        StoreRequests,
+        StoreRequests.prototype.abandon,
+        (_, abandon, errorFor) =>
+          errorFor({ name: '' }).operation === 'save' ? undefined : abandon(errorFor),
+      ),
+  },
+  {
+    name: 'restarts an unsaved worker when it steps aside',
+    promise: /^P16: casts were lost/,
+    history: historyOf(unsavedCasts, 'refusedStatements'),
+    withinSeeds: 3,
+    plant: () =>
+      replaceMethod<OutgoingMoves, Parameters<OutgoingMoves['move']>, void>(
+        OutgoingMoves,
+        OutgoingMoves.prototype.move,
+        (moves, move, row, ...rest) => {
+          const { host, supervisor } = moves['parts'] as unknown as HandoffParts;
+          if (host.stateOf(row.name)?.isSaved === false) supervisor.stepAside(row);
+          move(row, ...rest);
+        },
+      ),
   },
   {
     name: 'assumes that its peers can use the store',

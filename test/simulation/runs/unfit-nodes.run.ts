@@ -1,8 +1,14 @@
 // One node loses its database or has a wrong clock, or all nodes do. A node with a fault of its own steps aside, and no
 // retried call fails. A shared fault moves no worker, and one that comes and goes moves them only once (guarantee P16).
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { ListCalls } from '../harness/list-calls.js';
 import type { SimulatedRelease } from '../harness/builds.js';
-import { type SimulatedNode, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
+import {
+  namesWhere,
+  type SimulatedNode,
+  SimulatedSwarm,
+  type SimulationOptions,
+} from '../harness/simulated-swarm.js';
 import { storedLists } from '../harness/stored-lists.js';
 import { outcomeOf, type Outcome } from './outcome.js';
 
@@ -164,6 +170,40 @@ export function ownFault(seed: number, fault: NodeFaultName, release?: Simulated
     await swarm.advance(RETURN_MS);
     await cluster.stopLoad();
     cluster.check(cluster.hostedBy(node).join() === own.join(), "the node didn't get its workers back");
+  });
+}
+
+/** A worker's host has a fault while casts arrive whose handler waits for its save. Each must count, in order. */
+export function unsavedCasts(seed: number, fault: NodeFaultName): Promise<Outcome> {
+  const log = workerType('List', {
+    ...{ isStored: true, fields: [{ key: 'items', name: 'items' }], create: () => ({ items: [] }) },
+    handler: (pattern) => ({
+      accepts: 'message',
+      async invoke(instance, item, { worker }) {
+        const { items } = instance as { items: unknown[] };
+        if (pattern !== 'push') return items;
+        items.push(item);
+        return worker.save();
+      },
+    }),
+  });
+  const cluster = new UnfitCluster(seed, { definitions: () => new Map([['List', log]]) });
+  const { swarm } = cluster;
+  return runOf(cluster, async () => {
+    await swarm.form(3);
+    const [host, { kernel }] = swarm.nodes as [SimulatedNode, SimulatedNode];
+    const [name] = namesWhere(1, (home) => home(7000, 7001, 7002) === 7000) as [string];
+    await swarm.settle(kernel.register(name, 'List', undefined, {}));
+    const sent = Array.from({ length: 100 }, (_, index) => index);
+    for (const data of sent) {
+      if (data === 10) NODE_FAULTS[fault](swarm, host);
+      kernel.cast(name, { pattern: 'push', data });
+      await swarm.advance(200);
+    }
+    cluster.check(kernel.lookup(name)?.node !== host.kernel.self.id, `the unfit node kept ${name}`);
+    const read = { pattern: 'read', data: undefined, timeoutMs: 5_000, chain: [] };
+    const items = String(await swarm.settle(kernel.call(name, read)));
+    cluster.check(items === sent.join(), `casts were lost or reordered: ${items}`);
   });
 }
 
