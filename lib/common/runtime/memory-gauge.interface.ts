@@ -2,6 +2,8 @@
 export interface MemoryReading {
   /** The share that survived the last full garbage collection, or an upper bound if there has been none. */
   readonly live: number;
+  /** Like `live`, but the limit includes the room that the garbage collector needs to stay fast. */
+  readonly liveOfAll: number;
   /** The share in use now, including garbage. */
   readonly used: number;
   /** Names the limit in a log line, as in "the usable heap of 128 MiB". */

@@ -11,7 +11,7 @@ import * as v8 from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
 import type { MemoryGauge, MemoryReading } from './memory-gauge.interface.js';
-import { containerLimit, MIB, usableHeap } from './memory-limits.js';
+import { containerLimit, MIB, oldSpaceLimit, usableHeap } from './memory-limits.js';
 
 /** The share of a limit from which collections are recorded. Recording slows down each of them. */
 const RECORDED_FROM = 0.5;
@@ -30,15 +30,17 @@ export function processMemory(limitBytes: number | false | undefined): MemoryGau
     return undefined;
   // Without a container limit, the result is 0, `undefined`, or 2^64, depending on the version.
   const constrainedBytes = constrainedMemory() || Infinity;
-  const heapBytes = usableHeap({
+  const settings = {
     reportedBytes: v8.getHeapStatistics().heap_size_limit,
     flags: `${env['NODE_OPTIONS'] ?? ''} ${execArgv.join(' ')}`,
     systemBytes: Math.min(totalmem(), constrainedBytes),
     threadMib: resourceLimits.maxOldGenerationSizeMb,
-  });
+  };
+  const heapBytes = usableHeap(settings);
+  const spareBytes = oldSpaceLimit(settings) - heapBytes;
   return limitBytes === undefined
-    ? new ProcessMemory(heapBytes, containerLimit(constrainedBytes))
-    : new ProcessMemory(heapBytes, limitBytes, 'the memoryLimitBytes');
+    ? new ProcessMemory(heapBytes, containerLimit(constrainedBytes), spareBytes)
+    : new ProcessMemory(heapBytes, limitBytes, spareBytes, 'the memoryLimitBytes');
 }
 
 export class ProcessMemory implements MemoryGauge {
@@ -55,6 +57,8 @@ export class ProcessMemory implements MemoryGauge {
   constructor(
     private readonly maxHeapBytes: number,
     private readonly maxContainerBytes: number,
+    /** The part of the heap beyond `maxHeapBytes`. */
+    private readonly spareHeapBytes = 0,
     limitName = "the container's limit",
   ) {
     const { total_physical_size: heapBytes, external_memory: bufferBytes } = v8.getHeapStatistics();
@@ -79,6 +83,7 @@ export class ProcessMemory implements MemoryGauge {
     );
     return {
       live: Math.max(heapLive, containerLive),
+      liveOfAll: Math.max(this.liveHeapBytes / (this.maxHeapBytes + this.spareHeapBytes), containerLive),
       used,
       limit: heapLive >= containerLive ? this.heapLimit : this.containerLimit,
       needsCollection: containerUsed >= COLLECTED_FROM,

@@ -7,6 +7,8 @@ export class SimulatedHeap implements MemoryGauge {
   /** The most units that were ever needed at once. A real process would have crashed above 100. */
   peak = 0;
   forcedCollections = 0;
+  /** The units beyond the limit that the garbage collector needs. */
+  spare = 0;
   private needed = 0;
   private garbage = 0;
   private measured = 0;
@@ -30,7 +32,13 @@ export class SimulatedHeap implements MemoryGauge {
 
   read(): MemoryReading {
     const used = (this.needed + this.garbage) / LIMIT;
-    return { live: this.measured / LIMIT, used, limit: 'the simulated heap', needsCollection: false };
+    return {
+      live: this.measured / LIMIT,
+      liveOfAll: this.measured / (LIMIT + this.spare),
+      used,
+      limit: 'the simulated heap',
+      needsCollection: false,
+    };
   }
 
   collect(): void {
