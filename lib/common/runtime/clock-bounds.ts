@@ -29,10 +29,15 @@ export class ClockBounds {
   changedAt = -Infinity;
   /** The wall clock minus the monotonic clock, as last confirmed. */
   private offsetMs: number;
-  private jump: { readonly offsetMs: number; readonly seenAt: number } | undefined;
+  private jump: { readonly offsetMs: number; seenAt: number } | undefined;
 
   constructor(private readonly clock: Pick<Clock, 'now' | 'wallClock'>) {
     this.offsetMs = clock.wallClock() - clock.now();
+  }
+
+  /** Called while other clocks prove this one wrong, so that its jump isn't confirmed. */
+  doubt(): void {
+    if (this.jump) this.jump.seenAt = this.clock.now();
   }
 
   read(): TimeBounds {

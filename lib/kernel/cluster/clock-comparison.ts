@@ -57,6 +57,11 @@ export class ClockComparison {
     this.trustedOffsetMs = parts.runtime.wallClock() - this.startedAt;
   }
 
+  /** True if the last comparison went against this node's clock. */
+  get isContradicted(): boolean {
+    return this.verdictAt !== undefined;
+  }
+
   /** Reads this node's clocks. */
   read(): ClockReading {
     const { runtime } = this.parts;

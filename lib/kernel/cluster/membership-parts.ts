@@ -43,7 +43,7 @@ export interface MembershipListener {
   /** Called when a member links or announces a new status. */
   nodeStatusChanged(member: Member): void;
   /** Called once per heartbeat, even without peers. */
-  heartbeat(): void;
+  heartbeat(isClockContradicted: boolean): void;
   /** Called when this node has finished joining and may start workers. */
   selfUp(): void;
   /** Called when this node rejoins under a new incarnation. */

@@ -307,8 +307,8 @@ export class Membership {
   /** Checks the wall clock every heartbeat, until the runtime is closed. */
   private watchClock(): void {
     const { runtime, options, listener } = this.parts;
-    listener.heartbeat();
     this.clocks.compare();
+    listener.heartbeat(this.clocks.isContradicted);
     runtime.after(options.heartbeatMs, () => this.watchClock());
   }
 

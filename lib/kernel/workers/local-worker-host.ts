@@ -163,7 +163,8 @@ export class LocalWorkerHost implements WorkerHost {
     observer?.attached?.(services.node);
   }
 
-  observeClock(): void {
+  observeClock(isContradicted: boolean): void {
+    if (isContradicted) this.shared?.clockBounds.doubt();
     this.shared?.clockBounds.read();
   }
 

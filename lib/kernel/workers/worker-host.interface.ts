@@ -109,7 +109,7 @@ export interface WorkerHost {
   /** Called once, when the node's ID is known. Only `allowMessagesUntil` may be called earlier. */
   attach(services: WorkerServices): void;
   /** Called regularly, so that a jump of the wall clock is timed from its start, even while no worker reads the clock. */
-  observeClock(): void;
+  observeClock(isContradicted: boolean): void;
   /**
    * The types that this node can start: the application has the class, and the node has the labels it
    * requires.

@@ -24,6 +24,7 @@ const SLOW = [
   'test/unit/kernel/assembly/own-warnings.spec.ts',
   'test/unit/kernel/handoff/slow-starts.spec.ts',
   'test/unit/kernel/messaging/router-moves.spec.ts',
+  'test/unit/kernel/registration/manual-restarts.spec.ts',
   'test/unit/kernel/tracker/log-publisher.spec.ts',
   'test/unit/kernel/workers/mailbox/admission.spec.ts',
   'test/unit/kernel/workers/tasks/parallel-model.spec.ts',

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
+import { namesWhere, SimulatedSwarm } from '../../../simulation/harness/simulated-swarm.js';
 import { workerType } from '../assembly/support/kernel-swarm.js';
 import { type Counter, type RetryingOptions, retryingSwarm } from '../messaging/support/retrying-swarm.js';
 
@@ -124,4 +125,23 @@ it('refuses a local object', async () => {
   const { swarm, host, restart } = await started();
   await swarm.settle(host().kernel.registerLocal('socket', workerType('Socket'), {}));
   await expect(restart(1_000, 'socket')).rejects.toThrow('registerLocal');
+});
+
+it('restarts only the workers of newer nodes beside 0.5.0', async () => {
+  const definitions = () => new Map([['Lamp', workerType('Lamp')]]);
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    definitions,
+    release: '0.5.0',
+    isReleased: (index) => index === 1,
+  });
+  await swarm.form(2);
+  const { kernel } = swarm.nodes[0]!;
+  async function restartAt(port: number): Promise<boolean> {
+    const [name] = namesWhere(1, (home) => home(7000, 7001) === port) as [string];
+    await swarm.settle(kernel.register(name, 'Lamp', undefined, {}));
+    return swarm.settle(kernel.restart(name));
+  }
+  expect(await restartAt(7000)).toBe(true);
+  await expect(restartAt(7001)).rejects.toThrow('older release');
 });

@@ -119,10 +119,10 @@ describe('a worker below its capacity', () => {
     async ({ workers, pattern }) => {
       const { offer, advance } = await loadedHost(workers);
       let count = 0;
-      const calls = await offer(100, 3_000, () => ({
+      const calls = await offer(400, 3_000, () => ({
         pattern,
-        ms: ++count <= 12 ? 150 : 0,
-        timeoutMs: count === 4 ? 200 : 5_000,
+        ms: ++count <= 40 ? 50 : 0,
+        timeoutMs: count === 25 ? 200 : 5_000,
       }));
       await advance(5_000);
       expect(failed(calls).filter(({ timeoutMs }) => timeoutMs === 5_000)).toEqual([]);
