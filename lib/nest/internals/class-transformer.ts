@@ -94,7 +94,7 @@ async function findStorage(logger: KernelLogger): Promise<MetadataStorage | unde
 
 async function loadTransformer(): Promise<Transformer | undefined> {
   try {
-    return await import(/* webpackMode: "eager" */ 'class-transformer' as string);
+    return await import('class-transformer' as string);
   } catch {
     try {
       return require('class-transformer');
@@ -106,7 +106,7 @@ async function loadTransformer(): Promise<Transformer | undefined> {
 
 async function loadCommonJsStorage(): Promise<StorageModule | undefined> {
   try {
-    return await import(/* webpackMode: "eager" */ 'class-transformer/cjs/storage.js' as string);
+    return await import('class-transformer/cjs/storage.js' as string);
   } catch {
     try {
       return require('class-transformer/cjs/storage.js');
@@ -118,7 +118,7 @@ async function loadCommonJsStorage(): Promise<StorageModule | undefined> {
 
 async function loadBundledStorage(): Promise<StorageModule | undefined> {
   try {
-    return await import(/* webpackMode: "eager" */ 'class-transformer/esm5/storage.js' as string);
+    return await import('class-transformer/esm5/storage.js' as string);
   } catch {
     return undefined;
   }

@@ -40,7 +40,7 @@ export function ownMysqlPool(given: ConnectionOptions): { pool: OwnedPool; clien
 /** Bundlers accept a missing package only if the import is directly inside `try`, and Jest may support only `require`. */
 async function loadDriver(): Promise<Driver> {
   try {
-    return await import(/* webpackMode: "eager" */ 'mysql2' as string);
+    return await import('mysql2' as string);
   } catch (error) {
     try {
       return require('mysql2');

@@ -34,7 +34,7 @@ export function ownPostgresPool(connectionString: string): { pool: OwnedPool; cl
 /** Bundlers accept a missing package only if the import is directly inside `try`, and Jest may support only `require`. */
 async function loadDriver(): Promise<Driver> {
   try {
-    return await import(/* webpackMode: "eager" */ 'pg' as string);
+    return await import('pg' as string);
   } catch (error) {
     try {
       return require('pg');

@@ -104,7 +104,9 @@ export class Callers {
     const registry = app!.get(library.SwarmRegistry);
     if (pattern === 'unregister') return registry.unregister(name);
     if (pattern === 'restart') return registry.restart(name);
-    const ledger = registry.ref(name, 'Ledger');
+    const plain = registry.ref(name, 'Ledger');
+    // A user's calls have their own keys and replies. Release 0.5 has no `as()`.
+    const ledger = id % 3 === 0 && 'as' in plain ? plain.as({ id: 'ada' }) : plain;
     if (pattern === 'cast') return ledger.cast('put', id);
     const hasKey = (this.plan.calls === 'keyed' || this.plan.calls === 'incremental') && pattern !== 'fail';
     return ledger.call(pattern, target ?? id, {
