@@ -1,9 +1,9 @@
 // An existing application, which has pinned an older Nest, installs the library and bundles it.
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'rolldown';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { NPM_SETTINGS, pack, versionsOf } from './support/fresh-app.js';
 import { codeBelow } from './support/pages.js';
 import { run, runShell } from './support/run.js';
@@ -23,10 +23,12 @@ SwarmWorker()(Account);
 
 const store = process.argv[2] && postgresStore({ connectionString: process.argv[2] });
 const imports = [SwarmModule.forRoot({ discovery: [], store })];
-const app = await NestFactory.createApplicationContext({ module: class App {}, imports, providers: [Account] }, { logger: false });
+const app = await NestFactory.createApplicationContext({ module: class App {}, imports, providers: [Account] }, { logger: ['warn'] });
 console.log(JSON.stringify(await app.get(SwarmRegistry).ref('a', Account).as({ id: 1 }).call('owner')));
-await app.close();
+process.exit();
 `;
+
+const LOADER = 'node_modules/nestjs-swarm/dist/nest/internals/class-transformer.js';
 
 let folder: string;
 let app: string;
@@ -58,6 +60,13 @@ it("hides fields in a bundle that has class-transformer's ES modules, as webpack
     output: { file: join(app, 'bundle.mjs'), codeSplitting: false, keepNames: true },
   });
   expect(await run(process.execPath, ['bundle.mjs'], app)).toBe('{"name":"Ada"}\n');
+});
+
+it('warns if a missing chunk keeps it from reading the decorators', async () => {
+  const source = await readFile(join(app, LOADER), 'utf8');
+  onTestFinished(() => writeFile(join(app, LOADER), source));
+  await writeFile(join(app, LOADER), source.replace("import('class-transformer')", "import('./689.js')"));
+  expect(await run(process.execPath, ['main.mjs'], app)).toContain('[hidden-fields:class-transformer]');
 });
 
 it("says how to install a store's missing driver", async () => {

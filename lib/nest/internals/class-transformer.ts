@@ -5,6 +5,7 @@
 // support only `require`.
 import type { ClassRules, HiddenFieldsSource } from '../../common/payload/hidden-fields.js';
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
+import { messageOf } from '../../common/errors/thrown.js';
 
 /** `TransformationType.CLASS_TO_PLAIN` */
 const TO_PLAIN = 1;
@@ -76,8 +77,8 @@ function rulesIn(storage: MetadataStorage, cls: object): ClassRules {
 
 async function findStorage(logger: KernelLogger): Promise<MetadataStorage | undefined> {
   const transformer = await loadTransformer();
-  if (typeof transformer?.Exclude !== 'function') return undefined;
-  transformer.Exclude()(Probe.prototype, 'probe');
+  if (!transformer) return undefined;
+  transformer.Exclude?.()(Probe.prototype, 'probe');
   for (const load of [loadCommonJsStorage, loadBundledStorage]) {
     const storage = (await load())?.defaultMetadataStorage;
     if (storage?.getExcludedProperties(Probe, TO_PLAIN).length) return storage;
@@ -87,15 +88,17 @@ async function findStorage(logger: KernelLogger): Promise<MetadataStorage | unde
     subject: 'class-transformer',
     problem:
       "The decorators of class-transformer can't be read in this build, so @Exclude() hides nothing in workers' replies",
-    remedy: 'Leave class-transformer out of the bundle, or put ClassSerializerInterceptor on the handlers',
+    remedy: "Deploy all of the bundle's files, or leave class-transformer out of it",
   });
   return undefined;
 }
 
-async function loadTransformer(): Promise<Transformer | undefined> {
+/** Resolves to `undefined` if the package isn't installed, and to an empty object if a bundle's chunk is missing. */
+async function loadTransformer(): Promise<Partial<Transformer> | undefined> {
   try {
     return await import('class-transformer' as string);
-  } catch {
+  } catch (error) {
+    if (/Cannot find module '[^']+\.[cm]?js'/.test(messageOf(error))) return {};
     try {
       return require('class-transformer');
     } catch {
