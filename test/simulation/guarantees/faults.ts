@@ -29,7 +29,7 @@ export class Faults {
     if (guarantee === 'one' || guarantee === 'retry') return this.once(1, plan.fault);
     if (guarantee === 'quorum')
       return this.once((this.size - 1) / 2, this.random() < 0.4 ? 'partition' : plan.fault);
-    return this.anything();
+    return plan.storeFaults === 'oneOutage' ? this.loseDatabase(this.pick(1)) : this.anything();
   }
 
   /** Returns up to `count` random nodes that have started. */

@@ -12,6 +12,8 @@ export interface Outside {
   isTroubled: boolean;
   /** The number of entries that handlers have made. */
   runs: number;
+  /** The IDs of the messages whose handler has made an entry. */
+  readonly handled: Set<number>;
   /** The IDs of the calls that have made their worker fail. */
   readonly failedCalls: Set<number>;
   /** The IDs of the calls whose entry a cast has exposed. */
@@ -85,6 +87,7 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
     /** Each run makes a different entry, so that no merge can hide a repeat. */
     put(id: number): void {
       const entry = `${id}.${++outside.runs}`;
+      outside.handled.add(id);
       outside.log(`n${node.port} "${this.worker.name}" puts ${entry}`);
       if (plan.state === 'reminders') this.worker.remind('never', { inMs: 1e9, key: entry });
       else this.entries.push(entry);
@@ -122,7 +125,9 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
     }
 
     timer(id: number): void {
-      this.timers.add(node.setTimeout(() => this.announce(id), 200));
+      // A timer is a side effect, which a retried handler may repeat.
+      const isNew = (): boolean => !this.read().some((entry) => idOf(entry) === id);
+      this.timers.add(node.setTimeout(() => isNew() && this.announce(id), 200));
     }
 
     fail(id: number): void {

@@ -14,7 +14,7 @@ export interface Checks {
 
 export interface History {
   readonly calls: readonly Call[];
-  /** The IDs of the calls whose entry a cast has exposed. */
+  /** The IDs of the calls whose entry a cast has exposed, and of the casts that must count. */
   readonly announced: ReadonlySet<number>;
   /** Each worker's entries in the end, or `undefined` if it never replied. */
   readonly finals: ReadonlyMap<string, readonly number[] | undefined>;

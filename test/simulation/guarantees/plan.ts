@@ -36,6 +36,8 @@ const FEATURES = {
   build: [0, 'current', 'upgrade', 'released'],
   /** Whether an operator restarts workers. */
   restarts: [0.3, 'no', 'yes'],
+  /** With `oneOutage`, the only fault of a cluster with a store is that one node loses it, and steps aside. */
+  storeFaults: [0.1, 'any', 'oneOutage'],
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -67,6 +67,7 @@ class GuaranteeRun {
       isTroubled: false,
       runs: 0,
       failedCalls: new Set(),
+      handled: new Set(),
       announced: new Set(),
       log,
     };
@@ -100,7 +101,10 @@ class GuaranteeRun {
         story: world.story,
       };
     }
-    const history = { calls: callers.calls, announced: outside.announced, finals };
+    const casts = callers.calls.flatMap(({ id, pattern }) =>
+      this.onlyStepsAside && pattern === 'cast' && outside.handled.has(id) ? id : [],
+    );
+    const history = { calls: callers.calls, announced: new Set([...outside.announced, ...casts]), finals };
     // Within a guarantee's budget, nothing may be lost, so every alarm is false. Older nodes raise some that can't be fixed.
     const alarms = this.plan.build === 'current' ? [...world.alarms] : [];
     const violations = [
@@ -110,6 +114,14 @@ class GuaranteeRun {
     return { violations, story: world.story };
   }
 
+  /** True if no worker may restart, so that every cast that was handled must count, and calls must stay in order. */
+  private get onlyStepsAside(): boolean {
+    const { storeFaults, condition, restarts } = this.plan;
+    return (
+      hasStore(this.guarantee) && storeFaults === 'oneOutage' && condition === 'none' && restarts === 'no'
+    );
+  }
+
   private checks(): Checks {
     const { guarantee, plan } = this;
     // No call can succeed while its worker can't start, and the README says so.
@@ -117,7 +129,7 @@ class GuaranteeRun {
     return {
       noFailures: (guarantee === 'deploy' || guarantee === 'retry') && startsInTime,
       noStaleReads: guarantee !== 'store',
-      nodeOrder: guarantee === 'deploy' && plan.calls !== 'concurrent',
+      nodeOrder: (guarantee === 'deploy' || this.onlyStepsAside) && plan.calls !== 'concurrent',
       isOrdered: plan.state !== 'reminders',
     };
   }

@@ -47,6 +47,7 @@ const BUILDS = {
 export class Node {
   readonly clocks = { wallAheadMs: 0 };
   readonly heap = new SimulatedHeap();
+  readonly built = promiseWithResolvers<void>();
   readonly runtime: VirtualRuntime;
   /** Set once the application has bootstrapped. */
   app: INestApplicationContext | undefined;
@@ -103,6 +104,8 @@ export class World {
   private readonly scheduler: VirtualScheduler;
   private readonly network: MemoryNetwork;
   private readonly random: () => number;
+  /** The applications to build. That loads modules in real time, so virtual time stands still, and they take turns. */
+  private readonly builds: Array<() => Promise<unknown>> = [];
   private readonly cleanups: Array<() => Promise<void>> = [];
 
   constructor(private readonly options: WorldOptions) {
@@ -140,10 +143,13 @@ export class World {
     for (const yielder of yielders) yielder.yieldIfDue = (result) => result;
     try {
       let isDone = false;
-      await Promise.all([
-        work().finally(() => (isDone = true)),
-        this.scheduler.runUntil(() => isDone, Infinity),
-      ]);
+      const advance = async (): Promise<void> => {
+        while (!isDone) {
+          await this.scheduler.runUntil(() => isDone || this.builds.length > 0, Infinity);
+          await this.builds.shift()?.();
+        }
+      };
+      await Promise.all([work().finally(() => (isDone = true)), advance()]);
     } finally {
       for (const [index, yielder] of yielders.entries()) yielder.yieldIfDue = originals[index]!;
       for (const node of this.nodes) this.exit(node);
@@ -164,7 +170,13 @@ export class World {
       providers: node.providers,
     })
     class AppModule {}
-    const bootstrap = NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+    const bootstrap: Promise<INestApplicationContext> = new Promise(
+      (resolve) =>
+        void this.builds.push(() => {
+          resolve(NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false }));
+          return Promise.race([node.built.promise, bootstrap]);
+        }),
+    );
     await Promise.race([
       this.until(() => node.isGone || node.isReady, READY_WITHIN_MS, `${port} never became ready`),
       bootstrap.then((app) => {
@@ -261,6 +273,7 @@ export class World {
         })),
       // A killed node can't leave its cluster, but it has to remove its listeners from the real process.
       nodeBuilt: (stop) => {
+        node.built.resolve();
         const { promise: killed, resolve } = promiseWithResolvers<void>();
         const leave = kernel.stop.bind(kernel);
         kernel.stop = () => (node.isGone ? killed : Promise.race([leave(), killed]));

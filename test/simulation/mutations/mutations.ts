@@ -2,6 +2,7 @@ import { castMutations } from './cast.mutations.js';
 import { clockMutations } from './clock.mutations.js';
 import { collectionMutations } from './collection.mutations.js';
 import { endingMutations } from './ending.mutations.js';
+import { guaranteeMutations } from './guarantee.mutations.js';
 import { handlerMutations } from './handler.mutations.js';
 import { handoffMutations } from './handoff.mutations.js';
 import { linearizableMutations } from './linearizable.mutations.js';
@@ -44,4 +45,5 @@ export const mutations: readonly Mutation[] = [
   ...unfitMutations,
   ...clockMutations,
   ...versionMutations,
+  ...guaranteeMutations,
 ];

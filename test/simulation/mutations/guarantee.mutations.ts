@@ -1,0 +1,122 @@
+// Mutations that only some kinds of class or condition expose. The guarantee test must detect each from outside.
+import { ExpectedMembers } from '../../../lib/kernel/cluster/expected-members.js';
+import { MemoryPressure } from '../../../lib/kernel/cluster/memory-pressure.js';
+import { ReplicaNodeChoice } from '../../../lib/kernel/durability/replicas/replica-node-choice.js';
+import { SpareReplicas } from '../../../lib/kernel/durability/replicas/spare-replicas.js';
+import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.js';
+import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
+import { Activation } from '../../../lib/kernel/workers/activation.js';
+import { HandoffHooks } from '../../../lib/kernel/workers/handoff-hooks.js';
+import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
+import { type Guarantee, PLAIN, type Plan, textOf } from '../guarantees/plan.js';
+import { testGuarantee } from '../guarantees/run.js';
+import type { SimulatedHistory } from './histories.js';
+import { type Mutation, replaceGetter, replaceMethod } from './mutation.interface.js';
+
+function historyOf(guarantee: Guarantee, features: Partial<Plan>): SimulatedHistory {
+  const plan = { ...PLAIN, ...features };
+  return {
+    name: `the guarantee "${guarantee}" with ${textOf(plan)}`,
+    run: (seed) => testGuarantee(guarantee, seed, plan),
+  };
+}
+
+export const guaranteeMutations: readonly Mutation[] = [
+  {
+    name: "lets the replicas of a worker that can't start leave with their nodes",
+    promise: /^lost/,
+    history: historyOf('deploy', { condition: 'startsThrow' }),
+    withinSeeds: 5,
+    plant: () => replaceMethod(SpareReplicas, SpareReplicas.prototype.check, () => undefined),
+  },
+  {
+    name: 'acknowledges changes that its full peer has rejected',
+    promise: /^lost/,
+    history: historyOf('one', { condition: 'memoryFull', nodes: '2' }),
+    withinSeeds: 10,
+    plant() {
+      replaceMethod(
+        MemoryPressure,
+        MemoryPressure.prototype.admitsReplica,
+        (memory: MemoryPressure) => !memory['isCritical'](),
+      );
+      replaceMethod<ReplicaNodeChoice, [string], boolean>(
+        ReplicaNodeChoice,
+        ReplicaNodeChoice.prototype.isAtLimit,
+        (choice, _, node) => choice.isFull(node),
+      );
+    },
+  },
+  {
+    name: 'drops the unsaved casts of the workers that it gives up with its store',
+    promise: /^(announced|reordered)/,
+    history: historyOf('store', { storeFaults: 'oneOutage', casts: 'yes' }),
+    withinSeeds: 20,
+    plant: () =>
+      replaceMethod<OutgoingMoves, Parameters<OutgoingMoves['move']>, void>(
+        OutgoingMoves,
+        OutgoingMoves.prototype.move,
+        (moves, move, row, ...rest) => {
+          const { host, supervisor } = moves['parts'];
+          if (host.stateOf(row.name)?.isSaved === false) supervisor.stepAside(row);
+          move(row, ...rest);
+        },
+      ),
+  },
+  {
+    name: "takes a silent member's names for free after joining",
+    promise: /^(lost|stale)/,
+    history: historyOf('one', { during: 'deploy', fault: 'pause', die: 'slow', workers: '40' }),
+    withinSeeds: 30,
+    plant: () =>
+      replaceMethod<ExpectedMembers, Parameters<ExpectedMembers['memberListed']>, void>(
+        ExpectedMembers,
+        ExpectedMembers.prototype.memberListed,
+        (expected, _, info) => expected.memberNamed(info, info),
+      ),
+  },
+  {
+    name: 'keeps an outdated activation that has both handoff hooks',
+    promise: /^lost/,
+    history: historyOf('one', { fault: 'pause', begin: 'resume', conflict: 'reloads' }),
+    withinSeeds: 10,
+    plant: () => replaceMethod(RivalStates, RivalStates.prototype['isOutdated'], () => false),
+  },
+  {
+    name: 'lets an outdated activation hand over its own state fields',
+    promise: /^(returned|doubled)/,
+    history: historyOf('retry', {
+      fault: 'pause',
+      begin: 'resume',
+      conflict: 'merges',
+      deletes: 'entries',
+      state: 'collection',
+    }),
+    withinSeeds: 10,
+    plant: () => replaceMethod(HandoffHooks, HandoffHooks.prototype['replaceFields'], () => undefined),
+  },
+  {
+    name: 'keeps no lineage for a class that has only reminders',
+    promise: /^(lost|returned|doubled)/,
+    history: historyOf('retry', { fault: 'pause', state: 'reminders', deletes: 'entries' }),
+    withinSeeds: 10,
+    plant: () =>
+      replaceGetter(
+        DurableState,
+        (state) => state.lineage,
+        () => undefined,
+      ),
+  },
+  {
+    name: "sends a timer's cast without saving the timer's change",
+    promise: /^announced/,
+    history: historyOf('one', { writer: 'timer', workers: '40' }),
+    withinSeeds: 10,
+    plant: () =>
+      replaceMethod<Activation, Parameters<Activation['sendWhenSaved']>, void>(
+        Activation,
+        Activation.prototype.sendWhenSaved,
+        (activation, _, send) => activation.sendWithoutCapture(send),
+      ),
+  },
+];
