@@ -144,10 +144,9 @@ export class World {
     try {
       let isDone = false;
       const advance = async (): Promise<void> => {
-        while (!isDone) {
-          await this.scheduler.runUntil(() => isDone || this.builds.length > 0, Infinity);
-          await this.builds.shift()?.();
-        }
+        await this.scheduler.runUntil(() => isDone || this.builds.length > 0, Infinity);
+        await this.builds.shift()?.();
+        if (!isDone) await advance();
       };
       await Promise.all([work().finally(() => (isDone = true)), advance()]);
     } finally {
