@@ -32,6 +32,7 @@ export function durableWorkers(
 ): ReadonlyMap<string, WorkerDefinition> {
   const { key } = app;
   const stateOf = ({ name, tokens }: DurableCounter): ShownState => ({
+    name,
     registration:
       swarm()
         .ownRows(name)
@@ -42,10 +43,12 @@ export function durableWorkers(
     accepts,
     invoke(instance, payload, context: SwarmContext) {
       const worker = instance as DurableCounter;
-      swarm().states.handling(worker.name, key, stateOf(worker));
+      const before = stateOf(worker);
+      swarm().states.handling(key, before);
       const answered = (): ShownState => {
         if (pattern.endsWith('add')) worker.tokens.push(String(payload));
-        return stateOf(worker);
+        // The row may be gone by now.
+        return { ...before, tokens: [...worker.tokens] };
       };
       const answer: unknown = invoke(instance, payload, context);
       if (!(answer instanceof Promise)) return answered();

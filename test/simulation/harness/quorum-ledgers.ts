@@ -8,7 +8,7 @@ import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { advanceUntil, haveRecovered } from './recovery.js';
 import { SimulatedSwarm, type SimulatedNode, type SimulationOptions } from './simulated-swarm.js';
 
-const LEDGER: Partial<WorkerDefinition> = {
+export const LEDGER: Partial<WorkerDefinition> = {
   fields: [{ key: 'entries', name: 'entries' }],
   create: () => ({ entries: [] }),
   handler: () => ({

@@ -220,7 +220,7 @@ class StoredHistory {
       swarm.log(`"${name}" was not registered anew: ${message}`);
       this.maybeFree.add(name);
     };
-    await swarm.settle(kernel.unregister(name).catch(failed));
+    await swarm.settle(swarm.states.ending(name, kernel.unregister(name)).catch(failed));
     await this.register(kernel, name).catch(failed);
   }
 

@@ -38,7 +38,7 @@ export async function violationsAtRest(
  * Returns true if most voters were permanently replaced by nodes with new IDs. No node can then confirm that
  * the old voters have stopped, so quorum types can't run until a full cluster restart.
  */
-function isQuorumLost(alive: readonly SimulatedNode[]): boolean {
+export function isQuorumLost(alive: readonly SimulatedNode[]): boolean {
   const seen = alive.map(({ kernel }) => kernel.inspect());
   return (
     seen.every(({ missing }) => missing.length > 0) &&

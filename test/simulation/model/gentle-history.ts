@@ -79,6 +79,8 @@ const REST_AFTER_HANG_MS = 110_000;
 
 /** One in this many slow handlers never returns. */
 const HANGS_ONE_IN = 16;
+/** One in this many messages goes to any name, registered or not. */
+const STRAYS_ONE_IN = 9;
 
 const QUEUES_AT_REST = [
   'starts',
@@ -99,6 +101,8 @@ const QUEUES_AT_REST = [
 export class GentleHistory {
   readonly violations: string[] = [];
   private readonly expectedStates = new Map<string, ExpectedState>();
+  /** The names whose last acknowledged operation was a registration. */
+  private readonly registered = new Set<string>();
   private readonly pending = new Map<
     object,
     { readonly what: string; readonly node: SimulatedNode | undefined }
@@ -192,6 +196,7 @@ export class GentleHistory {
   private perform({ kind, choice }: Step<GentleKind>): void {
     const node = this.anyNode();
     const name = this.anyName();
+    const target = this.targetFor(name, choice);
     const steps: Record<GentleKind, () => void> = {
       register: () => this.register(node, name, {}),
       'register slowly': () => this.register(node, name, { takesMs: Math.floor(this.random() * 800) }),
@@ -201,12 +206,12 @@ export class GentleHistory {
       'register on all nodes': () => this.race(name),
       'register locally on two nodes': () => this.registerLocalRace(name),
       unregister: () => this.unregister(node, name),
-      call: () => this.call(node, name, this.random() < 0.2 ? 'slow-add' : 'add'),
+      call: () => this.call(node, target, this.random() < 0.2 ? 'slow-add' : 'add'),
       'call a slow handler': () =>
-        choice % HANGS_ONE_IN === 0 ? this.callHanging(node, name) : this.call(node, name, 'slow'),
-      'call a handler that throws': () => this.call(node, name, 'fail'),
-      'call one that fails': () => this.call(node, name, 'breakDown'),
-      cast: () => this.cast(node, name),
+        choice % HANGS_ONE_IN === 0 ? this.callHanging(node, target) : this.call(node, target, 'slow'),
+      'call a handler that throws': () => this.call(node, target, 'fail'),
+      'call one that fails': () => this.call(node, target, 'breakDown'),
+      cast: () => this.cast(node, target),
       'join a group': () => this.changeGroup(node, name, 'join'),
       'leave a group': () => this.changeGroup(node, name, 'leave'),
       publish: () => this.publish(node),
@@ -338,6 +343,7 @@ export class GentleHistory {
       (error) => {
         // An earlier registration of the name may have had a start that throws.
         if (!error) this.neverStarts.delete(name);
+        if (!error) this.registered.add(name);
         const mayBeGone = MORTAL_TYPES.includes(type) && !this.hasStableNode(name);
         if (!error) this.operationDecides(name, mayBeGone ? 'unknown' : 'present');
         else if (error.code === 'ERR_SWARM_WORKER_START')
@@ -376,11 +382,12 @@ export class GentleHistory {
     this.watch(
       `unregister ${name} from ${node.key}`,
       node,
-      node.kernel.unregister(name),
+      this.swarm.states.ending(name, node.kernel.unregister(name)),
       REGISTER_MS,
       (error) => {
         this.swarm.activations.stateMayBeLost(name);
         this.groups.forget(name);
+        if (!error) this.registered.delete(name);
         if (!error) this.operationDecides(name, 'absent');
       },
     );
@@ -618,6 +625,8 @@ export class GentleHistory {
       if (expected === 'present' && !row) violations.push(`P4: "${name}" was registered and is gone`);
       if (expected === 'absent' && kernel.explain(name).status !== 'unknown')
         violations.push(`"${name}" had ended and is back`);
+      if (kernel.explain(name).status === 'unknown' && swarm.activations.minTotal(name) > 0)
+        violations.push(`P9: "${name}" is gone with its acknowledged additions`);
       // Objects of this type have no counter.
       if (!row || row.type === 'Pinned' || this.hanging.has(name)) continue;
       // A slow handler may still be running after its caller has timed out.
@@ -640,6 +649,13 @@ export class GentleHistory {
 
   private anyName(): string {
     return `name-${Math.floor(this.random() * this.plan.names)}`;
+  }
+
+  /** Returns the name to send a message to. Most names are free, and a message to one of them checks little. */
+  private targetFor(name: string, choice: number): string {
+    const isContended = (this.inFlight.get(name) ?? 0) > 0;
+    if (!this.plan.hasStateLoad || isContended || choice % STRAYS_ONE_IN === 0) return name;
+    return [...this.registered][Math.floor(choice / STRAYS_ONE_IN) % this.registered.size] ?? name;
   }
 
   private anyType(): string {

@@ -10,6 +10,7 @@ import { GentleHistory, gentlePlansOf, type GentleKind } from './gentle-history.
 import type { Model } from './promises.js';
 import { REPAIRED_WITHIN_MS } from './quiescence.js';
 import { RoughHistory, roughPlans, type RoughKind } from './rough-history.js';
+import { ledgerWorkers } from './rough-ledgers.js';
 
 /** Nodes join and leave one at a time, and links fail briefly. Applications must not notice any of it. */
 export const gentle = gentleModel({});
@@ -155,6 +156,7 @@ function roughModel({ isMixed = false, isUpgrading = false }): Model<RoughKind> 
         nodesAt: (port) => ({ hosting: port !== CLIENT_PORT }),
         ...(isUpgrading && upgradeIn(seed)),
         ...(isMixed && { definitions: (app: SimulatedApp) => mixedOnceWorkers(size, swarm, app) }),
+        ...(plan.hasStateLoad && { moreDefinitions: ledgerWorkers(size) }),
       });
       const history = new RoughHistory(swarm, plan, size, isMixed);
       await history.run();

@@ -21,6 +21,11 @@ export interface Plan<Kind extends string = string> {
   /** The number of worker names. Fewer names mean more contention. */
   readonly names: number;
   readonly steps: ReadonlyArray<Step<Kind>>;
+  /**
+   * True if a gentle run aims its messages at registered names, and a rough run has workers with state fields. All new
+   * plans do. One that found a bug without that load needs its original timing.
+   */
+  readonly hasStateLoad?: boolean;
 }
 
 /** The relative frequency of each kind of step. */
@@ -55,6 +60,7 @@ export function plans<Kind extends string>(shape: PlanShape<Kind>): Arbitrary<Pl
       fc.array(step, { minLength: FEWEST_STEPS, maxLength: MOST_STEPS, size: 'max' }),
       fc.array(step, { maxLength: MOST_STEPS, size: 'max' }),
     ),
+    hasStateLoad: fc.constant(true),
   });
 }
 

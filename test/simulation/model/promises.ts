@@ -27,6 +27,11 @@ export function planOf<Kind extends string>({ plans }: Model<Kind>, seed: number
   return plan;
 }
 
+/** Returns a model whose seeds run without `Plan.hasStateLoad`. */
+export function withoutStateLoad(model: Model): Model {
+  return { ...model, plans: model.plans.map((plan) => ({ ...plan, hasStateLoad: false })) };
+}
+
 /**
  * Runs a seed and shrinks its plan if it violates a guarantee.
  *

@@ -12,6 +12,7 @@ import { isUp, type SimulatedNode, type SimulatedSwarm } from '../harness/simula
 import { nodeStates, violationsAtRest } from '../harness/swarm-at-rest.js';
 import { CutOffNodes } from './cut-off-nodes.js';
 import { plans, type Plan, type Step } from './plan.js';
+import { RoughLedgers } from './rough-ledgers.js';
 
 export type RoughKind = DisruptionKind | 'register' | 'unregister' | 'call' | 'call a slow handler';
 
@@ -30,6 +31,8 @@ const STOP_MS = 25_000;
 const BOOT_MS = 60_000;
 /** Virtual time between two calls. */
 const LOAD_EVERY_MS = 20;
+/** The number of writes to workers with state fields, per call to another worker. */
+const WRITES_PER_CALL = 0.2;
 /**
  * Time after the network heals within which the cluster must come to rest. It covers failure detection, a
  * rejoin, hanging handoffs, and a lease.
@@ -52,6 +55,7 @@ export class RoughHistory {
   private readonly names: NameHistory;
   /** The newest fencing token that each node has shown for each name. */
   private readonly seen = new Map<SimulatedNode, Map<string, number>>();
+  private readonly ledgers: RoughLedgers | undefined;
   private token = 0;
   private loading = true;
   /** Set when the last partition heals. */
@@ -69,6 +73,7 @@ export class RoughHistory {
   ) {
     this.nodes = plan.nodes + (isMixed ? 1 : 0);
     this.operations = new Operations(swarm);
+    this.ledgers = plan.hasStateLoad ? new RoughLedgers(swarm, this.operations) : undefined;
     // A partitioned node doesn't know about names that were registered in the meantime.
     this.names = new NameHistory(() => swarm.now, { trustsReplicas: false });
     this.registrations = new Registrations(swarm);
@@ -94,6 +99,7 @@ export class RoughHistory {
       this.register({ name: `ring-${i}`, type: 'Counter' });
       this.register({ name: `once-${i}`, type: 'Once' });
     }
+    this.ledgers?.register(swarm.alive[0]!);
     if (swarm.random() < 0.8) await swarm.advance(1_000);
     this.load();
     for (const step of plan.steps) {
@@ -107,6 +113,7 @@ export class RoughHistory {
     this.cutOffNodes = new CutOffNodes(swarm, this.registrations.names);
     this.restartMissing();
     await this.comeToRest();
+    if (this.ledgers) this.violations.push(...(await this.ledgers.check()));
     this.violations.push(
       ...swarm.fences.violations(),
       ...this.operations.violations,
@@ -172,6 +179,7 @@ export class RoughHistory {
     // registration.
     for (const name of thin) names.mayReturn(name, 'a loss');
     this.noteLostEnds();
+    this.ledgers?.nodeLost();
   }
 
   /**
@@ -243,6 +251,8 @@ export class RoughHistory {
     if (!this.loading) return;
     swarm.scheduler.schedule(swarm.now + LOAD_EVERY_MS * (0.5 + swarm.random()), () => this.load());
     this.callAny(undefined);
+    const writer = this.ledgers && swarm.random() < WRITES_PER_CALL && this.anyNode();
+    if (writer) this.ledgers.write(writer);
   }
 
   private callAny(slowMs: number | undefined): void {

@@ -2,8 +2,9 @@
 // no mutation is applied.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
+import { gentlePlansOf } from '../model/gentle-history.js';
 import * as models from '../model/models.js';
-import { planOf, type Model } from '../model/promises.js';
+import { planOf, type Model, withoutStateLoad } from '../model/promises.js';
 import { forgetfulQuorum } from '../runs/forgetful-voters.run.js';
 import { secondAttempts } from '../runs/aborted-moves.run.js';
 import { casts } from '../runs/casts.run.js';
@@ -58,6 +59,15 @@ export const crowded: SimulatedHistory = {
 export const mixed: SimulatedHistory = {
   name: 'starts, crashes and drains of nodes with different options',
   run: (seed) => played(models.mixed, seed),
+};
+
+/** Like `gentle`, with replicated workers that often call `fail()`. */
+export const failingReplicated: SimulatedHistory = {
+  name: 'failures of replicated workers',
+  run(seed) {
+    const plans = gentlePlansOf([3], [60], { call: 260, 'call one that fails': 60 });
+    return played({ ...models.durable, plans }, seed);
+  },
 };
 
 /** A rolling deploy of workers with state fields, in which one node can't unpack the fields. */
@@ -186,6 +196,12 @@ export const gentleWithFlawedReplicas: SimulatedHistory = {
  */
 export const rough: SimulatedHistory = {
   name: 'partitions, pauses, crashes and drains',
+  run: (seed) => played(withoutStateLoad(models.rough), seed),
+};
+
+/** Like `rough`, with workers that have state fields. */
+export const roughWithState: SimulatedHistory = {
+  name: 'partitions, pauses and crashes of workers with state fields',
   run: (seed) => played(models.rough, seed),
 };
 

@@ -134,8 +134,7 @@ export const messageMutations: readonly Mutation[] = [
     name: 'waits for a handler without a deadline',
     promise: /^P7/,
     history: gentle,
-    firstSeed: 10,
-    withinSeeds: 6,
+    withinSeeds: 25,
     plant: () =>
       replaceMethod<LocalMessages, [Message], void>(
         LocalMessages,
@@ -147,8 +146,7 @@ export const messageMutations: readonly Mutation[] = [
     name: 'handles a message whose caller has timed out',
     promise: /^P7: .* after its caller had given it up/,
     history: crowded,
-    firstSeed: 24,
-    withinSeeds: 10,
+    withinSeeds: 25,
     plant: () =>
       replaceMethod<Activation, [Message], void>(
         Activation,

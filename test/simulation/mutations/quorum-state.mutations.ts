@@ -4,7 +4,7 @@ import { InSyncList } from '../../../lib/kernel/durability/replicas/in-sync-list
 import { MissedQuorums } from '../../../lib/kernel/durability/replicas/missed-quorums.js';
 import { QuorumReplicas } from '../../../lib/kernel/durability/replicas/quorum-replicas.js';
 import { ReplicaRecovery } from '../../../lib/kernel/durability/replicas/replica-recovery.js';
-import type { SimulatedHistory } from './histories.js';
+import { roughWithState, type SimulatedHistory } from './histories.js';
 import { replaceMethod, type Mutation } from './mutation.interface.js';
 import { quorumStates, type QuorumFailure } from '../runs/quorum-state.run.js';
 
@@ -71,5 +71,12 @@ export const quorumStateMutations: readonly Mutation[] = [
     history: under('crashAfterNewSeat'),
     withinSeeds: 20,
     plant: () => replaceMethod(DurabilityRouter, DurabilityRouter.prototype['newestRowOf'], () => undefined),
+  },
+  {
+    name: 'restarts a quorum worker empty after overlapping failures',
+    promise: SILENT_LOSS,
+    history: roughWithState,
+    withinSeeds: 10,
+    plant: () => replaceMethod(DurabilityRouter, DurabilityRouter.prototype['ignoresReplicas'], () => true),
   },
 ];

@@ -183,7 +183,8 @@ export const registryMutations: readonly Mutation[] = [
     name: 'requests missing log entries late',
     promise: /^P6: for \d+ ms nothing was under way/,
     history: gentleWithLostBatches,
-    withinSeeds: 10,
+    firstSeed: 70,
+    withinSeeds: 25,
     plant: () =>
       replaceMethod<{ readonly parts: { readonly runtime: Runtime } }, [unknown, unknown, string], void>(
         PeerRows,

@@ -11,6 +11,7 @@ import { Conflicts } from '../../../lib/kernel/handoff/conflicts/conflicts.js';
 import { Drain } from '../../../lib/kernel/handoff/drain.js';
 import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
+import { Supervisor } from '../../../lib/kernel/registration/supervisor.js';
 import { Row } from '../../../lib/kernel/tracker/row.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
 import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
@@ -22,6 +23,7 @@ import {
   dying,
   dyingHeirs,
   dyingTargets,
+  failingReplicated,
   replicasAfter,
   undecidedMoves,
   zoneLossAfter,
@@ -225,5 +227,24 @@ export const stateMutations: readonly Mutation[] = [
     history: dying,
     withinSeeds: 5,
     plant: () => replaceMethod(HostedReplicas, HostedReplicas.prototype['isNeeded'], () => true),
+  },
+  {
+    name: 'restarts a worker without its replica',
+    promise: /^P5: .* acknowledged additions/,
+    history: failingReplicated,
+    withinSeeds: 20,
+    plant: () =>
+      replaceMethod<ReplicaRecovery, Parameters<ReplicaRecovery['start']>, Promise<void>>(
+        ReplicaRecovery,
+        ReplicaRecovery.prototype.start,
+        async (recovery, _, spec) => recovery['parts'].host.start(spec),
+      ),
+  },
+  {
+    name: 'deletes a replicated worker at its first failure',
+    promise: /^P9: .* is gone with/,
+    history: failingReplicated,
+    withinSeeds: 20,
+    plant: () => replaceMethod(Supervisor, Supervisor.prototype['isNeverRestarted'], () => true),
   },
 ];

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { durable, gentle, lossy, mixed, narrow, rough, roughMixed, upgrading } from '../model/models.js';
-import { reportIfViolated, type Model } from '../model/promises.js';
+import { reportIfViolated, type Model, withoutStateLoad } from '../model/promises.js';
 
 /**
  * Regression seeds, each with the bug that it found. A seed can stop reaching its bug when the kernel's timing
@@ -56,6 +56,6 @@ const FOUND: ReadonlyArray<readonly [seed: number, model: Model, bug: string]> =
 
 for (const [seed, model, bug] of FOUND) {
   it(`keeps all guarantees with seed ${seed} (regression: ${bug})`, async () => {
-    expect(await reportIfViolated(model, seed)).toBeUndefined();
+    expect(await reportIfViolated(withoutStateLoad(model), seed)).toBeUndefined();
   });
 }
