@@ -31,7 +31,7 @@ export interface Grant<W> {
 }
 
 /** A `Grant` whose caller may have a numeric `id`. */
-export type GivenGrant<W> = Omit<Grant<W>, 'caller'> & { readonly caller: GivenCaller };
+export type GivenGrant<W> = Omit<Grant<W>, 'caller'> & { readonly caller: SwarmCaller | GivenCaller };
 
 /** The type of member `K` of grant `G`, or `never` if it has none. */
 type Granted<G, K extends string> = G extends unknown

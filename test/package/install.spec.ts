@@ -43,7 +43,7 @@ beforeAll(async () => {
   await Promise.all([pack(join(folder, 'nestjs-swarm')), runShell('npm install', app, NPM_SETTINGS)]);
   for (const line of codeBelow('README.md', '## Installation')[1]!.code.trim().split('\n'))
     await runShell(line, app, NPM_SETTINGS);
-});
+}, 300_000);
 
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
