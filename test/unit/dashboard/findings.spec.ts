@@ -99,13 +99,16 @@ it('reports a node that was suspected three times in ten minutes', () => {
   );
 });
 
-it('reports a blocked worker and its remedy until it is unregistered', () => {
+it('reports a blocked worker and its remedy while it is suspended', () => {
   const feed = feedOf([
     5_000,
     { type: 'worker-blocked', name: 'x', workerType: 'Lamp', reason: 'it ended two' },
   ]);
   expect(found({ feed })).toMatchObject([
-    { level: 'act', remedy: ['Fix the uncaught error, and then unregister the name', '.'] },
+    {
+      level: 'act',
+      remedy: ['Fix the uncaught error, and then restart the worker, which keeps its state', '.'],
+    },
   ]);
   expect(found({ feed, isSuspended: () => false })).toEqual([]);
 });

@@ -38,7 +38,7 @@ export function recordWait({ backlog, parts }: Queue, message: Message, now: num
   const waitMs = now - message.since;
   if (!isLateFor(message, waitMs)) return;
   if (backlog) backlog.lateWaitMs = Math.max(backlog.lateWaitMs, waitMs);
-  parts.mailboxScheduler.callWasLate(waitMs);
+  parts.mailboxScheduler.callWasLate(waitMs, now);
 }
 
 function isLateFor({ since, deadline }: Message, waitMs: number): boolean {

@@ -22,7 +22,7 @@ interface ScheduledMailbox {
  * predicted, and not in the event loop.
  */
 export class MailboxScheduler {
-  /** The longest wait of a late call since the node fell behind. See `admission.ts`. */
+  /** The longest wait of a late call in the latest overload. See `admission.ts`. */
   lateWaitMs = 0;
   private waiting: ScheduledMailbox[] = [];
   /** Mailboxes that have yielded to the event loop and will continue on the next tick. */
@@ -34,6 +34,8 @@ export class MailboxScheduler {
   /** Set while there's a backlog. During an overload, it also outlasts a queue whose calls have all expired at once. */
   private pace: Pace | undefined;
   private overloadedUntil = -Infinity;
+  /** When a call was last late or refused. */
+  private troubledAt = -Infinity;
   private longestRefusedMs = 0;
   private readonly run = (): void => this.context.runInAsyncScope(this.runAll, this);
   private readonly startTurn = (): void => {
@@ -124,21 +126,25 @@ export class MailboxScheduler {
     return this.hasBacklog && now < this.overloadedUntil ? this.longestRefusedMs : 0;
   }
 
-  callWasLate(waitMs: number): void {
-    if (this.pace) this.lateWaitMs = Math.max(this.lateWaitMs, waitMs);
+  callWasLate(waitMs: number, now: number): void {
+    if (!this.pace) return;
+    this.troubledAt = now;
+    this.lateWaitMs = Math.max(this.lateWaitMs, waitMs);
   }
 
   /** Called when a call is refused because of `waitMs`. */
   refused(waitMs: number, now: number): void {
     if (!this.hasBacklog) return;
     this.longestRefusedMs = Math.max(this.refusedWaitMs(now), waitMs);
+    this.troubledAt = now;
     this.overloadedUntil = now + OVERLOAD_LASTS_MS;
   }
 
   private dropStalePace(now: number): void {
     if (this.hasBacklog || now < this.overloadedUntil) return;
     this.pace = undefined;
-    this.lateWaitMs = 0;
+    // If a short gap erased the evidence, another flood of calls would have to time out to provide it.
+    if (now - this.troubledAt > 2 * this.lateWaitMs) this.lateWaitMs = 0;
   }
 
   private deferTurn(): void {

@@ -217,6 +217,15 @@ describe.each(['sync', 'afterAwait', 'afterTimer'])(
       expect(reasons).toContain('node');
     });
 
+    it('lets no call time out if the overload resumes after a short gap', async () => {
+      const { offer, advance } = await loadedHost(500);
+      await offer(200, 12_000, options);
+      await advance(2_500);
+      const calls = await offer(200, 4_000, options);
+      await advance(8_000);
+      expect(failed(calls).filter((call) => !isRefused(call))).toHaveLength(0);
+    });
+
     it('accepts a burst of quick calls a second after the overload', async () => {
       const { offer, call, advance } = await loadedHost(500);
       await offer(250, 10_000, options);
