@@ -20,6 +20,7 @@ import { type StateStore, WorkerStore } from '../stores/index.js';
 import type { WorkerHost } from '../kernel/workers/worker-host.interface.js';
 import { TestRuntime } from './test-runtime.js';
 import type { TestWorld } from './test-world.js';
+import { ScopedRuntime } from '../common/runtime/scoped-runtime.js';
 
 /**
  * The default timeout for waiting until a test cluster settles. It's shorter than the 5-second default in
@@ -87,7 +88,10 @@ export class TestNode {
         const { host, codec, store } = given;
         if (store) world.useStore(store);
         const kernel = new KernelNode(options, { ...given, store: store && untilCrash(store, runtime) });
-        built = { kernel, host, codec, store: store && new WorkerStore(store, options.cluster, runtime) };
+        // A statement's timer outlasts it by seconds, which would keep the test's process alive.
+        const timers = new ScopedRuntime(runtime);
+        kernel.leaving.addEventListener('abort', () => timers.close());
+        built = { kernel, host, codec, store: store && new WorkerStore(store, options.cluster, timers) };
         return kernel;
       },
     };

@@ -6,6 +6,7 @@ import type { Kernel } from '../../kernel/assembly/kernel.interface.js';
 import { ROSTER_CLUSTER_PREFIX, RosterRow } from '../../kernel/durability/store/roster-row.js';
 import { WorkerStore } from '../../stores/index.js';
 import type { ResolvedSwarmOptions } from '../options/resolve-options.js';
+import { ScopedRuntime } from '../../common/runtime/scoped-runtime.js';
 
 /** The number of heartbeats in which a running cluster renews its roster at least once. */
 const RENEWAL_HEARTBEATS = 2;
@@ -23,11 +24,12 @@ export async function findsHost(
   codec: PayloadCodec,
 ): Promise<boolean> {
   const hasHost = (): boolean => client.nodes().some(({ hosting }) => hosting);
+  const timers = new ScopedRuntime(runtime);
   try {
     await client.start();
     if (hasHost()) return true;
     const roster = new RosterRow(
-      new WorkerStore(store!, ROSTER_CLUSTER_PREFIX + cluster, runtime),
+      new WorkerStore(store!, ROSTER_CLUSTER_PREFIX + cluster, timers),
       codec,
       client.self.id,
     );
@@ -40,6 +42,7 @@ export async function findsHost(
       `${after.node} is using this store, but the script can't join it (${client.whyAlone().join('; ')}); give the script the servers' secret, and run it in their network`,
     ]);
   } finally {
+    timers.close();
     await client.stop();
   }
 }
