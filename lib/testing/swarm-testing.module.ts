@@ -1,8 +1,9 @@
-import { Global, Module } from '@nestjs/common';
+import { Global, Module, Optional } from '@nestjs/common';
 import { OptionsOverride } from '../nest/module/options-override.js';
 import { TEST_PARTS, type TestParts, testPartsOf } from '../nest/module/test-parts.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import { memoryStore } from '../stores/memory-store.js';
+import { SwarmConfigurationError } from '../common/errors/index.js';
 
 /** A worker can start others while it stops, but not forever. */
 const MAX_ROUNDS = 100;
@@ -34,7 +35,12 @@ const override = new OptionsOverride('test', (options) => ({
 @Global()
 @Module({ providers: [{ provide: OptionsOverride, useValue: override }], exports: [OptionsOverride] })
 export class SwarmTestingModule {
-  constructor(private readonly holder: KernelHolder) {}
+  constructor(@Optional() private readonly holder: KernelHolder) {
+    if (!holder)
+      throw new SwarmConfigurationError([
+        'SwarmTestingModule is imported alone; also import the module that has SwarmModule.forRoot()',
+      ]);
+  }
 
   /**
    * Unregisters all workers, including sleeping ones, which deletes their state, reminders, tasks, and idempotency keys.

@@ -3,11 +3,12 @@ import { createRequire } from 'node:module';
 type Decorator = ClassDecorator & PropertyDecorator;
 
 /** The package as a CommonJS application loads it, whereas the library imports it. */
-export const { Exclude, Expose, Type, instanceToPlain } = createRequire(import.meta.url)(
+export const { Exclude, Expose, Transform, Type, instanceToPlain } = createRequire(import.meta.url)(
   'class-transformer',
 ) as {
   Exclude(options?: object): Decorator;
   Expose(options?: object): Decorator;
+  Transform(mask: (field: { value: never }) => unknown): PropertyDecorator;
   Type(type: () => unknown): PropertyDecorator;
   instanceToPlain(value: unknown): unknown;
 };

@@ -2,12 +2,15 @@
 // that's the last moment at which they can be left out.
 import type { RefFactory } from './payload.interface.js';
 import { kindOf, type PayloadKind } from './payload-kind.js';
+import { copyWith, replaceObjects } from './replace-objects.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** What a class's decorators say about its fields. */
 export interface ClassRules {
   isHidden(key: string): boolean;
+  /** Returns a field's value as users see it, which may be masked. */
+  valueOf(key: string, object: Fields): unknown;
   /** Returns the class whose rules apply to a field's value, even if that value isn't an instance of it. */
   typeOf(key: string, object: object): unknown;
 }
@@ -47,12 +50,16 @@ export class HiddenFields {
     if (UNCONVERTED.has(kind)) return value;
     const ref = kind === 'ref' && this.refs.describe(value);
     if (ref) return { name: ref.name, type: ref.type };
-    const form = hasToJson(value) ? value.toJSON() : value;
     const rules = this.source?.rulesOf(value.constructor);
-    if (!rules) return form;
+    if (!rules) return hasToJson(value) ? value.toJSON() : value;
+    const form = hasToJson(value) ? this.jsonOf(value) : value;
     // A `toJSON()` that copies all fields must not undo a decorator, but it may add fields of its own.
     const isHidden = (key: string): boolean => key in value && rules.isHidden(key);
-    if (form !== value) return this.isPlain(form) ? this.visibleFields(form, { ...rules, isHidden }) : form;
+    // It may also have masked a field already.
+    const valueOf = (key: string, json: Fields): unknown =>
+      key in value && json[key] === (value as Fields)[key] ? rules.valueOf(key, value as Fields) : json[key];
+    if (form !== value)
+      return this.isPlain(form) ? this.visibleFields(form, { ...rules, isHidden, valueOf }) : form;
     const hasFields = kind === 'instance' || (kind === 'error' && Object.keys(value).some(isHidden));
     return hasFields ? this.visibleFields(value, rules) : value;
   }
@@ -74,6 +81,25 @@ export class HiddenFields {
     this.source.exposed(value.constructor?.name || 'anonymous', keys);
   }
 
+  /** Calls `toJSON()` on a copy in which it can read hidden fields, at any depth, but doesn't copy them by spreading. */
+  private jsonOf(value: { toJSON(): unknown }): unknown {
+    const copy = replaceObjects(value, (original, inside) => {
+      const object = inside() as Fields;
+      const rules = this.source?.rulesOf(original.constructor);
+      const hidden = Object.keys(object).filter((key) => rules?.isHidden(key));
+      const unlisted = hidden.map((key) => [key, { value: object[key], writable: true, configurable: true }]);
+      return hidden.length > 0 ? copyWith(object, Object.fromEntries(unlisted)) : object;
+    }) as typeof value;
+    try {
+      const json = copy.toJSON();
+      return json === copy ? { ...copy } : json;
+    } catch (error) {
+      if (copy === value) throw error;
+      // A copy has no private fields.
+      return value.toJSON();
+    }
+  }
+
   /** Calls `toJSON()` on a copy, because some implementations delete fields from their object. */
   private tryToJson(value: object, prototype: object): Fields | undefined {
     this.tried.add(prototype);
@@ -92,7 +118,7 @@ export class HiddenFields {
     return Object.fromEntries(
       Object.keys(value)
         .filter((key) => !rules.isHidden(key))
-        .map((key) => [key, this.asType((value as Fields)[key], rules.typeOf(key, value))]),
+        .map((key) => [key, this.asType(rules.valueOf(key, value as Fields), rules.typeOf(key, value))]),
     );
   }
 
@@ -103,7 +129,12 @@ export class HiddenFields {
     const kind = kindOf(value, this.refs);
     const form = this.publicFormOf(value, kind);
     if (Array.isArray(form)) return Array.from(form, (item) => this.asType(item, cls));
-    if (form !== value) return this.isPlain(form) ? this.visibleFields(form, rules) : form;
+    // A subclass has inherited the masks, which must not apply twice.
+    const rest =
+      value instanceof (cls as new () => unknown)
+        ? { ...rules, valueOf: (key: string, fields: Fields) => fields[key], typeOf: () => undefined }
+        : rules;
+    if (form !== value) return this.isPlain(form) ? this.visibleFields(form, rest) : form;
     if (kind === 'set') return new Set(Array.from(value as Set<unknown>, (item) => this.asType(item, cls)));
     if (kind === 'map')
       return new Map(
@@ -117,6 +148,6 @@ export class HiddenFields {
   }
 }
 
-function hasToJson(value: object): value is { toJSON(): unknown } {
+export function hasToJson(value: object): value is { toJSON(): unknown } {
   return typeof (value as Fields)['toJSON'] === 'function';
 }

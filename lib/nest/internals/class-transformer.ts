@@ -15,6 +15,11 @@ interface Transformer {
 }
 
 interface MetadataStorage {
+  findTransformMetadatas(
+    cls: object,
+    key: string,
+    direction: number,
+  ): Array<{ readonly options?: { readonly groups?: string[] }; transformFn(field: object): unknown }>;
   getStrategy(cls: object): 'excludeAll' | 'exposeAll' | 'none';
   getExcludedProperties(cls: object, direction: number): string[];
   getExposedProperties(cls: object, direction: number): string[];
@@ -66,6 +71,14 @@ function rulesIn(storage: MetadataStorage, cls: object): ClassRules {
       excluded.has(key) ||
       (hidesOthers && !exposed.has(key)) ||
       Boolean(storage.findExposeMetadata(cls, key)?.options?.groups?.length),
+    valueOf: (key, obj) =>
+      storage
+        .findTransformMetadatas(cls, key, TO_PLAIN)
+        .filter(({ options }) => !options?.groups?.length)
+        .reduce(
+          (value, mask) => mask.transformFn({ value, key, obj, type: TO_PLAIN, options: {} }),
+          obj[key],
+        ),
     typeOf(property, object) {
       const type = storage.findTypeMetadata(cls, property);
       return type?.typeFunction

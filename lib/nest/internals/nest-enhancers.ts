@@ -1,6 +1,7 @@
 import {
   type ArgumentsHost,
   Catch,
+  ClassSerializerInterceptor,
   type ExceptionFilter,
   type PipeTransform,
   type Type,
@@ -149,6 +150,18 @@ export class NestEnhancers {
         return this.pipes.createConcreteContext<unknown[], PipeTransform[]>([...pipes]);
       },
     };
+  }
+
+  /** True if `ClassSerializerInterceptor`, or a subclass of it, applies to a handler. */
+  hasSerializer(cls: Type<object>, method: string): boolean {
+    const own = [cls, methodOf(cls, method)].flatMap(
+      (target) => (Reflect.getMetadata(INTERCEPTORS_METADATA, target) ?? []) as unknown[],
+    );
+    return [...own, ...this.config.getGlobalInterceptors()].some(
+      (item) =>
+        item === ClassSerializerInterceptor ||
+        (typeof item === 'function' ? item.prototype : item) instanceof ClassSerializerInterceptor,
+    );
   }
 
   hasGuards(cls: Type<object>, method: string): boolean {

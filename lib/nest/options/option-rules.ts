@@ -55,7 +55,7 @@ export const inheritAppConfig: Rule = (value) =>
   typeof value === 'boolean' ||
   (isObject(value) && value['pipes'] === 'gateway' && Object.keys(value).length === 1)
     ? undefined
-    : `must be true, false, or { pipes: 'gateway' }, not ${describeValue(value)}`;
+    : "must be true, false, or exactly { pipes: 'gateway' }";
 
 export const ignoreWarnings: Rule = (value) => {
   if (!Array.isArray(value))

@@ -11,6 +11,8 @@ import { resolveReply, limitToCall } from './handler-reply.js';
 import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 import type { HandlerEntry } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isAsyncIterable } from './handler-items.js';
+import { beforeSerializer } from './before-serializer.js';
+import { jsonPayloadPipe } from './json-payload.pipe.js';
 
 type Invoke = HandlerEntry['invoke'];
 
@@ -78,7 +80,7 @@ function handlerCall(
   const call = callWith(pipes.shared);
   if (pipes.forGateway.length === 0) return call;
   // A controller's payload has already been converted, and its call stays synchronous.
-  const checkedCall = callWith([...pipes.forGateway, ...pipes.shared]);
+  const checkedCall = callWith([jsonPayloadPipe, ...pipes.forGateway, ...pipes.shared]);
   return (instance, payload, context) =>
     ((context as MessageContext).audience === 'gateway' ? checkedCall : call)(instance, payload, context);
 }
@@ -148,6 +150,7 @@ function withGuards(
   // Nest has only a placeholder instance and passes just the message's arguments to the callback. The
   // message's context is unique, so use it to look up the real instance.
   const instances = new WeakMap<SwarmContext, object>();
+  const isSerialized = only !== 'guards' && enhancers.hasSerializer(cls, method);
   const guarded = enhancers.withGuardsAndInterceptors(
     provider,
     cls,
@@ -157,7 +160,7 @@ function withGuards(
       const result = limitToCall(noteThrown(next, instances.get(context)!, payload, context), context);
       // An interceptor can reply while the handler is still running, and can call the handler more than once.
       if (isThenable(result)) context.track(result);
-      return result;
+      return isSerialized && context.audience ? beforeSerializer(result, context) : result;
     },
     only,
   );

@@ -97,13 +97,13 @@ function migrationsProblem(value: unknown): string | undefined {
 /** Validates the module option `workerDefaults`. */
 export function workerDefaultsProblem(value: unknown): string | undefined {
   if (!isObject(value)) return 'must be an object, such as { retryCalls: true }';
-  for (const [key, given] of Object.entries(value)) {
+  const problems = Object.entries(value).flatMap(([key, given]) => {
     if (key !== 'retryCalls' && key !== 'idempotency')
-      return `has no option "${key}"; valid options are retryCalls, idempotency`;
+      return `it has only the options retryCalls and idempotency, not "${key}"`;
     const problem = given === undefined ? undefined : RULES[key](given);
-    if (problem !== undefined) return `is invalid: ${key} ${problem}`;
-  }
-  return undefined;
+    return problem === undefined ? [] : `${key} ${problem}`;
+  });
+  return problems.length > 0 ? `is invalid: ${problems.join('; ')}` : undefined;
 }
 
 export const WORKER_OPTION_NAMES: readonly string[] = Object.keys(RULES);

@@ -11,13 +11,13 @@ const RULES: PayloadRules = { root: 'caller', instances: 'flatten', maxBytes: 4 
 
 /** @throws TypeError, UnserializableError, or PayloadTooLargeError if the caller is invalid */
 export function encodeCaller(codec: PayloadCodec, caller: GivenCaller): Uint8Array {
-  // An `id` that is a class's getter wouldn't be serialized.
-  const copy = codec.copy(caller, RULES) as Partial<GivenCaller> | null | undefined;
+  // It may be a class's getter, which the copy lacks.
+  const given: unknown = caller?.id;
   // A larger number may have been rounded to another user's ID.
-  const id = Number.isSafeInteger(copy?.id) ? String(copy?.id) : copy?.id;
+  const id = Number.isSafeInteger(given) ? String(given) : given;
   if (typeof id !== 'string' || id === '')
     throw new TypeError('caller.id must be a non-empty string or a safe integer');
-  return codec.encode({ ...copy, id }, RULES);
+  return codec.encode({ ...(codec.copy(caller, RULES) as object), id }, RULES);
 }
 
 /** Returns a sender whose messages have this caller. Unlike a browser's keys, its keys last as long as the class says. */

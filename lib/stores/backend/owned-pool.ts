@@ -36,7 +36,18 @@ export function connectionFaults({ connectionString, ...others }: ConnectionOpti
     );
   if (typeof connectionString !== 'string' || connectionString.trim() === '')
     faults.push('connectionString must be a non-empty string; check that its environment variable is set');
+  else if (!isWellFormed(connectionString))
+    faults.push(
+      'connectionString must be a URL of the form scheme://user:password@host/database, with special characters in the password percent-encoded',
+    );
   return faults;
+}
+
+/** A driver would take a malformed URL's password for something else, and log it. `pg` also accepts a socket's path, and no host. */
+function isWellFormed(text: string): boolean {
+  if (/^(socket:)?\/(?!\/)/.test(text)) return true;
+  const url = text.replace('@/', '@host/');
+  return /^[\w+]+:\/\/[^#]*$/.test(url) && URL.canParse(url) && !new URL(url).pathname.includes('@');
 }
 
 export function missingDriverError(store: string, driver: string, cause: unknown): Error {

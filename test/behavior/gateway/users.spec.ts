@@ -284,3 +284,78 @@ describe('ref.as()', () => {
     expect(numbers).toEqual([1, 2, 3, 2]);
   });
 });
+
+describe('with DTOs and the serializer', () => {
+  class Dto {}
+  class Account {
+    hash = 'secret';
+    get id() {
+      return 1;
+    }
+    toJSON() {
+      return { id: this.id };
+    }
+  }
+
+  @SwarmWorker()
+  class Desk {
+    @SwarmPresence() readonly people = new Presence({ parse: () => new Person(1) });
+
+    @MessagePattern('typed')
+    typed(@Payload() dto: Dto) {
+      return dto;
+    }
+
+    @MessagePattern('raw')
+    raw(@Payload() value: unknown) {
+      return value;
+    }
+
+    @UseInterceptors(ClassSerializerInterceptor)
+    @MessagePattern('owner')
+    async owner() {
+      return Object.assign(new Person(1), { accounts: [new Account()] });
+    }
+
+    @MessagePattern('fail')
+    fail() {
+      throw new ConflictException({ message: 'taken', holder: new Person(1), tag: Symbol('tag') });
+    }
+  }
+
+  async function open() {
+    const site = await Site.start({
+      swarm: { inheritAppConfig: { pipes: 'gateway' } },
+      module: { providers: [Desk] },
+      beforeListen: (app) => app.useGlobalPipes({ transform: (value) => value }),
+    });
+    const grant = {
+      caller: new Account(),
+      create: true,
+      call: ['typed', 'raw', 'owner', 'fail'],
+      presence: 'Ada',
+    } as const;
+    return new User(site, () => site.gateway.ticket('desk', Desk, grant).ticket).room;
+  }
+
+  it('gives pipes only JSON for a class', async () => {
+    const page = await open();
+    expect(await page.call('typed', { at: new Date(0) })).toEqual({ at: new Date(0).toJSON() });
+    for (const value of [Uint8Array.of(1), new Map([[1, 2]]), new Set([1]), 1n, NaN]) {
+      await expect(page.call('typed', { items: [value] })).rejects.toMatchObject({
+        status: 400,
+        message: expect.stringContaining('payload.items[0]'),
+      });
+      expect(await page.call('raw', value)).toEqual(value);
+    }
+  });
+
+  it('hides fields behind the interceptor, in an unserializable exception, and in parsed data', async () => {
+    const page = await open();
+    expect(await page.call('owner')).toEqual({ n: 1, accounts: [{ id: 1 }] });
+    await expect(page.call('fail')).rejects.toHaveProperty('body', { statusCode: 409, message: 'taken' });
+    const { items } = watch(page.members());
+    page.enter({});
+    await eventually(() => expect(items.at(-1)?.[0]?.data).toEqual({ n: 1 }));
+  });
+});

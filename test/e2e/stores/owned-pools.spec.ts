@@ -90,5 +90,7 @@ it.skipIf(whyNoServer('redis') !== undefined)('reports a Redis without an append
 it.each([postgresStore, mysqlStore])('%o rejects a missing string and unknown options', (create) => {
   const store = create as (options: object) => StateStore;
   expect(() => store({ connectionString: undefined })).toThrow('connectionString must be');
+  for (const connectionString of ['db://app:a#b@host/app', 'db:app:secret@host/app', 'db://app:1/b@host/app'])
+    expect(() => store({ connectionString })).toThrow('must be a URL');
   expect(() => store({ connectionString: 'db://host/app', ssl: true })).toThrow('ssl is not a known option');
 });

@@ -34,8 +34,9 @@ function forUser(failure: RemoteFailure, { codec }: ActivationParts): RemoteFail
   try {
     return { ...failure, payload: codec.copy(failure.payload, rules) };
   } catch {
-    // `encodable` drops such a payload, or sends its JSON, as Nest does for a controller's exception.
-    return failure;
+    // Its JSON would have the hidden fields, so the user gets only the status and the message.
+    const { payload: _, ...rest } = failure;
+    return rest;
   }
 }
 

@@ -195,6 +195,12 @@ export class MessageContext extends SwarmContext {
     return wrapper ? wrapper.runHandler(this.message, this.owner, handler) : handler();
   }
 
+  /** Returns a copy of a value without its hidden fields. */
+  publicCopyOf(value: unknown): unknown {
+    const { codec, maxPayloadBytes: maxBytes } = this.owner.hosted.parts;
+    return codec.copy(value, { root: 'answer', instances: 'public', maxBytes });
+  }
+
   /** Keeps the worker's turn until `work` settles, even if the reply is sent earlier. */
   track(work: PromiseLike<unknown>): void {
     const settled = (): void => void (this.unsettledCalls! -= 1);

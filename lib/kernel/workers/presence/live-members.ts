@@ -121,7 +121,9 @@ export class LiveMembers {
         parsed.catch(() => undefined);
         throw new TypeError('it returned a promise, but must be synchronous');
       }
-      member.data = parse ? copyMemberValue(parts.codec, parsed, 'data') : data;
+      member.data = parse
+        ? copyMemberValue(parts.codec, parsed, 'data', member.epoch > 0 ? 'public' : 'flatten')
+        : data;
     } catch (error) {
       const reason = JSON.stringify(truncate(messageOf(error), MAX_REASON_CHARS));
       parts.warnOnce(

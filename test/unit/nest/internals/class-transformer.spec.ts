@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import type { Advice } from '../../../../lib/common/runtime/advice.js';
 import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
-import { Exclude, Expose, instanceToPlain, Type } from '../../../support/class-transformer.js';
+import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
 
 const advice: Advice[] = [];
@@ -105,4 +105,34 @@ it("reports each flattened class once, and doesn't let its toJSON() change the v
     [1, 2, 3].map(() => ({ hash: 'secret' })),
   );
   expect(advice.map(({ subject }) => subject)).toEqual(['User', 'Deleting']);
+});
+
+it('hides the fields that toJSON() spreads into nested objects, but lets it read them', () => {
+  class Wrapped extends User {
+    friends = [new User()];
+    toJSON() {
+      return { data: { ...this }, first: { ...this.friends[0] }, hasHash: this.hash !== undefined };
+    }
+  }
+  expect(copy(new Wrapped())).toStrictEqual({ data: { ...ADA, friends: [ADA] }, first: ADA, hasHash: true });
+});
+
+it('applies @Transform() once', () => {
+  class Card {
+    @Transform(({ value }) => String(value).slice(2)) digits = '123456';
+  }
+  class Spread extends Card {
+    toJSON() {
+      return { ...this };
+    }
+  }
+  class Converted extends Card {
+    toJSON() {
+      return instanceToPlain(this);
+    }
+  }
+  class Wallet {
+    @Type(() => Card) cards = [new Card(), { ...new Card() }, new Spread(), new Converted()];
+  }
+  expect(copy(new Wallet())).toEqual({ cards: [1, 2, 3, 4].map(() => ({ digits: '3456' })) });
 });
