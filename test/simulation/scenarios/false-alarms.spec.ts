@@ -1,5 +1,5 @@
 // Operators act on `state-lost`, so no node may emit it after a fault that guarantee P9 covers.
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
@@ -25,6 +25,7 @@ const send = ({ kernel }: SimulatedNode) =>
       starter: { missing: { type: 'Counter', args: undefined } },
     })
     .catch(String);
+const assemblyOf = ({ kernel }: SimulatedNode) => (kernel as unknown as { assembly: Assembly }).assembly;
 const add = (node: SimulatedNode) => swarm.settle(send(node));
 
 beforeEach(async () => {
@@ -64,11 +65,21 @@ afterEach(async () => {
 it("reports nothing if a host crashes while only its witness knows of a worker's ending", async () => {
   const { registration } = swarm.ownRows(NAME)[0]!;
   void host.kernel.unregister(NAME);
-  const { tombstones } = (replicaNode.kernel as unknown as { assembly: Assembly }).assembly;
+  const { tombstones } = assemblyOf(replicaNode);
   await swarm.scheduler.runUntil(() => tombstones.has(registration), FAILOVER_MS);
   swarm.crash(host, true);
   await swarm.advance(100);
   expect(await add(replicaNode)).toBe(1);
+});
+
+it("reports nothing if a host crashes during a worker's first save", async () => {
+  await swarm.settle(host.kernel.unregister(NAME));
+  vi.spyOn(assemblyOf(replicaNode).hostedReplicas, 'onSaveStates').mockReturnValueOnce();
+  void send(host);
+  await swarm.advance(500);
+  swarm.crash(host);
+  await swarm.advance(FAILOVER_MS);
+  expect(await add(third)).toBe(1);
 });
 
 it('reports nothing if a paused worker fails with an unacknowledged change', async () => {

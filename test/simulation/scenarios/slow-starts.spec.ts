@@ -6,7 +6,7 @@ import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simul
 const START_MS = 3_000;
 
 async function threeNodes() {
-  const world = { failsOnce: '' };
+  const world = { failsOnce: '', handlerMs: 0 };
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed: 1,
     definitions: () => new Map([['Slow', type]]),
@@ -23,7 +23,10 @@ async function threeNodes() {
       await sleep(500);
       throw new Error('a dependency is down');
     },
-    handler: () => ({ accepts: 'message', invoke: (slow) => ++(slow as { count: number }).count }),
+    handler: () => ({
+      accepts: 'message',
+      invoke: (slow) => sleep(world.handlerMs).then(() => ++(slow as { count: number }).count),
+    }),
   });
   await swarm.form(3);
   const [host, , caller] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
@@ -51,6 +54,28 @@ it('serves the calls that have waited for a start before the worker restarts', a
   await swarm.advance(100);
   const [reply] = await swarm.settle(Promise.all([call(NAME), registered, host.kernel.restart(NAME)]));
   expect(reply).toBe(1);
+});
+
+it('works off the calls that have waited for a start before the worker moves', async () => {
+  const { swarm, world, host, register, call } = await threeNodes();
+  world.handlerMs = 200;
+  const registered = register(NAME);
+  await swarm.advance(100);
+  const calls = Promise.all([1, 2, 3, 4].map(() => call(NAME)));
+  const [replies] = await swarm.settle(Promise.all([calls, registered, swarm.stop(host)]));
+  expect(replies).toEqual([1, 2, 3, 4]);
+});
+
+it("doesn't cancel a move that calls have waited for, to restart the worker", async () => {
+  const { swarm, caller, register, call } = await threeNodes();
+  const [name] = namesWhere(1, (home) => home(7000, 7001, 7002, 7003) === 7003) as [string];
+  await swarm.settle(register(name));
+  await swarm.advance(1_000);
+  swarm.boot();
+  await swarm.scheduler.runUntil(() => swarm.ownRows(name).length === 2, 10_000);
+  const reply = call(name);
+  await swarm.advance(START_MS - 500);
+  expect(await swarm.settle(Promise.all([reply, caller.kernel.restart(name)]))).toEqual([1, true]);
 });
 
 it('hands off a worker first if its restart fails during a long drain', async () => {

@@ -76,6 +76,15 @@ export class FoundReplicas {
     );
   }
 
+  /**
+   * Returns true if a host crashed during its worker's first save. No change can have been acknowledged, because the
+   * processes that would have confirmed it are still running, and have no replica.
+   */
+  wasNeverSaved({ replicaNodes = [], lacksReplicas, fence, node: host }: PreviousRow): boolean {
+    if (this.newest || lacksReplicas || this.failures.size > this.acks) return false;
+    return replicaNodes.every((node) => node !== host && (this.startOf(node) ?? Infinity) < fence);
+  }
+
   /** Returns true if the activation with this row may have acknowledged a change that no replica has. */
   mayLackChangesOf(row: PreviousRow): boolean {
     const { replicaNodes = [], lacksReplicas = false, fence, node } = row;

@@ -188,11 +188,15 @@ export class RivalStates {
    * new worker, but no other node may know that there should be any.
    */
   async reportIfLost(orphan: Row): Promise<void> {
-    const { recovery, tombstoneQuery } = this.parts;
+    const { recovery, tombstoneQuery, runtime, handoff } = this.parts;
     const found = await recovery.find(orphan.name, orphan.registration);
-    // If its host crashed while ending it, only the witness may have the tombstone.
-    if (found.mayLackChangesOf(orphan) && !(await tombstoneQuery.hasEnded(orphan)))
-      reportPossibleLoss(this.parts, orphan, REPLICAS_GONE);
+    if (!found.mayLackChangesOf(orphan)) return;
+    // This node may have missed the worker's ending, and may still be catching up after a partition.
+    const deadline = runtime.now() + handoff.timeoutMs;
+    let hasEnded: boolean | undefined;
+    while ((hasEnded = await tombstoneQuery.hasEnded(orphan)) === undefined && runtime.now() < deadline)
+      await jitteredDelay(this.parts, HEAL_POLL_MS);
+    if (!hasEnded) reportPossibleLoss(this.parts, orphan, REPLICAS_GONE);
   }
 
   isMerging(name: string): boolean {

@@ -124,13 +124,13 @@ describe('a leaving node under a quorum', () => {
     await swarm.until(() => ended.includes('no-quorum'), 15_000);
   });
 
-  it("doesn't wait for starts that were aborted because it's leaving", async () => {
+  it("promptly hands off a worker whose start fails while it's leaving", async () => {
     let creations = 0;
     let fail = (): void => undefined;
     const type = workerType('Device', {
       supervision: { restart: 'permanent', maxRestarts: 5, withinMs: 60_000 },
       create: () =>
-        creations++ === 0 ? {} : new Promise((_, reject) => (fail = () => reject(new Error('too late')))),
+        ++creations !== 2 ? {} : new Promise((_, reject) => (fail = () => reject(new Error('too late')))),
       handler: () => ({
         accepts: 'message',
         invoke: (_, __, context) => context.worker.fail(new Error('on purpose')),
@@ -145,7 +145,9 @@ describe('a leaving node under a quorum', () => {
     const draining = kernel.drain({});
     await swarm.scheduler.advance(100);
     fail();
-    expect((await swarm.settle(draining)).tookMs).toBeLessThan(1_000);
+    const { tookMs, moved } = await swarm.settle(draining);
+    expect(tookMs).toBeLessThan(1_000);
+    expect(moved).toBe(1);
   });
 
   it('hands off its workers to the next node if the quorum size is 1', async () => {
