@@ -338,6 +338,23 @@ describe('with DTOs and the serializer', () => {
     return new User(site, () => site.gateway.ticket('desk', Desk, grant).ticket).room;
   }
 
+  it('hides parsed data after a move', async () => {
+    const module = { providers: [Desk] };
+    const first = await Site.start({ module });
+    const site = await Site.start({ module, joins: first, swarm: { node: { hosting: false } } });
+    const grant = { caller: { id: 1 }, create: true, presence: 'Ada' };
+    const { room } = new User(site, () => site.gateway.ticket('desk', Desk, grant).ticket);
+    const { items } = watch(room.members());
+    room.enter({});
+    await eventually(() => expect(items.at(-1)).toHaveLength(1));
+    await Site.start({ module, joins: first });
+    await first.close();
+    // The node repeats its first member to the new host before it sends this one.
+    room.enter({});
+    await eventually(() => expect(items.at(-1)).toHaveLength(2));
+    expect(JSON.stringify(items)).not.toContain('secret');
+  });
+
   it('gives pipes only JSON for a class', async () => {
     const page = await open();
     expect(await page.call('typed', { at: new Date(0) })).toEqual({ at: new Date(0).toJSON() });

@@ -73,7 +73,7 @@ export class LiveMembers {
       } else if (kind === 'leave') this.remove(id);
       else if (member?.session !== session) continue;
       else if (kind !== 'update') this.startGrace(id, this.saved.graceMs);
-      else if (this.setData(member, change[3])) this.listener.dataChanged(id);
+      else if (this.setData(member, change[3], epoch)) this.listener.dataChanged(id);
       else outcome.invalid.push(id);
     }
     return outcome;
@@ -99,7 +99,7 @@ export class LiveMembers {
     if (epoch > 0 && !this.saved.parse) this.warnAboutParse();
     const known = this.byId.get(id);
     const member = known ?? { user, data: undefined, hasData: false, epoch, session, grace: undefined };
-    const isValid = this.setData(member, data);
+    const isValid = this.setData(member, data, epoch);
     if (!isValid && !known) return false;
     if (member.session !== undefined && member.session !== session)
       this.listener.seatReplaced([member.session, id, member.epoch]);
@@ -111,7 +111,7 @@ export class LiveMembers {
   }
 
   /** Returns false if the data is invalid. */
-  private setData(member: LiveMember, data: unknown): boolean {
+  private setData(member: LiveMember, data: unknown, epoch: number): boolean {
     const { parse } = this.saved;
     const { definition, parts } = this.owner.hosted;
     try {
@@ -122,7 +122,7 @@ export class LiveMembers {
         throw new TypeError('it returned a promise, but must be synchronous');
       }
       member.data = parse
-        ? copyMemberValue(parts.codec, parsed, 'data', member.epoch > 0 ? 'public' : 'flatten')
+        ? copyMemberValue(parts.codec, parsed, 'data', epoch > 0 ? 'public' : 'flatten')
         : data;
     } catch (error) {
       const reason = JSON.stringify(truncate(messageOf(error), MAX_REASON_CHARS));
