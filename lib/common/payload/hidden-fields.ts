@@ -83,10 +83,13 @@ export class HiddenFields {
 
   /** Calls `toJSON()` on a copy in which it can read hidden fields, at any depth, but doesn't copy them by spreading. */
   private jsonOf(value: { toJSON(): unknown }): unknown {
+    const secrets = new Map<string, Set<unknown>>();
     const copy = replaceObjects(value, (original, inside) => {
       const object = inside() as Fields;
       const rules = this.source?.rulesOf(original.constructor);
       const hidden = Object.keys(object).filter((key) => rules?.isHidden(key));
+      for (const key of hidden)
+        secrets.set(key, (secrets.get(key) ?? new Set()).add((original as Fields)[key]));
       const unlisted = hidden.map((key) => [key, { value: object[key], writable: true, configurable: true }]);
       return hidden.length > 0 ? copyWith(object, Object.fromEntries(unlisted)) : object;
     }) as typeof value;
@@ -95,8 +98,15 @@ export class HiddenFields {
       return json === copy ? { ...copy } : json;
     } catch (error) {
       if (copy === value) throw error;
-      // A copy has no private fields.
-      return value.toJSON();
+      // A copy has no private fields, so use the original, and remove what it has spread.
+      return replaceObjects(value.toJSON(), (object, inside) => {
+        const isVisible = ([key]: [string, unknown]): boolean =>
+          !secrets.get(key)?.has((object as Fields)[key]);
+        if (object === value) return object;
+        return this.isPlain(object)
+          ? Object.fromEntries(Object.entries(inside()).filter(isVisible))
+          : inside();
+      });
     }
   }
 

@@ -36,7 +36,7 @@ export class StateLosses {
   reported(name: string, node: string, isCertain: boolean): void {
     if (isCertain) this.certain.set(name, node);
     this.reportedAt.set(name, this.now());
-    // If a host crashes during a worker's first save, no node can tell that the save was never acknowledged.
+    // If a host crashes during a worker's first save, a node can't always tell that the save was never acknowledged.
     if (this.tolerance === 'nothing' && this.changed.has(name))
       this.violate(`${node} emitted state-lost for "${name}" without a cause`);
   }

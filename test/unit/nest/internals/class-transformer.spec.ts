@@ -117,6 +117,16 @@ it('hides the fields that toJSON() spreads into nested objects, but lets it read
   expect(copy(new Wrapped())).toStrictEqual({ data: { ...ADA, friends: [ADA] }, first: ADA, hasHash: true });
 });
 
+it('hides those fields even if toJSON() reads a private one', () => {
+  class Versioned extends User {
+    readonly #version = 2;
+    toJSON() {
+      return { version: this.#version, data: [{ ...this }] };
+    }
+  }
+  expect(copy(new Versioned())).toStrictEqual({ version: 2, data: [ADA] });
+});
+
 it('applies @Transform() once', () => {
   class Card {
     @Transform(({ value }) => String(value).slice(2)) digits = '123456';
