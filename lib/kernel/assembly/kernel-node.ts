@@ -198,17 +198,23 @@ export class KernelNode implements Kernel {
         row.fence === scope?.actor.context?.fence &&
         (registration ?? row.registration) === row.registration &&
         (type ?? row.type) === row.type;
+      const maxFence = scope?.worker === name && scope.isLeftover ? scope.actor.context?.fence : undefined;
       if (!isOwn)
-        return unregistrar.unregister(name, { registration, type, isAwaited: scope?.chain.includes(name) });
+        return unregistrar.unregister(name, {
+          registration,
+          type,
+          maxFence,
+          isAwaited: scope?.chain.includes(name),
+        });
       // The ending waits for the calling method, so that method can't wait for the ending.
       supervisor.requestStop(name, row.fence, 'unregistered');
       return true;
     });
   }
 
-  restart(name: string): Promise<boolean> {
+  restart(name: string, type?: string): Promise<boolean> {
     const scope = scopeStorage.getStore();
-    const restarting = this.interruptible(({ manualRestarts }) => manualRestarts.restart(name));
+    const restarting = this.interruptible(({ manualRestarts }) => manualRestarts.restart(name, type));
     if (!scope?.isRunning || !scope.chain.includes(name)) return restarting;
     // The restart waits for the calling method, so that method can't wait for the restart.
     restarting.catch((error: unknown) =>

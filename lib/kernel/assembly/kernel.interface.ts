@@ -77,7 +77,7 @@ export interface Kernel {
    */
   unregister(name: string, registration?: string, type?: string): Promise<boolean>;
   /** See `SwarmRegistry.restart`. */
-  restart(name: string): Promise<boolean>;
+  restart(name: string, type?: string): Promise<boolean>;
   /**
    * Resolves to true if the registration ended because its worker stopped itself. Resolves to false if the
    * worker is still running, or if only a 0.1.0 node knows why it ended.

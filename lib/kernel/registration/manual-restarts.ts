@@ -11,19 +11,21 @@ import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
 import type { Row } from '../tracker/row.js';
+import type { Message } from '../workers/mailbox/message.js';
 import type { NameLookup } from './name-lookup.js';
 import type { NotRunningReasons } from './not-running-reasons.js';
 import type { ProcessCrashes } from './process-crashes.js';
 import type { Registrar } from './registrar.js';
 import type { RegistrationParts } from './registration-parts.js';
 import type { Supervisor } from './supervisor.js';
+import { assertType } from './unregistrar.js';
 
 /** The topic of the query. Its payload is a `RestartRequest`. */
 export const RESTART_TOPIC = 'restart';
 
-/** How long running steps may take to finish, and then running handlers. */
+/** How long running steps may take to finish, then running handlers, and then the last save. */
 const GRACE_MS = 5_000;
-/** The time for both of those waits, and for the two of `Activation.die`. */
+/** The time for the steps and handlers, and for the two of `Activation.die`. */
 const STOP_MS = 4 * GRACE_MS;
 const RETRY_MS = 250;
 const REASON_TIMEOUT_MS = 1_000;
@@ -35,18 +37,33 @@ type RestartReply =
   | { readonly outcome: 'later' | 'refused'; readonly reason: string };
 
 const CHANGING: RestartReply = { outcome: 'later', reason: "it's starting, moving, or stopping" };
+const UNSAVED: RestartReply = {
+  outcome: 'later',
+  reason: "the store hasn't confirmed that it has its state",
+};
 
 export interface ManualRestartsParts extends Pick<
   RegistrationParts,
-  'runtime' | 'membership' | 'index' | 'rows' | 'waiters' | 'host' | 'durability' | 'registerTimeoutMs'
+  | 'self'
+  | 'memory'
+  | 'isStored'
+  | 'runtime'
+  | 'membership'
+  | 'index'
+  | 'rows'
+  | 'waiters'
+  | 'host'
+  | 'durability'
+  | 'registerTimeoutMs'
 > {
   readonly lookup: Pick<NameLookup, 'find'>;
   readonly registrar: Pick<Registrar, 'awaitRow'>;
   readonly supervisor: Pick<Supervisor, 'restartNow'>;
   readonly crashes: Pick<ProcessCrashes, 'forgive'>;
   readonly notRunningReasons: Pick<NotRunningReasons, 'reasonFor'>;
-  readonly rebalancer: { hasJustArrived(name: string): boolean };
+  readonly rebalancer: { hasJustArrived(name: string): boolean; checkPlacement(row: Row): void };
   isContested(name: string): boolean;
+  isMoving(row: Row): boolean;
   /** Calls `onRequest` on a node, which may be this one. */
   ask(node: NodeId, request: RestartRequest, timeoutMs: number): Promise<unknown>;
 }
@@ -55,7 +72,7 @@ export class ManualRestarts {
   constructor(private readonly parts: ManualRestartsParts) {}
 
   /** Resolves to true once a new activation has started, or to false if the name isn't registered. */
-  async restart(name: string): Promise<boolean> {
+  async restart(name: string, type?: string): Promise<boolean> {
     const { runtime, index, lookup, waiters, notRunningReasons, registerTimeoutMs } = this.parts;
     const timeoutMs = STOP_MS + registerTimeoutMs;
     const deadline = runtime.now() + timeoutMs;
@@ -65,6 +82,7 @@ export class ManualRestarts {
     let obstacle: string | undefined;
     while (runtime.now() < deadline) {
       const row = index.get(name) ?? (await lookup.find(name, leftMs()));
+      if (row) assertType(row, type);
       if (!row) {
         if (!(await this.wake(name, leftMs()))) return false;
         oldFence = 0;
@@ -76,6 +94,7 @@ export class ManualRestarts {
         obstacle = reply.outcome === 'later' ? reply.reason : undefined;
       }
       const current = index.get(name);
+      if (current) assertType(current, type);
       if (current?.isRunning && current.fence > (oldFence ?? Infinity)) return true;
       await waiters.untilChanged(name, Math.min(deadline, runtime.now() + RETRY_MS));
     }
@@ -85,7 +104,7 @@ export class ManualRestarts {
 
   /** Suspends a local worker, and lets it restart without any delay. */
   async onRequest({ name, fence }: RestartRequest): Promise<RestartReply> {
-    const { rows, crashes, supervisor } = this.parts;
+    const { rows, host, crashes, supervisor } = this.parts;
     const row = rows.get(name);
     if (row?.fence !== fence) return CHANGING;
     if (rows.phaseOf(row) === 'running') {
@@ -93,8 +112,18 @@ export class ManualRestarts {
       if (objection) return objection;
       await this.finishWork(row);
     }
+    if (rows.phaseOf(row) === 'running') {
+      const isSaved = await this.saveAgain(row);
+      const isRunning = rows.phaseOf(row) === 'running';
+      const objection = isRunning && (this.objectionTo(row) ?? (!isSaved && UNSAVED));
+      if (objection) {
+        this.resume(row);
+        return objection;
+      }
+    }
     if (rows.phaseOf(row) !== 'running' && rows.phaseOf(row) !== 'suspended') return CHANGING;
     crashes.forgive(row);
+    this.abandon(host.runningCalls(name));
     supervisor.restartNow(row);
     return { outcome: 'suspended' };
   }
@@ -128,7 +157,7 @@ export class ManualRestarts {
 
   /** Returns why stopping a running worker would lose something, if it would. */
   private objectionTo({ name, type, isPinned }: Row): RestartReply | undefined {
-    const { host, durability, membership, isContested } = this.parts;
+    const { self, host, durability, membership, memory, isContested } = this.parts;
     if (isPinned)
       return { outcome: 'refused', reason: "it's a registerLocal object, which the swarm can't create" };
     if (isHiddenType(type))
@@ -143,6 +172,8 @@ export class ManualRestarts {
       return CHANGING;
     if (membership.stall.isStalled || isContested(name))
       return { outcome: 'later', reason: 'it may be running on two nodes' };
+    if (memory.isCritical())
+      return { outcome: 'later', reason: `${self} is out of memory, and couldn't start it again` };
     const reason = durability.storeFailureOf(name);
     return reason === undefined ? undefined : { outcome: 'later', reason };
   }
@@ -159,6 +190,46 @@ export class ManualRestarts {
       isIdle = await host.pause(name, Math.ceil(until - runtime.now()));
     const state = mayWait() && host.stateOf(name);
     if (state) await this.within(until - runtime.now(), (done) => state.whenSaved(done));
+  }
+
+  /**
+   * Saves a stored worker's latest revision again, because its memory may have the only copy. That save rewrites a lost or
+   * outdated row and lost entries, and stops the worker if its row was edited. `verifySaved` isn't enough, because it skips
+   * its check if the store is slow. Resolves to false if the save hasn't succeeded in time.
+   */
+  private async saveAgain({ name, type }: Row): Promise<boolean> {
+    const state = this.parts.host.stateOf(name);
+    if (!state?.revision || !this.parts.isStored(type)) return true;
+    let isSaved = false;
+    state.renew();
+    await this.within(GRACE_MS, (done) =>
+      state.whenSaved(() => {
+        isSaved = true;
+        done();
+      }, done),
+    );
+    return isSaved;
+  }
+
+  /** Undoes `finishWork`, unless a move or a drain now relies on the pause. */
+  private resume(row: Row): void {
+    const { host, membership, rebalancer, isMoving } = this.parts;
+    if (isMoving(row) || membership.members.self.status === 'leaving') return;
+    host.resume(row.name);
+    // This releases the steps, unless a move is waiting for them too.
+    rebalancer.checkPlacement(row);
+  }
+
+  /** Fails the calls that still have no reply when `Activation.die` stops waiting for their handlers. */
+  private abandon(calls: readonly Message[]): void {
+    const { self, runtime } = this.parts;
+    if (calls.length === 0) return;
+    runtime.after(GRACE_MS, () => {
+      for (const call of calls) {
+        const reason = `"${call.name}" was restarted before its handler "${call.pattern}" finished: the message may or may not have been handled`;
+        call.reply(new NodeUnavailableError(self, reason));
+      }
+    });
   }
 
   private async within(ms: number, work: (done: () => void) => unknown): Promise<void> {

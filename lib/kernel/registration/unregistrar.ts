@@ -51,6 +51,8 @@ export interface UnregisterOptions {
   /** If given, any other registration of the name is left alone. */
   readonly registration?: string | undefined;
   readonly type?: string | undefined;
+  /** The fencing token of the worker's own stopped activation, if that is asking. It must not end a successor. */
+  readonly maxFence?: number | undefined;
   /** See `UnregisterFrame.isAwaited`. */
   readonly isAwaited?: boolean | undefined;
 }
@@ -73,7 +75,7 @@ export class Unregistrar {
    */
   async unregister(
     name: string,
-    { registration, type, isAwaited = false }: UnregisterOptions = {},
+    { registration, type, maxFence, isAwaited = false }: UnregisterOptions = {},
   ): Promise<boolean> {
     const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
@@ -90,13 +92,14 @@ export class Unregistrar {
       // attempt.
       if (unanswered && row?.registration !== unanswered.registration) throw unknownEndError(unanswered);
       if (!row) {
-        const hasEndedIt = await this.endAsleep(name, registration, type);
+        const hasEndedIt = await this.endAsleep(name, registration, type, maxFence);
         if (hasEndedIt === 'claimed') continue;
         if (!hasEndedIt && !hasEnded) this.assertNotInMinority(name);
         return hasEndedIt;
       }
       if (registration !== undefined && row.registration !== registration) return false;
       assertType(row, type);
+      if (this.sparesSuccessor(row, maxFence)) return false;
       // If the host hasn't ended the registration, its row may have been outdated, so look the name up again.
       if (rows.has(row) && this.canEndHere(row)) {
         if (isAwaited && this.endAfterHandler(row)) return true;
@@ -145,13 +148,19 @@ export class Unregistrar {
    * Unregisters a sleeping worker and resolves to true. If there is no such worker, resolves to false. If a
    * node woke the worker in the meantime, resolves to `claimed`.
    */
-  async endAsleep(name: string, registration?: string, type?: string): Promise<boolean | 'claimed'> {
+  async endAsleep(
+    name: string,
+    registration?: string,
+    type?: string,
+    maxFence?: number,
+  ): Promise<boolean | 'claimed'> {
     const { storedNames } = this.parts;
     storedNames?.nameSeen(name);
     const asleep = await storedNames?.find(name);
     if (!storedNames || !asleep || (registration ?? asleep.registration) !== asleep.registration)
       return false;
     assertType(asleep, type);
+    if (this.sparesSuccessor(asleep, maxFence)) return false;
     this.assertNotStandingBy(asleep);
     const tasks = await this.tasksOf(asleep);
     if (!(await storedNames.removeAsleep(asleep))) return 'claimed';
@@ -159,6 +168,19 @@ export class Unregistrar {
       this.parts.typeLogger.warn(asleep.type, cancellationWarning(asleep.type, name, tasks));
     // Broadcast a tombstone, because another node may be about to wake the worker.
     this.stops.endEverywhere(asleep);
+    return true;
+  }
+
+  /** Warns instead of throwing, because an error in a leftover timer would crash the process. */
+  private sparesSuccessor(
+    { name, type, fence }: Pick<Row, 'name' | 'type' | 'fence'>,
+    maxFence = Infinity,
+  ): boolean {
+    if (fence <= maxFence) return false;
+    this.parts.typeLogger.warn(
+      type,
+      `${type} "${name}" wasn't unregistered, because the request came from a handler or timer of an activation that has been replaced`,
+    );
     return true;
   }
 
@@ -312,6 +334,7 @@ function unknownEndError({ name, node }: Row): NodeUnavailableError {
   );
 }
 
-function assertType(worker: Pick<Row, 'name' | 'type'>, type = worker.type): void {
+/** @throws WorkerTypeMismatchError if a type is given, and the worker has another one */
+export function assertType(worker: Pick<Row, 'name' | 'type'>, type = worker.type): void {
   if (type !== worker.type) throw new WorkerTypeMismatchError(worker.name, type, worker.type);
 }

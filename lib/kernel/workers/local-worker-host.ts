@@ -309,6 +309,10 @@ export class LocalWorkerHost implements WorkerHost {
     return { waiting, completion: undefined, confirm };
   }
 
+  runningCalls(name: string): Message[] {
+    return this.activations.get(name)?.mailbox.runningCalls ?? [];
+  }
+
   prepareEnd(name: string): void {
     this.activations.get(name)?.prepareEnd();
   }

@@ -231,6 +231,8 @@ export interface WorkerHost {
    * stored worker saves nothing more unless it calls `save()`.
    */
   prepareEnd(name: string): void;
+  /** Returns the calls whose handlers are running, except for read-only ones. */
+  runningCalls(name: string): Message[];
   /** Resolves once every stopped worker's last handler and `die` hook have returned or timed out. */
   allStopped(): Promise<void>;
   /**

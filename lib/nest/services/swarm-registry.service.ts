@@ -230,7 +230,8 @@ export class SwarmRegistry {
    * a session whose client may have reconnected to another server.
    *
    * If a worker's running handler or hook passes its own name, this resolves immediately, and the worker ends as after
-   * `worker.stop()`. The same applies to a worker that is waiting for the calling handler.
+   * `worker.stop()`. The same applies to a worker that is waiting for the calling handler. A leftover handler or timer
+   * can't unregister a later activation of its own worker, and gets false.
    *
    * In rare cases, a ref isn't tied to a registration and behaves like a name. This happens if it was created
    * on a node that hadn't seen the registration yet, for example from a message sent right after `register`.
@@ -264,11 +265,13 @@ export class SwarmRegistry {
    * @throws WorkerStartError if a sleeping worker fails to start
    * @throws SwarmConfigurationError for a `registerLocal` object, or state fields that are neither replicated nor stored
    * @throws NodeUnavailableError if the worker's node runs a release before 0.6.0
+   * @throws WorkerTypeMismatchError if you pass a ref, and the name belongs to a worker of another class
    */
-  restart(name: string): Promise<boolean> {
+  restart(target: string | WorkerRef | OwnRef): Promise<boolean> {
     return this.holder.run((kernel) => {
       assertMayAct('change');
-      return kernel.restart(nameOfTarget(name));
+      const name = nameOfTarget(target);
+      return kernel.restart(name, typeof target === 'string' ? undefined : this.refs.describe(target)?.type);
     });
   }
 

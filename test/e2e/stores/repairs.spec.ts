@@ -2,7 +2,14 @@
 import { MessagePattern } from '@nestjs/microservices';
 import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { SwarmList, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
+import {
+  SwarmList,
+  SwarmModule,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+  WorkerTypeMismatchError,
+} from '../../../lib/index.js';
 import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
 import { codeBelow } from '../../package/support/pages.js';
@@ -10,6 +17,9 @@ import { PATIENCE_MS } from '../support/patience.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 
 const NAME = 'wallet-7';
+const BACKUP = `create schema backup;
+  create table backup.workers as table swarm.workers;
+  create table backup.workers_entries as table swarm.workers_entries`;
 const EDIT = codeBelow('docs/stores.md', '## Editing rows')[0]!.code;
 const RESTORE = codeBelow('docs/stores.md', '### Restoring one worker')[0]!.code;
 
@@ -29,6 +39,9 @@ class Wallet {
     return { cents: this.cents, deposits: [...this.deposits] };
   }
 }
+
+@SwarmWorker()
+class Purse extends Wallet {}
 
 describe.skipIf(whyNoServer('postgres') !== undefined)('a stored worker', () => {
   let server: DatabaseServer;
@@ -60,7 +73,7 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('a stored worker', () => 
             callTimeoutMs: PATIENCE_MS,
           }),
         ],
-        providers: [Wallet],
+        providers: [Wallet, Purse],
       }),
     });
     await cluster.settled();
@@ -104,10 +117,32 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('a stored worker', () => 
     expect(await wallet().call('read')).toEqual({ cents: 508, deposits: [7, 1] });
   });
 
+  it.each(['truncate swarm.workers_entries', 'delete from swarm.workers'])(
+    'survives a restart after "%s"',
+    async (sql) => {
+      await pool.query(sql);
+      expect(await registry.restart(wallet())).toBe(true);
+      expect(await wallet().call('read')).toEqual({ cents: 7, deposits: [7] });
+    },
+  );
+
+  it("isn't restarted through a ref of another class", async () => {
+    await expect(registry.restart(registry.ref(NAME, Purse))).rejects.toThrow(WorkerTypeMismatchError);
+  });
+
+  it('returns from a backup after it was unregistered', async () => {
+    await pool.query(BACKUP);
+    await registry.unregister(NAME);
+    await pool.query(RESTORE);
+    expect(await registry.restart(NAME)).toBe(false);
+    await pool.query(`update backup.workers set registration = registration || '-restored';
+      insert into swarm.workers select * from backup.workers where name = '${NAME}';
+      insert into swarm.workers_entries table backup.workers_entries`);
+    expect(await wallet().call('read')).toEqual({ cents: 7, deposits: [7] });
+  });
+
   it('returns to a backup', async () => {
-    await pool.query(`create schema backup;
-      create table backup.workers as table swarm.workers;
-      create table backup.workers_entries as table swarm.workers_entries`);
+    await pool.query(BACKUP);
     await wallet().call('deposit', -1_000);
     await repairUnderLoad(RESTORE);
     await registry.restart(NAME);

@@ -18,6 +18,8 @@ export interface ActingWorker {
   readonly name: string;
   /** The activation's context. A job's method has none, because it can outlive its worker's activation. */
   readonly context?: WorkerContext;
+  /** See `ActivationStatus.hasDied`. Only needed in the scope of a `die` hook. */
+  readonly hasDied?: boolean;
   /** True in a `@ReadOnly()` handler. */
   readonly isReadOnly?: boolean;
   /** @throws NodeUnavailableError if the activation is stale (see `whyStale`) */
@@ -61,6 +63,12 @@ export class CallScope {
 
   get worker(): string {
     return this.actor.name;
+  }
+
+  /** True if the code has outlived its activation. A `die` hook hasn't, until it returns or times out. */
+  get isLeftover(): boolean {
+    const { context, hasDied } = this.actor;
+    return this.isDying ? hasDied === true : context?.signal.aborted === true;
   }
 
   end(): void {

@@ -15,6 +15,7 @@ import type { HostedType } from './hosted-type.js';
 export interface OwningActivation extends ActingWorker, ActivationStatus, GateWaiter {
   readonly hosted: HostedType;
   readonly fence: number;
+  readonly hasDied: boolean;
   readonly context: WorkerContext;
   readonly mailbox: Mailbox;
   readonly concurrency: number;

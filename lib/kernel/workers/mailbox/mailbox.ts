@@ -1,6 +1,12 @@
 // Queues one worker's messages and dispatches them in arrival order, up to the class's `concurrency`. A
 // message is refused if there's no room for it or it can't be answered in time, and dropped if its caller has
 // timed out (guarantees P2 and P7).
+import {
+  appendItem,
+  type LinkedItem,
+  LinkedList,
+  removeItem,
+} from '../../../common/collections/linked-list.js';
 import type { Runtime, Timer } from '../../../common/runtime/runtime.interface.js';
 import { overloadAtStart, overloadOnArrival, type Queue, recordWait } from './admission.js';
 import { Backlog } from './backlog.js';
@@ -68,6 +74,8 @@ export class Mailbox implements Queue {
   private head = 0;
   /** The pattern of the handler that started last, or its reminder. Only set while a handler is running. */
   private latest: string | { readonly pattern: string } | undefined;
+  /** The messages of the asynchronous handlers that are running. Their own links belong to their keepers. */
+  private running: LinkedList<LinkedItem & { readonly message: Message }> | undefined;
   private isScheduled = false;
   private isClosed = false;
   /** Periodically removes expired messages while the mailbox is blocked. */
@@ -90,6 +98,10 @@ export class Mailbox implements Queue {
       if (since > 0) return since;
     }
     return Infinity;
+  }
+
+  get runningCalls(): Message[] {
+    return this.running?.items().flatMap(({ message }) => (message.kind === 'call' ? message : [])) ?? [];
   }
 
   get isFull(): boolean {
@@ -290,7 +302,10 @@ export class Mailbox implements Queue {
     const work = this.owner.handle(message, now);
     if (!(work instanceof Promise)) return this.handlerEnded();
     this.parts.mailboxScheduler.handlerSuspended();
+    const item = { message, previous: undefined, next: undefined };
+    appendItem((this.running ??= new LinkedList()), item);
     const handleNext = (): void => {
+      removeItem(item);
       this.parts.mailboxScheduler.handlerFinished();
       this.handlerEnded();
       this.handleNow();
@@ -329,7 +344,7 @@ export class Mailbox implements Queue {
     this.runningHandlers--;
     if (this.backlog && this.size === 0) this.queueEmptied(this.backlog);
     if (this.runningHandlers > 0) return;
-    this.latest = undefined;
+    this.latest = this.running = undefined;
     this.owner.becameIdle();
   }
 

@@ -1,7 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
+import type { StoreBackend } from '../../../../lib/stores/index.js';
+import { SimulatedHeap } from '../../../simulation/harness/simulated-heap.js';
 import { namesWhere, SimulatedSwarm } from '../../../simulation/harness/simulated-swarm.js';
 import { workerType } from '../assembly/support/kernel-swarm.js';
 import { type Counter, type RetryingOptions, retryingSwarm } from '../messaging/support/retrying-swarm.js';
@@ -23,12 +25,14 @@ async function started({ definition, ...options }: RetryingOptions = {}) {
         const { log } = counter as Counter;
         if (pattern !== 'peek') log.push(data);
         if (pattern === 'hang') await new Promise<void>((resolve) => hung.push(resolve));
+        if (data === 'unregister') await ownKernel.unregister(made.name);
         if (pattern === 'restart') await made.host().kernel.restart(made.name);
         return [...log];
       },
     }),
   };
   const made = await retryingSwarm({ ...options, definition: { ...own, ...definition } });
+  const ownKernel = made.host().kernel;
   await made.call('add', 'saved');
   const restart = (withinMs = 60_000, name = made.name) =>
     made.swarm.settle(made.client.kernel.restart(name), withinMs);
@@ -55,8 +59,8 @@ describe.each<[string, () => RetryingOptions]>([
     const [hanging, queued] = [start('hang', 1), start('add', 2)];
     expect(await restart(11_000)).toBe(true);
     expect(await swarm.settle(queued)).toEqual(['saved', 2]);
+    expect(await swarm.settle(hanging, 100)).toMatchObject({ code: 'ERR_SWARM_NODE_UNAVAILABLE' });
     release();
-    expect(await swarm.settle(hanging)).toMatchObject({ code: 'ERR_SWARM_NODE_UNAVAILABLE' });
     expect(await call('peek')).toEqual(['saved', 2]);
   });
 });
@@ -74,6 +78,87 @@ it.each([undefined, memoryStore()])('unblocks a worker, and forgets its crashes 
   expect(await crash()).toMatchObject({ message: expect.stringMatching(/is blocked.*restart\(\)/) });
   expect(await restart(1_000)).toBe(true);
   expect(await crash()).toEqual(['saved']);
+});
+
+describe.each(['peek', 'hang'])('a restart after a call to %s', (pattern) => {
+  it.each([
+    ['rewrites a deleted row', () => undefined, ['saved', 1]],
+    ['rewrites an older row', (old: object) => old, ['saved', 1]],
+    ['keeps an edited row', (old: object) => ({ ...old, node: 'edited', revision: 9 }), ['saved']],
+  ])('%s', async (_, change, expected) => {
+    const store = memoryStore();
+    const { swarm, name, start, call, restart } = await started({ store });
+    const { clusters } = store as unknown as { clusters: Map<string, Map<string, object>> };
+    const rows = [...clusters.values()].find((one) => one.has(name))!;
+    const row = change(rows.get(name)!);
+    await call('add', 1);
+    const running = start(pattern, 2);
+    if (row) rows.set(name, row);
+    else rows.delete(name);
+    expect([await restart(), await call('peek')]).toEqual([true, expected]);
+    await swarm.settle(running, 100);
+  });
+});
+
+it("doesn't stop a worker until the store has confirmed its state", async () => {
+  const store = memoryStore();
+  const { restart, call, starts } = await started({ store });
+  const save = vi.spyOn(store as StoreBackend, 'save').mockRejectedValue(new Error('disk full'));
+  await expect(restart()).rejects.toThrow('disk full');
+  save.mockRestore();
+  expect([await call('add', 1), starts.count]).toEqual([['saved', 1], 1]);
+});
+
+it('retries the keyed call of an abandoned handler', async () => {
+  const { swarm, start, restart, advance, release } = await started();
+  const keyed = start('hang', 1, { idempotencyKey: 'once' });
+  await restart();
+  await advance(500);
+  release();
+  expect(await swarm.settle(keyed, 100)).toEqual(['saved', 1]);
+});
+
+it.each([
+  ['running', 0],
+  ['sleeping', 5_000],
+])("doesn't let an abandoned handler unregister its %s successor", async (_, ms) => {
+  const { start, call, restart, advance, release } = await started({
+    store: memoryStore(),
+    definition: { idleMs: 2_000 },
+  });
+  void start('hang', 'unregister');
+  await restart();
+  await call('add', 1);
+  await advance(ms);
+  release();
+  await advance(500);
+  expect(await call('peek')).toEqual(['saved', 1]);
+});
+
+it('lets a die hook unregister its worker', async () => {
+  const results: Array<Promise<boolean>> = [];
+  const die = async (): Promise<void> => {
+    await new Promise<void>((resolve) => void swarm.scheduler.schedule(swarm.scheduler.now + 100, resolve));
+    results.push(kernel.unregister(name));
+  };
+  const { swarm, host, name, restart } = await started({ definition: { die } });
+  const { kernel } = host();
+  await restart();
+  expect(await swarm.settle(results[0]!)).toBe(true);
+});
+
+it('waits while the node has no memory to start the worker again', async () => {
+  const heap = new SimulatedHeap();
+  const definitions = () => new Map([['Lamp', workerType('Lamp')]]);
+  const swarm = new SimulatedSwarm({ seed: 1, definitions, memoryOf: () => heap });
+  await swarm.form(1);
+  const { kernel } = swarm.nodes[0]!;
+  const { fence } = await swarm.settle(kernel.register('lamp', 'Lamp', undefined, {}));
+  heap.fillTo(99);
+  await expect(swarm.settle(kernel.restart('lamp'), 60_000)).rejects.toThrow('out of memory');
+  expect(kernel.lookup('lamp')?.fence).toBe(fence);
+  heap.fillTo(10);
+  expect(await swarm.settle(kernel.restart('lamp'))).toBe(true);
 });
 
 it('says why a worker fails to start, and ends its backoff', async () => {
