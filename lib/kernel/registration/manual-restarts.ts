@@ -61,7 +61,7 @@ export interface ManualRestartsParts extends Pick<
   readonly supervisor: Pick<Supervisor, 'restartNow'>;
   readonly crashes: Pick<ProcessCrashes, 'forgive'>;
   readonly notRunningReasons: Pick<NotRunningReasons, 'reasonFor'>;
-  readonly rebalancer: { hasJustArrived(name: string): boolean; checkPlacement(row: Row): void };
+  readonly rebalancer: { isArriving(name: string): boolean; checkPlacement(row: Row): void };
   isContested(name: string): boolean;
   isMoving(row: Row): boolean;
   /** Calls `onRequest` on a node, which may be this one. */
@@ -168,7 +168,7 @@ export class ManualRestarts {
         outcome: 'refused',
         reason: 'its state is neither replicated nor stored, so it would be lost',
       };
-    if (membership.members.self.status === 'leaving' || this.parts.rebalancer.hasJustArrived(name))
+    if (membership.members.self.status === 'leaving' || this.parts.rebalancer.isArriving(name))
       return CHANGING;
     if (membership.stall.isStalled || isContested(name))
       return { outcome: 'later', reason: 'it may be running on two nodes' };
