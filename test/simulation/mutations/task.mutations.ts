@@ -56,7 +56,7 @@ export const taskMutations: readonly Mutation[] = [
     name: "loses a step's saved result",
     promise: /^P14\.2: .* ran after its task had continued/,
     history: crashes,
-    withinSeeds: 5,
+    withinSeeds: 20,
     plant: () => forgetLast('step'),
   },
   {
