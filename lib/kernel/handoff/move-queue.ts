@@ -44,6 +44,7 @@ interface LargeMove {
 /** One attempt to move a worker. */
 export interface Attempt {
   readonly name: string;
+  readonly type: string;
   readonly destination: Destination;
   /** When the attempt started, in monotonic time. */
   readonly startedAt: number;
@@ -174,6 +175,7 @@ export class MoveQueue {
     if (!row) return;
     const attempt: Attempt = {
       name,
+      type: row.type,
       destination,
       startedAt: runtime.now(),
       isCounted: true,

@@ -1,6 +1,7 @@
 // Keeps one node's messages to a worker in order across a move. After a move, this node sends a marker (an
 // empty message) through the former host, behind the older messages. It delays new messages until the marker
 // has reached the new host. A worker that falls asleep counts as moved, because it may wake on any node.
+// So does one that ends, because the calls that it rejects may be sent again to start its successor.
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import { FrameKind, protocolHasFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -129,6 +130,15 @@ export class MessageOrder {
   /** The marker waits for the worker to wake, which newer messages would have to do anyway. */
   workerFellAsleep({ name, node }: Pick<Row, 'name' | 'node'>): void {
     this.workerLeft(name, node, ANY_NODE, Math.max(MARKER_TIMEOUT_MS, this.parts.callTimeoutMs));
+  }
+
+  workerEnded(name: string, host: NodeId): void {
+    if (host !== ANY_NODE && !this.markers.has(name))
+      this.workerLeft(name, host, ANY_NODE, MARKER_TIMEOUT_MS);
+  }
+
+  hasMarker(name: string): boolean {
+    return this.markers.has(name);
   }
 
   private workerLeft(name: string, from: NodeId, to: NodeId, timeoutMs: number): void {

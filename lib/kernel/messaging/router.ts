@@ -155,6 +155,8 @@ export class Router {
   readonly cycles: CallCycles;
   readonly cancelable: CancelableCalls;
   private readonly retries: Retries;
+  /** The messages that an ended worker has rejected, and that have yet to start its successor. */
+  private readonly returned = new WeakSet<Message>();
   private isClosed = false;
   private readonly local: LocalMessages;
   private readonly remote: RemoteMessages;
@@ -179,9 +181,12 @@ export class Router {
       reasonNotRunning,
       isForeign: ({ from }: Message) => from !== self,
     };
-    this.parked = new ParkedMessages(runtime, (message) => this.send(message, true), explainer);
+    this.parked = new ParkedMessages(runtime, (message) => this.sendParked(message), explainer);
     this.heldForOrder = new ParkedMessages(runtime, (message) => this.route(message, { isAccepted: true }));
-    this.remote = new RemoteMessages(parts, this.dataRules, (name) => this.heldForOrder.retry(name));
+    this.remote = new RemoteMessages(parts, this.dataRules, (name) => {
+      this.parked.retry(name);
+      this.heldForOrder.retry(name);
+    });
     this.cycles = new CallCycles({
       runtime,
       warn,
@@ -341,11 +346,17 @@ export class Router {
   }
 
   workerMoved(from: Row, to: Row): void {
-    this.remote.order.workerMoved(from, to);
+    // After an aborted move, the messages that its target has taken wait for a restart, as they would for a wake.
+    if (from.isPrepared && !to.isRunningOrPrepared) this.remote.order.workerFellAsleep(from);
+    else this.remote.order.workerMoved(from, to);
   }
 
   workerFellAsleep(row: Row): void {
     this.remote.order.workerFellAsleep(row);
+  }
+
+  workerEnded({ name, node }: Row): void {
+    this.remote.order.workerEnded(name, node);
   }
 
   /** Records that a group message was sent to a member's host. */
@@ -507,6 +518,17 @@ export class Router {
     return this.forward(row.node, message, isAccepted, now);
   }
 
+  private sendParked(message: Message): void {
+    const { name } = message;
+    if (!this.returned.has(message)) return this.send(message, true);
+    // The calls behind a rejected one may still be on their way back.
+    if (this.remote.order.hasMarker(name)) return this.parked.park(message);
+    // Its `RevivingCaller` starts the successor now. A lookup in the store first would let later messages overtake it.
+    return this.parts.index.get(name)
+      ? this.send(message, true)
+      : message.reply(new WorkerNotFoundError(name));
+  }
+
   private awaitHost(message: Message, row: Row): void {
     this.parked.park(message);
     this.parts.calledOrphans?.messageWaits(row);
@@ -646,13 +668,18 @@ export class Router {
       const now = runtime.now();
       const deadline = this.deadlineOf(message, now);
       const again = message.copy({ hops: 0, deadline, timeoutMs, replyTo });
-      if (!index.get(name)) {
-        this.routeOwn(again, now, undefined, { missing });
+      again.workerType = missing.type;
+      const { order } = this.remote;
+      if (message.workerNode !== undefined) order.workerEnded(name, message.workerNode);
+      this.parked.park(again);
+      if (!index.get(name) && !order.hasMarker(name)) {
+        const isFirst = !this.lookups.has(name);
+        this.lookups.set(name, missing);
+        if (isFirst) void this.lookUp(name);
         return true;
       }
       // The row may still belong to the stopping worker.
-      again.workerType = missing.type;
-      this.parked.park(again);
+      this.returned.add(again);
       this.parked.retryWithin(name, STOPPING_RETRY_MS);
       return false;
     });

@@ -12,6 +12,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
 import type { Row } from '../tracker/row.js';
 import type { Message } from '../workers/mailbox/message.js';
+import type { CalledOrphans } from './called-orphans.js';
 import type { NameLookup } from './name-lookup.js';
 import type { NotRunningReasons } from './not-running-reasons.js';
 import type { ProcessCrashes } from './process-crashes.js';
@@ -56,6 +57,7 @@ export interface ManualRestartsParts extends Pick<
   | 'durability'
   | 'registerTimeoutMs'
 > {
+  readonly calledOrphans: Pick<CalledOrphans, 'messageWaits'>;
   readonly lookup: Pick<NameLookup, 'find'>;
   readonly registrar: Pick<Registrar, 'awaitRow'>;
   readonly supervisor: Pick<Supervisor, 'restartNow'>;
@@ -86,7 +88,11 @@ export class ManualRestarts {
       if (!row) {
         if (!(await this.wake(name, leftMs()))) return false;
         oldFence = 0;
-      } else if (oldFence === undefined && !row.orphaned) {
+      } else if (row.orphaned) {
+        this.parts.calledOrphans.messageWaits(row);
+        // The failover is a restart, unless a crash record has to be cleared first.
+        if (!row.crashes) oldFence ??= row.fence;
+      } else if (oldFence === undefined) {
         const reply = await this.request(row, leftMs());
         if (reply.outcome === 'refused')
           throw new SwarmConfigurationError([reply.reason], `"${name}" can't be restarted`);

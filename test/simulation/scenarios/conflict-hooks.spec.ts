@@ -171,6 +171,23 @@ it.each([
   expect(merges).toBe(1);
 });
 
+it.each([true, false])(
+  'merges and reports nothing after a pause that outlasts many successors (hook: %s)',
+  async (hasHook) => {
+    const { swarm, successor, third, call, whileSplit, alarms } = await threeNodes({
+      worker: hasHook ? {} : { conflict: undefined },
+    });
+    await whileSplit('pause', async () => {
+      for (let round = 0; round < 10; round++) {
+        await call(successor, 'add', 'next');
+        await swarm.settle(successor.kernel.restart(NAME));
+      }
+      await call(successor, 'clear');
+    });
+    expect([await call(third, 'read'), alarms()]).toEqual([[], []]);
+  },
+);
+
 describe('with a begin hook', () => {
   /** The hooks hand over and merge something other than the state fields. */
   function hooks() {

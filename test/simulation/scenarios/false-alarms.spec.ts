@@ -94,6 +94,13 @@ it('reports nothing if a paused worker fails with an unacknowledged change', asy
   expect(await add(third)).toBe(3);
 });
 
+it("doesn't pile up spares while a start keeps failing", async () => {
+  world.startsFail = true;
+  swarm.crash(host);
+  await swarm.advance(300_000);
+  for (const { kernel } of swarm.alive) expect(kernel.inspect().copies.held).toBeLessThanOrEqual(3);
+});
+
 it('reports nothing if a node leaves that a failed start had chosen for its replica', async () => {
   world.startsFail = true;
   swarm.crash(host);

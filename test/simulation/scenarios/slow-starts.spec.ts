@@ -6,9 +6,10 @@ import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simul
 const START_MS = 3_000;
 
 async function threeNodes() {
-  const world = { failsOnce: '', handlerMs: 0 };
+  const world = { failsOnce: '', failsAfterMs: 500, handlerMs: 0 };
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed: 1,
+    latencyMs: () => 1,
     definitions: () => new Map([['Slow', type]]),
   });
   const sleep = (ms: number) =>
@@ -20,7 +21,7 @@ async function threeNodes() {
     async start(_, { name }) {
       if (world.failsOnce !== name) return sleep(START_MS);
       world.failsOnce = '';
-      await sleep(500);
+      await sleep(world.failsAfterMs);
       throw new Error('a dependency is down');
     },
     handler: () => ({
@@ -31,8 +32,8 @@ async function threeNodes() {
   await swarm.form(3);
   const [host, , caller] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
   const register = (name: string) => caller.kernel.register(name, 'Slow', undefined, {});
-  const call = (name: string) =>
-    caller.kernel.call(name, { pattern: 'add', data: undefined, timeoutMs: 5_000, chain: [] });
+  const call = (name: string, { kernel } = caller) =>
+    kernel.call(name, { pattern: 'add', data: undefined, timeoutMs: 5_000, chain: [] });
   return { swarm, world, host, caller, register, call };
 }
 
@@ -76,6 +77,36 @@ it("doesn't cancel a move that calls have waited for, to restart the worker", as
   const reply = call(name);
   await swarm.advance(START_MS - 500);
   expect(await swarm.settle(Promise.all([reply, caller.kernel.restart(name)]))).toEqual([1, true]);
+});
+
+it("begins no move that can't finish before the drain's deadline", async () => {
+  const { swarm, host, register, call } = await threeNodes();
+  const names = onFirstNode(200);
+  await swarm.settle(Promise.all(names.map(register)));
+  await swarm.advance(1_000);
+  const drained = host.kernel.drain({ timeoutMs: 3 * START_MS });
+  await swarm.advance(2 * START_MS + 1_000);
+  const [replies] = await swarm.settle(Promise.all([Promise.all(names.map((name) => call(name))), drained]));
+  expect(new Set(replies)).toEqual(new Set([1]));
+});
+
+it("keeps a node's calls in order if a move fails after its source has crashed", async () => {
+  const { swarm, world, host, register, call } = await threeNodes();
+  const [name] = namesWhere(
+    1,
+    (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7001 && home(7001, 7002, 7003) === 7003,
+  ) as [string];
+  await swarm.settle(register(name));
+  await swarm.advance(1_000);
+  Object.assign(world, { failsOnce: name, failsAfterMs: 4_500 });
+  void swarm.stop(host);
+  await swarm.advance(100);
+  swarm.crash(host);
+  const { node: owner } = swarm.boot();
+  await swarm.advance(4_000);
+  const first = call(name, owner);
+  await swarm.advance(2_000);
+  expect(await swarm.settle(Promise.all([first, call(name, owner)]))).toEqual([1, 2]);
 });
 
 it('hands off a worker first if its restart fails during a long drain', async () => {

@@ -272,6 +272,7 @@ export class RivalStates {
     return conflict !== undefined && (state !== undefined || !begin);
   }
 
+  /** Reads another state's lineage, and prepares the local worker's for a comparison with it. */
   private lineageOf(
     row: Row,
     fields: Uint8Array,
@@ -280,7 +281,13 @@ export class RivalStates {
   ): Lineage {
     // If an older release registered the name a second time, it created that state no later than its token.
     const createdAt = registration === row.registration ? 0 : fence;
-    return readLineage(lineageTextOf(this.parts.codec, fields), revision, createdAt);
+    const { codec, host, membership } = this.parts;
+    const lineage = readLineage(lineageTextOf(codec, fields), revision, createdAt);
+    const own = host.stateOf(row.name);
+    // A paused worker acknowledges nothing, so its successors have all of its changes, however many of them there were.
+    if (own && membership.stall.isOnlyAbsenceSince(own.lastSavedAt ?? 0))
+      own.lineage?.forgetIfOutgrown(lineage);
+    return lineage;
   }
 
   /**

@@ -197,6 +197,18 @@ export class OwnLineage {
     this.head = undefined;
   }
 
+  /**
+   * Forgets the saved changes if a successor's lineage no longer reaches back to them. Call it only if every successor is
+   * known to have them.
+   */
+  forgetIfOutgrown(other: Lineage): void {
+    if (other.createdAt !== this.createdAt || !hasOutgrown(other, this.saved)) return;
+    if (this.lastChange === this.lastSavedChange) this.lastChange = 0;
+    this.lastSavedChange = this.lastConfirmedChange = 0;
+    this.inherited = NO_ENTRIES;
+    this.head = undefined;
+  }
+
   /** Returns the saved form for a state with this revision. */
   textAt(revision: number, isAcknowledgedOnly: boolean): string {
     const change = isAcknowledgedOnly ? this.lastSavedChange : this.lastChange;

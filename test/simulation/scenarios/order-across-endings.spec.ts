@@ -1,0 +1,37 @@
+// Calls that create their worker reach its successor in order, if they arrive while it's being unregistered.
+import { expect, it } from 'vitest';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+const [NAME] = namesWhere(1, (home) => home(7000, 7001) === 7000) as [string];
+const CALLS = 60;
+
+it.each([false, true].flatMap((hasDatabase) => [0, 95, 110, 125].map((dieMs) => ({ hasDatabase, dieMs }))))(
+  'keeps their order with a die hook of $dieMs ms (store: $hasDatabase)',
+  async ({ hasDatabase, dieMs }) => {
+    const handled: unknown[] = [];
+    const type = workerType('Log', {
+      ...{ isReplicated: true, isStored: true, fields: [{ key: 'count', name: 'count' }] },
+      create: () => ({ count: 0 }),
+      die: () => new Promise<void>((resolve) => void swarm.scheduler.schedule(swarm.now + dieMs, resolve)),
+      handler: () => ({ accepts: 'message', invoke: (_, data) => handled.push(data) }),
+    });
+    const swarm: SimulatedSwarm = new SimulatedSwarm({
+      seed: 1,
+      hasDatabase,
+      latencyMs: () => 20,
+      definitions: () => new Map([['Log', type]]),
+    });
+    await swarm.form(2);
+    const [host, caller] = swarm.nodes as [SimulatedNode, SimulatedNode];
+    await swarm.settle(caller.kernel.register(NAME, 'Log', undefined, {}));
+    const starter = { missing: { type: 'Log', args: undefined } };
+    const replies: Array<Promise<unknown>> = [host.kernel.unregister(NAME)];
+    for (let data = 0; data < CALLS; data++) {
+      replies.push(caller.kernel.call(NAME, { pattern: 'add', data, timeoutMs: 5_000, chain: [], starter }));
+      await swarm.advance(7);
+    }
+    await swarm.settle(Promise.all(replies));
+    expect(handled.join()).toBe(Array.from({ length: CALLS }, (_, index) => index).join());
+  },
+);
