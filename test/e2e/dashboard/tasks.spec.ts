@@ -200,7 +200,7 @@ describe.skipIf(!hasBrowser())('failing tasks', () => {
         .toEqual(WAYS.flatMap(() => ['sent', 'sent', 'canceled']));
       expect([service.requests.length, await cli(url, 'tasks'), page.complaints]).toEqual([
         15,
-        { code: 0, stdout: '' },
+        { code: 0, stdout: '', stderr: 'No task is failing.\n' },
         [],
       ]);
     },

@@ -99,7 +99,11 @@ it('runs once per night', async () => {
 `;
 
 /** The variables that the module of docs/production.md needs. A test never connects to its database. */
-export const KIT_ENV = { SWARM_CLUSTER: 'test', SWARM_SECRET: 's'.repeat(32), DATABASE_URL: 'unused' };
+export const KIT_ENV = {
+  SWARM_CLUSTER: 'test',
+  SWARM_SECRET: 's'.repeat(32),
+  DATABASE_URL: 'postgres://localhost/unused',
+};
 
 /** Returns the specs by file name, as they're written for Vitest. */
 export function kitSpecs(): Map<string, string> {
