@@ -17,6 +17,12 @@ export interface TimeBounds {
   readonly confirmed: number;
 }
 
+/** Other clocks' evidence against this one. */
+export interface ClockDoubt {
+  /** How far this clock is ahead of them. Set once it's clear that they won't follow. */
+  readonly aheadMs?: number | undefined;
+}
+
 /** Returns the time from which a delay counts. Work without a delay is due on either clock. */
 export function startOfDelay({ earliest, confirmed }: TimeBounds, delayMs: unknown): number {
   return typeof delayMs === 'number' && delayMs <= 0 ? earliest : confirmed;
@@ -36,7 +42,10 @@ export class ClockBounds {
   }
 
   /** Called while other clocks prove this one wrong, so that its jump isn't confirmed. */
-  doubt(): void {
+  doubt({ aheadMs }: ClockDoubt): void {
+    // A clock that was wrong from the start has never jumped, so its error has to count as a jump.
+    if (aheadMs !== undefined && !this.jump)
+      this.offsetMs = this.clock.wallClock() - aheadMs - this.clock.now();
     if (this.jump) this.jump.seenAt = this.clock.now();
   }
 

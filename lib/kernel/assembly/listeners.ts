@@ -38,7 +38,7 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
     nodeUnlinked: (member) => reactions.nodeUnlinked(node(), member.info.id),
     nodeDown: (...down) => reactions.nodeDown(node(), ...down),
     nodeStatusChanged: (member) => reactions.nodeStatusChanged(node(), member),
-    heartbeat: (isClockContradicted) => host.observeClock(isClockContradicted),
+    heartbeat: (doubt) => host.observeClock(doubt),
     nodeSynced: () => reactions.nodeSynced(node()),
     selfUp: () => reactions.nodeStatusChanged(node(), node().members.self),
     membershipChanged: () => reactions.membershipChanged(node()),

@@ -3,6 +3,7 @@
 // A clock is wrong if it disagrees with most nodes. If no clock has a majority, the oldest fit node's clock is right,
 // unless it has jumped and another hasn't.
 // Nodes below protocol 8 send no readings, so beside them, only a majority of the other nodes counts.
+import type { ClockDoubt } from '../../common/runtime/clock-bounds.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { ClockReading } from '../../protocol/frame.js';
 import { protocolHas } from '../../protocol/versions.js';
@@ -46,6 +47,8 @@ export class ClockComparison {
   private trustedOffsetMs: number;
   /** Monotonic time since which this node's clock has been far from that. */
   private strayedAt: number | undefined;
+  /** Set if the last comparison went against this node's clock. */
+  doubt: ClockDoubt | undefined;
   private jumpedAt = -Infinity;
   /** Monotonic time when the current disagreement makes this node unfit. */
   private verdictAt: number | undefined;
@@ -55,11 +58,6 @@ export class ClockComparison {
   constructor(private readonly parts: ClockComparisonParts) {
     this.startedAt = parts.runtime.now();
     this.trustedOffsetMs = parts.runtime.wallClock() - this.startedAt;
-  }
-
-  /** True if the last comparison went against this node's clock. */
-  get isContradicted(): boolean {
-    return this.verdictAt !== undefined;
   }
 
   /** Reads this node's clocks. */
@@ -86,8 +84,11 @@ export class ClockComparison {
   compare(isComplete = this.parts.knowsAllMembers()): void {
     const { members, fitness, heartbeatMs } = this.parts;
     const own = this.record(members.self, this.read());
+    // The clock may have been corrected since its error was measured.
+    this.doubt &&= {};
     if (!isComplete) return undefined;
     const right = this.contradicting(own);
+    this.doubt = right && {};
     if (!right) {
       this.verdictAt = undefined;
       // Being alone doesn't make a clock right. It would outvote the next node that joins.
@@ -100,6 +101,7 @@ export class ClockComparison {
     if (own.readAt < this.verdictAt && !fitness.has('clock')) return undefined;
     this.wrong = own;
     const aheadMs = own.offsetMs - right.offsetMs;
+    this.doubt = { aheadMs };
     const difference = `${Math.round(Math.abs(aheadMs) / 1_000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
     return fitness.faultFound('clock', `its clock is ${difference} the clock of ${right.member.info.id}`);
   }

@@ -1,4 +1,5 @@
 // The interfaces between `Membership` and the rest of the kernel.
+import type { ClockDoubt } from '../../common/runtime/clock-bounds.js';
 import type { DiscoveryProvider } from '../../discovery/discovery-provider.interface.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
 import type { HybridLogicalClock } from '../../common/runtime/hybrid-logical-clock.js';
@@ -43,7 +44,7 @@ export interface MembershipListener {
   /** Called when a member links or announces a new status. */
   nodeStatusChanged(member: Member): void;
   /** Called once per heartbeat, even without peers. */
-  heartbeat(isClockContradicted: boolean): void;
+  heartbeat(doubt: ClockDoubt | undefined): void;
   /** Called when this node has finished joining and may start workers. */
   selfUp(): void;
   /** Called when this node rejoins under a new incarnation. */

@@ -308,7 +308,7 @@ export class Membership {
   private watchClock(): void {
     const { runtime, options, listener } = this.parts;
     this.clocks.compare();
-    listener.heartbeat(this.clocks.isContradicted);
+    listener.heartbeat(this.clocks.doubt);
     runtime.after(options.heartbeatMs, () => this.watchClock());
   }
 

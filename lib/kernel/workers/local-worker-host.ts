@@ -1,5 +1,5 @@
 // Runs this node's workers: starts them, delivers their messages, moves them, and stops them.
-import { ClockBounds } from '../../common/runtime/clock-bounds.js';
+import { ClockBounds, type ClockDoubt } from '../../common/runtime/clock-bounds.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import { UnknownWorkerTypeError, WorkerNotFoundError, WorkerStartError } from '../../common/errors/index.js';
 import { inspectableError } from '../../common/errors/thrown.js';
@@ -163,8 +163,8 @@ export class LocalWorkerHost implements WorkerHost {
     observer?.attached?.(services.node);
   }
 
-  observeClock(isContradicted: boolean): void {
-    if (isContradicted) this.shared?.clockBounds.doubt();
+  observeClock(doubt: ClockDoubt | undefined): void {
+    if (doubt) this.shared?.clockBounds.doubt(doubt);
     this.shared?.clockBounds.read();
   }
 

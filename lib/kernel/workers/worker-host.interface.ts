@@ -1,3 +1,4 @@
+import type { ClockDoubt } from '../../common/runtime/clock-bounds.js';
 import type { SwarmError } from '../../common/errors/index.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import type { SavedReminder } from '../../stores/index.js';
@@ -109,7 +110,7 @@ export interface WorkerHost {
   /** Called once, when the node's ID is known. Only `allowMessagesUntil` may be called earlier. */
   attach(services: WorkerServices): void;
   /** Called regularly, so that a jump of the wall clock is timed from its start, even while no worker reads the clock. */
-  observeClock(isContradicted: boolean): void;
+  observeClock(doubt: ClockDoubt | undefined): void;
   /**
    * The types that this node can start: the application has the class, and the node has the labels it
    * requires.
