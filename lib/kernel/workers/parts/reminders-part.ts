@@ -50,8 +50,13 @@ export class RemindersPart implements StatePart {
         { reminders: others.map(withoutMarker), lineage, includesOther: includes('other') },
       );
       state.reminders.replace(own, merged);
-    } else if (verdict?.isLoss !== false) state.reminders.merge(others);
+    } else if (verdict?.isLoss !== false) takeOver(state, others);
     else if (verdict.keeps === 'other') state.reminders.restore(others);
+    if (tasks && !mergesFields)
+      takeOver(
+        state,
+        tasks.filter((task) => state.reminders.get(task) !== task),
+      );
     if (tasks) state.reminders.replace(state.reminders.all.filter(isSavedTask), tasks);
     state.reminders.replace([], relayTasks);
     if (lineage) state.lineage?.absorb(lineage);
@@ -61,6 +66,26 @@ export class RemindersPart implements StatePart {
     tasks?.end(endsRegistration);
     ownReminders?.end();
   }
+}
+
+/**
+ * Adds a loser's reminders. A running handler delays their revision, so they're added again if its save fails. The merge
+ * can't wait for that handler, whose `save()` may be waiting for the conflict to end.
+ */
+function takeOver({ owner, reminders }: StateHolders, others: readonly SavedReminder[]): void {
+  let rollbacks = 0;
+  const watch = (): void => owner.durable?.afterRunningHandler({ send() {}, fail() {}, rolledBack });
+  const rolledBack = (): void => {
+    const own = reminders.all;
+    reminders.merge(others);
+    // If they make the state too large, they would fail every later handler.
+    if (!owner.fields!.isSerializable()) return reminders.restore(own);
+    // A save that keeps failing must not repeat itself forever.
+    if (rollbacks++ === 0) owner.fields!.saveSoon();
+    return watch();
+  };
+  reminders.merge(others);
+  if (others.length > 0 && owner.runsHandler) watch();
 }
 
 /** Returns the worker's `journals` if it has them, or needs them for these reminders. */

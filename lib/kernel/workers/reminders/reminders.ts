@@ -203,6 +203,10 @@ export class Reminders implements Turn {
    * and key are kept.
    */
   merge(others: readonly SavedReminder[]): void {
+    const { undoLog } = this;
+    // If the running handler has taken a key, its rollback frees that key again.
+    for (const one of others)
+      if (undoLog?.has(idOf(one)) && !undoLog.get(idOf(one))) undoLog.set(idOf(one), withoutMarker(one));
     this.replace([], others.filter((one) => !this.get(one)).map(withoutMarker));
   }
 
