@@ -75,6 +75,10 @@ export class RegistryIndex {
     return this.shadowed.size > 0 && this.shadowed.has(name);
   }
 
+  hasShadowedOrphan(name: string): boolean {
+    return this.shadowed.get(name)?.some(({ orphaned }) => orphaned) ?? false;
+  }
+
   membersOf(group: string): Iterable<Row> {
     return this.byGroup.get(group) ?? [];
   }

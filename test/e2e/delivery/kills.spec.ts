@@ -49,8 +49,6 @@ async function boot(): Promise<void> {
 /** Runs `work`, during which one host is killed right after its third run of `handler`. Then replaces that host. */
 async function withKillAfter<T>(handler: string, work: () => Promise<T>): Promise<T> {
   await swarm.all('ready', HOSTS + 1);
-  // The guarantee test covers a crash during the moves to a new host.
-  await swarm.all('settled', PATIENCE_MS);
   await waitUntil(() => isReplicated(swarm), 'every worker has a replica', PATIENCE_MS);
   await swarm.all('arm', { handler, runs: 3, lock: join(folder, randomUUID()) } satisfies Crash);
   const killed = Promise.race(swarm.apps.map((node) => node.exited.then(() => node)));

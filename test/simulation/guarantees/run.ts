@@ -17,7 +17,7 @@ import {
   withSetupOf,
 } from './plan.js';
 import { hasSagas, Sagas } from './sagas.js';
-import { World } from './world.js';
+import { type Node, World } from './world.js';
 import { Books, hasBooks } from './books.js';
 
 /** A retry doesn't extend a call's timeout, so docs/guides/retries.md asks for one that outlasts a failover. */
@@ -47,6 +47,14 @@ export async function shrink(guarantee: Guarantee, seed: number, plan: Plan, kin
   return simplest;
 }
 
+/** Once every worker has replied, an operator must see none that waits for a failover. */
+function orphansOn({ app, library, port }: Node): string[] {
+  const tables = app?.get(library.SwarmCluster).inspect().rows ?? [];
+  return tables.flatMap(({ node, orphaned }) =>
+    orphaned > 0 ? `orphaned: n${port} has rows of ${node}` : [],
+  );
+}
+
 class GuaranteeRun {
   private readonly world: World;
   private readonly outside: Outside;
@@ -56,6 +64,7 @@ class GuaranteeRun {
   private readonly finals = new Map<string, readonly number[] | undefined>();
   private sagaViolations: string[] = [];
   private bookViolations: string[] = [];
+  private orphanViolations: string[] = [];
   private isLoaded = false;
 
   constructor(
@@ -119,6 +128,7 @@ class GuaranteeRun {
       ...violationsOf(history, this.checks()),
       ...this.sagaViolations,
       ...this.bookViolations,
+      ...this.orphanViolations,
       ...alarms.map((name) => `alarm: state-lost for "${name}"`),
     ];
     return { violations, story: world.story };
@@ -161,6 +171,7 @@ class GuaranteeRun {
     await load;
     await world.sleep(plan.condition === 'none' && plan.workers !== '1500' ? 25_000 : 120_000);
     await this.forEachName((name) => this.readFinal(name));
+    if (plan.build === 'current') this.orphanViolations = world.alive.flatMap(orphansOn);
     if (this.outside.books) this.bookViolations = await this.outside.books.violations();
     if (this.outside.sagas) this.sagaViolations = await this.outside.sagas.violations(world, callers.calls);
   }

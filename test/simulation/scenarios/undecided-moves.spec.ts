@@ -7,7 +7,7 @@ import {
 } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { SwarmContext } from '../../../lib/kernel/workers/api/swarm-context.js';
 import { FrameKind, type Frame } from '../../../lib/protocol/frame.js';
-import { SIMULATED_RELEASES, type SimulatedRelease } from '../harness/builds.js';
+import { CURRENT, SIMULATED_RELEASES, type SimulatedRelease } from '../harness/builds.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { registryOf } from '../harness/node-registry.js';
 import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -121,7 +121,7 @@ class InterruptedMove {
     expect(await this.swarm.scheduler.runUntil(condition, 20_000), this.story).toBe(true);
   }
 
-  /** Asserts that the worker ends up on its owner with this total. */
+  /** Asserts that the worker ends up on its owner with this total, and leaves no orphan. */
   async expectAtRest(total: number): Promise<void> {
     const { swarm } = this;
     await swarm.advance(15_000);
@@ -132,6 +132,11 @@ class InterruptedMove {
     ).toEqual([owner.key]);
     expect(swarm.activations.nodesOf(NAME), this.story).toEqual([owner.key]);
     expect(await this.call('total'), this.story).toBe(total);
+    const current = swarm.alive.filter(({ build }) => build === CURRENT);
+    const orphans = current.flatMap(({ kernel }) =>
+      kernel.inspect().rows.filter(({ orphaned }) => orphaned > 0),
+    );
+    expect(orphans, this.story).toEqual([]);
   }
 }
 

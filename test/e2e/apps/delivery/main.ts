@@ -78,7 +78,6 @@ const transfers = app.get(TransfersService);
 serve(
   {
     ready: (nodes: number) => cluster.ready({ nodes }),
-    settled: (timeoutMs: number) => cluster.settled({ timeoutMs }),
     inspect: () => cluster.inspect(),
     arm: (next: Crash) => void (crash = next),
     hang: () => (hanging ??= 0),
