@@ -239,6 +239,12 @@ describe("a dead node's rows", () => {
       return { runtime, victim, behind, lamps };
     }
 
+    it('are marked ahead of their turn on request', () => {
+      const { behind } = marking();
+      behind.orphans.markNow('lamp-999');
+      expect(['lamp-998', 'lamp-999'].map((name) => behind.index.get(name)?.orphaned)).toEqual([false, true]);
+    });
+
     it('are all marked as orphans before they are replaced', () => {
       const { runtime, behind } = marking();
       runtime.pass(5_000);
@@ -291,6 +297,26 @@ describe("a dead node's rows", () => {
     expect(other.orphanNames()).toEqual(['left']);
   });
 
+  it('are sent again from the start if they are replaced while the link is full', () => {
+    const { runtime, nodes } = trackers(2);
+    const [node, other] = nodes as [TrackerNode, TrackerNode];
+    const dead = { node: 'dead@h:7', incarnation: 1 };
+    const all = { ...dead, kind: FrameKind.Orphans, first: true, last: true, purpose: 'all' } as const;
+    const rows = Array.from({ length: 3_000 }, (_, index) => content(`lamp-${index}`));
+    node.orphans.orphansReceived('c@h:3', { ...all, seq: 1, rows });
+    runtime.pass(1);
+    node.transport.room = 1;
+    node.orphans.logPositionReceived(other.id, { ...dead, kind: FrameKind.LogPosition, seq: 0 });
+    runtime.pass(1);
+    node.orphans.orphansReceived('c@h:3', { ...all, seq: 2, rows: [...rows, content('last')] });
+    runtime.pass(1);
+    node.transport.room = Infinity;
+    runtime.pass(100);
+    const starts = node.transport.of(FrameKind.Orphans).filter(({ first }) => first);
+    expect(starts.map(({ seq }) => seq)).toEqual([1, 2]);
+    expect(other.orphanNames().length).toBe(3_001);
+  });
+
   it('need only one LogPosition frame per survivor if none are left', () => {
     const { runtime, nodes } = trackers(3);
     const [victim, first, second] = nodes as [TrackerNode, TrackerNode, TrackerNode];
@@ -335,6 +361,7 @@ describe("a dead node's rows", () => {
   describe("while a survivor's rows replace them in time slices", () => {
     const NAMES = Array.from({ length: 1_000 }, (_, index) => `lamp-${index}`);
     const DEAD = 'dead@h:7';
+    const WHOLE = { kind: FrameKind.Orphans, node: DEAD, incarnation: 1, first: true, last: true } as const;
 
     /**
      * `node` has older rows for every name but the last. A survivor has just sent it newer rows for every
@@ -390,6 +417,36 @@ describe("a dead node's rows", () => {
       expect(node.index.get(ended!)).toBeUndefined();
       expect(node.index.rowsOf(held!)).toEqual([holder]);
       expect(node.orphanNames().length).toBe(NAMES.length - 3);
+    });
+
+    it("applies a second survivor's rows afterward", () => {
+      const { runtime, node } = replacing();
+      node.orphans.orphansReceived('d@h:4', { ...WHOLE, seq: 3, purpose: 'all', rows: [content('latest')] });
+      runtime.pass(2_000);
+      expect(node.orphans.isSettled).toBe(true);
+      expect(node.orphanNames()).toContain('latest');
+    });
+
+    it("doesn't report a row as ended that it has yet to apply", () => {
+      const { runtime, node, newer } = replacing();
+      const rows = [rowContentOf(newer.at(-1)!), content('gone')];
+      node.orphans.orphansReceived('c@h:3', { ...WHOLE, seq: 1, purpose: 'query', rows });
+      runtime.pass(1_000);
+      const replies = node.transport.of(FrameKind.Orphans).filter(({ purpose }) => purpose === 'ended');
+      expect(replies.flatMap((reply) => reply.rows.map(({ name }) => name))).toEqual(['gone']);
+    });
+
+    it('keeps the rows of a node that is being revived, even if a survivor reports them as ended', () => {
+      const { runtime, node, newer } = replacing();
+      node.orphans.revive(DEAD, 1, () => undefined);
+      node.orphans.orphansReceived('c@h:3', {
+        ...WHOLE,
+        seq: 2,
+        purpose: 'ended',
+        rows: [rowContentOf(newer[0]!)],
+      });
+      runtime.pass(1_000);
+      expect(node.index.lookup(newer[0]!.name)?.fence).toBe(newer[0]!.fence);
     });
 
     it('hands over the complete table if the node is revived, in slices of at most 5 ms', () => {
