@@ -91,6 +91,23 @@ describe.runIf(databaseKinds.includes('postgres'))('postgresLinks()', () => {
     expect(swarm.apps.map(({ output }) => output).join()).toContain('Ignored a notification');
   });
 
+  it('keeps the replicated state of nodes that return after they were declared down', async () => {
+    const swarm = swarmOn(await startDatabase('postgres'), 'links');
+    const hasty = JSON.stringify({ ...PATIENT, heartbeatMs: 250, suspectAfterMs: 3_000 });
+    const [a, ...late] = await Promise.all([1, 2, 3].map(() => swarm.add({ OPTIONS: hasty })));
+    await swarm.all('ready', 3);
+    const names = Array.from({ length: 64 }, (_, index) => `replicated-${index}`);
+    await a!.ask('add', names, 1);
+    for (const app of late) app.signal('SIGSTOP');
+    await vi.waitFor(() => expect(a!.output).toContain('for the nodes that have its state'), PATIENCE_MS);
+    const added = Promise.allSettled(names.map((name) => a!.ask('add', [name], 1)));
+    for (const app of late) app.signal('SIGCONT');
+    const expected = (await added).map(({ status }) =>
+      status === 'fulfilled' ? 2 : expect.toBeOneOf([1, 2]),
+    );
+    await vi.waitFor(async () => expect(await a!.ask('add', names, 0)).toEqual(expected), PATIENCE_MS);
+  });
+
   it("fails to boot if notifications don't arrive", async () => {
     await expect(swarmOn(await startDatabase('postgres'), 'pooled').add()).rejects.toThrow(
       'transaction pooler',

@@ -12,6 +12,7 @@ export class SimulatedCarrier {
 
   attach(key: string, transport: Transport, runtime: Runtime): void {
     const status: Status = { outage: undefined, recoveredAt: -Infinity, queueUsage: 0, rejectedPackets: 0 };
+    for (const [other, node] of this.nodes) if (node.status.outage) this.firewall.reject(other, key);
     this.nodes.set(key, { status, runtime });
     Object.assign(transport, { carrier: { status, carries: () => true } satisfies Carrier });
   }

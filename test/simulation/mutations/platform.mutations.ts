@@ -1,6 +1,7 @@
 // Mutations in how nodes cope with links through a database, and with nodes that they can't link to.
 import { FailureDetector } from '../../../lib/kernel/cluster/failure-detector.js';
 import type { Member } from '../../../lib/kernel/cluster/member.js';
+import { RecentFailures } from '../../../lib/kernel/durability/replicas/recent-failures.js';
 import { Strangers } from '../../../lib/kernel/durability/store/strangers.js';
 import { carrierOutage } from '../runs/carrier-outage.run.js';
 import { strangers } from '../runs/strangers.run.js';
@@ -19,7 +20,7 @@ export const platformMutations: readonly Mutation[] = [
   },
   {
     name: "doesn't wait for its peers to reconnect to the carrier",
-    promise: /^P10: lost-write/,
+    promise: /^P1: /,
     history: outage,
     withinSeeds: 1,
     plant: () =>
@@ -27,6 +28,18 @@ export const platformMutations: readonly Mutation[] = [
         FailureDetector,
         FailureDetector.prototype.isExcused,
         ({ isOffline }) => isOffline,
+      ),
+  },
+  {
+    name: 'restarts a worker whose state is on nodes that have only lost the carrier',
+    promise: /^P10: lost-write/,
+    history: { name: 'late reconnections to the carrier', run: (seed) => carrierOutage(seed, 3, 20_000) },
+    withinSeeds: 1,
+    plant: () =>
+      replaceGetter(
+        RecentFailures,
+        ({ areAwaited }) => areAwaited,
+        () => false,
       ),
   },
   {

@@ -1,5 +1,5 @@
 // The database that carries the links fails while every node writes to replicated lists. No acknowledged change may
-// be lost (guarantee P10), although the nodes reconnect seconds apart.
+// be lost (guarantee P10), although the nodes reconnect at different times.
 import { RECONNECT_MS } from '../../../lib/protocol/transport.interface.js';
 import { ListCalls } from '../harness/list-calls.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
@@ -9,9 +9,8 @@ import { outcomeOf, type Outcome } from './outcome.js';
 const NAMES = Array.from({ length: 12 }, (_, index) => `List-${index}`);
 const WRITE_EVERY_MS = 500;
 
-/** @param affected how many of the three nodes lose the database */
-export function carrierOutage(seed: number, affected: 1 | 3): Promise<Outcome> {
-  const swarm = new SimulatedSwarm({
+export function carriedLists(seed: number): SimulatedSwarm {
+  return new SimulatedSwarm({
     seed,
     hasCarrier: true,
     definitions(app) {
@@ -19,6 +18,14 @@ export function carrierOutage(seed: number, affected: 1 | 3): Promise<Outcome> {
       return new Map([['List', { ...list, isStored: false }]]);
     },
   });
+}
+
+/**
+ * @param affected how many of the three nodes lose the database
+ * @param lateMs how long after the first of them the others reconnect
+ */
+export function carrierOutage(seed: number, affected: 1 | 2 | 3, lateMs = RECONNECT_MS): Promise<Outcome> {
+  const swarm = carriedLists(seed);
   const calls = new ListCalls(swarm, false, true);
   const violations: string[] = [];
   const write = () =>
@@ -35,8 +42,13 @@ export function carrierOutage(seed: number, affected: 1 | 3): Promise<Outcome> {
     for (const { key } of [first!, ...others]) swarm.carrier.disconnect(key);
     await writeFor(seed % 2 === 0 ? 12_000 : 500);
     swarm.carrier.reconnect(first!.key);
-    await writeFor(RECONNECT_MS);
-    for (const { key } of others) swarm.carrier.reconnect(key);
+    await writeFor(lateMs);
+    if (lateMs <= RECONNECT_MS && affected === 3 && first!.kernel.nodes().length < 3)
+      violations.push('P1: a node was declared down during an outage');
+    for (const { key } of others) {
+      swarm.carrier.reconnect(key);
+      if (lateMs > RECONNECT_MS) await writeFor(lateMs * swarm.random());
+    }
     await writeFor(3_000);
     const failure = (await swarm.settle(write())).find((reply) => reply instanceof Error);
     if (failure) violations.push(`P7: a call failed after the outage: ${failure.message}`);

@@ -1,15 +1,95 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { AWAITED_MS } from '../../../lib/kernel/durability/replicas/recent-failures.js';
+import { ListCalls } from '../harness/list-calls.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
-import { carrierOutage } from '../runs/carrier-outage.run.js';
+import { carriedLists, carrierOutage } from '../runs/carrier-outage.run.js';
 import { strangers } from '../runs/strangers.run.js';
 import { expectClean } from './expect-clean.js';
 
 const WITH_ROSTER = { seed: 1, hasDatabase: true, hasStorePeers: true };
 
-it.each([1, 3] as const)(
+it.each([1, 2, 3] as const)(
   'loses no replicated state if %i of 3 nodes lose the carrier of their links',
   (affected) => expectClean(3, (seed) => carrierOutage(seed, affected)),
 );
+
+it('loses no replicated state if two nodes reconnect after they were declared down', () =>
+  expectClean(3, (seed) => carrierOutage(seed, 3, 20_000)));
+
+describe("if a worker's host and its replica node both lose the carrier", () => {
+  async function stranded() {
+    const swarm = carriedLists(1);
+    const calls = new ListCalls(swarm, false, true);
+    await swarm.form(3);
+    const names = Array.from({ length: 24 }, (_, index) => `List-${index}`);
+    const send = (name: string, pattern: 'read' | 'append' = 'read') =>
+      swarm.settle(calls.send(swarm.alive.at(-1)!, name, pattern, 1_000));
+    for (const name of names) await send(name, 'append');
+    await swarm.advance(1_000);
+    const [away, survivor] = [swarm.nodes.slice(0, 2), swarm.nodes[2]!];
+    const waiting = names.filter((name) => {
+      const { node, replicaNodes } = swarm.visibleRow(survivor, name)!;
+      return ![node, ...replicaNodes].includes(survivor.kernel.self.id);
+    });
+    expect(waiting.length).toBeGreaterThan(2);
+    for (const { key } of away) swarm.carrier.disconnect(key);
+    await swarm.advance(10_000);
+    const lengthsOf = async (some: readonly string[]) => {
+      const lengths = new Set<number | string>();
+      for (const name of some) {
+        const reply = await send(name);
+        lengths.add(
+          reply instanceof Error ? reply.message.replace(/.*(waiting up to).*/, '$1') : reply.items.length,
+        );
+      }
+      return [...lengths];
+    };
+    expect(await lengthsOf(waiting)).toEqual(['waiting up to']);
+    expect(await lengthsOf(names.filter((name) => !waiting.includes(name)))).toEqual([1]);
+    return { swarm, away, survivor, waiting, lengthsOf };
+  }
+
+  it('waits for them on a node that joins later', async () => {
+    const { swarm, away, waiting, lengthsOf } = await stranded();
+    swarm.boot();
+    await swarm.advance(100_000);
+    expect(await lengthsOf(waiting)).toEqual(['waiting up to']);
+    for (const { key } of away) swarm.carrier.reconnect(key);
+    await swarm.advance(10_000);
+    expect(await lengthsOf(waiting)).toEqual([1]);
+  });
+
+  it('waits for them after a deploy has replaced the other node', async () => {
+    const { swarm, away, survivor, waiting, lengthsOf } = await stranded();
+    await swarm.settle(swarm.boot().started);
+    await swarm.settle(swarm.stop(survivor));
+    await swarm.advance(60_000);
+    expect(await lengthsOf(waiting)).toEqual(['waiting up to']);
+    for (const { key } of away) swarm.carrier.reconnect(key);
+    await swarm.advance(20_000);
+    expect(await lengthsOf(waiting)).toEqual([1]);
+  });
+
+  it('continues if one of them returns', async () => {
+    const { swarm, away, waiting, lengthsOf } = await stranded();
+    swarm.crash(away[0]!);
+    swarm.carrier.reconnect(away[1]!.key);
+    await swarm.advance(45_000);
+    expect(await lengthsOf(waiting)).toEqual([1]);
+  });
+
+  it('restarts it empty and reports the loss if neither returns', async () => {
+    const { swarm, away, survivor, waiting, lengthsOf } = await stranded();
+    const reported = vi.spyOn(swarm.losses, 'reported');
+    for (const node of away) swarm.crash(node);
+    const [deleted, ...others] = waiting as [string, ...string[]];
+    await swarm.settle(survivor.kernel.unregister(deleted));
+    expect(await lengthsOf([deleted])).toEqual([0]);
+    await swarm.advance(AWAITED_MS + 45_000);
+    expect(await lengthsOf(others)).toEqual([0]);
+    expect(reported.mock.calls.map(([name]) => name).sort()).toEqual(others.sort());
+  });
+});
 
 it('declares a node down that has crashed during an outage of the carrier', async () => {
   const swarm = new SimulatedSwarm({ seed: 1, hasCarrier: true });

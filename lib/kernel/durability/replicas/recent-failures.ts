@@ -1,21 +1,44 @@
 // Remembers which processes failed in the last minute. If more than `acks` did, a state may have been lost before
 // any row listed its replicas (guarantee P9).
+//
+// A process that has lost the carrier of its links looks like one that has exited. It acknowledges nothing, but still has
+// its states, so it's awaited for a while, and its minute starts after that (guarantee P10).
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { FailedNode } from '../../../protocol/frame.js';
 import { incarnationKey, type NodeInfo } from '../../../protocol/node-info.js';
+import type { Transport } from '../../../protocol/transport.interface.js';
 
 const RECENT_MS = 60_000;
+/** Outlasts a database's failover and its cached DNS records. Without a limit, real crashes would block workers forever. */
+export const AWAITED_MS = 300_000;
 /** Far more than any value of `acks`. */
 const MAX_FAILURES = 32;
 
 export class RecentFailures {
   private readonly failures = new Map<string, { readonly node: FailedNode; readonly at: number }>();
+  private lastFailureAt: number;
 
-  constructor(private readonly runtime: Pick<Runtime, 'now'>) {}
+  constructor(
+    private readonly runtime: Pick<Runtime, 'now'>,
+    private readonly transport: Pick<Transport, 'carrier'>,
+  ) {
+    // A new node doesn't know how long before its start a process has failed.
+    this.lastFailureAt = runtime.now();
+  }
+
+  /** True while a failed process may only have lost its carrier. */
+  get areAwaited(): boolean {
+    return this.runtime.now() < this.lastFailureAt + this.awaitedMs;
+  }
+
+  private get awaitedMs(): number {
+    return this.transport.carrier ? AWAITED_MS : 0;
+  }
 
   nodeFailed({ id, firstIncarnation }: NodeInfo): void {
     const failure = { node: [id, firstIncarnation], at: this.runtime.now() } as const;
+    this.lastFailureAt = failure.at;
     keepLatest(this.failures, incarnationKey(id, firstIncarnation), failure, MAX_FAILURES);
   }
 
@@ -25,7 +48,7 @@ export class RecentFailures {
   }
 
   list(): FailedNode[] {
-    const since = this.runtime.now() - RECENT_MS;
+    const since = this.runtime.now() - this.awaitedMs - RECENT_MS;
     return [...this.failures.values()].filter(({ at }) => at > since).map(({ node }) => node);
   }
 }
