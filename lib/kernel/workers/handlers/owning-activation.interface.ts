@@ -33,6 +33,7 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
         readonly records: { readonly hasClientKeys: boolean } | undefined;
         readonly relays: { holds(message: Message): boolean } | undefined;
         encodeFields(): StateBytes;
+        isSerializable(): boolean;
         assertRoom(bytes: number): void;
         runReminders(): Promise<void> | void;
         saveSoon(): void;
