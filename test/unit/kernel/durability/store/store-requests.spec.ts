@@ -17,15 +17,19 @@ const FILLS_A_BATCH = { requestBytes: () => MAX_BATCH_BYTES };
 function queueOf(kind?: RequestKind<Request, string>) {
   const scheduler = new VirtualScheduler(() => 0.5);
   const runtime = new VirtualRuntime(scheduler);
-  const database = { isDown: false, statements: [] as string[] };
-  const send = async (requests: readonly Request[]): Promise<string[]> => {
+  const database = { isDown: false, locked: '', statements: [] as string[] };
+  const send = async (requests: readonly Request[]): Promise<Array<string | StoreError>> => {
     const labels = requests.map(({ label }) => label);
     database.statements.push(labels.join());
     await new Promise<void>((resolve) => void runtime.after(1_000, resolve));
     if (database.isDown) throw new StoreError('the database', 'save', labels, new Error('down'));
-    return labels;
+    return labels.map((label) =>
+      label === database.locked
+        ? new StoreError('the database', 'save', [label], new Error('locked'), 'locked')
+        : label,
+    );
   };
-  const queue = new StoreRequests(runtime, send, kind);
+  const queue = new StoreRequests<Request, string>(runtime, send, kind);
   /** The first character of a label is the name. */
   const add = (label: string, options?: Parameters<typeof queue.add>[1]): Promise<string> =>
     queue.add({ name: label[0]!, label }, options).catch((error: Error) => error.message);
@@ -85,4 +89,28 @@ it('fails the requests that a failed statement left behind, but not later ones',
     ...Array.from('abcc', (name) => `the database could not save "${name}": down`),
     'c3',
   ]);
+});
+
+it('repeats only the request whose row was locked', async () => {
+  const { database, add, advance } = queueOf();
+  database.locked = 'a';
+  const replies = [add('a'), add('b')];
+  await advance(1_500);
+  database.locked = '';
+  await advance(5_000);
+  expect([await Promise.all(replies), database.statements]).toEqual([
+    ['a', 'b'],
+    ['a,b', 'a'],
+  ]);
+});
+
+it('fails a request whose row stays locked, and stops sending it', async () => {
+  const { database, add, advance } = queueOf();
+  database.locked = 'a';
+  const reply = add('a');
+  await advance(10_000);
+  database.statements.length = 0;
+  await advance(10_000);
+  expect(database.statements).toEqual([]);
+  expect(await reply).toContain('locked');
 });

@@ -76,3 +76,23 @@ it('prunes only the archived marks that are behind the horizon and that the rece
   await archive.advance(10);
   expect(inherited.value).toEqual({ horizon: 10, marks: new Map(Object.entries({ kept: 5, recent: 11 })) });
 });
+
+it('forgets the oldest of 50,000 senders without applying its message again', async () => {
+  const worker = await relayWorker({}, { maxPayloadBytes: 1 << 24 });
+  const future = worker.stampOf(1e12);
+  const marks = new Map([
+    ['ahead', future],
+    ['a', worker.stampOf(1)],
+  ]);
+  while (marks.size < 50_000) marks.set(`${marks.size}`, worker.stampOf(2));
+  worker.call.mockResolvedValue({ marks, horizon: 0 });
+  expect([
+    await worker.deliver(3, { from: 'b' }),
+    await worker.deliver(1),
+    await worker.deliver(2, { from: '2' }),
+    // A mark from a clock that was ahead stays, or the horizon would refuse every new sender.
+    await worker.deliver(0, { from: 'ahead', stamp: future }),
+    await worker.deliver(4, { from: 'c' }),
+    worker.log(),
+  ]).toEqual(['applied', 'ERR_SWARM_REMOTE', 'applied', 'applied', 'applied', [3, 4]]);
+});

@@ -17,14 +17,14 @@ async function merge(winner: Side, loser: Side): Promise<void> {
 const spoil = (log: unknown[]) => log.push(Symbol('unsavable'));
 const decline = () => Promise.reject(new Error('declined'));
 
-it.each<[string, (log: unknown[], worker: WorkerContext) => unknown]>([
-  ['leaves an unserializable value', spoil],
-  ['fails in save()', (log, worker) => (spoil(log), worker.save())],
-  ['fails to save twice', (log, worker) => (spoil(log), worker.save().catch(() => spoil(log)))],
+it.each<[string, (log: () => unknown[], worker: WorkerContext) => unknown]>([
+  ['leaves an unserializable value', (log) => spoil(log())],
+  ['fails in save()', (log, worker) => (spoil(log()), worker.save())],
+  ['fails to save twice', (log, worker) => (spoil(log()), worker.save().catch(() => spoil(log())))],
 ])("runs the loser's reminder once if the handler %s", async (_, finish) => {
   const [own, other] = [await relayWorker(), await relayWorker()];
   other.context().remind('credit', { inMs: 5_000 }, 'loser');
-  own.onCredit.mockImplementationOnce(({ worker }) => own.wait(200).then(() => finish(own.log(), worker)));
+  own.onCredit.mockImplementationOnce(({ worker }) => own.wait(200).then(() => finish(own.log, worker)));
   await own.ask('credit', 'undone');
   await merge(own, other);
   await own.advance(10_000);

@@ -18,7 +18,7 @@ import { SETTLE_MS } from './task-worker.js';
 /** A durable worker in virtual time with an inbox and an outbox. The mock `call` stands in for all other workers. */
 export async function relayWorker(
   more: Partial<WorkerDefinition> = {},
-  { node = 'here@h:1', projections = [] as RelayDefinitions['projections'] } = {},
+  { node = 'here@h:1', projections = [] as RelayDefinitions['projections'], maxPayloadBytes = 1 << 20 } = {},
 ) {
   let outbox: OutboxControl;
   const call = vi.fn<(name: string, call: InternalCall) => Promise<unknown>>((name) =>
@@ -44,7 +44,7 @@ export async function relayWorker(
     bindOutbox: (_, control) => (outbox = control),
     projections,
   });
-  const worker = await durableAccount({}, definition, {}, { call, node });
+  const worker = await durableAccount({}, definition, { maxPayloadBytes }, { call, node });
   const firstStamp = worker.context().now() * STAMPS_PER_MS;
   const stampOf = (n: number): number => firstStamp + n;
   /** Sends a call, and returns its reply or its error's code. */

@@ -166,6 +166,26 @@ describe('beside release 0.4', () => {
     await worker.expectToFinish();
   });
 
+  it.each([
+    [999, 0],
+    [1_000, 1_000],
+  ])('saves a journal of %i operations with %i entries', async (length, entries) => {
+    const effect = vi.fn(() => 0);
+    const worker = await continuingAfter(length - 1, async (task, clerk) => {
+      for (let index = 0; index < length; index++) await task.step('poll', effect);
+      await approval(task);
+      await task.update('end', () => clerk.checking--);
+    });
+    await worker.advance(SETTLE_MS);
+    worker.cluster.needsInlineJournals = true;
+    worker.host.inlineJournals();
+    await worker.advance(SETTLE_MS);
+    expect(worker.saved()['@swarm.journals']?.size ?? 0).toBe(entries);
+    await worker.crash();
+    await worker.run(({ job }) => job.notify('go', true));
+    expect([worker.saved().checking, effect.mock.calls.length]).toEqual([99, 1]);
+  });
+
   it('keeps the entries of a journal that is too large for it', async () => {
     const worker = await waitingAfter([200 * KIB, 200 * KIB]);
     worker.cluster.needsInlineJournals = true;
