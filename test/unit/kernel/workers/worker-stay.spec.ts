@@ -102,6 +102,22 @@ describe("@OnHandoff('stay')", () => {
     expect(told).toEqual(['before', 'late', 'after']);
   });
 
+  it('receives a late state that arrives before the worker has resumed', async () => {
+    const packing = gate();
+    const { host, told, note, move, scheduler } = await packed({
+      begin: () => packing.wait.then(() => resume('late')),
+    });
+    await move();
+    await scheduler.advance(MS);
+    packing.open();
+    note('message');
+    await scheduler.advance(0);
+    expect(told).toEqual([]);
+    host.resume('lamp');
+    await scheduler.advance(0);
+    expect(told).toEqual(['late', 'message']);
+  });
+
   it('is postponed until a second move attempt has been decided', async () => {
     const taking = gate();
     let packs = 0;
