@@ -25,7 +25,7 @@ const CASTS_PER_FRAME = 4;
 
 export interface ConnectionParts extends SocketParts, SessionParts {
   readonly shares: CallerShares;
-  readonly refreshes: Pick<Refreshes, 'isOutdated'>;
+  readonly refreshes: Pick<Refreshes, 'accepts' | 'isOutdated'>;
   readonly tickets: Tickets;
   readonly slots: CallerSlots;
   /** True if this node can't tell whether a ticket has expired, or has lost its links. */
@@ -257,7 +257,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   private readTicket(text: string): OpenedTicket | undefined {
     const ticket = this.parts.tickets.read(text);
-    if (ticket && !this.parts.refreshes.isOutdated(ticket)) return ticket;
+    if (ticket && this.parts.refreshes.accepts(ticket)) return ticket;
     this.parts.meter.refused('ticket');
     return undefined;
   }

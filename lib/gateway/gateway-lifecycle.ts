@@ -68,6 +68,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
 
   onApplicationBootstrap(): void {
     const { swarm, access, tickets, refreshes, holder, logger } = this;
+    refreshes.issuers.start(holder.kernel.self.id);
     holder.monitor.answerGateway = (query) => refreshes.answer(query);
     holder.kernel.onEvent((event) => event.type === 'node-up' && this.catchUp(event.node));
     for (const node of this.nodes()) this.catchUp(node);
@@ -113,7 +114,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     if (this.isClosed || !this.nodes().includes(node)) return;
     this.refreshes.catchUp(node).catch((error: unknown) => {
       // An older release rejects the query, and has no refreshes.
-      if (error instanceof RemoteError) return;
+      if (error instanceof RemoteError) return this.refreshes.issuers.addLegacyPeer(node);
       setTimeout(() => this.catchUp(node, attempt + 1), CATCH_UP_RETRY_MS).unref();
       if (attempt === WARN_AT_ATTEMPT)
         this.logger.warn(

@@ -5,12 +5,14 @@
 import { performance } from 'node:perf_hooks';
 import { NodeUnavailableError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
+import { type IssuerReport, Issuers } from './issuers.js';
 import type { Permit } from './permit.js';
-import { MAX_SKEW_MS } from './tickets.js';
+import { MAX_SKEW_MS, type TicketContent } from './tickets.js';
 
 /** `name` is empty for all workers. `keepMs` is the time until all tickets up to the cutoff have expired. */
 type Refresh = readonly [callerId: string, name: string, cutoff: number, keepMs: number];
-type Query = Refresh | { readonly inForce: readonly Refresh[] };
+type Report = { readonly inForce: readonly Refresh[]; readonly issuers: IssuerReport };
+type Query = Refresh | Report;
 type Subject = Pick<Permit, 'callerId' | 'name'>;
 
 export interface RefreshesParts {
@@ -24,6 +26,8 @@ export interface RefreshesParts {
 }
 
 export class Refreshes {
+  readonly issuers: Issuers;
+  private readonly keepMs: number;
   /** The cutoffs by caller ID and worker name, least recently refreshed caller first. */
   private readonly callers = new Map<
     string,
@@ -31,13 +35,21 @@ export class Refreshes {
   >();
   private lastStamp = 0;
 
-  constructor(private readonly parts: RefreshesParts) {}
+  constructor(private readonly parts: RefreshesParts) {
+    this.keepMs = parts.ticketTtlMs + 2 * MAX_SKEW_MS;
+    this.issuers = new Issuers({ keepMs: this.keepMs, nodes: () => parts.nodes() });
+  }
 
   /** Returns the stamp for a new ticket. */
   stampFor(subject: Subject): number {
     const stamp = Math.max(Date.now(), this.cutoffOf(subject) + 1);
     this.lastStamp = Math.max(this.lastStamp, stamp);
     return stamp;
+  }
+
+  /** False if a refresh covers the ticket, or one that a restart has lost may have. */
+  accepts(ticket: TicketContent): boolean {
+    return !this.isOutdated(ticket) && !this.issuers.mayHaveLostRefresh(ticket.origin);
   }
 
   isOutdated({ permit, stamp }: { readonly permit: Subject; readonly stamp: number }): boolean {
@@ -49,7 +61,7 @@ export class Refreshes {
     const { parts } = this;
     let failure: NodeUnavailableError | undefined;
     const tell = (node: string, cutoff: number): Promise<number> =>
-      parts.ask(node, [callerId, name, cutoff, parts.ticketTtlMs + 2 * MAX_SKEW_MS]).then(
+      parts.ask(node, [callerId, name, cutoff, this.keepMs]).then(
         (stamp) => Number(stamp ?? 0),
         (error: unknown) => {
           const reason = `it didn't confirm the refresh, so it may still accept the caller's tickets: ${messageOf(error)}`;
@@ -65,8 +77,8 @@ export class Refreshes {
     if (failure) throw failure;
   }
 
-  /** Applies a refresh, and returns the highest stamp so far. For a peer's list, returns this node's own. */
-  answer(value: unknown): number | Refresh[] {
+  /** Applies a refresh, and returns the highest stamp so far. For a peer's report, returns this node's own. */
+  answer(value: unknown): number | Report {
     const query = value as Query;
     const now = performance.now();
     for (const [callerId, { until }] of this.callers) {
@@ -74,8 +86,8 @@ export class Refreshes {
       this.callers.delete(callerId);
     }
     if ('inForce' in query) {
-      const own = this.inForce();
-      for (const refresh of query.inForce) this.apply(refresh);
+      const own = this.report();
+      this.learn(query);
       return own;
     }
     // A node that has stopped since may have issued a stamp just above an earlier cutoff.
@@ -89,8 +101,17 @@ export class Refreshes {
    * paused doesn't know that its peers had removed it.
    */
   async catchUp(node: string): Promise<void> {
-    const reply = await this.parts.ask(node, { inForce: this.inForce() });
-    for (const refresh of (reply ?? []) as Refresh[]) this.apply(refresh);
+    const reply = await this.parts.ask(node, this.report());
+    if (reply) this.learn(reply as Report);
+  }
+
+  private report(): Report {
+    return { inForce: this.inForce(), issuers: this.issuers.report() };
+  }
+
+  private learn({ inForce, issuers }: Report): void {
+    for (const refresh of inForce) this.apply(refresh);
+    this.issuers.learn(issuers);
   }
 
   private inForce(): Refresh[] {

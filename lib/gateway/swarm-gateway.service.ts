@@ -44,7 +44,9 @@ export class SwarmGateway {
     if (this.lifecycle.hasWrongClock())
       throw new NoNodeAvailableError("this node can't issue tickets, because its clock is wrong");
     const expiresAt = Math.min(Date.now() + options.ticketTtlMs, grant.expiresAt?.getTime() ?? Infinity);
-    return { ticket: tickets.write({ permit, identity, expiresAt, stamp: refreshes.stampFor(permit) }) };
+    const stamp = refreshes.stampFor(permit);
+    const origin = refreshes.issuers.origin();
+    return { ticket: tickets.write({ permit, identity, expiresAt, stamp, origin }) };
   }
 
   /**

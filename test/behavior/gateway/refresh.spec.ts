@@ -40,6 +40,47 @@ describe('refresh()', () => {
     }
   });
 
+  it('keeps a banned user out after a full cluster restart, and lets the others continue', async () => {
+    const before = await Site.start();
+    const banned = before.ticket({ caller: { id: 'ben' } });
+    const ann = new User(before);
+    const recent = watch(ann.room.live('recent'));
+    await ann.room.call('say', 'before');
+    await before.gateway.refresh('ben');
+    await before.close();
+    const site = (ann.site = await Site.start({ cluster: before.cluster }));
+
+    expect(await (await RawClient.connect(site)).present(banned)).toEqual([SESSION, 'expired']);
+    const renewing = await RawClient.open(site, site.ticket({ caller: { id: 'ben' } }));
+    renewing.send('renew', SESSION, banned);
+    await eventually(() => expect(renewing.of(SESSION).at(-1)).toEqual([SESSION, 'expired']));
+    await ann.room.call('say', 'after');
+    await eventually(() => expect(String(recent.items.at(-1))).toContain('after'));
+    expect(ann.fetches).toBe(2);
+  });
+
+  it('refuses only the refreshed tickets after rolling deploys', async () => {
+    let site = await Site.start();
+    const [valid, banned] = [site.ticket(), site.ticket({ caller: { id: 'ben' } })];
+    await site.gateway.refresh('ben');
+    for (let deploys = 0; deploys < 2; deploys++) {
+      const old = site;
+      site = await Site.start({ joins: old });
+      await old.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
+      await old.close();
+    }
+    await RawClient.open(site, valid);
+    expect(await (await RawClient.connect(site)).present(banned)).toEqual([SESSION, 'expired']);
+  });
+
+  it("accepts an unconnected node's ticket only if it's newer than the gateway", async () => {
+    const issuer = await Site.start();
+    const earlier = issuer.ticket();
+    const site = await Site.start({ cluster: issuer.cluster });
+    expect(await (await RawClient.connect(site)).present(earlier)).toEqual([SESSION, 'expired']);
+    await RawClient.open(site, issuer.ticket());
+  });
+
   it("doesn't run a resend that crosses the reply to its call", async () => {
     const site = await Site.start();
     const raw = await RawClient.open(site);

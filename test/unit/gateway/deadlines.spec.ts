@@ -15,7 +15,7 @@ async function connect(options?: ClientOptions) {
   const services = {
     swarm: { existing() {} },
     access: { refFor() {}, knownRegistration: () => 'first', incarnationOf: String },
-    refreshes: { isOutdated: () => false },
+    refreshes: { accepts: () => true },
     isUnavailable: () => false,
     tickets: { read: (text: string) => (text === 'valid' ? ticket : undefined) },
   };
