@@ -1,5 +1,6 @@
 // Batches many workers' store requests into a few database statements. Each statement has its own deadline and outcome.
-// `BatchLimit` decides its size, and `RequestBacklog` its requests. Those for one name are sent in the order in which they were added.
+// `BatchLimit` decides its size, and `RequestBacklog` its requests. Those for one name are sent in the order in which they were added,
+// except for a retry on a locked row.
 import { withoutStack } from '../../../common/errors/without-stack.js';
 import { jitteredDelay, backoffMs } from '../../../common/runtime/backoff.js';
 import { promiseWithResolvers } from '../../../common/runtime/promise-with-resolvers.js';
