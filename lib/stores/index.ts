@@ -25,6 +25,7 @@ export { StoreError, type StoreOperation } from './backend/store.error.js';
 export {
   asStateObject,
   LINEAGE,
+  OUTBOX_TASK,
   RECORDS,
   REMINDERS,
   remindersOfColumn,

@@ -19,6 +19,7 @@ import {
   type RowClaim,
   type RowRemoval,
   type RowResult,
+  type FoundRow,
   type FullRow,
   type RowMark,
   type RowSave,
@@ -108,7 +109,7 @@ class MemoryBackend extends StoreBackend {
     return requests.map(({ name, ifEntry }) => rows.get(name)?.entries?.has(ifEntry) === true);
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     const rows = this.rowsOf(cluster);
     return names.map((name) => rows.get(name));
   }

@@ -3,7 +3,7 @@
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { withProperties } from '../common/collections/with-properties.js';
 import { fromReadable, toReadable } from './json/readable-payload.js';
-import { columnsOfState, stateOfColumns } from './json/state-columns.js';
+import { columnsOfState, OUTBOX_TASK, remindersOfColumn, stateOfColumns } from './json/state-columns.js';
 import { type BatchedRequest, batchesOf, extraMsFor, MAX_BATCH_NAMES } from './request-batches.js';
 import { asleepSinceOf, withSleepMark } from './json/sleep-mark.js';
 import { StatementRunner, type StatementWrapper } from './statement-runner.js';
@@ -23,6 +23,7 @@ import {
   type RowRemoval,
   type RowResult,
   type RowSave,
+  type FoundRow,
   type FullRow,
   type ScanPage,
   type ScanRequest,
@@ -49,6 +50,8 @@ export interface StoredWorker extends StoredRegistration, StoreClaim {
    * claim or change it.
    */
   readonly format: number;
+  /** True if its outbox isn't empty. Only `find` sets it. */
+  readonly hasWaitingMessages?: true;
 }
 
 /**
@@ -255,7 +258,7 @@ export class WorkerStore {
         this.cluster,
         batch.map(({ name }) => name),
       );
-    return this.convert(await this.run('find', requests, timeoutMs, find), unlessFailed(workerOf));
+    return this.convert(await this.run('find', requests, timeoutMs, find), unlessFailed(foundWorkerOf));
   }
 
   /**
@@ -442,6 +445,14 @@ function recordOf(row: FullRow | undefined): WorkerRecord | undefined {
   if (!row) return undefined;
   const { state, reminders, answers } = row;
   return { ...workerOf(row)!, state, reminders, answers, asleepSince: asleepSinceOf(row, answers) };
+}
+
+function foundWorkerOf(row: FoundRow | undefined): StoredWorker | undefined {
+  const hasWaitingMessages =
+    row?.reminders?.includes(OUTBOX_TASK) &&
+    // A column that was edited by hand may not be a list of reminders.
+    [remindersOfColumn(row.reminders)].flat().some((one) => one?.pattern === OUTBOX_TASK);
+  return hasWaitingMessages ? { ...workerOf(row)!, hasWaitingMessages } : workerOf(row);
 }
 
 function workerOf(row: StoreRow | undefined): StoredWorker | undefined {

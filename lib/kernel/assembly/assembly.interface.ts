@@ -126,6 +126,8 @@ export interface ClusterLayer extends Basics {
   readonly members: Members;
   readonly placements: Placements;
   readonly retryable: RetryableHandlers;
+  /** See `Hello.relayTypes`. */
+  readonly relayTypes: Set<string>;
   readonly lostNodes: LostNodes;
   readonly view: CoalescedChanges;
   readonly viewLog: ViewLog;

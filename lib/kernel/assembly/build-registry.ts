@@ -6,6 +6,7 @@ import { QUIET_LOG_MS } from '../cluster/failure-detector.js';
 import { Membership } from '../cluster/membership.js';
 import { Placements } from '../distribution/placements.js';
 import { ring } from '../distribution/ring-strategy.js';
+import { hasRelaysAt } from '../../protocol/relay-messages.js';
 import { RetryableHandlers } from '../messaging/retryable-handlers.js';
 import { LostNodes } from '../monitoring/lost-nodes.js';
 import { LogPublisher } from '../tracker/log-publisher.js';
@@ -43,6 +44,7 @@ export function buildCluster(below: Basics, node: FinishedNode, viewChanged: () 
   return {
     ...below,
     ...{ membership, members, retryable },
+    relayTypes: new Set(Object.keys(info.retryable ?? {}).filter((type) => hasRelaysAt(info, type))),
     placements: new Placements(
       members,
       options.strategy,

@@ -205,7 +205,7 @@ export class KernelNode implements Kernel {
     { isForced = false } = {},
   ): Promise<boolean> {
     const scope = scopeStorage.getStore();
-    return this.interruptible(async ({ unregistrar, rows, supervisor, host }) => {
+    return this.interruptible(async ({ unregistrar, rows, supervisor }) => {
       const row = scope?.isRunning && scope.worker === name ? rows.get(name) : undefined;
       const isOwn =
         row &&
@@ -221,7 +221,7 @@ export class KernelNode implements Kernel {
           isForced,
           isAwaited: scope?.chain.includes(name),
         });
-      if (!isForced) host.assertDeletable(name);
+      if (!isForced) unregistrar.assertDeletable(row);
       // The ending waits for the calling method, so that method can't wait for the ending.
       supervisor.requestStop(name, row.fence, 'unregistered');
       return true;

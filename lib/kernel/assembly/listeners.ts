@@ -8,14 +8,21 @@ import { membershipReports } from './membership-reports.js';
 import * as reactions from './reactions.js';
 
 export function transportHandler(node: Assembly): TransportHandler {
-  const { membership, members, logPublisher, idleWaiters, roster } = node;
+  const { membership, members, logPublisher, idleWaiters, roster, relayTypes } = node;
   return {
     hello(dialed) {
       const rosterRevision = dialed && roster?.inquiry.revisionFor(dialed);
-      return { ...membership.hello(), ...(rosterRevision !== undefined && { rosterRevision }) };
+      return {
+        ...membership.hello(),
+        ...(rosterRevision !== undefined && { rosterRevision }),
+        ...(relayTypes.size > 0 && { relayTypes: [...relayTypes] }),
+      };
     },
     admit: (hello) => roster?.refusalOf(hello) ?? membership.admit(hello),
-    linkOpened: (peer) => membership.linkOpened(peer),
+    linkOpened(peer) {
+      for (const type of peer.relayTypes ?? []) relayTypes.add(type);
+      membership.linkOpened(peer);
+    },
     linkClosed: (peer, reason) => membership.linkClosed(peer, reason),
     drained(peer) {
       membership.linkDrained(peer);

@@ -26,10 +26,10 @@ import {
 import { cancellationWarning, summariesOf, type TaskSummary } from '../workers/tasks/task-summary.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
-import { INBOX, OUTBOX, PROJECTION } from '../../common/entries/index.js';
-import { hasRelaysAt, PROJECTED } from '../../protocol/relay-messages.js';
+import { INBOX, PROJECTION } from '../../common/entries/index.js';
+import { hasRelaysAt } from '../../protocol/relay-messages.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
-import type { RetryableHandlers } from '../messaging/retryable-handlers.js';
+import { strandedMessagesError } from '../workers/stranded-messages.js';
 
 const RELAYS_HINT =
   'it must first run, and finish its outbox and projections; see failingTasks(), or pass force to give them up';
@@ -54,8 +54,11 @@ type UnregistrarParts = RequestParts &
     | 'isStored'
   > & {
     readonly storedWorkers: Pick<StoredWorkers, 'record' | 'read'> | undefined;
-    readonly retryable: Pick<RetryableHandlers, 'mayInclude'>;
+    /** See `Hello.relayTypes`. */
+    readonly relayTypes: ReadonlySet<string>;
   };
+
+type TypedWorker = Pick<Row, 'type'> & Partial<Pick<Row, 'isPinned'>>;
 
 export interface UnregisterOptions {
   /** If given, any other registration of the name is left alone. */
@@ -93,13 +96,14 @@ export class Unregistrar {
     const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
     let awaitsRelays = false;
+    let mustRun = false;
     /** The registration whose deferred ending this request has begun. It can finish on another node. */
     let begun: string | undefined;
     const timeoutError = (): Error =>
       new OperationTimeoutError(
         `unregistering "${name}"`,
         registerTimeoutMs,
-        awaitsRelays ? RELAYS_HINT : '',
+        awaitsRelays || mustRun ? RELAYS_HINT : '',
       );
     /** The row from an earlier attempt whose reply was lost. */
     let unanswered: Row | undefined;
@@ -128,19 +132,19 @@ export class Unregistrar {
       assertType(row, type);
       if (this.sparesSuccessor(row, maxFence)) return false;
       awaitsRelays = !isForced && this.hasRelays(row);
+      mustRun = !isForced && this.mustRunFirst(row);
       // If the host hasn't ended the registration, its row may have been outdated, so look the name up again.
-      if (awaitsRelays && !this.runsRelays(row)) {
+      if (mustRun) {
         await this.lookup.untilRowChanged(row, deadline);
       } else if (rows.has(row) && this.canEndHere(row)) {
-        if (!isForced) this.parts.host.assertDeletable(name);
+        if (!isForced) this.assertDeletable(row);
         if (isAwaited && this.endAfterHandler(row)) return true;
-        if (await this.endHereAsync(row, deadline, awaitsRelays)) return true;
+        if (await this.endHereAsync(row, deadline, isForced)) return true;
         if (awaitsRelays) begun = row.registration;
       } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
-        // Only the nodes that have left could say that the class has relays.
-        if (!isForced && this.parts.retryable.mayInclude(PROJECTED, row.type)) throw noRelayHostError(row);
+        if (!isForced && this.hadRelays(row)) throw noRelayHostError(row);
         if (!isForced && !placements.isProvided(row.type)) await this.tasksWithoutHost(row);
-        await this.endOrphan(row, deadline);
+        await this.endOrphan(row, deadline, isForced);
         return true;
       } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
         const request = {
@@ -172,22 +176,21 @@ export class Unregistrar {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
     const row = this.parts.rows.get(name);
-    const awaitsRelays = !isForced && row !== undefined && this.hasRelays(row);
     try {
       if (
         row?.registration !== registration ||
-        (awaitsRelays && !this.runsRelays(row)) ||
+        (!isForced && this.mustRunFirst(row)) ||
         !this.canEndHere(row)
       )
         return sendResponse(this.parts, from, id, { outcome: 'elsewhere' });
-      if (!isForced) this.parts.host.assertDeletable(name);
+      if (!isForced) this.assertDeletable(row);
     } catch (error) {
       return failed(error);
     }
     const ended = (hasEndedIt: boolean): void =>
       sendResponse(this.parts, from, id, { outcome: 'ok', row: hasEndedIt ? row : undefined });
     if (isAwaited && this.endAfterHandler(row)) return ended(true);
-    return this.endHere(row, deadline, awaitsRelays, from, ended, failed);
+    return this.endHere(row, deadline, isForced, from, ended, failed);
   }
 
   /**
@@ -212,6 +215,7 @@ export class Unregistrar {
       });
       return 'claimed';
     }
+    if (!isForced && asleep.hasWaitingMessages) throw strandedMessagesError(asleep);
     const tasks =
       isForced || this.parts.placements.isProvided(asleep.type)
         ? await this.tasksOf(asleep)
@@ -224,28 +228,41 @@ export class Unregistrar {
     return true;
   }
 
-  /** @throws TypeError if the worker has relays, because a replacement can't wait for them */
+  /** Throws if a local worker has waiting messages that its class can no longer send. */
+  assertDeletable(row: Row): void {
+    if (this.parts.host.hasStrandedMessages(row.name)) throw strandedMessagesError(row);
+  }
+
+  /** @throws TypeError if the worker may have relays, because a replacement can't wait for them */
   assertReplaceable(holder: Row | StoredWorker): void {
-    if (this.hasRelays(holder))
+    if (this.hasRelays(holder) || this.hadRelays(holder) || 'hasWaitingMessages' in holder)
       throw new TypeError(
-        `"${holder.name}" can't be replaced, because ${holder.type} has an outbox, an inbox, or a projection; unregister it first`,
+        `"${holder.name}" can't be replaced, because ${holder.type} has or had an outbox, an inbox, or a projection; unregister it first`,
       );
   }
 
-  /** True if any class has an outbox, an inbox, or a projection. */
+  /** True if any class has or had an outbox, an inbox, or a projection. */
   get knowsRelays(): boolean {
-    const { members } = this.parts.membership;
-    return [members.self, ...members.peers()].some(({ info }) =>
-      Object.keys(info.retryable ?? {}).some((type) => hasRelaysAt(info, type)),
-    );
+    return this.parts.relayTypes.size > 0;
+  }
+
+  /** True if the worker's class has had relays on any node since the last full cluster restart. */
+  private hadRelays({ type, isPinned }: TypedWorker): boolean {
+    return !isPinned && this.parts.relayTypes.has(type);
   }
 
   /** True if the worker's class has relays on any node. */
-  private hasRelays({ type, isPinned }: Pick<Row, 'type'> & Partial<Pick<Row, 'isPinned'>>): boolean {
+  private hasRelays({ type, isPinned }: TypedWorker): boolean {
     const { members } = this.parts.membership;
     if (isPinned) return false;
     for (const { info } of members.peers()) if (hasRelaysAt(info, type)) return true;
     return hasRelaysAt(members.self.info, type);
+  }
+
+  /** True if only another activation can finish the worker's relays, or tell whether messages are waiting. */
+  private mustRunFirst(row: Row): boolean {
+    if (this.hasRelays(row)) return !this.runsRelays(row);
+    return row.isSuspended && !row.orphaned && this.hadRelays(row);
   }
 
   /** False if the worker isn't running, or a deploy has left it on a node that would delete it without its relays. */
@@ -255,20 +272,16 @@ export class Unregistrar {
   }
 
   /**
-   * Like `tasksOf`, if no node has the class, so that only the state shows its relays.
+   * Like `tasksOf`, if no node has the class, so that only the state shows its inbox and projections.
    *
    * @throws NoNodeAvailableError if it has any
    */
   private async tasksWithoutHost({ name, type }: Pick<Row, 'name' | 'type'>): Promise<TaskSummary[]> {
     // An unreadable row must remain deletable.
     const stored = await this.parts.storedWorkers?.read(name).catch(() => undefined);
-    const tasks = summariesOf(stored?.reminders ?? []);
-    if (
-      [PROJECTION, INBOX].some((field) => stored?.state?.includes(`"${field}`)) ||
-      tasks.some(({ task }) => task === OUTBOX)
-    )
+    if ([PROJECTION, INBOX].some((field) => stored?.state?.includes(`"${field}`)))
       throw noRelayHostError({ name, type });
-    return tasks;
+    return summariesOf(stored?.reminders ?? []);
   }
 
   /** Warns instead of throwing, because an error in a leftover timer would crash the process. */
@@ -301,10 +314,10 @@ export class Unregistrar {
   }
 
   /** Ends the registration of an orphan that has no eligible host. */
-  async endOrphan(row: Row, deadline: number): Promise<void> {
+  async endOrphan(row: Row, deadline: number, isForced = false): Promise<void> {
     this.assertQuorum(row);
     this.assertNoUnreachableHost(row);
-    await this.withinDeadline(row, deadline, this.stops.endOrphan(row));
+    await this.withinDeadline(row, deadline, this.stops.endOrphan(row, isForced));
   }
 
   /** Reads a sleeping worker's tasks for a warning, which isn't worth failing its deletion for. */
@@ -337,9 +350,9 @@ export class Unregistrar {
     return true;
   }
 
-  private endHereAsync(row: Row, deadline: number, awaitsRelays: boolean): Promise<boolean> {
+  private endHereAsync(row: Row, deadline: number, isForced: boolean): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      this.endHere(row, deadline, awaitsRelays, undefined, resolve, reject);
+      this.endHere(row, deadline, isForced, undefined, resolve, reject);
     });
   }
 
@@ -350,7 +363,7 @@ export class Unregistrar {
   private endHere(
     row: Row,
     deadline: number,
-    awaitsRelays: boolean,
+    isForced: boolean,
     requester: NodeId | undefined,
     done: (hasEndedIt: boolean) => void,
     failed: (error: unknown) => void,
@@ -362,9 +375,10 @@ export class Unregistrar {
     const whenAcknowledged = this.rowAcks.watch(quorum, deadline, requester, fencedReason, failed);
     const ended = (result: EndResult): void =>
       result === 'unknown' ? failed(unknownEndError(row)) : whenAcknowledged(row, () => done(result));
-    const result = awaitsRelays
-      ? this.stops.unregisterAfterRelays(row, deadline)
-      : this.stops.endRegistration(row, 'unregistered');
+    const result =
+      !isForced && this.hasRelays(row)
+        ? this.stops.unregisterAfterRelays(row, deadline)
+        : this.stops.endRegistration(row, 'unregistered', isForced ? 'force' : 'request');
     if (result instanceof Promise) this.withinDeadline(row, deadline, result).then(ended, failed);
     else ended(result);
   }

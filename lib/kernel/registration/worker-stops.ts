@@ -21,6 +21,8 @@ import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { StoppedWorker } from '../workers/worker-host.interface.js';
 import { hasRelaysAt } from '../../protocol/relay-messages.js';
+import type { StoredWorker } from '../../stores/index.js';
+import { strandedMessagesError } from '../workers/stranded-messages.js';
 
 /**
  * The maximum time that a stopped worker's last replies are delayed while peers acknowledge that its name is
@@ -37,11 +39,12 @@ interface Ending {
   readonly reason: 'unregistered' | 'stopped' | 'failed' | 'conflict';
   /**
    * - `request`: other code has asked for it, or the worker has failed.
+   * - `force`: like `request`, but the worker's waiting messages are given up.
    * - `worker`: the worker has asked for it, so the ending is one of its changes.
    * - `replacement`: another local registration is taking over the name.
    * - `elsewhere`: the registration has already ended, and the activation is stale.
    */
-  readonly cause: 'request' | 'worker' | 'replacement' | 'elsewhere';
+  readonly cause: 'request' | 'force' | 'worker' | 'replacement' | 'elsewhere';
 }
 
 const CONFIRMED: EndingCommit = { outcome: 'confirmed', isUncertain: false };
@@ -206,7 +209,9 @@ export class WorkerStops {
     const { storedNames, durability } = this.parts;
     if (storedNames && this.leavesStore(row, reason)) {
       const claim = durability.claimOf(row.name);
-      return () => storedNames.remove(row, claim, cause === 'worker');
+      // Without an activation, only the store knows of the messages.
+      const stays = cause === 'request' && row.isSuspended ? hasWaitingMessages : undefined;
+      return () => storedNames.remove(row, claim, cause === 'worker', stays);
     }
     const needsWitness = cause !== 'elsewhere' && durability.hasReplicas(row);
     const mayHaveLeftover = storedNames !== undefined && !row.isPinned && reason !== 'failed';
@@ -398,9 +403,13 @@ export class WorkerStops {
     if (own?.registration === registration) this.registrationGone(own);
   }
 
-  /** Ends the registration of an orphan that has no eligible host. */
-  async endOrphan(row: Row): Promise<void> {
-    if (this.isInStore(row)) await this.parts.storedNames?.remove(row);
+  /** Ends the registration of an orphan that has no eligible host. Unless forced, throws if it has stored messages. */
+  async endOrphan(row: Row, isForced: boolean): Promise<void> {
+    if (this.isInStore(row)) {
+      const stays = isForced ? undefined : hasWaitingMessages;
+      const commit = await this.parts.storedNames?.remove(row, undefined, false, stays);
+      if (commit?.outcome === 'refused') throw strandedMessagesError(row);
+    }
     this.endEverywhere(row);
   }
 
@@ -445,6 +454,10 @@ export class WorkerStops {
     trace(() => `"${name}" ${what}`);
     idleWaiters.recheck();
   }
+}
+
+function hasWaitingMessages(found: Partial<StoredWorker>): boolean {
+  return found.hasWaitingMessages === true;
 }
 
 /** Fails messages that will never be delivered. */

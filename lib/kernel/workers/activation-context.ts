@@ -10,7 +10,7 @@ import { handlerFailure } from './handlers/handler-failure.js';
 import type { ActivationParts } from './handlers/hosted-type.js';
 import { ReadOnlyRun } from './readers/read-only-run.js';
 import { assertMaySave, assertStateAccess } from './tasks/task-scope.js';
-import { strandedMessagesError } from './stranded-messages.js';
+import { hasStrandedMessages, strandedMessagesError } from './stranded-messages.js';
 
 /** The `WorkerContext` of one activation. Its properties always reflect the activation's current values. */
 export class ActivationContext extends WorkerContext {
@@ -111,8 +111,8 @@ export class ActivationContext extends WorkerContext {
   }
 
   stop(): void {
-    const refusal = strandedMessagesError(this.source);
-    if (refusal) {
+    if (hasStrandedMessages(this.source)) {
+      const refusal = strandedMessagesError({ name: this.name, type: this.source.hosted.definition.type });
       // An error in a timer would end the process.
       if (scopeStorage.getStore()?.isRunning) throw refusal;
       this.parts.logger.error(refusal.message);

@@ -54,7 +54,7 @@ import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
 import type { DeferredEnding } from './relays/deferred-ending.js';
 import type { RelayBacklog } from './api/relay-definitions.interface.js';
 import { backlogsOf } from './relays/backlogs.js';
-import { strandedMessagesError } from './stranded-messages.js';
+import { hasStrandedMessages } from './stranded-messages.js';
 
 /** The number of different warnings that `warnOnce` logs. */
 const MAX_WARNINGS = 1_000;
@@ -328,10 +328,9 @@ export class LocalWorkerHost implements WorkerHost {
     return activation?.isEnded ? undefined : activation?.fields?.relays?.ending;
   }
 
-  assertDeletable(name: string): void {
+  hasStrandedMessages(name: string): boolean {
     const activation = this.activations.get(name);
-    const refusal = activation && strandedMessagesError(activation);
-    if (refusal) throw refusal;
+    return activation !== undefined && hasStrandedMessages(activation);
   }
 
   prepareEnd(name: string): void {

@@ -2,7 +2,6 @@
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
-import { strandedMessagesError } from './stranded-messages.js';
 
 /** Time limit for the `sleep` hook, during which messages wait. */
 const HOOK_TIMEOUT_MS = 5_000;
@@ -55,8 +54,6 @@ export class Sleep {
       this.checkIn(leftMs > 0 ? leftMs : this.idleMs);
       // A relay's next attempt would only wake the worker again, and its backlog would be missing from the metrics.
       if (this.owner.fields?.relays?.isBehind) return;
-      // A sleeper of a class without relays is deleted unread.
-      if (strandedMessagesError(this.owner)) return;
       if (leftMs <= 0 && this.idleSince !== undefined) void this.fallAsleep();
     });
   }

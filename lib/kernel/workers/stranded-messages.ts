@@ -1,11 +1,13 @@
-import { OUTBOX } from '../../common/entries/index.js';
-import { TASK_PREFIX } from '../../stores/index.js';
+import type { RowContent } from '../../protocol/row-content.js';
+import { OUTBOX_TASK } from '../../stores/index.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 
-/** Returns the reason not to delete a worker if it has waiting messages, but its class has no outbox to send them. */
-export function strandedMessagesError({ name, hosted, fields }: ActivationInternals): Error | undefined {
-  if (fields?.relays || !fields?.ownReminders?.all.some(({ pattern }) => pattern === TASK_PREFIX + OUTBOX))
-    return undefined;
-  const text = `"${name}" wasn't deleted, because it has waiting messages, and ${hosted.definition.type} has no outbox to send them. Restore the field, or unregister the worker with force`;
+/** True if a worker has waiting messages, but its class has no outbox to send them. */
+export function hasStrandedMessages({ fields }: ActivationInternals): boolean {
+  return !fields?.relays && fields?.ownReminders?.all.some(({ pattern }) => pattern === OUTBOX_TASK) === true;
+}
+
+export function strandedMessagesError({ name, type }: Pick<RowContent, 'name' | 'type'>): Error {
+  const text = `"${name}" wasn't deleted, because it has waiting messages, and ${type} has no outbox to send them. Restore the field or the class, or unregister the worker with force`;
   return Object.assign(new Error(text), { statusCode: 409 });
 }

@@ -236,8 +236,8 @@ export interface WorkerHost {
   prepareEnd(name: string): void;
   /** Returns the ending of a running worker that has to send its last messages and deletions before it's deleted. */
   deferredEndingOf(name: string): Pick<DeferredEnding, 'request' | 'waiters' | 'isFinished'> | undefined;
-  /** Throws if a worker has waiting messages that its class can no longer send. */
-  assertDeletable(name: string): void;
+  /** True if a worker has waiting messages that its class can no longer send. */
+  hasStrandedMessages(name: string): boolean;
   /** Returns the calls whose handlers are running, except for read-only ones. */
   runningCalls(name: string): Message[];
   /** Resolves once every stopped worker's last handler and `die` hook have returned or timed out. */

@@ -50,7 +50,8 @@ export interface SwarmWorkerOptions {
   readonly restart?: RestartPolicy | undefined;
   /**
    * How many times a `'transient'` worker can fail within `withinMs` and still be restarted. With 0, the
-   * first failure stops it. Failed starts don't count.
+   * first failure stops it. Failed starts don't count. A replicated worker with an outbox, an inbox, or a
+   * projection has no limit, because stopping it would delete their data.
    *
    * @default 5
    */

@@ -64,6 +64,7 @@ function helloOf(fields: Fields): Hello {
   const protocol = fields.child('protocol');
   const awaitsStore = fields.optional('awaitsStore', () => fields.flag('awaitsStore'));
   const rosterRevision = fields.optional('rosterRevision', () => fields.uint('rosterRevision'));
+  const relayTypes = fields.optional('relayTypes', () => textsOf(fields, 'relayTypes'));
   const faults = fields.optional('faults', () => textsOf(fields, 'faults'));
   return {
     cluster: fields.text('cluster'),
@@ -74,6 +75,7 @@ function helloOf(fields: Fields): Hello {
     ...(faults && { faults: NODE_FAULTS.filter((fault) => faults.includes(fault)) }),
     roll: fields.uint('roll'),
     ...(rosterRevision !== undefined && { rosterRevision }),
+    ...(relayTypes && { relayTypes }),
   };
 }
 

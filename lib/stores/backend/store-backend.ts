@@ -33,6 +33,9 @@ export interface StoreRow extends RegistrationColumns, StoreClaim {
   readonly format: number;
 }
 
+/** The result of a lookup. It must have the reminders column if that contains `OUTBOX_TASK`, and needn't otherwise. */
+export type FoundRow = StoreRow & Pick<RowResult, 'reminders'>;
+
 /**
  * A request to claim a row for an activation. It's refused if another activation has a claim with an equal or
  * higher fencing token.
@@ -265,7 +268,7 @@ export abstract class StoreBackend extends StateStore {
   abstract entries(cluster: string, request: EntryPageRequest): Promise<EntryPage | undefined>;
   /** Returns true for each request whose entry exists. */
   abstract checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]>;
-  abstract find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>>;
+  abstract find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>>;
   /** Returns a page of the due workers, ordered by due time and then by name. Only the last page is short. */
   abstract due(cluster: string, request: DueRequest): Promise<DueRow[]>;
   /** Returns a page of a scan. A complete scan includes every matching row that exists throughout it, at least once. */

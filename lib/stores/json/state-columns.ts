@@ -1,7 +1,7 @@
 // Maps a worker's state to and from its row's columns. Reminders and call records are part of the encoded
 // state, so that they're saved, replicated, and moved with it, but a store keeps each in a separate column.
 import { Buffer } from 'node:buffer';
-import { RECORDS, VERSION } from '../../common/entries/index.js';
+import { OUTBOX, RECORDS, VERSION } from '../../common/entries/index.js';
 import { describeValue } from '../../common/errors/describe-value.js';
 import { PayloadCursor } from '../../common/payload/payload-cursor.js';
 import { PayloadTag } from '../../common/payload/payload-tag.js';
@@ -19,6 +19,8 @@ import type { StateColumns } from '../backend/store-backend.js';
 export const REMINDERS = '@reminders';
 /** Starts the pattern of a reminder that is a task. */
 export const TASK_PREFIX = '@task:';
+/** The pattern of the tasks that send an outbox's waiting messages. */
+export const OUTBOX_TASK = TASK_PREFIX + OUTBOX;
 
 export { RECORDS };
 

@@ -23,6 +23,7 @@ export interface Update {
 export const WITHOUT = {
   nothing: {},
   state: { state: 0 },
+  stateAndAnswers: { state: 0, answers: 0 },
   stateColumns: { state: 0, reminders: 0, answers: 0 },
 } as const;
 

@@ -48,6 +48,7 @@ import {
   type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
+  type FoundRow,
   type FullRow,
   type RowClaim,
   type RowMark,
@@ -204,8 +205,8 @@ class MongoBackend extends StoreBackend {
     return requests.map(({ name }) => !lacking.has(name));
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
-    return this.run(() => this.rows(cluster, names, WITHOUT.stateColumns));
+  async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
+    return this.run(() => this.rows(cluster, names, WITHOUT.stateAndAnswers));
   }
 
   read(cluster: string, names: readonly string[], withState: boolean): Promise<Array<FullRow | undefined>> {

@@ -6,9 +6,10 @@ import { Buffer } from 'node:buffer';
 import type { TextRow } from './mysql-sessions.js';
 import type { RowChange, SelectedRow } from './mysql-changes.js';
 import type { DueRequest, EntryCheck, StoreEntry } from '../backend/store-backend.js';
+import { OUTBOX_TASK } from '../json/state-columns.js';
 
 /**
- * How much of a row to read: only the columns of `StoreRow`, also its reminders and call records, or also its state. A list is like `row`,
+ * How much of a row to read: only the columns of `StoreRow` or `FoundRow`, also its reminders and call records, or also its state. A list is like `row`,
  * and also looks for these entries.
  */
 export type Detail = keyof typeof SELECTED | readonly EntryCheck[];
@@ -16,6 +17,7 @@ export type Detail = keyof typeof SELECTED | readonly EntryCheck[];
 const ROW_COLUMNS = 'name, registration, type, args, `groups`, fence, node, revision, format';
 const SELECTED = {
   row: ROW_COLUMNS,
+  found: `${ROW_COLUMNS}, if(instr(reminders, '${OUTBOX_TASK}'), reminders, null)`,
   records: `${ROW_COLUMNS}, reminders, answers`,
   state: `${ROW_COLUMNS}, reminders, answers, state`,
 };

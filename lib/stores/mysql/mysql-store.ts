@@ -46,6 +46,7 @@ import {
   type EntryCheck,
   type EntryPage,
   type EntryPageRequest,
+  type FoundRow,
   type FullRow,
   type RowClaim,
   type RowMark,
@@ -197,8 +198,8 @@ class MysqlBackend extends StoreBackend {
     return this.run((session) => this.change(session, cluster, requests, decideMark));
   }
 
-  find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
-    return this.select(cluster, names, 'row');
+  find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
+    return this.select(cluster, names, 'found');
   }
 
   read(cluster: string, names: readonly string[], withState: boolean): Promise<Array<FullRow | undefined>> {

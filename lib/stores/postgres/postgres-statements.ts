@@ -17,6 +17,7 @@ import {
 } from './postgres-entries.js';
 import { tableStatusText, type TableStatements, WITH_LZ4 } from './postgres-table.js';
 import { MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
+import { OUTBOX_TASK } from '../json/state-columns.js';
 
 /**
  * A statement that handles a batch of requests. `$1` is the cluster name, followed by the `columns` of each
@@ -84,6 +85,8 @@ export const PREPARED_SIZES: readonly number[] = [1, 2, 4, 8, 16, 24, 32, 48, 64
 
 const COLUMNS = `stored.name, stored.registration, stored.type, stored.args::text as args, stored.groups::text as groups,
   stored.fence::text as fence, stored.node, stored.revision::text as revision, stored.format::text as format`;
+const FOUND_COLUMNS = `${COLUMNS},
+  case when strpos(stored.reminders::text, '${OUTBOX_TASK}') > 0 then stored.reminders::text end as reminders`;
 const CLAIMED_COLUMNS = `${COLUMNS}, stored.state::text as state, stored.reminders::text as reminders,
   stored.answers::text as answers`;
 /**
@@ -321,9 +324,9 @@ select name from inserted`,
     find: batch(
       { name: 'text' },
       `
-select ${COLUMNS} from request ${rowOf('request')}`,
+select ${FOUND_COLUMNS} from request ${rowOf('request')}`,
     ),
-    findOne: `select ${COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
+    findOne: `select ${FOUND_COLUMNS} from ${table} as stored where stored.cluster = $1::text and stored.name = $2::text`,
     checkEntries: batch(
       { name: 'text', ifEntry: 'bigint' },
       `\nselect name from request where ${hasEntryText(entryTable)}`,

@@ -29,6 +29,7 @@ import {
   type RowClaim,
   type RowRemoval,
   type RowResult,
+  type FoundRow,
   type FullRow,
   type RowMark,
   type RowSave,
@@ -246,10 +247,10 @@ class PostgresBackend extends StoreBackend {
     return requests.map(({ name }) => names.has(name));
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     const requests = names.map((name) => ({ name }));
     const { find, findOne } = this.statements;
-    const rows = await this.run<StoreRow>(
+    const rows = await this.run<FoundRow>(
       find,
       cluster,
       requests,

@@ -9,6 +9,7 @@
 // sorted set, or empty. It can't be in KEYS, where the client would prefix it.
 import { RedisScript } from './redis-client.js';
 import { CLAIMED_ENTRIES, DELETION_MARK_TYPE, MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
+import { OUTBOX_TASK } from '../json/state-columns.js';
 
 /**
  * The row fields that `rowsScript` returns, in order, after a flag that says whether the request was granted.
@@ -193,6 +194,12 @@ for index, request in ipairs(requests) do
     if request.done or is_read then
       for _, field in ipairs({'state', 'reminders', 'answers'}) do
         table.insert(result, (field ~= 'state' or operation ~= 'read') and redis.call('HGET', row.key, field))
+      end
+    elseif operation == 'find' then
+      local reminders = redis.call('HGET', row.key, 'reminders')
+      if reminders and string.find(reminders, '${OUTBOX_TASK}', 1, true) then
+        table.insert(result, false)
+        table.insert(result, reminders)
       end
     end
     if request.done and request.entries == 'first' and row.format == ${RowFormat.entries} then

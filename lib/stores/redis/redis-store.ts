@@ -28,6 +28,7 @@ import {
   type RowClaim,
   type RowRemoval,
   type RowResult,
+  type FoundRow,
   type FullRow,
   type RowMark,
   type RowSave,
@@ -153,9 +154,11 @@ class RedisBackend extends StoreBackend {
     return (await this.run('check', cluster, requests)).map(({ isDone }) => isDone);
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
+  async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     const requests = names.map((name) => ({ name }));
-    return (await this.run('find', cluster, requests)).map(({ row }) => row);
+    return (await this.run('find', cluster, requests)).map(
+      ({ row, reminders }) => row && withProperties(row, { reminders }),
+    );
   }
 
   async due(cluster: string, { at, after, limit }: DueRequest): Promise<DueRow[]> {

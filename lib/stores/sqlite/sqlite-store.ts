@@ -26,6 +26,7 @@ import {
   type RowClaim,
   type RowRemoval,
   type RowResult,
+  type FoundRow,
   type FullRow,
   type RowMark,
   type RowSave,
@@ -34,6 +35,7 @@ import {
   type ScanRequest,
   type UnsafeSetting,
 } from '../backend/store-backend.js';
+import { OUTBOX_TASK } from '../json/state-columns.js';
 
 export type { SqliteDatabase };
 
@@ -61,7 +63,7 @@ export function sqliteStore(
 }
 
 type Statements = Record<
-  'find' | 'state' | 'insert' | 'claim' | 'save' | 'remove' | 'due' | 'scan' | 'read' | 'mark',
+  'find' | 'lookUp' | 'state' | 'insert' | 'claim' | 'save' | 'remove' | 'due' | 'scan' | 'read' | 'mark',
   SqliteStatement
 >;
 
@@ -184,8 +186,9 @@ class SqliteBackend extends StoreBackend {
     return requests.map((request) => this.preparedEntries().has(cluster, request));
   }
 
-  async find(cluster: string, names: readonly string[]): Promise<Array<StoreRow | undefined>> {
-    return names.map((name) => this.rowOf(cluster, name));
+  async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
+    const { lookUp } = this.prepared();
+    return names.map((name) => lookUp.all(cluster, name)[0] as FoundRow | undefined);
   }
 
   async due(cluster: string, { at, after, limit }: DueRequest): Promise<DueRow[]> {
@@ -342,6 +345,8 @@ create index if not exists ${table}_due on ${table} (cluster, due_at, name) wher
     );
     return {
       find: client.prepare(`select ${COLUMNS} from ${table} ${where}`),
+      lookUp: client.prepare(`select ${COLUMNS},
+        case when instr(reminders, '${OUTBOX_TASK}') then cast(reminders as text) end as reminders from ${table} ${where}`),
       // Cast to text, because an operator's `readfile()` stores a blob, which would otherwise look like a
       // missing state.
       state: client.prepare(`select cast(state as text) as state, cast(reminders as text) as reminders,

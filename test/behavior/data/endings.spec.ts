@@ -1,22 +1,10 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import type { Provider } from '@nestjs/common';
-import { Ctx, MessagePattern } from '@nestjs/microservices';
+import { MessagePattern } from '@nestjs/microservices';
 import { lastValueFrom } from 'rxjs';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { eventually } from '../../support/eventually.js';
-import { Account, DAY, decline, MINUTE, Outside, startBank } from './support/bank.js';
-import {
-  type SwarmContext,
-  SwarmModule,
-  type SwarmModuleOptions,
-  SwarmRegistry,
-  SwarmState,
-  SwarmWorker,
-} from '../../../lib/index.js';
-import { SwarmTestCluster } from '../../../lib/testing/index.js';
-import { TestNode } from '../../../lib/testing/test-node.js';
-import { memoryStore } from '../../support/all-stores.js';
+import { Account, DAY, decline, MINUTE, startBank } from './support/bank.js';
 
 const DELETED = [undefined, {}];
 
@@ -149,66 +137,6 @@ it('projects an expiry', async () => {
   expect(outside.table.get('a')).toEqual([0, {}]);
   await advance(2 * DAY);
   expect([outside.table.get('a'), await swarm.locate('a')]).toEqual([DELETED, undefined]);
-});
-
-/** Starts a node without workers, and one with these providers. */
-async function startPair(providers: Provider[]) {
-  const store = memoryStore();
-  const moduleWith = (given: Provider[]) => (options: SwarmModuleOptions) => ({
-    module: class {},
-    imports: [SwarmModule.forRoot({ ...options, store })],
-    providers: options.node?.name === 'node-1' ? [] : given,
-  });
-  const cluster = await SwarmTestCluster.create({ nodes: 2, module: moduleWith(providers) });
-  onTestFinished(() => cluster.close());
-  async function add(...given: Provider[]): Promise<void> {
-    cluster['nodes'].push(
-      await TestNode.boot({ index: 2, world: cluster['world'], logger: false, module: moduleWith(given) }),
-    );
-    await cluster.settled();
-  }
-  return { cluster, add, swarm: cluster.app(0).get(SwarmRegistry) };
-}
-
-it('refuses to unregister a worker whose class no node provides', async () => {
-  const { cluster, add, swarm } = await startPair([Account, Outside]);
-  await swarm.register('asleep', 'Account');
-  await cluster.advance(DAY, { timeoutMs: 20_000 });
-  await swarm.register('running', 'Account');
-  await cluster.kill(1);
-  await cluster.settled();
-  // This node has never seen a host of the class.
-  await add();
-  const later = cluster.app(2).get(SwarmRegistry);
-  for (const name of ['asleep', 'running']) {
-    for (const node of [swarm, later])
-      await expect(node.unregister(name), name).rejects.toThrow('No node provides Account');
-    expect(await swarm.unregister(name, { force: true })).toBe(true);
-  }
-});
-
-it('keeps the waiting messages of a worker whose class has lost its outbox', async () => {
-  @SwarmWorker({ type: 'Account', idleMs: 1_000 })
-  class Older {
-    @SwarmState() cents = 0;
-
-    @MessagePattern('close')
-    close(@Ctx() { worker }: SwarmContext): void {
-      worker.stop();
-    }
-  }
-  const outside = Object.assign(new Outside(), { onCredit: decline, code: (a: Account) => a.pay('b', 1) });
-  const { cluster, add, swarm } = await startPair([Account, { provide: Outside, useValue: outside }]);
-  await swarm.ref('a', 'Account').call('run');
-  await add(Older);
-  await cluster.stop(1);
-  await cluster.advance(10 * MINUTE, { timeoutMs: 20_000 });
-  for (const node of [0, 2])
-    await expect(cluster.app(node).get(SwarmRegistry).unregister('a')).rejects.toThrow(
-      'has waiting messages',
-    );
-  await expect(swarm.call('a', 'close')).rejects.toThrow('has waiting messages');
-  expect(await swarm.unregister('a', { force: true })).toBe(true);
 });
 
 it.each([0, DAY])("can't be replaced by a local worker after %i ms", async (ms) => {

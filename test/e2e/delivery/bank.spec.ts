@@ -3,6 +3,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Client } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { combinations } from '../../support/combinations.js';
 import { ProjectedTable } from '../../support/projected-table.js';
@@ -26,6 +27,7 @@ class Bank {
   private constructor(
     readonly swarm: AppSwarm,
     private readonly file: string,
+    readonly database: string,
   ) {}
 
   static async open(kind: DatabaseKind, hosts: number): Promise<Bank> {
@@ -35,7 +37,7 @@ class Bank {
       RUNS: join(folder, 'table'),
       OPTIONS: JSON.stringify({ ...PATIENT, suspectAfterMs: 3_000 }),
     };
-    const bank = new Bank(new AppSwarm({ app: 'bank.app', env }), env.RUNS);
+    const bank = new Bank(new AppSwarm({ app: 'bank.app', env }), env.RUNS, env.DATABASE);
     onTestFinished(() => bank.swarm.end().then(() => rmSync(folder, { recursive: true })));
     [bank.client] = await Promise.all([
       bank.swarm.add({ HOSTING: 'false' }),
@@ -140,6 +142,37 @@ it.skipIf(!currentDatabaseKinds.includes('postgres'))(
     await bank.audit();
     await expect.poll(() => client.ask('names'), POLL).toEqual(NAMES);
     expect(bank.table().get('leaver')).toEqual([undefined, {}]);
+  },
+);
+
+it.skipIf(!currentDatabaseKinds.includes('postgres'))(
+  "keeps a sleeper's payment while its class has no outbox",
+  async () => {
+    const bank = await Bank.open('postgres', 1);
+    const { swarm } = bank;
+    bank.setClosed(true);
+    await bank.give('sleeper', 'pay', { from: 'sleeper', to: 'h', cents: 1 });
+    await swarm.terminate(bank.client);
+    await swarm.terminate(bank.hosts[0]!);
+    // Otherwise, the payment's next attempt could wake the worker first.
+    const sql = new Client({
+      host: '127.0.0.1',
+      port: Number(bank.database.split(':')[1]),
+      user: 'postgres',
+    });
+    await sql.connect();
+    await sql.query("update swarm.workers set due_at = due_at + interval '1 day'").finally(() => sql.end());
+
+    const without = await swarm.add({ RELAYS: 'false' });
+    await without.ask('ready', 1);
+    await expect(without.ask('unregister', 'sleeper')).rejects.toThrow('has waiting messages');
+    await swarm.terminate(without);
+
+    bank.setClosed(false);
+    const restored = await swarm.add();
+    await restored.ask('ready', 1);
+    expect(await restored.ask('unregister', 'sleeper')).toBe(true);
+    expect(await restored.ask('call', 'h', 'book')).toMatchObject({ received: bank.gifts });
   },
 );
 

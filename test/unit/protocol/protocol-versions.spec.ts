@@ -110,6 +110,7 @@ describe.each(ALL_RELEASES)('compatibility with %s', (release) => {
       awaitsStore: true,
       faults: ['clock'],
       rosterRevision: 1,
+      relayTypes: ['Lamp'],
     } satisfies Required<Hello>;
     const link = { from: 'a@h:1', to: 'b@h:2', linkId: 1, step: 'open', refusal: null } as const;
     const known = (returned({ kind: FrameKind.RelayControl, ...link, hello: whole }) as RelayControlFrame)

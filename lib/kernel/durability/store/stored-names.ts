@@ -137,20 +137,20 @@ export class StoredNames {
    *
    * @param claim the claim of the activation that has stopped, if it had one
    * @param needsClaim true if the worker ended itself. A replaced activation may have decided that from outdated state.
-   * @param maxRevision a row with a higher revision stays
+   * @param stays returns true if the row must not be deleted. With a `claim`, the row may not have been read.
    */
   async remove(
     row: Row,
     claim?: OwnClaim,
     needsClaim = false,
-    maxRevision = Infinity,
+    stays?: (found: Partial<StoredWorker>) => boolean,
   ): Promise<EndingCommit> {
     const { self, logger, claimChecks } = this.parts;
     const { storeConnection } = this;
     const { name, registration } = row;
     // A deletion that is likely to be refused must not leave a mark.
     const isClaimTrusted = claim !== undefined && !(needsClaim && claimChecks.isInDoubt);
-    let found: (DeletedRow & { revision?: number }) | undefined | 'unread' = isClaimTrusted
+    let found: DeletedRow | undefined | 'unread' = isClaimTrusted
       ? { name, registration, node: self, ...claim }
       : 'unread';
     let isUncertain = false;
@@ -162,8 +162,7 @@ export class StoredNames {
         if (!found) return { outcome: claim ? 'ended' : 'confirmed', isUncertain };
         if (found.registration !== registration) return { outcome: 'superseded', isUncertain };
         const isOwn = found.node === self;
-        if ((needsClaim && !isOwn) || (found.revision ?? 0) > maxRevision)
-          return { outcome: 'refused', isUncertain: false };
+        if ((needsClaim && !isOwn) || stays?.(found)) return { outcome: 'refused', isUncertain: false };
         const result: WriteResult = await this.delete(found);
         if (result.isDone) return { outcome: isOwn ? 'confirmed' : 'ended', isUncertain };
         // Unless a new claim got in the way, a retry would be rejected too.

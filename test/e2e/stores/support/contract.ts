@@ -218,6 +218,27 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       expect(await store.find([name, own], TIMEOUT_MS)).toEqual([refused.worker, undefined]);
     });
 
+    it('finds out whether a worker has waiting messages', async () => {
+      const own = nodeStore(database.open(), 'outboxes');
+      const task = '@task:@swarm.outbox';
+      const [sender, other] = [newName(), newName()];
+      for (const [name, pattern] of [
+        [sender, task],
+        [other, 'close'],
+      ] as const) {
+        const state = encoded({
+          [REMINDERS]: [{ pattern, key: task, due: new Date(), data: null, failures: 0 }],
+        });
+        await own.claim([firstClaim(name)], TIMEOUT_MS);
+        await own.save([{ name, fence: 1, node: 'a', revision: 1, state }], TIMEOUT_MS);
+      }
+      const found = [
+        ...(await own.find([sender, other], TIMEOUT_MS)),
+        ...(await own.find([sender], TIMEOUT_MS)),
+      ];
+      expect(found.map((worker) => worker!.hasWaitingMessages)).toEqual([true, undefined, true]);
+    });
+
     it('treats a reminder dated before year 1 as due', async () => {
       const own = nodeStore(database.open(), 'ancient');
       const name = newName();
