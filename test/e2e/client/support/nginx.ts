@@ -4,6 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { expect } from 'vitest';
+import { eventually } from '../../../support/eventually.js';
 import { freePort } from '../../../support/free-port.js';
 
 const env = { ...process.env, PATH: [process.env['PATH'], '/usr/sbin'].join(delimiter) };
@@ -51,7 +52,10 @@ export async function startNginx(backends: readonly number[], script: string): P
     stdio: 'inherit',
   });
   const exited = once(child, 'exit');
-  await expect.poll(async () => (await fetch(`http://127.0.0.1:${ports.at(-1)}/`)).text()).toBe(page);
+  await eventually(async () => {
+    const response = await fetch(`http://127.0.0.1:${ports.at(-1)}/`);
+    expect(await response.text()).toBe(page);
+  });
   return {
     ports,
     async close() {
