@@ -254,7 +254,7 @@ export class Registrar {
       : await this.starts.startOrFindHolder(withProperties(claim, { isWanted: () => true }), deadline);
     if (row === 'elsewhere') throw new NoNodeAvailableError(`Failed to claim the name "${name}"`);
     if (storedNames && replace)
-      await storedNames.ifAvailable(name, () => this.unregistrar.endAsleep(name, { isForced: true }));
+      await storedNames.ifAvailable(name, () => this.unregistrar.endAsleep(name, {}));
     if (row.registration === registration) await this.rowAcks.acknowledged(row, deadline);
     return this.assertOwnRegistration(row, registration);
   }

@@ -36,7 +36,10 @@ export class Replacement {
     private readonly starts: WorkerStarts,
     private readonly stops: WorkerStops,
     private readonly rowAcks: RowAcks,
-    private readonly unregistrar: Pick<Unregistrar, 'assertReplaceable' | 'canEndHere' | 'endOrphan'>,
+    private readonly unregistrar: Pick<
+      Unregistrar,
+      'assertReplaceable' | 'assertDeletable' | 'canEndHere' | 'endOrphan'
+    >,
     private readonly spec: NameClaim,
     private readonly deadline: number,
   ) {}
@@ -115,6 +118,7 @@ export class Replacement {
     }
     const isOwn = rows.has(holder);
     if (isOwn && this.unregistrar.canEndHere(holder)) {
+      this.unregistrar.assertDeletable(holder);
       const ended = this.stops.endRegistration(holder, 'unregistered', 'replacement');
       if (ended instanceof Promise) await ended;
       this.publishClaim();
@@ -134,7 +138,7 @@ export class Replacement {
       name,
       registration,
       isAwaited: false,
-      isForced: true,
+      isForced: false,
     } as const;
     const reply = await sendRequest(this.parts, node, request, this.deadline);
     if (reply?.error) throw fromWireError(reply.error, this.parts.refs);

@@ -210,7 +210,8 @@ export class WorkerStops {
     if (storedNames && this.leavesStore(row, reason)) {
       const claim = durability.claimOf(row.name);
       // Without an activation, only the store knows of the messages.
-      const stays = cause === 'request' && row.isSuspended ? hasWaitingMessages : undefined;
+      const isRequested = cause === 'request' || cause === 'replacement';
+      const stays = isRequested && row.isSuspended ? hasWaitingMessages : undefined;
       return () => storedNames.remove(row, claim, cause === 'worker', stays);
     }
     const needsWitness = cause !== 'elsewhere' && durability.hasReplicas(row);

@@ -1,7 +1,7 @@
 // A worker's waiting messages survive a deploy that removes its outbox or its class, and its restart policy.
 import { Inject, type Provider } from '@nestjs/common';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   DurableOutbox,
   type SwarmContext,
@@ -219,16 +219,37 @@ it.each([
   await expectDelivery(pair, 2, REPLICATED);
 });
 
+class Local {
+  @MessagePattern('ping')
+  ping(): void {}
+}
+
 it('refuses to replace a worker whose class has lost its outbox', async () => {
-  class Local {
-    @MessagePattern('ping')
-    ping(): void {}
-  }
   const { cluster, add, swarm } = await startPair([payer(true)]);
   await swarm.ref('a', 'Payer').call('pay');
   await add(payer(false));
   await cluster.stop(1);
   await expect(swarm.registerLocal('a', new Local(), { replace: true })).rejects.toThrow(
     'unregister it first',
+  );
+});
+
+describe.each([0, 1])('after a full cluster restart without the outbox, a replacement on node %i', (node) => {
+  it.each(['asleep', 'running', 'unable to restart'])(
+    'keeps the messages of a worker that is %s',
+    async (status) => {
+      const onStart = vi.fn<() => void>(decline).mockReturnValueOnce();
+      const pair = await startPair([payer(false, {}, onStart)], await storeWithMessage());
+      const swarm = pair.cluster.app(node).get(SwarmRegistry);
+      if (status !== 'asleep') await swarm.call('a', 'wake');
+      if (status === 'unable to restart') {
+        await swarm.cast('a', 'fail');
+        await eventually(() => expect(onStart.mock.calls.length).toBeGreaterThan(1));
+      }
+      const replaced = swarm.registerLocal('a', new Local(), { replace: true });
+      if (status === 'running') await expect(replaced).rejects.toThrow('has waiting messages');
+      else await replaced.then(() => swarm.unregister('a'));
+      await expectDelivery(pair, 1);
+    },
   );
 });
