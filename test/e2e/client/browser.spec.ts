@@ -202,14 +202,19 @@ async function followPageLife({ expect, onTestFinished }: TestContext) {
   // The page came from the cache, so it still has its variables.
   await page.until('states.length === 5');
 
+  // A late notice from the old network would count as the reply to the client's probe.
+  await page.evaluate("say('back')");
+  await page.until("all.at(-1) === 'ann back'");
   void network.silence();
-  for (const offline of [true, false])
+  for (const offline of [true, false]) {
     await page.send('Network.emulateNetworkConditions', {
       offline,
       latency: 0,
       downloadThroughput: -1,
       uploadThroughput: -1,
     });
+    await page.until(`navigator.onLine === ${!offline}`);
+  }
   // Silence alone would take 35 seconds.
   await page.until('states.length === 7', 30_000);
   expect(await page.evaluate("say('moved')")).toBe(true);
