@@ -1,5 +1,6 @@
 // Runs the quick suite (`npm test`), or with `--full`, the remaining specs (`npm run test:full`). The full suite runs each
 // feature in one setup. With `--all`, it runs every combination.
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Report } from './tools/runner/report.mjs';
 import { Steps } from './tools/runner/steps.mjs';
@@ -10,7 +11,8 @@ process.env.COMBINATIONS = values.all ? 'all' : 'main';
 
 /** By default, Vitest leaves one core idle, which is half of a two-core machine. */
 const EVERY_CORE = '--maxWorkers=100%';
-const COMPILED = { COMPILED_LIBRARY: 'true' };
+/** The tests start hundreds of processes. Since Node.js 22, a cache saves each of them from compiling Nest and the library. */
+const COMPILED = { COMPILED_LIBRARY: 'true', NODE_COMPILE_CACHE: resolve('build/compile-cache') };
 
 const report = new Report();
 const foreground = new Steps(report);

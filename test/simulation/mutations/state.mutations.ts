@@ -109,7 +109,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'releases replicas before the next activation has saved its state',
     promise: /^P9: at/,
     history: dyingHeirs,
-    firstSeed: 160,
+    firstSeed: 240,
     withinSeeds: 200,
     plant: () =>
       replaceGetter<Row, boolean>(

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { type DistributionStrategy, staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { combinations } from '../../support/combinations.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import type { ShownState } from '../harness/state-histories.js';
@@ -48,14 +49,14 @@ it('keeps all acknowledged changes when all nodes crash at once', async () => {
 it('keeps all acknowledged changes through node, network, and database failures', async () => {
   // In the last seed, a worker moves during a database outage and also starts on the other side of a
   // partition.
-  for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 3020]) {
+  for (const seed of combinations([1, 2, 3, 4, 5, 6, 7, 8, 3020], 1, 2, 3020)) {
     const { violations, story, answered } = await storedStates(seed);
     expect(violations, `seed ${seed}\n${story.join('\n')}`).toEqual([]);
     expect(answered).toBeGreaterThan(0);
   }
 });
 
-it.each([1, 2, 3, 4, 5])(
+it.each(combinations([1, 2, 3, 4, 5]))(
   'keeps all acknowledged changes through failures with a quorum (seed %i)',
   { timeout: 600_000 },
   async (seed) => {

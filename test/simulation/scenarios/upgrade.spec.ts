@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { combinations } from '../../support/combinations.js';
 import { seeds } from '../../support/seeds.js';
 import { SIMULATED_RELEASES } from '../harness/builds.js';
 import { Load } from '../harness/load.js';
@@ -12,7 +13,7 @@ const SEEDS = seeds(10);
 /** The left and right nodes run the current build, and the node between them runs the released build. */
 const [LEFT, BETWEEN, RIGHT] = [0, 1, 2];
 
-it.each(SIMULATED_RELEASES)(
+it.each(combinations(SIMULATED_RELEASES, '0.5.0'))(
   `loses no calls or counts over a link relayed by %s (${SEEDS.length} seeds)`,
   async (release) => {
     for (const seed of SEEDS) {
@@ -104,7 +105,7 @@ it.each<[string, Partial<SimulationOptions>]>([
   expect(await count(swarm, names, 'total')).toEqual(names.map(() => 1));
 });
 
-it.each(SIMULATED_RELEASES)(
+it.each(combinations(SIMULATED_RELEASES, '0.5.0'))(
   'loses no acknowledged change or reminder in a store shared with %s',
   async (release) => {
     for (const seed of seeds(2)) {
