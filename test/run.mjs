@@ -64,7 +64,9 @@ async function fullSuite(specs) {
           options: patient,
           env: COMPILED,
         }),
-      () => simulate(values.all ? 400 : 100),
+      () => simulate(values.all ? 400 : 30),
+      () =>
+        values.all && background.node('guarantees', 'test/simulation/guarantees/search.mjs', '--seeds', '10'),
     ),
   ]);
 }

@@ -5,7 +5,7 @@ import { violationsOf } from './oracle.js';
 import { GUARANTEES, PLAIN, planOf, textOf } from './plan.js';
 import { testGuarantee } from './run.js';
 
-const SEEDS = [1, 2, 3, 4, 5];
+const SEEDS = [1, 2];
 
 it.each(GUARANTEES)('keeps the guarantee "%s"', async (guarantee) => {
   for (const seed of SEEDS) {
