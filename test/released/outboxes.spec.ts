@@ -1,0 +1,130 @@
+// Passes a replicated worker's waiting message through real 0.5.0 nodes, after which no node remembers its outbox.
+import { Inject, Module, type Provider } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Ctx, MessagePattern } from '@nestjs/microservices';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import * as current from '../../lib/index.js';
+import { PATIENT } from '../e2e/support/patience.js';
+import { freePort } from '../support/free-port.js';
+import { releasedModule } from './released-build.js';
+
+function payer(library: typeof current, hasOutbox = false, onStart = (): void => {}) {
+  @library.SwarmWorker({ type: 'Payer' })
+  class Payer {
+    @library.SwarmState() payments = 0;
+    readonly outbox = hasOutbox ? new current.DurableOutbox() : undefined;
+
+    constructor(@Inject(library.SwarmRegistry) private readonly swarm: current.SwarmRegistry) {}
+
+    onWorkerStart(): void {
+      onStart();
+    }
+
+    @MessagePattern('pay')
+    pay(): void {
+      this.payments++;
+      this.outbox?.send(this.swarm.ref('payee', Payee), 'credit');
+    }
+
+    @MessagePattern('fail')
+    fail(@Ctx() { worker }: current.SwarmContext): void {
+      worker.fail(new Error('broken'));
+    }
+  }
+  if (hasOutbox) current.SwarmOutbox()(Payer.prototype, 'outbox');
+  return Payer;
+}
+
+@current.SwarmWorker({ inbox: true })
+class Payee {
+  @current.SwarmState() credits = 0;
+
+  @MessagePattern('credit')
+  credit(): void {
+    this.credits++;
+  }
+
+  @MessagePattern('read')
+  read(): number {
+    return this.credits;
+  }
+}
+
+/** Returns a cluster of one 0.5.0 node, in which "a" and "forced" have a waiting message, and "empty" has none. */
+async function rolledBack() {
+  const released = await releasedModule<typeof current>('0.5.0', 'index');
+  const running = new Map<string, current.SwarmCluster>();
+
+  async function boot(library: typeof current, providers: Provider[], hosting = true) {
+    const port = await freePort();
+    const address = `127.0.0.1:${port}`;
+    const discovery = [library.staticPeers([...running.keys(), address])];
+    const node = { host: '127.0.0.1', port, hosting };
+    const options = { ...PATIENT, cluster: 'bank', aloneAfterMs: 50, discovery, node };
+    @Module({ imports: [library.SwarmModule.forRoot(options)], providers })
+    class AppModule {}
+    const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+    const close = async () => void (running.delete(address) && (await app.close()));
+    onTestFinished(close);
+    running.set(address, app.get(library.SwarmCluster));
+    for (const cluster of running.values()) await cluster.ready({ nodes: running.size });
+    for (const cluster of running.values()) await cluster.settled();
+    return { swarm: app.get(library.SwarmRegistry), close };
+  }
+
+  const first = await boot(current, [payer(current, true)]);
+  for (const name of ['a', 'forced']) await first.swarm.ref(name, 'Payer').call('pay');
+  const old = await boot(released, [payer(released)]);
+  await first.close();
+  await old.swarm.ref('empty', 'Payer').call('pay');
+  return { boot, old, released };
+}
+
+class Local {
+  @MessagePattern('ping')
+  ping(): void {}
+}
+
+async function expectRefusals(...nodes: Array<{ swarm: current.SwarmRegistry }>): Promise<void> {
+  for (const { swarm } of nodes) {
+    await expect(swarm.unregister('a')).rejects.toThrow('has waiting messages');
+    await expect(swarm.registerLocal('a', new Local(), { replace: true })).rejects.toThrow(
+      'has waiting messages',
+    );
+  }
+  expect(await nodes[0]!.swarm.unregister('empty')).toBe(true);
+  expect(await nodes[0]!.swarm.unregister('forced', { force: true })).toBe(true);
+}
+
+async function expectDelivery(swarm: current.SwarmRegistry): Promise<void> {
+  await swarm.call('a', 'pay');
+  await expect.poll(() => swarm.ref('payee', Payee).call('read'), { timeout: 10_000 }).toBe(2);
+}
+
+it.each(['current', '0.5.0'])(
+  'keeps the messages of an orphan whose replica is on a %s node',
+  async (release) => {
+    const { boot, old, released } = await rolledBack();
+    const replicaNode = await boot(release === 'current' ? current : released, []);
+    await old.close();
+    await expectRefusals(await boot(current, [], false), ...(release === 'current' ? [replicaNode] : []));
+    await expectDelivery((await boot(current, [payer(current, true), Payee])).swarm);
+  },
+);
+
+it("keeps the messages of a worker that has lost its outbox and can't restart", async () => {
+  const { boot, old } = await rolledBack();
+  const onStart = vi.fn<() => void>();
+  const host = await boot(current, [payer(current, false, onStart)]);
+  await old.close();
+  const caller = await boot(current, [], false);
+  onStart.mockClear().mockImplementation(() => {
+    throw new Error('broken');
+  });
+  for (const name of ['a', 'forced', 'empty']) await host.swarm.cast(name, 'fail');
+  await expect.poll(() => onStart.mock.calls.length).toBeGreaterThanOrEqual(3);
+  await expectRefusals(caller, host);
+  await boot(current, [payer(current, true), Payee]);
+  await host.close();
+  await expectDelivery(caller.swarm);
+});
