@@ -7,6 +7,7 @@ import {
   ShuttingDownError,
   WorkerNotFoundError,
 } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
 import type { NewWorker } from '../messaging/outgoing-call.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
@@ -86,6 +87,7 @@ type RegistrarParts = ReplacementParts &
     | 'codec'
     | 'registerTimeoutMs'
     | 'maxArgsBytes'
+    | 'logger'
     | 'trace'
   >;
 
@@ -253,10 +255,20 @@ export class Registrar {
       ? await this.replacementFor(claim, deadline).run()
       : await this.starts.startOrFindHolder(withProperties(claim, { isWanted: () => true }), deadline);
     if (row === 'elsewhere') throw new NoNodeAvailableError(`Failed to claim the name "${name}"`);
-    if (storedNames && replace)
-      await storedNames.ifAvailable(name, () => this.unregistrar.endAsleep(name, {}));
+    if (storedNames && replace) await storedNames.ifAvailable(name, () => this.endReplacedSleeper(name));
     if (row.registration === registration) await this.rowAcks.acknowledged(row, deadline);
     return this.assertOwnRegistration(row, registration);
+  }
+
+  /** Warns instead of throwing, because the local object already has the name. */
+  private async endReplacedSleeper(name: string): Promise<void> {
+    try {
+      await this.unregistrar.endAsleep(name, {});
+    } catch (error) {
+      this.parts.logger.warn(
+        `A local object has taken the name "${name}", but any sleeping worker of that name stays in the store: ${messageOf(error)}`,
+      );
+    }
   }
 
   /**
