@@ -29,6 +29,7 @@ export default defineConfig({
           execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=128'],
           // Long enough that only a hung test times out, even on a busy machine.
           testTimeout: 120_000,
+          hookTimeout: 120_000,
         },
       },
       {

@@ -53,7 +53,7 @@ beforeAll(async () => {
     controllers: [OrdersController],
     providers: [{ provide: APP_GUARD, useClass: JwtGuard }],
   }).compile();
-  app = module.createNestApplication({ logger: false });
+  app = module.createNestApplication({ logger: false, forceCloseConnections: true });
   await app.listen(0, '127.0.0.1');
 });
 afterAll(() => app.close());

@@ -25,7 +25,7 @@ it.skipIf(!hasBrowser())(
     onTestFinished(() => swarm.end());
     @Module({ imports: [observerOf(swarm), SwarmDashboardModule.forRoot({ guards: [everybody] })] })
     class ObserverModule {}
-    const app = await NestFactory.create(ObserverModule, { logger: false });
+    const app = await NestFactory.create(ObserverModule, { logger: false, forceCloseConnections: true });
     onTestFinished(() => app.close());
     await app.listen(0, '127.0.0.1');
     const browser = await Browser.start();

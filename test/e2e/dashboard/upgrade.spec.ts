@@ -71,7 +71,10 @@ async function startNode(build: Build, peers: string[]): Promise<library.SwarmCl
   })
   class AppModule {}
 
-  const app = (apps[build] = await NestFactory.create(AppModule, { logger: false }));
+  const app = (apps[build] = await NestFactory.create(AppModule, {
+    logger: false,
+    forceCloseConnections: true,
+  }));
   await app.listen(0, '127.0.0.1');
   await app.get(SwarmRegistry).register(`${build}-alarm`, build);
   return app.get(SwarmCluster);

@@ -30,7 +30,7 @@ export class Report {
     if (ok || numFailedTests > 0) return;
     // A file that fails to load, or an error outside a test, fails the run without failing any test.
     const failed = testResults.filter(({ status }) => status === 'failed');
-    const causes = failed.map(({ name, message }) => `${relative('.', name)}: ${message}`);
+    const causes = failed.map(({ name, message }) => `${relative('.', name)}: ${message || 'a hook failed'}`);
     this.failures.push([`${title}: an error outside a test`, ...causes].join('\n'));
   }
 

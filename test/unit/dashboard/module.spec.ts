@@ -55,7 +55,7 @@ describe('SwarmDashboardModule', () => {
   it("shows the application's workers and unregisters one", async () => {
     const imports = [SwarmModule.forRoot({ cluster: 'lamps', discovery: [] }), dashboard()];
     const module = await Test.createTestingModule({ imports, providers: [Lamp] }).compile();
-    const app = module.createNestApplication({ logger: false });
+    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
     await app.listen(0, '127.0.0.1');
     try {
       await app.get(SwarmRegistry).register('hall', Lamp);
@@ -92,7 +92,7 @@ describe('SwarmDashboardModule', () => {
       dashboard(),
     ];
     const module = await Test.createTestingModule({ imports, providers: [Door] }).compile();
-    const app = module.createNestApplication({ logger: false });
+    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
     onTestFinished(() => app.close());
     await app.listen(0, '127.0.0.1');
     await app.get(SwarmRegistry).ref('front', Door).call('enter');
@@ -110,7 +110,7 @@ describe('SwarmDashboardModule', () => {
     const store = memoryStore();
     const imports = [SwarmModule.forRoot({ cluster: 'alarms', discovery: [], store }), dashboard()];
     const module = await Test.createTestingModule({ imports, providers: [Alarm, Nightly] }).compile();
-    const app = module.createNestApplication({ logger: false });
+    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
     await app.listen(0, '127.0.0.1');
     try {
       const registry = app.get(SwarmRegistry);

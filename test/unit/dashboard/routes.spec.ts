@@ -19,6 +19,7 @@ import { LiveStreams } from '../../../lib/dashboard/http/live-streams.js';
 import { type DashboardApp, startDashboard } from '../../e2e/dashboard/support/dashboard.app.js';
 import { LONG, MARKUP } from '../../e2e/dashboard/support/sample.view.js';
 import { waitUntil } from '../../support/wait-until.js';
+import { closeApp } from '../../support/close-app.js';
 
 @Injectable()
 class Passwords {
@@ -70,7 +71,7 @@ describe.each(adapters)('the dashboard on %s', (_, adapter) => {
     );
     address = `${dashboard.url}/v/api/ops/swarm`;
   });
-  afterAll(() => dashboard.app.close());
+  afterAll(() => closeApp(dashboard.app));
 
   it('serves the page with relative asset URLs and a strict content security policy', async () => {
     const page = await get('?theme="><script>');
@@ -224,7 +225,7 @@ describe('the dashboard', () => {
       expect(await faultOf('nothing')).toMatch(/Unknown dashboard route/);
       expect(await faultOf('types')).toBe('The request failed. See the application log for details.');
     } finally {
-      await app.close();
+      await closeApp(app);
     }
   });
 
@@ -237,7 +238,7 @@ describe('the dashboard', () => {
       expect(await (await fetch(`${url}/swarm/api/overview`)).json()).toMatchObject({ actions: false });
       expect(view.done).toEqual([]);
     } finally {
-      await app.close();
+      await closeApp(app);
     }
   });
 
@@ -247,7 +248,7 @@ describe('the dashboard', () => {
       expect(await (await fetch(`${url}/ops/`)).text()).toContain('src="./page.js"');
       expect((await fetch(`${url}/ops/page.js`)).status).toBe(200);
     } finally {
-      await app.close();
+      await closeApp(app);
     }
   });
 });
