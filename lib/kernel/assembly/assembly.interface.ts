@@ -24,6 +24,8 @@ import type { OlderReplicas } from '../durability/replicas/older-replicas.js';
 import type { ReplicaRecovery } from '../durability/replicas/replica-recovery.js';
 import type { ReplicaSaver } from '../durability/replicas/replica-saver.js';
 import type { ClaimChecks } from '../durability/store/claim-checks.js';
+import type { DroppedNodes } from '../durability/store/dropped-nodes.js';
+import type { SharedRows } from '../durability/store/shared-rows.js';
 import type { Strangers } from '../durability/store/strangers.js';
 import type { TakenWorkers } from '../registration/taken-workers.js';
 import type { Roster } from '../durability/store/roster.js';
@@ -169,6 +171,8 @@ export interface StoreComponents {
   readonly storeConnection: StoreConnection | undefined;
   readonly storeComparison: StoreComparison | undefined;
   readonly roster: Roster | undefined;
+  readonly sharedRows: SharedRows | undefined;
+  readonly droppedNodes: DroppedNodes | undefined;
   readonly strangers: Strangers | undefined;
   readonly claimAudit: ClaimAudit | undefined;
   readonly missingRows: MissingRows | undefined;

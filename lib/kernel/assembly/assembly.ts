@@ -41,6 +41,7 @@ export function assemble(
   void node.storeConnection?.probe();
   node.roster?.start();
   node.strangers?.start();
+  node.droppedNodes?.start();
   return node;
 }
 

@@ -49,6 +49,11 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
     ...reports,
     nodeLinked: (member) => reactions.nodeLinked(node(), member),
     nodeUnlinked: (member) => reactions.nodeUnlinked(node(), member.info.id),
+    mustAgreeWith: (peer, since) => node().droppedNodes?.mustAgreeWith(peer, since) === true,
+    beforeDown(member, declareDown) {
+      const { droppedNodes } = node();
+      return droppedNodes ? droppedNodes.drop(member, declareDown) : declareDown();
+    },
     nodeDown: (...down) => reactions.nodeDown(node(), ...down),
     nodeStatusChanged: (member) => reactions.nodeStatusChanged(node(), member),
     heartbeat: (doubt) => host.observeClock(doubt),

@@ -130,6 +130,16 @@ export class FailureDetector {
     return runtime.now() - lastFrameAt > suspectAfterMs * SILENT_FACTOR + delayMs;
   }
 
+  /** Called when a link closes. An outage could otherwise start and end between two checks. */
+  checkCarrier(): void {
+    if (this.isOffline) this.stalled(this.parts.runtime.now());
+  }
+
+  private stalled(now: number): void {
+    this.nextPingAt = now;
+    this.parts.stall.detected(now);
+  }
+
   private newPing(): number {
     const { sentAt, parts } = this;
     const id = (this.pingId = (this.pingId + 1) >>> 0);
@@ -162,10 +172,7 @@ export class FailureDetector {
     // This node was blocked or paused, so its peers' silence doesn't mean anything yet.
     if (lateMs > suspectAfterMs / 2)
       for (const member of members.peers()) member.lastHeardAt = member.lastFrameAt = now;
-    if (now - this.lastPingAt > suspectAfterMs || this.isOffline) {
-      this.nextPingAt = now;
-      stall.detected(now);
-    }
+    if (now - this.lastPingAt > suspectAfterMs || this.isOffline) this.stalled(now);
     // After a delay, read the queued frames before reporting any member as quiet.
     const isInTime = lateMs < heartbeatMs / CHECKS_PER_HEARTBEAT;
     for (const member of [...members.peers()]) {

@@ -114,6 +114,11 @@ export class MemberLists {
     this.checkReturned();
   }
 
+  /** The reply follows the rows of the nodes that the peer has declared down. */
+  requestDigest(peer: NodeId): void {
+    this.parts.transport.send(peer, this.frame('digest'));
+  }
+
   /** Called when a peer that was down has sent its digest over a new link. */
   peerReturned(peer: NodeId): void {
     this.returned.add(peer);

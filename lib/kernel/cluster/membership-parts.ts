@@ -84,6 +84,10 @@ export interface MembershipListener {
    * @param hasWitness false if all of its peers are gone, so that no node can tell what happened in the meantime
    */
   stallEnded(hasWitness: boolean): void;
+  /** Returns true if the stall that was detected at `since` lasts until the peer has the same members as this node. */
+  mustAgreeWith(peer: Member, since: number): boolean;
+  /** Called when no node can reach a member. It stays suspected until `declareDown` is called. */
+  beforeDown(member: Member, declareDown: () => void): void;
   /** See `JoinBarrierParts.isSearching`. */
   readonly isSearching: (() => boolean) | undefined;
   /** Returns true if the survivors agree on the rows of all dead nodes. */

@@ -15,6 +15,7 @@ import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import {
   FrameKind,
   type JoinAcceptedFrame,
+  type MemberListFrame,
   type PingFrame,
   type PongFrame,
   type StatusChangeFrame,
@@ -96,6 +97,8 @@ export class Membership {
   private readonly unreachableByAddress = new Map<string, NodeInfo>();
   /** The reason for each current suspicion, which is logged if the node is declared down. */
   private readonly suspicionReasons = new Map<NodeId, string>();
+  /** Spaces the polls about an unreachable member that this node may not declare down yet. */
+  private readonly nextPollAt = new WeakMap<Member, number>();
   /** Throttles the warning that a peer rejects this node. */
   private readonly refusalThrottle = new WarningThrottle();
   /**
@@ -216,6 +219,8 @@ export class Membership {
         !this.expected.isAny &&
         !this.memberLists.isAnyUnread &&
         listener.areOrphansSettled(),
+      mustAgreeWith: listener.mustAgreeWith,
+      requestDigest: (peer) => this.memberLists.requestDigest(peer),
       trustedUntil: listener.trustedUntil,
       stallEnded: listener.stallEnded,
     });
@@ -458,6 +463,7 @@ export class Membership {
   }
 
   linkClosed(id: NodeId, reason: LinkCloseReason): void {
+    this.detector.checkCarrier();
     const member = this.members.get(id);
     if (!member?.linked) return;
     member.linked = false;
@@ -544,6 +550,11 @@ export class Membership {
     this.detector.pongReceived(from, id);
     if (member && viewVersion > 0 && this.quorumViews.isAckValid(from, viewVersion))
       this.detector.pingAcknowledged(member, id);
+  }
+
+  onMemberList(from: NodeId, frame: MemberListFrame): void {
+    this.memberLists.onMemberList(from, frame);
+    if (frame.asks === 'nothing') this.stall.digestReceived(from, frame.memberDigest);
   }
 
   onStatus(from: NodeId, frame: StatusChangeFrame): void {
@@ -783,7 +794,8 @@ export class Membership {
   /** Suspects a member whose link is closed or silent, and polls the other peers before declaring it down. */
   private suspect(member: Member, reason: string): void {
     const { id, incarnation } = member.info;
-    if (member.suspected && this.suspicions.isPolling(id)) return;
+    const isTooSoon = this.parts.runtime.now() < (this.nextPollAt.get(member) ?? -Infinity);
+    if (member.suspected && (isTooSoon || this.suspicions.isPolling(id))) return;
     if (this.detector.isExcused(member)) return;
     if (!member.suspected) this.parts.listener.nodeSuspected(member, reason);
     member.suspected = true;
@@ -878,8 +890,12 @@ export class Membership {
     if (member.info.incarnation !== incarnation) return;
     // The carrier may have failed during the poll.
     if (this.detector.isExcused(member)) return void (member.suspected = false);
-    this.parts.transport.disconnect(id, reason);
-    this.declareDown(member, reason, { kind: 'unreachable', confirmedBy });
+    this.nextPollAt.set(member, this.parts.runtime.now() + this.parts.options.heartbeatMs);
+    this.parts.listener.beforeDown(member, () => {
+      if (this.members.get(id) !== member || this.detector.isExcused(member)) return;
+      this.parts.transport.disconnect(id, reason);
+      this.declareDown(member, reason, { kind: 'unreachable', confirmedBy });
+    });
   }
 
   private nodeFenced(id: NodeId, incarnation: number, by: NodeId): void {

@@ -105,10 +105,12 @@ export function stateSizesOf({ rows, host }: MonitoredNode): ReadonlyMap<string,
   return new Map(Array.from(sums, ([type, { count, bytes }]) => [type, Math.round(bytes / count)]));
 }
 
-function carrierVitalsOf({ transport, membership }: MonitoredNode): SwarmVitals['carrier'] {
+function carrierVitalsOf({ transport, membership, droppedNodes }: MonitoredNode): SwarmVitals['carrier'] {
   if (!transport.carrier) return undefined;
   const { outage, queueUsage, rejectedPackets } = transport.carrier.status;
-  return { outage, queueUsage, rejectedPackets, isPaused: membership.detector.isOffline };
+  const wait = droppedNodes?.problem;
+  const isPaused = membership.detector.isOffline || wait !== undefined;
+  return { outage: outage ?? wait, queueUsage, rejectedPackets, isPaused };
 }
 
 function unfitVitalsOf({ self, host, membership, placements }: MonitoredNode): UnfitVitals | undefined {

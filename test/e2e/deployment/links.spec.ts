@@ -91,6 +91,25 @@ describe.runIf(databaseKinds.includes('postgres'))('postgresLinks()', () => {
     expect(swarm.apps.map(({ output }) => output).join()).toContain('Ignored a notification');
   });
 
+  it('keeps replicated state if two nodes run in turns', async () => {
+    const swarm = swarmOn(await startDatabase('postgres'), 'links');
+    const hasty = { OPTIONS: JSON.stringify({ ...PATIENT, heartbeatMs: 250, suspectAfterMs: 3_000 }) };
+    const [a, b] = await Promise.all([swarm.add(hasty), swarm.add(hasty)]);
+    await swarm.all('ready', 2);
+    await a.ask('add', NAMES, 1);
+    b.signal('SIGSTOP');
+    await vi.waitFor(async () => expect(await a.ask('health')).toMatchObject({ nodes: 1 }), PATIENCE_MS);
+    await a.ask('add', NAMES, 1);
+    a.signal('SIGSTOP');
+    b.signal('SIGCONT');
+    await untilHealth(b, 'down', 'which may have newer replicated state');
+    a.signal('SIGCONT');
+    await vi.waitFor(
+      async () => expect(await b.ask('add', NAMES, 0)).toEqual(NAMES.map(() => 2)),
+      PATIENCE_MS,
+    );
+  });
+
   it('keeps the replicated state of nodes that return after they were declared down', async () => {
     const swarm = swarmOn(await startDatabase('postgres'), 'links');
     const hasty = JSON.stringify({ ...PATIENT, heartbeatMs: 250, suspectAfterMs: 3_000 });

@@ -8,7 +8,11 @@ type Status = { -readonly [K in keyof Carrier['status']]: Carrier['status'][K] }
 export class SimulatedCarrier {
   private readonly nodes = new Map<string, { readonly status: Status; readonly runtime: Runtime }>();
 
-  constructor(private readonly firewall: Firewall) {}
+  /** @param withoutStore returns the keys of the nodes that can't reach the store */
+  constructor(
+    private readonly firewall: Firewall,
+    private readonly withoutStore: () => Set<string>,
+  ) {}
 
   attach(key: string, transport: Transport, runtime: Runtime): void {
     const status: Status = { outage: undefined, recoveredAt: -Infinity, queueUsage: 0, rejectedPackets: 0 };
@@ -17,12 +21,14 @@ export class SimulatedCarrier {
     Object.assign(transport, { carrier: { status, carries: () => true } satisfies Carrier });
   }
 
-  disconnect(key: string): void {
+  disconnect(key: string, keepsStore = false): void {
+    if (!keepsStore) this.withoutStore().add(key);
     this.nodes.get(key)!.status.outage = 'the links are down';
     for (const other of this.nodes.keys()) if (other !== key) this.firewall.reject(key, other);
   }
 
   reconnect(key: string): void {
+    this.withoutStore().delete(key);
     const { status, runtime } = this.nodes.get(key)!;
     status.outage = undefined;
     status.recoveredAt = runtime.now();

@@ -159,7 +159,7 @@ export class SimulatedSwarm {
       ...(bytesPerMs !== undefined && { transmitMs: (frame) => bytesOf(frame) / bytesPerMs }),
     });
     this.firewall = new Firewall(this.network);
-    this.carrier = new SimulatedCarrier(this.firewall);
+    this.carrier = new SimulatedCarrier(this.firewall, () => this.database.unreachable);
     this.activations = new Activations(
       () => this.scheduler.now,
       (name) => this.ownRows(name),

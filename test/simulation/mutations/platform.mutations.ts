@@ -2,13 +2,21 @@
 import { FailureDetector } from '../../../lib/kernel/cluster/failure-detector.js';
 import type { Member } from '../../../lib/kernel/cluster/member.js';
 import { RecentFailures } from '../../../lib/kernel/durability/replicas/recent-failures.js';
+import { DroppedNodes } from '../../../lib/kernel/durability/store/dropped-nodes.js';
 import { Strangers } from '../../../lib/kernel/durability/store/strangers.js';
-import { carrierOutage } from '../runs/carrier-outage.run.js';
+import { carrierBehindWitness, carrierInTurns, carrierOutage } from '../runs/carrier-outage.run.js';
 import { strangers } from '../runs/strangers.run.js';
 import { type Mutation, replaceGetter, replaceMethod } from './mutation.interface.js';
 
 const outage = { name: 'an outage of the carrier', run: (seed: number) => carrierOutage(seed, 3) };
 const unlinked = { name: 'two clusters on one store', run: strangers };
+
+const withoutDrops = () =>
+  replaceMethod<DroppedNodes, [Member, () => void], void>(
+    DroppedNodes,
+    DroppedNodes.prototype.drop,
+    (_nodes, _original, _member, declareDown) => declareDown(),
+  );
 
 export const platformMutations: readonly Mutation[] = [
   {
@@ -16,7 +24,13 @@ export const platformMutations: readonly Mutation[] = [
     promise: /^P10: lost-write/,
     history: outage,
     withinSeeds: 1,
-    plant: () => replaceMethod(FailureDetector, FailureDetector.prototype.isExcused, () => false),
+    plant() {
+      const planted = [
+        replaceMethod(FailureDetector, FailureDetector.prototype.isExcused, () => false),
+        withoutDrops(),
+      ];
+      return () => planted.forEach((restore) => restore());
+    },
   },
   {
     name: "doesn't wait for its peers to reconnect to the carrier",
@@ -41,6 +55,20 @@ export const platformMutations: readonly Mutation[] = [
         ({ areAwaited }) => areAwaited,
         () => false,
       ),
+  },
+  {
+    name: 'continues without the nodes that have dropped it',
+    promise: /^P10: lost-write/,
+    history: { name: 'nodes that have the carrier in turns', run: (seed) => carrierInTurns(seed, 2) },
+    withinSeeds: 1,
+    plant: withoutDrops,
+  },
+  {
+    name: 'ends a stall while a peer still waits for other nodes',
+    promise: /^P10: lost-write/,
+    history: { name: 'a return to a waiting peer', run: carrierBehindWitness },
+    withinSeeds: 1,
+    plant: () => replaceMethod(DroppedNodes, DroppedNodes.prototype.mustAgreeWith, () => false),
   },
   {
     name: 'takes workers from a stranger without a call',

@@ -13,6 +13,7 @@ export function carriedLists(seed: number): SimulatedSwarm {
   return new SimulatedSwarm({
     seed,
     hasCarrier: true,
+    hasDatabase: true,
     definitions(app) {
       const list = storedLists(app, { isLinearizable: false, retryCalls: true }).get('List')!;
       return new Map([['List', { ...list, isStored: false }]]);
@@ -20,11 +21,18 @@ export function carriedLists(seed: number): SimulatedSwarm {
   });
 }
 
-/**
- * @param affected how many of the three nodes lose the database
- * @param lateMs how long after the first of them the others reconnect
- */
-export function carrierOutage(seed: number, affected: 1 | 2 | 3, lateMs = RECONNECT_MS): Promise<Outcome> {
+interface Writers {
+  readonly swarm: SimulatedSwarm;
+  readonly violations: string[];
+  writeFor(ms: number): Promise<void>;
+}
+
+/** Runs `faults`, after which all nodes must have the database again. */
+function whileWriting(
+  seed: number,
+  nodes: number,
+  faults: (writers: Writers) => Promise<void>,
+): Promise<Outcome> {
   const swarm = carriedLists(seed);
   const calls = new ListCalls(swarm, false, true);
   const violations: string[] = [];
@@ -34,10 +42,25 @@ export function carrierOutage(seed: number, affected: 1 | 2 | 3, lateMs = RECONN
     for (const end = swarm.now + ms; swarm.now < end; await swarm.advance(WRITE_EVERY_MS)) void write();
   };
   const run = async (): Promise<void> => {
-    await swarm.form(3);
+    await swarm.form(nodes);
     await writeFor(1_000);
     void write();
     await swarm.advance(10 * swarm.random());
+    await faults({ swarm, violations, writeFor });
+    await writeFor(3_000);
+    const failure = (await swarm.settle(write())).find((reply) => reply instanceof Error);
+    if (failure) violations.push(`P7: a call failed after the outage: ${failure.message}`);
+    violations.push(...calls.violations);
+  };
+  return outcomeOf(swarm, { violations, run });
+}
+
+/**
+ * @param affected how many of the three nodes lose the database
+ * @param lateMs how long after the first of them the others reconnect
+ */
+export function carrierOutage(seed: number, affected: 1 | 2 | 3, lateMs = RECONNECT_MS): Promise<Outcome> {
+  return whileWriting(seed, 3, async ({ swarm, violations, writeFor }) => {
     const [first, ...others] = [...swarm.nodes, ...swarm.nodes].slice(seed % 3, (seed % 3) + affected);
     for (const { key } of [first!, ...others]) swarm.carrier.disconnect(key);
     await writeFor(seed % 2 === 0 ? 12_000 : 500);
@@ -49,10 +72,59 @@ export function carrierOutage(seed: number, affected: 1 | 2 | 3, lateMs = RECONN
       swarm.carrier.reconnect(key);
       if (lateMs > RECONNECT_MS) await writeFor(lateMs * swarm.random());
     }
+  });
+}
+
+/** One node has the database, and then only the others do, each for long enough to declare the rest down. */
+export function carrierInTurns(seed: number, nodes: number): Promise<Outcome> {
+  return whileWriting(seed, nodes, async ({ swarm, writeFor }) => {
+    const first = swarm.nodes[seed % nodes]!;
+    const others = swarm.nodes.filter((node) => node !== first);
+    for (const away of [others, [first]]) {
+      for (const { key } of away) swarm.carrier.disconnect(key, seed % 2 === 0);
+      if (away !== others) for (const { key } of others) swarm.carrier.reconnect(key);
+      await writeFor(12_000);
+    }
+    swarm.carrier.reconnect(first.key);
+    await writeFor(10_000);
+  });
+}
+
+/** A dropped node returns to an outage, and then meets one peer, which waits for the other two for longer than it does. */
+export function carrierBehindWitness(seed: number): Promise<Outcome> {
+  return whileWriting(seed, 4, async ({ swarm, writeFor }) => {
+    const { carrier } = swarm;
+    const [dropped, witness, ...others] = [1, 2, 3, 0].map((index) => swarm.nodes[index]!.key) as [
+      string,
+      string,
+      ...string[],
+    ];
+    carrier.disconnect(dropped);
     await writeFor(3_000);
-    const failure = (await swarm.settle(write())).find((reply) => reply instanceof Error);
-    if (failure) violations.push(`P7: a call failed after the outage: ${failure.message}`);
-    violations.push(...calls.violations);
-  };
-  return outcomeOf(swarm, { violations, run });
+    for (const key of [witness, ...others]) carrier.disconnect(key);
+    carrier.reconnect(dropped);
+    await writeFor(6_000);
+    carrier.reconnect(witness);
+    await writeFor(12_000);
+    for (const key of others) carrier.reconnect(key);
+    await writeFor(10_000);
+  });
+}
+
+/** Two to four nodes lose and regain the database at random, some for only a few milliseconds. */
+export function flappingCarrier(seed: number): Promise<Outcome> {
+  return whileWriting(seed, 2 + (seed % 3), async ({ swarm, writeFor }) => {
+    const away = new Set<string>();
+    for (let round = 0; round < 8; round++) {
+      for (const { key } of swarm.nodes) {
+        if (swarm.random() < 0.5) continue;
+        if (away.delete(key)) swarm.carrier.reconnect(key);
+        else if (away.add(key)) swarm.carrier.disconnect(key, seed % 2 === 0);
+      }
+      if (swarm.random() < 0.3) await swarm.advance(2_000 * swarm.random() ** 3);
+      else await writeFor(14_000 * swarm.random());
+    }
+    for (const key of away) swarm.carrier.reconnect(key);
+    await writeFor(30_000);
+  });
 }

@@ -1,8 +1,15 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { AWAITED_MS } from '../../../lib/kernel/durability/replicas/recent-failures.js';
+import { DroppedNodes } from '../../../lib/kernel/durability/store/dropped-nodes.js';
 import { ListCalls } from '../harness/list-calls.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
-import { carriedLists, carrierOutage } from '../runs/carrier-outage.run.js';
+import {
+  carriedLists,
+  carrierBehindWitness,
+  carrierInTurns,
+  carrierOutage,
+  flappingCarrier,
+} from '../runs/carrier-outage.run.js';
 import { strangers } from '../runs/strangers.run.js';
 import { expectClean } from './expect-clean.js';
 
@@ -15,6 +22,59 @@ it.each([1, 2, 3] as const)(
 
 it('loses no replicated state if two nodes reconnect after they were declared down', () =>
   expectClean(3, (seed) => carrierOutage(seed, 3, 20_000)));
+
+it.each([2, 3])('loses no replicated state if %i nodes have the carrier in turns', (nodes) =>
+  expectClean(2, (seed) => carrierInTurns(seed, nodes)),
+);
+
+it('loses no replicated state if a node returns to a peer that still waits for the others', () =>
+  expectClean(1, carrierBehindWitness));
+
+it('loses no replicated state if the carrier flaps', () => expectClean(3, flappingCarrier));
+
+describe('a node that its peer has dropped', () => {
+  async function dropped() {
+    const swarm = carriedLists(1);
+    await swarm.form(2);
+    const [node, peer] = [swarm.nodes[0]!, swarm.nodes[1]!];
+    swarm.carrier.disconnect(node.key);
+    await swarm.advance(5_000);
+    swarm.carrier.reconnect(node.key);
+    const isWaitingAfter = async (ms: number) => {
+      await swarm.advance(ms);
+      const isMember = node.kernel.nodes().some(({ id }) => id === peer.kernel.self.id);
+      expect(node.kernel.monitor.vitals().carrier!.isPaused).toBe(isMember);
+      return isMember;
+    };
+    return { swarm, node, peer, isWaitingAfter };
+  }
+
+  it('waits for that peer for a limited time', async () => {
+    const { swarm, node, peer, isWaitingAfter } = await dropped();
+    swarm.crash(peer);
+    expect(await isWaitingAfter(AWAITED_MS - 1_000)).toBe(true);
+    expect(node.kernel.monitor.vitals().carrier!.outage).toContain(peer.kernel.self.id);
+    expect(await isWaitingAfter(3_000)).toBe(false);
+  });
+
+  it('retries once per heartbeat, until a new node starts', async () => {
+    const { swarm, peer, isWaitingAfter } = await dropped();
+    swarm.crash(peer);
+    const drop = vi.spyOn(DroppedNodes.prototype, 'drop');
+    onTestFinished(() => drop.mockRestore());
+    expect(await isWaitingAfter(20_000)).toBe(true);
+    expect(drop.mock.calls.length).toBeLessThan(20);
+    swarm.boot();
+    expect(await isWaitingAfter(5_000)).toBe(false);
+  });
+
+  it("doesn't wait once it has caught up", async () => {
+    const { swarm, peer, isWaitingAfter } = await dropped();
+    await swarm.advance(5_000);
+    swarm.crash(peer);
+    expect(await isWaitingAfter(1_000)).toBe(false);
+  });
+});
 
 describe("if a worker's host and its replica node both lose the carrier", () => {
   async function stranded() {
@@ -32,6 +92,7 @@ describe("if a worker's host and its replica node both lose the carrier", () => 
       return ![node, ...replicaNodes].includes(survivor.kernel.self.id);
     });
     expect(waiting.length).toBeGreaterThan(2);
+    const hosts = new Map(waiting.map((name) => [name, swarm.visibleRow(survivor, name)!.node]));
     for (const { key } of away) swarm.carrier.disconnect(key);
     await swarm.advance(10_000);
     const lengthsOf = async (some: readonly string[]) => {
@@ -46,7 +107,7 @@ describe("if a worker's host and its replica node both lose the carrier", () => 
     };
     expect(await lengthsOf(waiting)).toEqual(['waiting up to']);
     expect(await lengthsOf(names.filter((name) => !waiting.includes(name)))).toEqual([1]);
-    return { swarm, away, survivor, waiting, lengthsOf };
+    return { swarm, away, survivor, waiting, hosts, lengthsOf };
   }
 
   it('waits for them on a node that joins later', async () => {
@@ -70,12 +131,20 @@ describe("if a worker's host and its replica node both lose the carrier", () => 
     expect(await lengthsOf(waiting)).toEqual([1]);
   });
 
-  it('continues if one of them returns', async () => {
-    const { swarm, away, waiting, lengthsOf } = await stranded();
+  it('continues if the replica node returns, and only after the wait if the host does', async () => {
+    const { swarm, away, survivor, waiting, hosts, lengthsOf } = await stranded();
+    const hosted = waiting.filter((name) => hosts.get(name) === away[1]!.kernel.self.id);
     swarm.crash(away[0]!);
     swarm.carrier.reconnect(away[1]!.key);
     await swarm.advance(45_000);
-    expect(await lengthsOf(waiting)).toEqual([1]);
+    expect(await lengthsOf(waiting.filter((name) => !hosted.includes(name)))).toEqual([1]);
+    // The host can't rule out that the replica node ran the worker in the meantime.
+    expect(swarm.story.join('\n')).toMatch(/may be outdated, so it's waiting/);
+    const [deleted, ...others] = hosted as [string, ...string[]];
+    await swarm.settle(survivor.kernel.unregister(deleted));
+    expect(await lengthsOf([deleted])).toEqual([0]);
+    await swarm.advance(AWAITED_MS);
+    expect(await lengthsOf(others)).toEqual([1]);
   });
 
   it('restarts it empty and reports the loss if neither returns', async () => {

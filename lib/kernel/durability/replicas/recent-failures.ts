@@ -2,7 +2,7 @@
 // any row listed its replicas (guarantee P9).
 //
 // A process that has lost the carrier of its links looks like one that has exited. It acknowledges nothing, but still has
-// its states, so it's awaited for a while, and its minute starts after that (guarantee P10).
+// its states, so it's awaited for `AWAITED_MS`, and remembered for that much longer (guarantee P10).
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { FailedNode } from '../../../protocol/frame.js';

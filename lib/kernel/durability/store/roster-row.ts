@@ -72,16 +72,23 @@ export async function writeAfter(
   seen: RowVersion | undefined,
   content: object,
 ): Promise<RowVersion | undefined> {
-  let { fence = 0, revision = 0 } = seen ?? {};
-  if (seen?.node !== node) {
-    const claim = { name, fence: ++fence, node, insert: REGISTRATION };
-    const claimed = resultOf(await store.claim([claim], STATEMENT_TIMEOUT_MS));
-    if (!claimed.isDone) return undefined;
-    ({ revision } = claimed.worker);
-  }
-  const version = { fence, node, revision: revision + 1 };
+  const held = seen?.node === node ? seen : await claimRow(store, { name, node }, (seen?.fence ?? 0) + 1);
+  if (!held) return undefined;
+  const version = { fence: held.fence, node, revision: held.revision + 1 };
   const save = { ...version, name, state: codec.encode(content, ENCODING) };
   return resultOf(await store.save([save], STATEMENT_TIMEOUT_MS)).isDone ? version : undefined;
+}
+
+/** Claims a row under the roster's cluster key, and creates it if necessary. Returns `undefined` if it has a higher claim. */
+export async function claimRow(
+  store: RosterStore,
+  { name, node }: { readonly name: string; readonly node: NodeId },
+  fence: number,
+): Promise<RowVersion | undefined> {
+  const claimed = resultOf(
+    await store.claim([{ name, fence, node, insert: REGISTRATION }], STATEMENT_TIMEOUT_MS),
+  );
+  return claimed.isDone ? { fence, node, revision: claimed.worker.revision } : undefined;
 }
 
 export function resultOf<R>([outcome]: ReadonlyArray<StoreOutcome<R>>): R {

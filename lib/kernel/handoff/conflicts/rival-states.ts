@@ -10,6 +10,8 @@
 //   Without a running rival, the state follows the worker until it reaches a node that can.
 //
 // Restoring the other state into the running instance instead would leave values from `onWorkerStart` stale.
+import { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
+import { AWAITS_NODES } from '../../durability/replicas/replica-recovery.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { jitteredDelay } from '../../../common/runtime/backoff.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
@@ -44,6 +46,7 @@ interface Source extends Pick<Row, 'registration' | 'fence'> {
 }
 
 const HEAL_POLL_MS = 50;
+const AWAITED_POLL_MS = 1_000;
 
 type RivalStatesParts = Pick<
   HandoffParts,
@@ -82,6 +85,7 @@ interface Contests {
 }
 
 export class RivalStates {
+  private readonly warnings = new WarningThrottle();
   /** The number of states that each local worker's `conflict` hook is merging, or waiting to merge. */
   private readonly merges = new Map<string, number>();
   /** The states of the workers that have won a conflict without their `conflict` hook. */
@@ -154,8 +158,14 @@ export class RivalStates {
         if (wasReplaced && found.witnesses.includes(rival.node)) return false;
         return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
       };
-      if (started.some((rival) => rival.registration === registration && isLost(rival)))
-        reportPossibleLoss(this.parts, row, REPLICAS_GONE);
+      const lost = started.filter((rival) => rival.registration === registration && isLost(rival));
+      if (lost.some((rival) => rival.fence > row.fence && this.parts.recovery.awaitsNodesOf(rival, found))) {
+        if (this.warnings.allows(row.type, this.parts.runtime.now()))
+          this.parts.logger.warn(`${row.type} "${row.name}" may be outdated, so ${AWAITS_NODES}`);
+        await jitteredDelay(this.parts, AWAITED_POLL_MS);
+        return false;
+      }
+      if (lost.length > 0) reportPossibleLoss(this.parts, row, REPLICAS_GONE);
       for (const replica of found.replicas)
         if (!(await this.takeReplica(row, replica, registration))) return false;
     }

@@ -37,6 +37,10 @@ export class Rivals {
     private readonly check: (name: string) => void,
   ) {}
 
+  get isAny(): boolean {
+    return this.contests.size > 0;
+  }
+
   /** Returns true if a local worker must wait for a rival. Called for every message to a replicated worker. */
   isContested(name: string): boolean {
     if (this.contests.size > 0 && this.contests.has(name)) return true;

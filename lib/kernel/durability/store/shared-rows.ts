@@ -1,0 +1,70 @@
+// Reads and updates small rows beside the roster that any node may change. An update is a compare-and-swap: its claim
+// fences every other writer, and shows whether the row has changed since it was read.
+import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { STATEMENT_TIMEOUT_MS, StoreError, type WorkerStore } from '../../../stores/index.js';
+import { claimRow, contentOf, resultOf, type RosterStore, writeAfter } from './roster-row.js';
+
+const MAX_ATTEMPTS = 12;
+const MAX_BACKOFF_MS = 1_000;
+
+export type SharedContent = Record<string, unknown>;
+
+export interface SharedRowsParts {
+  readonly self: NodeId;
+  readonly runtime: Pick<Runtime, 'after' | 'random'>;
+  readonly codec: PayloadCodec;
+}
+
+export class SharedRows {
+  /** The last update of each row. Claims don't fence a node's own writes, so its updates run one at a time. */
+  private readonly updates = new Map<string, Promise<unknown>>();
+
+  /** @param store a store with the roster's cluster key */
+  constructor(
+    private readonly parts: SharedRowsParts,
+    private readonly store: RosterStore & Pick<WorkerStore, 'database'>,
+  ) {}
+
+  /** @throws StoreError */
+  async read(name: string): Promise<SharedContent> {
+    return contentOf((await this.rowOf(name))?.state ?? null);
+  }
+
+  /**
+   * Resolves to true once the change is saved, or to false if `change` returned `undefined`.
+   *
+   * @param change returns the new content. It's called again if another node wrote first.
+   * @throws StoreError
+   */
+  update(name: string, change: (content: SharedContent) => SharedContent | undefined): Promise<boolean> {
+    const run = (): Promise<boolean> => this.swap(name, change);
+    const update = this.updates.get(name)?.then(run, run) ?? run();
+    this.updates.set(name, update);
+    return update;
+  }
+
+  private async swap(name: string, change: Parameters<SharedRows['update']>[1]): Promise<boolean> {
+    const { store } = this;
+    const { self: node, codec, runtime } = this.parts;
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+      const { state = null, fence = 0, revision = 0 } = (await this.rowOf(name)) ?? {};
+      const content = change(contentOf(state));
+      if (!content) return false;
+      const claimed = await claimRow(store, { name, node }, fence + 1);
+      if (
+        claimed?.revision === revision &&
+        (await writeAfter(store, codec, { name, node }, claimed, content))
+      )
+        return true;
+      const backoffMs = Math.min(10 * 2 ** attempt, MAX_BACKOFF_MS) * runtime.random();
+      await new Promise<void>((resolve) => void runtime.after(backoffMs, resolve));
+    }
+    throw new StoreError(store.database, 'save', [name], new Error('other nodes keep changing the row'));
+  }
+
+  private async rowOf(name: string) {
+    return resultOf(await this.store.read([name], { withState: true }, STATEMENT_TIMEOUT_MS));
+  }
+}
