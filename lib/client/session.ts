@@ -25,8 +25,6 @@ import type { Request, RequestSpec } from './request.js';
 const IDLE_MS = 30_000;
 /** If the gateway refuses this many tickets in a row, the nodes' secrets or clocks differ. */
 const MAX_REFUSALS = 5;
-/** A route that repeats a revoked ticket has a cache. These attempts outlast a ticket's default lifetime. */
-const MAX_REPEATED_REFUSALS = 64;
 /** The retries of a `fetch` option that throws, and has never returned a ticket. */
 const MAX_THROWS = 4;
 
@@ -76,7 +74,6 @@ export class Session {
   private incarnation = '';
   private wasOpen = false;
   private refusals = 0;
-  private refusedTicket: string | undefined;
   private isFetching = false;
   private isFlushScheduled = false;
   private isEnded = false;
@@ -201,19 +198,11 @@ export class Session {
     else if (kind === 'error') {
       if ((value as Failure).status === 429 && this.parts.makeRoom(this.id)) this.reset();
       else this.end(value as Failure);
-    } else if (kind === 'expired') this.ticketRefused();
-  }
-
-  private ticketRefused(): void {
-    const isRepeat = this.ticket === this.refusedTicket;
-    this.refusedTicket = this.ticket;
-    this.ticket = undefined;
-    if (++this.refusals >= (isRepeat ? MAX_REPEATED_REFUSALS : MAX_REFUSALS)) return this.end(TICKET_REFUSED);
-    if (isRepeat) {
-      this.isRouteFailing = true;
-      this.parts.report(TICKET_REFUSED);
+    } else if (kind === 'expired') {
+      this.ticket = undefined;
+      if (++this.refusals === MAX_REFUSALS) this.end(TICKET_REFUSED);
+      else this.reset();
     }
-    this.reset();
   }
 
   private setIncarnation(incarnation: string): void {

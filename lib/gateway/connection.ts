@@ -10,6 +10,7 @@ import type { ClientFrame, OpenFrame, RequestFrame } from './client-frames.js';
 import { ClientSocket, type SocketListener, type SocketParts } from './client-socket.js';
 import { encodeFailure, isUnexpected, Refusal, tooMany } from './failures.js';
 import { HeldReplies } from './held-replies.js';
+import type { MissedRefreshes } from './missed-refreshes.js';
 import { OpenRequest, type RequestOwner } from './open-request.js';
 import { RateLimit } from './rate-limit.js';
 import type { Refreshes } from './refreshes.js';
@@ -25,7 +26,8 @@ const CASTS_PER_FRAME = 4;
 
 export interface ConnectionParts extends SocketParts, SessionParts {
   readonly shares: CallerShares;
-  readonly refreshes: Pick<Refreshes, 'accepts' | 'isOutdated'>;
+  readonly refreshes: Pick<Refreshes, 'isOutdated'>;
+  readonly missed: Pick<MissedRefreshes, 'areKnown'>;
   readonly tickets: Tickets;
   readonly slots: CallerSlots;
   /** True if this node can't tell whether a ticket has expired, or has lost its links. */
@@ -86,6 +88,10 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
       if (this.parts.refreshes.isOutdated(session)) session.expire();
   }
 
+  resume(): void {
+    this.socket.read();
+  }
+
   heartbeat(): void {
     for (const [id, at] of this.lateReplies ?? [])
       if (this.socket.outbox.time - at > MAX_CALL_MS) this.lateReplies?.delete(id);
@@ -95,6 +101,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   /** At the limit, a request waits for a call to finish. Waiting for a subscription could take forever. */
   isReadyFor(frame: ClientFrame): boolean {
+    if ('ticket' in frame) return this.parts.missed.areKnown;
     return !('session' in frame) || this.calls === 0 || this.requests.size < this.parts.limits.requests;
   }
 
@@ -257,7 +264,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   private readTicket(text: string): OpenedTicket | undefined {
     const ticket = this.parts.tickets.read(text);
-    if (ticket && this.parts.refreshes.accepts(ticket)) return ticket;
+    if (ticket && !this.parts.refreshes.isOutdated(ticket)) return ticket;
     this.parts.meter.refused('ticket');
     return undefined;
   }
@@ -272,7 +279,10 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   private awaitTicket(): void {
     this.ticketTimer = setTimeout(
-      () => this.socket.close(CloseCode.refused, 'no valid ticket'),
+      () =>
+        this.parts.missed.areKnown
+          ? this.socket.close(CloseCode.refused, 'no valid ticket')
+          : this.shutDown(),
       NO_TICKET_MS,
     );
   }

@@ -8,8 +8,6 @@ import {
   type OnApplicationShutdown,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { RemoteError } from '../common/errors/index.js';
-import { messageOf } from '../common/errors/thrown.js';
 import { createPayloadCodec } from '../common/payload/payload-codec.js';
 import { GuardedLogger } from '../common/runtime/guarded-logger.js';
 import { GATEWAY_TOPIC } from '../nest/monitoring/gateway-meter.js';
@@ -20,14 +18,13 @@ import { WorkerRefs } from '../nest/services/worker-ref.js';
 import { GATEWAY_OPTIONS, type ResolvedGatewayOptions } from './gateway-options.js';
 import { GatewayServer } from './gateway-server.js';
 import { Isolation } from './isolation.js';
+import { MissedRefreshes } from './missed-refreshes.js';
 import { Refreshes } from './refreshes.js';
 import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
 const CLOCK_CHECK_MS = 1_000;
 const QUERY_MS = 5_000;
-const CATCH_UP_RETRY_MS = 1_000;
-const WARN_AT_ATTEMPT = 5;
 
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
@@ -35,7 +32,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   readonly access: ClientAccess;
   readonly refreshes: Refreshes;
   private readonly logger = new GuardedLogger(new Logger('SwarmGateway'));
-  private isClosed = false;
+  private readonly missed: MissedRefreshes;
   private builtTickets: Tickets | undefined;
   private clock = { checkedAt: -Infinity, isWrong: false };
   private server: GatewayServer | undefined;
@@ -53,6 +50,15 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
       nodes: () => this.nodes(),
       ask: (node, query) => holder.kernel.monitor.ask(node, GATEWAY_TOPIC, query, QUERY_MS),
       refreshed: (callerId) => this.server?.refreshed(callerId),
+      load: () => holder.kernel.monitor.loadRefreshes(),
+      save: (refresh) => holder.kernel.monitor.saveRefresh(refresh),
+    });
+    this.missed = new MissedRefreshes({
+      refreshes: this.refreshes,
+      logger: this.logger,
+      nodes: () => this.nodes(),
+      isJoining: () => holder.kernel.self.status === 'joining',
+      known: () => this.server?.resume(),
     });
   }
 
@@ -67,17 +73,16 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   }
 
   onApplicationBootstrap(): void {
-    const { swarm, access, tickets, refreshes, holder, logger } = this;
-    refreshes.issuers.start(holder.kernel.self.id);
+    const { swarm, access, tickets, refreshes, missed, holder, logger } = this;
     holder.monitor.answerGateway = (query) => refreshes.answer(query);
-    holder.kernel.onEvent((event) => event.type === 'node-up' && this.catchUp(event.node));
-    for (const node of this.nodes()) this.catchUp(node);
+    holder.kernel.onEvent((event) => event.type === 'node-up' && missed.fetch(event.node));
+    missed.fetch();
     const httpServer = this.http.httpAdapter?.getHttpServer() as Server | undefined;
     if (!httpServer) return;
     const isUnavailable = (): boolean => this.isolation?.isLasting || this.hasWrongClock();
     this.server = new GatewayServer(
       this.options,
-      { swarm, access, tickets, refreshes, isUnavailable },
+      { swarm, access, tickets, refreshes, missed, isUnavailable },
       logger,
     );
     this.server.attach(httpServer);
@@ -91,7 +96,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   }
 
   onApplicationShutdown(): void {
-    this.isClosed = true;
+    this.missed.close();
     this.isolation?.stop();
     this.server?.close();
   }
@@ -108,18 +113,5 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
 
   private nodes(): string[] {
     return this.holder.kernel.nodes().map(({ id }) => id);
-  }
-
-  private catchUp(node: string, attempt = 1): void {
-    if (this.isClosed || !this.nodes().includes(node)) return;
-    this.refreshes.catchUp(node).catch((error: unknown) => {
-      // An older release rejects the query, and has no refreshes.
-      if (error instanceof RemoteError) return this.refreshes.issuers.addLegacyPeer(node);
-      setTimeout(() => this.catchUp(node, attempt + 1), CATCH_UP_RETRY_MS).unref();
-      if (attempt === WARN_AT_ATTEMPT)
-        this.logger.warn(
-          `can't exchange refreshes with ${node}, so either node may accept revoked tickets until a retry succeeds: ${messageOf(error)}`,
-        );
-    });
   }
 }

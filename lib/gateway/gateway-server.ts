@@ -32,7 +32,10 @@ export class GatewayServer {
 
   constructor(
     private readonly options: ResolvedGatewayOptions,
-    services: Pick<ConnectionParts, 'swarm' | 'access' | 'tickets' | 'refreshes' | 'isUnavailable'>,
+    services: Pick<
+      ConnectionParts,
+      'swarm' | 'access' | 'tickets' | 'refreshes' | 'missed' | 'isUnavailable'
+    >,
     private readonly logger: KernelLogger,
   ) {
     const { limits } = options;
@@ -76,7 +79,13 @@ export class GatewayServer {
   }
 
   refreshed(callerId: string): void {
-    for (const connection of this.parts.slots.holdersOf(callerId)) connection.refreshed();
+    const affected = callerId === '' ? this.connections.keys() : this.parts.slots.holdersOf(callerId);
+    for (const connection of affected) connection.refreshed();
+  }
+
+  /** Handles the tickets that have waited for `MissedRefreshes`. */
+  resume(): void {
+    for (const connection of this.connections.keys()) connection.resume();
   }
 
   private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {

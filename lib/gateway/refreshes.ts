@@ -5,17 +5,16 @@
 import { performance } from 'node:perf_hooks';
 import { NodeUnavailableError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
-import { type IssuerReport, Issuers } from './issuers.js';
+import type { StoredRefreshes } from '../kernel/durability/store/stored-refreshes.js';
 import type { Permit } from './permit.js';
-import { MAX_SKEW_MS, type TicketContent } from './tickets.js';
+import { MAX_SKEW_MS } from './tickets.js';
 
-/** `name` is empty for all workers. `keepMs` is the time until all tickets up to the cutoff have expired. */
+/** An empty `callerId` or `name` stands for all. `keepMs` is the time until all tickets up to the cutoff have expired. */
 type Refresh = readonly [callerId: string, name: string, cutoff: number, keepMs: number];
-type Report = { readonly inForce: readonly Refresh[]; readonly issuers: IssuerReport };
-type Query = Refresh | Report;
+type Query = Refresh | { readonly inForce: readonly Refresh[] };
 type Subject = Pick<Permit, 'callerId' | 'name'>;
 
-export interface RefreshesParts {
+export interface RefreshesParts extends Pick<StoredRefreshes, 'load' | 'save'> {
   readonly ticketTtlMs: number;
   /** Returns the IDs of all nodes, including this one. */
   nodes(): string[];
@@ -26,8 +25,6 @@ export interface RefreshesParts {
 }
 
 export class Refreshes {
-  readonly issuers: Issuers;
-  private readonly keepMs: number;
   /** The cutoffs by caller ID and worker name, least recently refreshed caller first. */
   private readonly callers = new Map<
     string,
@@ -35,10 +32,7 @@ export class Refreshes {
   >();
   private lastStamp = 0;
 
-  constructor(private readonly parts: RefreshesParts) {
-    this.keepMs = parts.ticketTtlMs + 2 * MAX_SKEW_MS;
-    this.issuers = new Issuers({ keepMs: this.keepMs, nodes: () => parts.nodes() });
-  }
+  constructor(private readonly parts: RefreshesParts) {}
 
   /** Returns the stamp for a new ticket. */
   stampFor(subject: Subject): number {
@@ -47,21 +41,17 @@ export class Refreshes {
     return stamp;
   }
 
-  /** False if a refresh covers the ticket, or one that a restart has lost may have. */
-  accepts(ticket: TicketContent): boolean {
-    return !this.isOutdated(ticket) && !this.issuers.mayHaveLostRefresh(ticket.origin);
-  }
-
   isOutdated({ permit, stamp }: { readonly permit: Subject; readonly stamp: number }): boolean {
     return stamp <= this.cutoffOf(permit);
   }
 
-  /** @throws NodeUnavailableError if a node didn't confirm it. The others have applied it. */
+  /** See `SwarmGateway.refresh`. */
   async refresh(callerId: string, name = ''): Promise<void> {
     const { parts } = this;
+    const keepMs = parts.ticketTtlMs + 2 * MAX_SKEW_MS;
     let failure: NodeUnavailableError | undefined;
     const tell = (node: string, cutoff: number): Promise<number> =>
-      parts.ask(node, [callerId, name, cutoff, this.keepMs]).then(
+      parts.ask(node, [callerId, name, cutoff, keepMs]).then(
         (stamp) => Number(stamp ?? 0),
         (error: unknown) => {
           const reason = `it didn't confirm the refresh, so it may still accept the caller's tickets: ${messageOf(error)}`;
@@ -71,14 +61,22 @@ export class Refreshes {
       );
     const tellAll = (cutoff: number): Promise<number[]> =>
       Promise.all(parts.nodes().map((node) => tell(node, cutoff)));
-    const now = Date.now();
-    const highest = Math.max(...(await tellAll(now)));
-    if (highest > now) await tellAll(highest);
+    // A node that has stopped can't report its stamps, and its clock may have been ahead.
+    const first = Date.now() + MAX_SKEW_MS;
+    const highest = Math.max(first, ...(await tellAll(first)));
+    if (highest > first) await tellAll(highest);
+    await parts.save([callerId, name, highest, highest + keepMs]);
     if (failure) throw failure;
   }
 
-  /** Applies a refresh, and returns the highest stamp so far. For a peer's report, returns this node's own. */
-  answer(value: unknown): number | Report {
+  /** Applies the refreshes in the store. */
+  async load(): Promise<void> {
+    for (const [callerId, name, cutoff, until] of await this.parts.load())
+      if (until > Date.now()) this.apply([callerId, name, cutoff, until - Date.now()]);
+  }
+
+  /** Applies a refresh, and returns the highest stamp so far. For a peer's list, returns this node's own. */
+  answer(value: unknown): number | Refresh[] {
     const query = value as Query;
     const now = performance.now();
     for (const [callerId, { until }] of this.callers) {
@@ -86,12 +84,15 @@ export class Refreshes {
       this.callers.delete(callerId);
     }
     if ('inForce' in query) {
-      const own = this.report();
-      this.learn(query);
+      const own = this.inForce();
+      for (const refresh of query.inForce) this.apply(refresh);
       return own;
     }
     // A node that has stopped since may have issued a stamp just above an earlier cutoff.
-    const earlier = Math.max(0, ...(this.callers.get(query[0])?.cutoffs.values() ?? []));
+    const earlier = Math.max(
+      this.ownCutoffOf('', ''),
+      ...(this.callers.get(query[0])?.cutoffs.values() ?? []),
+    );
     this.apply(query);
     return Math.max(this.lastStamp, earlier + 1);
   }
@@ -101,17 +102,8 @@ export class Refreshes {
    * paused doesn't know that its peers had removed it.
    */
   async catchUp(node: string): Promise<void> {
-    const reply = await this.parts.ask(node, this.report());
-    if (reply) this.learn(reply as Report);
-  }
-
-  private report(): Report {
-    return { inForce: this.inForce(), issuers: this.issuers.report() };
-  }
-
-  private learn({ inForce, issuers }: Report): void {
-    for (const refresh of inForce) this.apply(refresh);
-    this.issuers.learn(issuers);
+    const reply = await this.parts.ask(node, { inForce: this.inForce() });
+    for (const refresh of (reply ?? []) as Refresh[]) this.apply(refresh);
   }
 
   private inForce(): Refresh[] {
@@ -132,6 +124,10 @@ export class Refreshes {
   }
 
   private cutoffOf({ callerId, name }: Subject): number {
+    return Math.max(this.ownCutoffOf('', ''), this.ownCutoffOf(callerId, name));
+  }
+
+  private ownCutoffOf(callerId: string, name: string): number {
     const { cutoffs, until = 0 } = this.callers.get(callerId) ?? {};
     if (!cutoffs || until <= performance.now()) return 0;
     return Math.max(cutoffs.get('') ?? 0, cutoffs.get(name) ?? 0);

@@ -44,9 +44,7 @@ export class SwarmGateway {
     if (this.lifecycle.hasWrongClock())
       throw new NoNodeAvailableError("this node can't issue tickets, because its clock is wrong");
     const expiresAt = Math.min(Date.now() + options.ticketTtlMs, grant.expiresAt?.getTime() ?? Infinity);
-    const stamp = refreshes.stampFor(permit);
-    const origin = refreshes.issuers.origin();
-    return { ticket: tickets.write({ permit, identity, expiresAt, stamp, origin }) };
+    return { ticket: tickets.write({ permit, identity, expiresAt, stamp: refreshes.stampFor(permit) }) };
   }
 
   /**
@@ -54,8 +52,8 @@ export class SwarmGateway {
    * decide what happens next. Call it after you've changed the user's permissions.
    *
    * @param name limits it to the tickets for one worker
-   * @throws NodeUnavailableError if a node didn't confirm it, for example because it runs an older release. The other
-   * nodes have applied it, and you can call it again.
+   * @throws NodeUnavailableError if a node didn't confirm it, for example because it runs an older release, or if
+   * the store is unavailable. The other nodes have applied it, and you can call it again.
    * @throws TypeError if `callerId` isn't a non-empty string or a safe integer
    */
   async refresh(callerId: string | number, name?: string): Promise<void> {

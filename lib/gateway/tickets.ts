@@ -10,14 +10,6 @@ import type { TicketCipher } from './ticket-cipher.js';
 const FRAME_OVERHEAD_BYTES = 128;
 /** How far ahead a ticket's issuer may be. A node whose clock is off by more is unfit. */
 export const MAX_SKEW_MS = 60_000;
-/** The issuer of all tickets from release 0.5.0, which don't name one. */
-export const LEGACY_ISSUER = '';
-
-/**
- * See `Issuers`. `issuedAt` is by the slowest clock among the issuer and its peers, so that the ticket looks old to
- * each of them after a restart.
- */
-export type TicketOrigin = readonly [issuer: string, issuedAt: number];
 
 export interface TicketContent {
   readonly permit: Permit;
@@ -26,7 +18,6 @@ export interface TicketContent {
   readonly expiresAt: number;
   /** Orders the ticket among its caller's refreshes. See `Refreshes`. */
   readonly stamp: number;
-  readonly origin: TicketOrigin;
 }
 
 export interface OpenedTicket extends TicketContent {
@@ -45,7 +36,7 @@ export class Tickets {
   ) {}
 
   /** @throws UnserializableError, or PayloadTooLargeError if a client couldn't send the ticket */
-  write({ permit, identity, expiresAt, stamp, origin }: TicketContent): string {
+  write({ permit, identity, expiresAt, stamp }: TicketContent): string {
     const rules = { root: 'grant', instances: 'flatten', maxBytes: this.frameBytes } as const;
     const content = [
       Date.now(),
@@ -54,7 +45,6 @@ export class Tickets {
       identity.caller,
       identity.context,
       stamp,
-      origin,
     ];
     const ticket = this.cipher.seal(subjectOf(permit), this.codec.encode(content, rules));
     const maxBytes = this.frameBytes - FRAME_OVERHEAD_BYTES;
@@ -66,14 +56,13 @@ export class Tickets {
   read(ticket: string): OpenedTicket | undefined {
     const content = this.cipher.open(ticket);
     if (!content) return undefined;
-    const [issuedAt, expiresAt, permit, caller, context, stamp, origin] = this.codec.decode(content) as [
+    const [issuedAt, expiresAt, permit, caller, context, stamp = issuedAt] = this.codec.decode(content) as [
       number,
       number,
       Uint8Array,
       Uint8Array,
       Uint8Array | undefined,
       number?,
-      TicketOrigin?,
     ];
     const now = Date.now();
     if (expiresAt <= now || issuedAt > now + MAX_SKEW_MS) return undefined;
@@ -81,8 +70,7 @@ export class Tickets {
       permit: this.codec.decode(permit) as Permit,
       identity: { caller, context },
       expiresAt: expiresAt - Math.max(0, issuedAt - now),
-      stamp: stamp ?? issuedAt,
-      origin: origin ?? [LEGACY_ISSUER, issuedAt],
+      stamp,
       fingerprint: createHash('sha256').update(permit).update(caller).digest('base64url'),
     };
   }

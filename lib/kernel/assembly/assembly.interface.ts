@@ -26,6 +26,7 @@ import type { ReplicaSaver } from '../durability/replicas/replica-saver.js';
 import type { ClaimChecks } from '../durability/store/claim-checks.js';
 import type { DroppedNodes } from '../durability/store/dropped-nodes.js';
 import type { SharedRows } from '../durability/store/shared-rows.js';
+import type { StoredRefreshes } from '../durability/store/stored-refreshes.js';
 import type { Strangers } from '../durability/store/strangers.js';
 import type { TakenWorkers } from '../registration/taken-workers.js';
 import type { Roster } from '../durability/store/roster.js';
@@ -231,6 +232,7 @@ export interface Assembly extends HandoffLayer {
   readonly groups: GroupFanOut;
   readonly streams: Streams;
   readonly queries: Queries;
+  readonly storedRefreshes: StoredRefreshes;
   readonly manualRestarts: ManualRestarts;
 }
 

@@ -1,4 +1,5 @@
 // A node's data for metrics, health checks, and the dashboard.
+import type { StoredRefresh } from '../durability/store/stored-refreshes.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { FailedWake } from '../registration/due-reminders.js';
 import type { FoundNames, NameQuery } from '../tracker/name-search.js';
@@ -86,6 +87,16 @@ export class KernelMonitor {
   /** Returns an object that reads the store without waking workers, or `undefined` without a store. */
   storedWorkers(): StoredWorkers | undefined {
     return this.node().storedWorkers;
+  }
+
+  /** See `StoredRefreshes.load`. */
+  loadRefreshes(): Promise<StoredRefresh[]> {
+    return this.interruptible(({ storedRefreshes }) => storedRefreshes.load());
+  }
+
+  /** See `StoredRefreshes.save`. */
+  saveRefresh(refresh: StoredRefresh): Promise<void> {
+    return this.interruptible(({ storedRefreshes }) => storedRefreshes.save(refresh));
   }
 
   /** Finds registered names by prefix, in sorted order, whether or not their workers are currently running. */

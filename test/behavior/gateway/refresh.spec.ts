@@ -1,5 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { SwarmCluster } from '../../../lib/index.js';
+import { NodeUnavailableError, SwarmCluster } from '../../../lib/index.js';
+import { MAX_STORED_REFRESHES } from '../../../lib/kernel/durability/store/stored-refreshes.js';
+import { SharedRows } from '../../../lib/kernel/durability/store/shared-rows.js';
+import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
 import { RawClient, SESSION } from './support/raw-client.js';
 import { Site, User, watch } from './support/site.js';
@@ -40,47 +43,6 @@ describe('refresh()', () => {
     }
   });
 
-  it('keeps a banned user out after a full cluster restart, and lets the others continue', async () => {
-    const before = await Site.start();
-    const banned = before.ticket({ caller: { id: 'ben' } });
-    const ann = new User(before);
-    const recent = watch(ann.room.live('recent'));
-    await ann.room.call('say', 'before');
-    await before.gateway.refresh('ben');
-    await before.close();
-    const site = (ann.site = await Site.start({ cluster: before.cluster }));
-
-    expect(await (await RawClient.connect(site)).present(banned)).toEqual([SESSION, 'expired']);
-    const renewing = await RawClient.open(site, site.ticket({ caller: { id: 'ben' } }));
-    renewing.send('renew', SESSION, banned);
-    await eventually(() => expect(renewing.of(SESSION).at(-1)).toEqual([SESSION, 'expired']));
-    await ann.room.call('say', 'after');
-    await eventually(() => expect(String(recent.items.at(-1))).toContain('after'));
-    expect(ann.fetches).toBe(2);
-  });
-
-  it('refuses only the refreshed tickets after rolling deploys', async () => {
-    let site = await Site.start();
-    const [valid, banned] = [site.ticket(), site.ticket({ caller: { id: 'ben' } })];
-    await site.gateway.refresh('ben');
-    for (let deploys = 0; deploys < 2; deploys++) {
-      const old = site;
-      site = await Site.start({ joins: old });
-      await old.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
-      await old.close();
-    }
-    await RawClient.open(site, valid);
-    expect(await (await RawClient.connect(site)).present(banned)).toEqual([SESSION, 'expired']);
-  });
-
-  it("accepts an unconnected node's ticket only if it's newer than the gateway", async () => {
-    const issuer = await Site.start();
-    const earlier = issuer.ticket();
-    const site = await Site.start({ cluster: issuer.cluster });
-    expect(await (await RawClient.connect(site)).present(earlier)).toEqual([SESSION, 'expired']);
-    await RawClient.open(site, issuer.ticket());
-  });
-
   it("doesn't run a resend that crosses the reply to its call", async () => {
     const site = await Site.start();
     const raw = await RawClient.open(site);
@@ -94,5 +56,109 @@ describe('refresh()', () => {
     raw.send('call', 11, 10, 'wait', 0, false, 3_600_000, '');
     await raw.first(11);
     expect(site.probe.started).toBe(2);
+  });
+});
+
+describe('refresh() and full cluster restarts', () => {
+  const CLIENT = { node: { host: '127.0.0.1', port: 0, hosting: false } };
+  const ticketOf = (site: Site, id: string) => site.ticket({ caller: { id } });
+  const verdictOn = async (site: Site, ticket: string) =>
+    (await (await RawClient.connect(site)).present(ticket))[1];
+
+  function shiftClock(ms: number) {
+    const { now } = Date;
+    const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + ms);
+    onTestFinished(() => clock.mockRestore());
+    return clock;
+  }
+
+  async function stored() {
+    const store = memoryStore();
+    const site = await Site.start({ store });
+    const restart = () => site.close().then(() => Site.start({ cluster: site.cluster, store }));
+    return { store, site, restart };
+  }
+
+  it.each([0, -50_000, 50_000])(
+    'refuses only the revoked tickets if the clock is off by %i ms',
+    async (ms) => {
+      const { site, restart } = await stored();
+      const tickets = [ticketOf(site, 'ann'), ticketOf(site, 'ben')];
+      await site.gateway.refresh('ben');
+      await site.close();
+      shiftClock(ms);
+      const next = await restart();
+      expect(await Promise.all(tickets.map((ticket) => verdictOn(next, ticket)))).toEqual([
+        'opened',
+        'expired',
+      ]);
+      expect(await verdictOn(next, ticketOf(next, 'ben'))).toBe('opened');
+    },
+  );
+
+  it('revokes the ticket of a stopped node whose clock was ahead', async () => {
+    const { site, restart } = await stored();
+    const clock = shiftClock(50_000);
+    const ticket = site.ticket();
+    clock.mockRestore();
+    const next = await restart();
+    await next.gateway.refresh('ann');
+    expect(await verdictOn(next, ticket)).toBe('expired');
+  });
+
+  it('keeps more concurrent refreshes from two nodes than the store lists', async () => {
+    const { site, store, restart } = await stored();
+    const other = await Site.start({ joins: site, store });
+    const ids = Array.from({ length: MAX_STORED_REFRESHES + 20 }, (_, index) => `user-${index}`);
+    const tickets = ids.map((id) => ticketOf(site, id));
+    await Promise.all(ids.map((id, index) => [site, other][index % 2]!.gateway.refresh(id)));
+    await other.close();
+    const next = await restart();
+    for (const ticket of [...tickets.slice(0, 4), ...tickets.slice(-4)])
+      expect(await verdictOn(next, ticket)).toBe('expired');
+    expect(await verdictOn(next, ticketOf(next, 'user-0'))).toBe('opened');
+  });
+
+  it("uses a peer's store on a client-only gateway", async () => {
+    const { site, restart } = await stored();
+    const client = await Site.start({ joins: site, swarm: CLIENT });
+    await client.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
+    const ticket = client.ticket();
+    await client.gateway.refresh('ann');
+    await client.close();
+    const next = await Site.start({ joins: await restart(), swarm: CLIENT });
+    expect(await verdictOn(next, ticket)).toBe('expired');
+  });
+
+  it('holds tickets until it has read the store', async () => {
+    const { site, restart } = await stored();
+    const tickets = [ticketOf(site, 'ann'), ticketOf(site, 'ben')];
+    await site.gateway.refresh('ben');
+    const read = vi.spyOn(SharedRows.prototype, 'read').mockRejectedValue(new Error('the database is down'));
+    onTestFinished(() => read.mockRestore());
+    const next = await restart();
+    const verdicts = Promise.all(tickets.map((ticket) => verdictOn(next, ticket)));
+    await eventually(() => expect(next.metric('connections')).toBe(2));
+    read.mockRestore();
+    expect(await verdicts).toEqual(['opened', 'expired']);
+  });
+
+  it("throws if it can't save a refresh, but applies it", async () => {
+    const { site } = await stored();
+    const ticket = site.ticket();
+    const update = vi
+      .spyOn(SharedRows.prototype, 'update')
+      .mockRejectedValueOnce(new Error('the database is down'));
+    onTestFinished(() => update.mockRestore());
+    await expect(site.gateway.refresh('ann')).rejects.toThrow(NodeUnavailableError);
+    expect(await verdictOn(site, ticket)).toBe('expired');
+    await site.gateway.refresh('ann');
+  });
+
+  it('accepts earlier tickets without a store', async () => {
+    const site = await Site.start();
+    const ticket = site.ticket();
+    await site.close();
+    expect(await verdictOn(await Site.start({ cluster: site.cluster }), ticket)).toBe('opened');
   });
 });

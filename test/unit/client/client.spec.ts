@@ -213,7 +213,6 @@ describe('a ticket', () => {
 
   it('is given up after five refusals in a row', async () => {
     const { room, route, greet } = fakeGateway();
-    route.mockImplementation(async () => reply(201, { ticket: `ann.${route.mock.calls.length}` }));
     const call = failureOf(room.call('say'));
     const socket = await greet();
     for (let refused = 0; refused < 5; refused++) {
@@ -223,27 +222,6 @@ describe('a ticket', () => {
     }
     expect(await call).toMatchObject({ status: 401, code: 'ERR_SWARM_TICKET_REFUSED' });
     expect(route).toHaveBeenCalledTimes(5);
-  });
-
-  it("is requested until the route's cache has had time to expire", async () => {
-    const { client, room, greet } = fakeGateway();
-    const error = vi.fn();
-    room.live('stats').subscribe({ error });
-    const socket = await greet();
-    const refuse = async (times: number) => {
-      for (let refused = 0; refused < times; refused++) {
-        await advance(10_000);
-        socket.notify([socket.idsOf('open').at(-1), 'expired']);
-      }
-      await advance(0);
-    };
-    await refuse(63);
-    expect(error).not.toHaveBeenCalled();
-    expect(await firstValueFrom(from(client.status))).toMatchObject({
-      error: { code: 'ERR_SWARM_TICKET_REFUSED' },
-    });
-    await refuse(1);
-    expect(error.mock.calls).toMatchObject([[{ code: 'ERR_SWARM_TICKET_REFUSED' }]]);
   });
 });
 

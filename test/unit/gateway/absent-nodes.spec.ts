@@ -12,6 +12,8 @@ it.each([
     nodes[id] = new Refreshes({
       ticketTtlMs: 60_000,
       nodes: () => [id],
+      load: async () => [],
+      save: async () => {},
       ask: async (node, query) => nodes[node]!.answer(query),
       refreshed: (caller) => ended.push(`${caller} on ${id}`),
     });

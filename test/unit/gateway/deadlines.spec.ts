@@ -9,13 +9,14 @@ import { resolveGatewayOptions } from '../../../lib/gateway/gateway-options.js';
 import { GatewayServer } from '../../../lib/gateway/gateway-server.js';
 
 /** Connects to a gateway that takes the text "valid" for a ticket that lasts 100 seconds. */
-async function connect(options?: ClientOptions) {
+async function connect(options?: ClientOptions, areKnown = true) {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date'] });
   const ticket = { permit: { callerId: 'ann' }, expiresAt: Date.now() + 100_000 };
   const services = {
     swarm: { existing() {} },
     access: { refFor() {}, knownRegistration: () => 'first', incarnationOf: String },
-    refreshes: { accepts: () => true },
+    refreshes: { isOutdated: () => false },
+    missed: { areKnown },
     isUnavailable: () => false,
     tickets: { read: (text: string) => (text === 'valid' ? ticket : undefined) },
   };
@@ -57,6 +58,12 @@ it('closes a connection that has had no valid ticket for ten seconds', async () 
   await present('invalid');
   vi.advanceTimersByTime(1);
   expect(await closed).toBe(1008);
+});
+
+it('sends a client to another node if the revoked tickets stay unknown for ten seconds', async () => {
+  const { closed } = await connect(undefined, false);
+  vi.advanceTimersByTime(10_000);
+  expect(await closed).toBe(1012);
 });
 
 it('disconnects a client that has been silent for three heartbeats', async () => {

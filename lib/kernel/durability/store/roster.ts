@@ -177,7 +177,8 @@ export class Roster {
     this.doubt();
   }
 
-  private get isRejected(): boolean {
+  /** True if the store works, but rejects statements about the roster. */
+  get isRejected(): boolean {
     return this.rejections >= MAX_REJECTIONS;
   }
 

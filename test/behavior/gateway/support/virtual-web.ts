@@ -147,6 +147,7 @@ export class VirtualWeb {
       access,
       tickets,
       refreshes,
+      missed: { areKnown: true },
       isUnavailable: () => false,
     };
     const record = (line: string): void => void (site.logs as string[]).push(line);

@@ -1,0 +1,113 @@
+// Keeps the cutoffs of `gateway.refresh()` in the store, so that a full cluster restart doesn't undo them. A node without
+// a working store, such as a client-only gateway, uses a peer's.
+//
+// They share one row. A cutoff that has expired, or doesn't fit, is merged into one for all callers. That only makes more
+// clients request a ticket, so neither a burst nor a wrong clock can revive one.
+import { NodeUnavailableError } from '../../../common/errors/index.js';
+import { messageOf } from '../../../common/errors/thrown.js';
+import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { protocolHas } from '../../../protocol/versions.js';
+import { STATEMENT_TIMEOUT_MS } from '../../../stores/index.js';
+import type { Members } from '../../cluster/members.js';
+import type { Roster } from './roster.js';
+import type { SharedContent, SharedRows } from './shared-rows.js';
+
+export const REFRESHES_TOPIC = 'refreshes';
+const ROW = 'refreshes';
+export const MAX_STORED_REFRESHES = 500;
+
+/** An empty `callerId` or `name` stands for all. By the wall-clock time `until`, the revoked tickets have expired. */
+export type StoredRefresh = readonly [callerId: string, name: string, cutoff: number, until: number];
+
+export interface StoredRefreshesParts {
+  readonly runtime: Pick<Runtime, 'wallClock' | 'random'>;
+  readonly members: Members;
+  readonly sharedRows: SharedRows | undefined;
+  readonly roster: Pick<Roster, 'isRejected'> | undefined;
+  ask(node: NodeId, topic: string, data: unknown, timeoutMs: number): Promise<unknown>;
+}
+
+export class StoredRefreshes {
+  /** The refreshes whose update hasn't started yet. */
+  private batch: { readonly added: StoredRefresh[]; readonly saved: Promise<unknown> } | undefined;
+
+  constructor(private readonly parts: StoredRefreshesParts) {}
+
+  /** Resolves to an empty list if no node has a store. */
+  load(): Promise<StoredRefresh[]> {
+    return this.run(undefined);
+  }
+
+  /**
+   * Does nothing if no node has a store.
+   *
+   * @throws NodeUnavailableError if the store is unavailable
+   */
+  async save(refresh: StoredRefresh): Promise<void> {
+    await this.run(refresh).catch((error: unknown) => {
+      const reason = `it couldn't save the refresh, so a full cluster restart would undo it: ${messageOf(error)}`;
+      throw new NodeUnavailableError(this.parts.members.self.info.id, reason);
+    });
+  }
+
+  /** Uses this node's own store: saves `refresh` if it's given, and otherwise returns the stored ones. */
+  async answer(refresh: StoredRefresh | undefined): Promise<StoredRefresh[]> {
+    const { sharedRows, roster } = this.parts;
+    if (!sharedRows) return [];
+    if (refresh) return this.add(sharedRows, refresh).then(() => []);
+    try {
+      return refreshesOf(await sharedRows.read(ROW));
+    } catch (error) {
+      // A store that forbids these rows has none, and mustn't block the gateway forever.
+      if (roster?.isRejected) return [];
+      throw error;
+    }
+  }
+
+  private async run(refresh: StoredRefresh | undefined): Promise<StoredRefresh[]> {
+    const { sharedRows, members, runtime, ask } = this.parts;
+    const peers = [...members.peers()].filter(
+      ({ info, protocol }) => info.hasStore && protocolHas(protocol, 'Query.refreshes'),
+    );
+    const peer = peers[Math.floor(runtime.random() * peers.length)];
+    if (!peer) return this.answer(refresh);
+    const throughPeer = () =>
+      ask(peer.info.id, REFRESHES_TOPIC, refresh, STATEMENT_TIMEOUT_MS) as Promise<StoredRefresh[]>;
+    return sharedRows ? this.answer(refresh).catch(throughPeer) : throughPeer();
+  }
+
+  private add(sharedRows: SharedRows, refresh: StoredRefresh): Promise<unknown> {
+    if (!this.batch) {
+      const added: StoredRefresh[] = [];
+      const close = (): void => {
+        if (this.batch?.added === added) this.batch = undefined;
+      };
+      const saved = sharedRows.update(ROW, (content) => {
+        close();
+        return { refreshes: compact([...refreshesOf(content), ...added], this.parts.runtime.wallClock()) };
+      });
+      this.batch = { added, saved: saved.finally(close) };
+    }
+    this.batch.added.push(refresh);
+    return this.batch.saved;
+  }
+}
+
+function compact(refreshes: readonly StoredRefresh[], now: number): StoredRefresh[] {
+  const kept = new Map<string, StoredRefresh>();
+  for (const [callerId, name, cutoff, until] of refreshes.toSorted((a, b) => b[2] - a[2])) {
+    const fits = kept.size < MAX_STORED_REFRESHES || kept.has(JSON.stringify([callerId, name]));
+    const subject: [string, string] = fits && until > now ? [callerId, name] : ['', ''];
+    const key = JSON.stringify(subject);
+    const [, , highest = cutoff, latest = until] = kept.get(key) ?? [];
+    kept.set(key, [...subject, highest, Math.max(latest, until)]);
+  }
+  return [...kept.values()];
+}
+
+function refreshesOf({ refreshes }: SharedContent): StoredRefresh[] {
+  const isValid = (value: unknown): value is StoredRefresh =>
+    Array.isArray(value) && value.map((part) => typeof part).join() === 'string,string,number,number';
+  return Array.isArray(refreshes) ? refreshes.filter(isValid) : [];
+}
