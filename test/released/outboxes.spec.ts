@@ -50,7 +50,7 @@ class Payee {
   }
 }
 
-/** Returns a cluster of one 0.5.0 node, in which "a" and "forced" have a waiting message, and "empty" has none. */
+/** Returns a cluster of one 0.5.0 node, in which "a" and "forced" have a waiting message. */
 async function rolledBack() {
   const released = await releasedModule<typeof current>('0.5.0', 'index');
   const running = new Map<string, current.SwarmCluster>();
@@ -60,7 +60,9 @@ async function rolledBack() {
     const address = `127.0.0.1:${port}`;
     const discovery = [library.staticPeers([...running.keys(), address])];
     const node = { host: '127.0.0.1', port, hosting };
-    const options = { ...PATIENT, cluster: 'bank', aloneAfterMs: 50, discovery, node };
+    // A deletion waits that long for the worker to restart.
+    const timeouts = hosting ? {} : { registerTimeoutMs: 1_000 };
+    const options = { ...PATIENT, cluster: 'bank', aloneAfterMs: 50, discovery, node, ...timeouts };
     @Module({ imports: [library.SwarmModule.forRoot(options)], providers })
     class AppModule {}
     const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
@@ -76,8 +78,7 @@ async function rolledBack() {
   for (const name of ['a', 'forced']) await first.swarm.ref(name, 'Payer').call('pay');
   const old = await boot(released, [payer(released)]);
   await first.close();
-  await old.swarm.ref('empty', 'Payer').call('pay');
-  return { boot, old, released };
+  return { boot, old };
 }
 
 class Local {
@@ -87,13 +88,11 @@ class Local {
 
 async function expectRefusals(...nodes: Array<{ swarm: current.SwarmRegistry }>): Promise<void> {
   for (const { swarm } of nodes) {
-    await expect(swarm.unregister('a')).rejects.toThrow('has waiting messages');
+    await expect(swarm.unregister('a')).rejects.toThrow('force');
     await expect(swarm.registerLocal('a', new Local(), { replace: true })).rejects.toThrow(
-      'has waiting messages',
+      'has or had an outbox',
     );
   }
-  expect(await nodes[0]!.swarm.unregister('empty')).toBe(true);
-  expect(await nodes[0]!.swarm.unregister('forced', { force: true })).toBe(true);
 }
 
 async function expectDelivery(swarm: current.SwarmRegistry): Promise<void> {
@@ -101,16 +100,15 @@ async function expectDelivery(swarm: current.SwarmRegistry): Promise<void> {
   await expect.poll(() => swarm.ref('payee', Payee).call('read'), { timeout: 10_000 }).toBe(2);
 }
 
-it.each(['current', '0.5.0'])(
-  'keeps the messages of an orphan whose replica is on a %s node',
-  async (release) => {
-    const { boot, old, released } = await rolledBack();
-    const replicaNode = await boot(release === 'current' ? current : released, []);
-    await old.close();
-    await expectRefusals(await boot(current, [], false), ...(release === 'current' ? [replicaNode] : []));
-    await expectDelivery((await boot(current, [payer(current, true), Payee])).swarm);
-  },
-);
+it('keeps the messages of an orphan, also on nodes without its replica', async () => {
+  const { boot, old } = await rolledBack();
+  const earlier = await boot(current, [], false);
+  const replicaNode = await boot(current, []);
+  await old.close();
+  await expectRefusals(earlier, await boot(current, [], false), replicaNode);
+  expect(await replicaNode.swarm.unregister('forced', { force: true })).toBe(true);
+  await expectDelivery((await boot(current, [payer(current, true), Payee])).swarm);
+});
 
 it("keeps the messages of a worker that has lost its outbox and can't restart", async () => {
   const { boot, old } = await rolledBack();
@@ -121,9 +119,10 @@ it("keeps the messages of a worker that has lost its outbox and can't restart", 
   onStart.mockClear().mockImplementation(() => {
     throw new Error('broken');
   });
-  for (const name of ['a', 'forced', 'empty']) await host.swarm.cast(name, 'fail');
-  await expect.poll(() => onStart.mock.calls.length).toBeGreaterThanOrEqual(3);
-  await expectRefusals(caller, host);
+  for (const name of ['a', 'forced']) await host.swarm.cast(name, 'fail');
+  await expect.poll(() => onStart.mock.calls.length).toBeGreaterThanOrEqual(2);
+  await expectRefusals(caller);
+  expect(await host.swarm.unregister('forced', { force: true })).toBe(true);
   await boot(current, [payer(current, true), Payee]);
   await host.close();
   await expectDelivery(caller.swarm);

@@ -69,6 +69,7 @@ import type { Registrar } from '../registration/registrar.js';
 import type { RepeatedNodeDeaths } from '../registration/repeated-node-deaths.js';
 import type { RowAcks } from '../registration/row-acks.js';
 import type { CapableHosts } from '../registration/capable-hosts.js';
+import type { StrandedTypes } from '../registration/stranded-types.js';
 import type { Supervisor } from '../registration/supervisor.js';
 import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { Unregistrar } from '../registration/unregistrar.js';
@@ -204,6 +205,7 @@ export interface RegistrationLayer extends DurabilityLayer {
   readonly quorumSupervisor: QuorumSupervisor;
   readonly tombstoneQuery: TombstoneQuery;
   readonly lookup: NameLookup;
+  readonly strandedTypes: StrandedTypes;
   readonly unregistrar: Unregistrar;
   readonly registrar: Registrar;
   readonly notRunningReasons: NotRunningReasons;

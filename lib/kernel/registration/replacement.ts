@@ -38,7 +38,7 @@ export class Replacement {
     private readonly rowAcks: RowAcks,
     private readonly unregistrar: Pick<
       Unregistrar,
-      'assertReplaceable' | 'assertDeletable' | 'inspectReplicas' | 'canEndHere' | 'endOrphan'
+      'assertReplaceable' | 'assertDeletable' | 'canEndHere' | 'endOrphan'
     >,
     private readonly spec: NameClaim,
     private readonly deadline: number,
@@ -112,15 +112,13 @@ export class Replacement {
     const { rows, membership } = this.parts;
     this.unregistrar.assertReplaceable(holder);
     if (holder.orphaned) {
-      if (!(await this.unregistrar.endOrphan(holder, this.deadline))) return undefined;
+      await this.unregistrar.endOrphan(holder, this.deadline);
       this.publishClaim();
       return void (await jitteredDelay(this.parts, RETRY_MS));
     }
     const isOwn = rows.has(holder);
     if (isOwn && this.unregistrar.canEndHere(holder)) {
       this.unregistrar.assertDeletable(holder);
-      const search = this.unregistrar.inspectReplicas(holder, this.deadline);
-      if (search) return void (await search);
       const ended = this.stops.endRegistration(holder, 'unregistered', 'replacement');
       if (ended instanceof Promise) await ended;
       this.publishClaim();

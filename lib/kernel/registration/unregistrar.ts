@@ -14,8 +14,8 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
 import type { NameLookup } from './name-lookup.js';
 import { noOwnerError } from './no-owner-error.js';
-import type { ReplicaInspection } from './replica-inspection.js';
 import type { RowAcks } from './row-acks.js';
+import type { StrandedTypes } from './stranded-types.js';
 import type { EndResult, WorkerStops } from './worker-stops.js';
 import {
   REQUEST_RETRY_MS,
@@ -57,6 +57,7 @@ type UnregistrarParts = RequestParts &
     readonly storedWorkers: Pick<StoredWorkers, 'record' | 'read'> | undefined;
     /** See `Hello.relayTypes`. */
     readonly relayTypes: ReadonlySet<string>;
+    readonly strandedTypes: Pick<StrandedTypes, 'check'>;
   };
 
 type TypedWorker = Pick<Row, 'type'> & Partial<Pick<Row, 'isPinned'>>;
@@ -79,7 +80,6 @@ export class Unregistrar {
     private readonly stops: WorkerStops,
     private readonly rowAcks: RowAcks,
     private readonly lookup: NameLookup,
-    private readonly inspection: ReplicaInspection,
     private readonly wake: (name: string) => Promise<void>,
   ) {}
 
@@ -140,18 +140,14 @@ export class Unregistrar {
         await this.lookup.untilRowChanged(row, deadline);
       } else if (rows.has(row) && this.canEndHere(row)) {
         if (!isForced) this.assertDeletable(row);
-        const search = isForced ? undefined : this.inspectReplicas(row, deadline);
-        if (search) {
-          await search;
-          continue;
-        }
         if (isAwaited && this.endAfterHandler(row)) return true;
         if (await this.endHereAsync(row, deadline, isForced)) return true;
         if (awaitsRelays) begun = row.registration;
       } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
         if (!isForced && this.hadRelays(row)) throw noRelayHostError(row);
         if (!isForced && !placements.isProvided(row.type)) await this.tasksWithoutHost(row);
-        if (await this.endOrphan(row, deadline, isForced)) return true;
+        await this.endOrphan(row, deadline, isForced);
+        return true;
       } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
         const request = {
           kind: FrameKind.Unregister,
@@ -177,10 +173,9 @@ export class Unregistrar {
 
   onUnregister(
     from: NodeId,
-    frame: UnregisterFrame,
-    deadline = this.parts.runtime.now() + frame.timeoutMs,
+    { id, name, registration, timeoutMs, isAwaited, isForced }: UnregisterFrame,
   ): void {
-    const { id, name, registration, isAwaited, isForced } = frame;
+    const deadline = this.parts.runtime.now() + timeoutMs;
     const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
     const row = this.parts.rows.get(name);
     try {
@@ -191,8 +186,6 @@ export class Unregistrar {
       )
         return sendResponse(this.parts, from, id, { outcome: 'elsewhere' });
       if (!isForced) this.assertDeletable(row);
-      const search = isForced ? undefined : this.inspectReplicas(row, deadline);
-      if (search) return void search.then(() => this.onUnregister(from, frame, deadline), failed);
     } catch (error) {
       return failed(error);
     }
@@ -242,12 +235,6 @@ export class Unregistrar {
     if (this.parts.host.hasStrandedMessages(row.name)) throw strandedMessagesError(row);
   }
 
-  /** See `ReplicaInspection.assertNoMessages`. */
-  inspectReplicas(row: Row, deadline: number): Promise<void> | undefined {
-    const search = this.inspection.assertNoMessages(row);
-    return search && this.withinDeadline(row, deadline, search);
-  }
-
   /** @throws TypeError if the worker may have relays, because a replacement can't wait for them */
   assertReplaceable(holder: Row | StoredWorker): void {
     if (this.hadRelays(holder) || 'hasWaitingMessages' in holder)
@@ -261,8 +248,9 @@ export class Unregistrar {
     return this.parts.relayTypes.size > 0;
   }
 
-  /** True if the worker's class has had relays on any node since the last full cluster restart or rollback. */
-  private hadRelays({ type, isPinned }: TypedWorker): boolean {
+  /** True if the worker's class has had relays on any node since the last full cluster restart. */
+  private hadRelays({ name, type, isPinned }: TypedWorker & { readonly name: string }): boolean {
+    this.parts.strandedTypes.check(name);
     return !isPinned && this.parts.relayTypes.has(type);
   }
 
@@ -328,14 +316,11 @@ export class Unregistrar {
     return this.parts.membership.leases.isHeld(row.type);
   }
 
-  /** Ends the registration of an orphan that has no eligible host. Resolves to false if its row must be looked up again. */
-  async endOrphan(row: Row, deadline: number, isForced = false): Promise<boolean> {
+  /** Ends the registration of an orphan that has no eligible host. */
+  async endOrphan(row: Row, deadline: number, isForced = false): Promise<void> {
     this.assertQuorum(row);
     this.assertNoUnreachableHost(row);
-    const search = isForced ? undefined : this.inspectReplicas(row, deadline);
-    if (search) return search.then(() => false);
     await this.withinDeadline(row, deadline, this.stops.endOrphan(row, isForced));
-    return true;
   }
 
   /** Reads a sleeping worker's tasks for a warning, which isn't worth failing its deletion for. */

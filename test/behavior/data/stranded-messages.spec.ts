@@ -13,7 +13,6 @@ import {
   SwarmWorker,
   type SwarmWorkerOptions,
 } from '../../../lib/index.js';
-import { ReplicaRecovery } from '../../../lib/kernel/durability/replicas/replica-recovery.js';
 import type { StoreBackend } from '../../../lib/stores/index.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
 import { TestNode } from '../../../lib/testing/test-node.js';
@@ -59,11 +58,6 @@ function payer(hasOutbox: boolean, options: SwarmWorkerOptions = {}, onStart = (
 
     @MessagePattern('wake')
     wake(): void {}
-
-    @MessagePattern('deposit')
-    deposit(): void {
-      this.cents++;
-    }
 
     @MessagePattern('pay')
     pay(): void {
@@ -224,20 +218,6 @@ it.each([
   await pair.swarm.call('a', 'fail').catch(() => undefined);
   await expectDelivery(pair, 2, REPLICATED);
 });
-
-it.each(['running', 'waiting to restart', 'an orphan'])(
-  'unregisters a worker without an outbox that is %s, without a search for replicas',
-  async (status) => {
-    const { cluster, swarm } = await startPair([payer(false, { durability: 'backup' })]);
-    await swarm.ref('a', 'Payer').call('deposit');
-    if (status === 'waiting to restart') await swarm.call('a', 'fail').catch(() => undefined);
-    if (status === 'an orphan') await cluster.kill(1).then(() => cluster.settled());
-    const find = vi.spyOn(ReplicaRecovery.prototype, 'find');
-    onTestFinished(() => find.mockRestore());
-    expect(await swarm.unregister('a')).toBe(true);
-    expect(find).not.toHaveBeenCalled();
-  },
-);
 
 class Local {
   @MessagePattern('ping')

@@ -8,7 +8,7 @@ import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 export class LoggedReplica {
   /** The size that counts toward `maxBackupBytes`. It anticipates the compaction of a wasteful log. */
   readonly length: number;
-  private readonly head: StateBytes;
+  readonly head: StateBytes;
   private readonly liveBytes: number;
   private readonly log: EntryLog;
 
