@@ -6,10 +6,11 @@ import type { NodeId } from '../../../protocol/node-info.js';
 import { STATEMENT_TIMEOUT_MS, StoreError, type WorkerStore } from '../../../stores/index.js';
 import { claimRow, contentOf, resultOf, type RosterStore, writeAfter } from './roster-row.js';
 
-const MAX_ATTEMPTS = 12;
+const MAX_ATTEMPTS = 20;
 const MAX_BACKOFF_MS = 1_000;
 
 export type SharedContent = Record<string, unknown>;
+type Change = (content: SharedContent) => SharedContent | undefined;
 
 export interface SharedRowsParts {
   readonly self: NodeId;
@@ -29,7 +30,7 @@ export class SharedRows {
 
   /** @throws StoreError */
   async read(name: string): Promise<SharedContent> {
-    return contentOf((await this.rowOf(name))?.state ?? null);
+    return parse((await this.rowOf(name))?.state ?? null);
   }
 
   /**
@@ -38,33 +39,54 @@ export class SharedRows {
    * @param change returns the new content. It's called again if another node wrote first.
    * @throws StoreError
    */
-  update(name: string, change: (content: SharedContent) => SharedContent | undefined): Promise<boolean> {
+  update(name: string, change: Change): Promise<boolean> {
     const run = (): Promise<boolean> => this.swap(name, change);
     const update = this.updates.get(name)?.then(run, run) ?? run();
     this.updates.set(name, update);
     return update;
   }
 
-  private async swap(name: string, change: Parameters<SharedRows['update']>[1]): Promise<boolean> {
-    const { store } = this;
-    const { self: node, codec, runtime } = this.parts;
+  private async swap(name: string, change: Change): Promise<boolean> {
+    const { runtime } = this.parts;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      const { state = null, fence = 0, revision = 0 } = (await this.rowOf(name)) ?? {};
-      const content = change(contentOf(state));
-      if (!content) return false;
-      const claimed = await claimRow(store, { name, node }, fence + 1);
-      if (
-        claimed?.revision === revision &&
-        (await writeAfter(store, codec, { name, node }, claimed, content))
-      )
-        return true;
+      try {
+        const isSaved = await this.trySwap(name, change);
+        if (isSaved !== undefined) return isSaved;
+      } catch (error) {
+        // Some stores skip a row that another node is writing.
+        if (!(error instanceof StoreError && error.failure === 'locked')) throw error;
+      }
       const backoffMs = Math.min(10 * 2 ** attempt, MAX_BACKOFF_MS) * runtime.random();
       await new Promise<void>((resolve) => void runtime.after(backoffMs, resolve));
     }
-    throw new StoreError(store.database, 'save', [name], new Error('other nodes keep changing the row'));
+    throw new StoreError(
+      this.store.database,
+      'save',
+      [name],
+      new Error('the row is locked, or other nodes keep changing it'),
+    );
+  }
+
+  /** Resolves to `undefined` if another node wrote first. */
+  private async trySwap(name: string, change: Change): Promise<boolean | undefined> {
+    const { store } = this;
+    const { self: node, codec } = this.parts;
+    const { state = null, fence = 0, revision = 0 } = (await this.rowOf(name)) ?? {};
+    const content = change(parse(state));
+    if (!content) return false;
+    const claimed = await claimRow(store, { name, node }, fence + 1);
+    if (claimed?.revision !== revision) return undefined;
+    return (
+      (await writeAfter(store, codec, { name, node }, claimed, { json: JSON.stringify(content) })) && true
+    );
   }
 
   private async rowOf(name: string) {
     return resultOf(await this.store.read([name], { withState: true }, STATEMENT_TIMEOUT_MS));
   }
+}
+
+/** The content is saved as text, because a store rewrites strings that have a NUL or a lone surrogate. */
+function parse(state: string | null): SharedContent {
+  return contentOf(String(contentOf(state)['json']));
 }

@@ -16,6 +16,8 @@ import type { SharedContent, SharedRows } from './shared-rows.js';
 export const REFRESHES_TOPIC = 'refreshes';
 const ROW = 'refreshes';
 export const MAX_STORED_REFRESHES = 500;
+/** A longer caller ID or name doesn't get a cutoff of its own, which limits the row's size. */
+const MAX_SUBJECT_LENGTH = 1_024;
 
 /** An empty `callerId` or `name` stands for all. By the wall-clock time `until`, the revoked tickets have expired. */
 export type StoredRefresh = readonly [callerId: string, name: string, cutoff: number, until: number];
@@ -97,7 +99,8 @@ export class StoredRefreshes {
 function compact(refreshes: readonly StoredRefresh[], now: number): StoredRefresh[] {
   const kept = new Map<string, StoredRefresh>();
   for (const [callerId, name, cutoff, until] of refreshes.toSorted((a, b) => b[2] - a[2])) {
-    const fits = kept.size < MAX_STORED_REFRESHES || kept.has(JSON.stringify([callerId, name]));
+    const own = JSON.stringify([callerId, name]);
+    const fits = own.length <= MAX_SUBJECT_LENGTH && (kept.size < MAX_STORED_REFRESHES || kept.has(own));
     const subject: [string, string] = fits && until > now ? [callerId, name] : ['', ''];
     const key = JSON.stringify(subject);
     const [, , highest = cutoff, latest = until] = kept.get(key) ?? [];

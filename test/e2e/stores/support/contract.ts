@@ -11,6 +11,8 @@ import {
   type DueRow,
   type StoreBackend,
 } from '../../../../lib/stores/index.js';
+import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
+import { SharedRows } from '../../../../lib/kernel/durability/store/shared-rows.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 import { markHead } from '../../../../lib/common/entries/index.js';
 import { releasedModule } from '../../../released/released-build.js';
@@ -415,6 +417,29 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       expect(states(found)).toEqual(carts.map((name) => confirmed.get(name)));
       // Nothing displaces a name's last claim, so its three changes are always saved.
       expect(Math.min(...confirmed.values())).toBeGreaterThanOrEqual(3);
+    });
+
+    it('keeps every concurrent update of a shared row', async () => {
+      const name = newName();
+      const items = ['plain', 'a\0b', 'x\ud800', '\\u0000'];
+      const codec = createPayloadCodec({ refs: undefined as never });
+      const timers = {
+        after: (ms: number, task: () => void) => {
+          const timer = setTimeout(task, ms);
+          return { cancel: () => clearTimeout(timer) };
+        },
+        random: Math.random,
+      };
+      const nodes = ['a', 'b', 'c'].map(
+        (self) => new SharedRows({ self, codec, runtime: timers }, nodeStore(database.open())),
+      );
+      for (const item of items)
+        await Promise.all(
+          nodes.map((rows) =>
+            rows.update(name, ({ list = [] }) => ({ list: [...(list as string[]), item] })),
+          ),
+        );
+      expect(await nodes[0]!.read(name)).toEqual({ list: items.flatMap((item) => nodes.map(() => item)) });
     });
 
     it('grants a name to exactly one of many concurrent claimants', async () => {
