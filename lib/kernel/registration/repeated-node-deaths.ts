@@ -87,7 +87,7 @@ export class RepeatedNodeDeaths {
     const named = names.slice(0, MAX_NAMES).map((name) => `"${name}"`);
     const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
     logger.error(
-      `${DEATHS} nodes crashed within a minute without reporting a cause. Check whether they were killed, ran out of memory, or crashed in native code. These workers ran on all of them: ${named.join(', ')}${more}`,
+      `${DEATHS} nodes failed within a minute without reporting a cause. Check whether they lost their links, were killed, ran out of memory, or crashed in native code. These workers ran on all of them: ${named.join(', ')}${more}`,
     );
   }
 }

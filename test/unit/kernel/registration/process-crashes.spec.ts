@@ -82,7 +82,7 @@ describe('processes that crash without reporting a cause', () => {
       swarm.network.heal();
       await swarm.scheduler.advance(7_000);
     }
-    expect(errorsOf(swarm).filter((line) => line.includes('crashed within a minute'))).toEqual([]);
+    expect(errorsOf(swarm).filter((line) => line.includes('failed within a minute'))).toEqual([]);
   });
 
   it.each([
@@ -105,7 +105,7 @@ describe('processes that crash without reporting a cause', () => {
         swarm.crash(host);
         await swarm.scheduler.advance(apartMs);
       }
-      const told = errorsOf(swarm).filter((line) => line.includes('crashed within a minute'));
+      const told = errorsOf(swarm).filter((line) => line.includes('failed within a minute'));
       expect(told).toHaveLength(names.length);
       for (const name of names) expect(told[0]).toContain(`"${name}"`);
       for (const name of others)
