@@ -76,6 +76,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     const { swarm, access, tickets, refreshes, missed, holder, logger } = this;
     holder.monitor.answerGateway = (query) => refreshes.answer(query);
     holder.kernel.onEvent((event) => event.type === 'node-up' && missed.fetch(event.node));
+    holder.kernel.watchStrangers((isAny) => missed.strangersChecked(isAny));
     missed.fetch();
     const httpServer = this.http.httpAdapter?.getHttpServer() as Server | undefined;
     if (!httpServer) return;

@@ -23,6 +23,7 @@ export class MissedRefreshes {
   areKnown = false;
   private firstExchanges: Promise<unknown> | undefined;
   private loadTimer: NodeJS.Timeout | undefined;
+  private hadStrangers = false;
   private isClosed = false;
 
   constructor(private readonly parts: MissedRefreshesParts) {}
@@ -34,6 +35,12 @@ export class MissedRefreshes {
     if (this.firstExchanges && node !== undefined) void this.exchange(node);
     this.firstExchanges ??= Promise.all(parts.nodes().map((peer) => this.exchange(peer)));
     void this.load();
+  }
+
+  /** Unlinked nodes can pass on their refreshes only through the store, up to the moment when they stop. */
+  strangersChecked(isAny: boolean): void {
+    if (isAny || this.hadStrangers) this.fetch();
+    this.hadStrangers = isAny;
   }
 
   close(): void {

@@ -112,7 +112,7 @@ export interface Basics extends Environment {
   readonly typeLogger: LoggerPerType;
   readonly history: PlacementHistory;
   readonly idleWaiters: IdleWaiters;
-  readonly strangerListeners: Set<() => void>;
+  readonly strangerListeners: Set<(isAnyListed: boolean) => void>;
   readonly memory: MemoryPressure;
   /** Sends control frames. */
   readonly sender: PacedSender;

@@ -360,7 +360,7 @@ export class KernelNode implements Kernel {
     return this.listeningNode().strangers?.precede(type) === true;
   }
 
-  watchStrangers(listener: () => void): void {
+  watchStrangers(listener: (isAnyListed: boolean) => void): void {
     this.listeningNode().strangerListeners.add(listener);
   }
 

@@ -135,8 +135,8 @@ export interface Kernel {
   whyAlone(): string[];
   /** Returns true if a job is left to an unlinked cluster on the same store, or if that isn't known yet. */
   yieldsJob(type: string): boolean;
-  /** Calls `listener` whenever `yieldsJob` may have changed. */
-  watchStrangers(listener: () => void): void;
+  /** Calls `listener` after each look for unlinked nodes on the same store, which may change `yieldsJob`. */
+  watchStrangers(listener: (isAnyListed: boolean) => void): void;
   /** Returns a peer that may host workers of this type and lacks a protocol feature, if there is one. */
   hostWithout(feature: ProtocolFeature, type: string): string | undefined;
   /**

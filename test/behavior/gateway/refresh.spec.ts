@@ -43,6 +43,14 @@ describe('refresh()', () => {
     }
   });
 
+  it('reaches an unlinked gateway through the store', async () => {
+    const options = { store: memoryStore(), swarm: { heartbeatMs: 100 } };
+    const first = await Site.start(options);
+    const raw = await RawClient.open(await Site.start({ ...options, cluster: first.cluster }));
+    await first.gateway.refresh('ann');
+    await eventually(() => expect(raw.of(SESSION).at(-1)).toEqual([SESSION, 'expired']));
+  });
+
   it("doesn't run a resend that crosses the reply to its call", async () => {
     const site = await Site.start();
     const raw = await RawClient.open(site);

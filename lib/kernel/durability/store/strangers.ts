@@ -91,6 +91,11 @@ export class Strangers {
     keepLatest(this.linked, id, true, MAX_LINKED_NODES);
   }
 
+  /** True if there's a stranger, even one that stands by. */
+  get isAnyListed(): boolean {
+    return this.strangers().length > 0;
+  }
+
   /** True if a stranger may be running workers. */
   get isAny(): boolean {
     return this.rivals().length > 0;
