@@ -24,7 +24,7 @@ export interface StrandedTypesParts {
   readonly codec: PayloadCodec;
   readonly members: Members;
   readonly index: Pick<RegistryIndex, 'get'>;
-  readonly hostedReplicas: Pick<HostedReplicas, 'find'>;
+  readonly hostedReplicas: Pick<HostedReplicas, 'newestOf'>;
   readonly relayTypes: Set<string>;
   ask(node: NodeId, topic: string, data: unknown, timeoutMs: number): Promise<unknown>;
 }
@@ -34,16 +34,18 @@ export class StrandedTypes {
 
   constructor(private readonly parts: StrandedTypesParts) {}
 
-  /** Adds a worker's type to `relayTypes` on all nodes if its local replica has waiting messages. */
+  /** Adds a worker's type to `relayTypes` on all nodes if a local replica has waiting messages. */
   check(name: string): void {
     const { index, hostedReplicas, relayTypes, members } = this.parts;
-    const row = index.get(name);
-    if (!row || relayTypes.has(row.type)) return;
-    const state = hostedReplicas.find(name, row.registration)?.state;
-    if (state === undefined || !this.hasMessages(state instanceof LoggedReplica ? state.head : state)) return;
-    relayTypes.add(row.type);
-    this.found.push(row.type);
-    for (const peer of members.peers()) this.announce(peer);
+    for (let replica = hostedReplicas.newestOf(name); replica; replica = replica.next) {
+      const { state, registration } = replica;
+      const head = state instanceof LoggedReplica ? state.head : state;
+      const row = mentionsOutbox(head) ? index.get(name) : undefined;
+      if (row?.registration !== registration || relayTypes.has(row.type) || !this.hasMessages(head)) continue;
+      relayTypes.add(row.type);
+      this.found.push(row.type);
+      for (const peer of members.peers()) this.announce(peer);
+    }
   }
 
   /** Also call this for a new link, whose hello may be older than a finding. */
@@ -61,10 +63,6 @@ export class StrandedTypes {
   }
 
   private hasMessages(state: StateBytes): boolean {
-    // Every replica is checked, so avoid decoding it.
-    const encoded =
-      typeof state === 'string' ? state : Buffer.from(state.buffer, state.byteOffset, state.length);
-    if (!encoded.includes(OUTBOX_TASK)) return false;
     try {
       const { [REMINDERS]: reminders = [] } = asStateObject(this.parts.codec.decode(headOf(bytesOf(state))));
       return (reminders as SavedReminder[]).some(({ pattern }) => pattern === OUTBOX_TASK);
@@ -73,4 +71,11 @@ export class StrandedTypes {
       return true;
     }
   }
+}
+
+/** Rules out most states without decoding them. */
+function mentionsOutbox(state: StateBytes): boolean {
+  const encoded =
+    typeof state === 'string' ? state : Buffer.from(state.buffer, state.byteOffset, state.length);
+  return encoded.includes(OUTBOX_TASK);
 }
