@@ -184,6 +184,20 @@ it('stays joining without the carrier', async () => {
 
 it('leaves workers to a stranger until they are called', () => expectClean(8, strangers));
 
+it('tells every node while a partition separates it from another user of the store', async () => {
+  const swarm = new SimulatedSwarm(WITH_ROSTER);
+  await swarm.form(3);
+  const seen = swarm.nodes.map(() => false);
+  swarm.nodes.forEach(({ kernel }, index) => kernel.watchStrangers((isAny) => (seen[index] = isAny)));
+  await swarm.advance(15_000);
+  expect(seen).toEqual([false, false, false]);
+  for (const { key } of swarm.nodes.slice(1)) swarm.network.cut(swarm.nodes[0]!.key, key);
+  for (const ms of [15_000, 60_000]) {
+    await swarm.advance(ms);
+    expect(seen).toEqual([true, true, true]);
+  }
+});
+
 it("doesn't write to the store while a single node is idle", async () => {
   const swarm = new SimulatedSwarm({ seed: 1, hasDatabase: true });
   await swarm.form(1);

@@ -91,9 +91,9 @@ export class Strangers {
     keepLatest(this.linked, id, true, MAX_LINKED_NODES);
   }
 
-  /** True if there's a stranger, even one that stands by. */
+  /** True if another side has a row, even if it's only partitioned from this one, or stands by. */
   get isAnyListed(): boolean {
-    return this.strangers().length > 0;
+    return this.takenRows().some((row) => !this.isOwn(row));
   }
 
   /** True if a stranger may be running workers. */
