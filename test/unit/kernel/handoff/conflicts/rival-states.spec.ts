@@ -15,7 +15,7 @@ it.each([
   found.witnesses.push(...witnesses);
   const events: unknown[] = [];
   const parts = {
-    recovery: { find: async () => found },
+    recovery: { find: async () => found, awaitsNodesOf: () => false },
     rows: { phaseOf: () => 'running' },
     typeLogger: { warn() {} },
     emit: (event: unknown) => events.push(event),
