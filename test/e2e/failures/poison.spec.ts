@@ -2,11 +2,11 @@ import { afterEach, expect, it } from 'vitest';
 import type { AppError, AppProcess } from '../support/app-process.js';
 import { AppSwarm } from '../support/app-swarm.js';
 
-const NODES = 4;
+const NODES = 3;
 /** Worker names, each combining a kind of uncaught error with when it's triggered. */
 const BAD = ['timer-start', 'rejection-handler', 'socket-start', 'socket-handler', 'emitter-start'];
 /** The delay before a crashed process is replaced. */
-const AGAIN_MS = 1_000;
+const AGAIN_MS = 100;
 const TAKEN = new Set<unknown>(['ERR_SWARM_ALREADY_REGISTERED', 'ERR_SWARM_NO_NODE_AVAILABLE']);
 
 let swarm: AppSwarm;
@@ -59,19 +59,20 @@ it('blocks a worker after its uncaught errors crash two processes', async () => 
     const answer = await ask('poison', name);
     return (answer as AppError | undefined)?.code === 'ERR_SWARM_NO_NODE_AVAILABLE';
   };
-  // The request can be lost or fail if another of these workers crashes its process, or the name's owner.
+  // The request can be lost or fail if the worker crashes its process first.
   const isRegistered = async (name: string): Promise<boolean> => {
     const answer = await ask('register', name, name.split('-')[1]);
     return answer === 'registered' || TAKEN.has((answer as AppError | undefined)?.code);
   };
+  // One at a time, because overlapping crashes could take down every node, and the registry with them.
   for (const [index, name] of BAD.entries()) {
     await until(() => isRegistered(name));
     if (name.endsWith('handler')) await ask('poison', name);
-    await until(() => ends.length > index && isWhole());
+    await until(() => ends.length > 2 * index && isWhole());
+    await until(() => isBlocked(name));
+    await until(() => ends.length >= 2 * (index + 1) && isWhole());
+    expect(ends).toHaveLength(2 * (index + 1));
   }
-  for (const name of BAD) await until(() => isBlocked(name));
-  await until(isWhole);
-  expect(ends).toHaveLength(2 * BAD.length);
 
   const [one] = swarm.apps;
   for (const name of BAD) {
