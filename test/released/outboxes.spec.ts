@@ -50,8 +50,7 @@ class Payee {
   }
 }
 
-/** Returns a cluster of one 0.5.0 node, in which "a" and "forced" have a waiting message. */
-async function rolledBack() {
+async function newCluster() {
   const released = await releasedModule<typeof current>('0.5.0', 'index');
   const running = new Map<string, current.SwarmCluster>();
 
@@ -74,6 +73,12 @@ async function rolledBack() {
     return { swarm: app.get(library.SwarmRegistry), close };
   }
 
+  return { boot, released };
+}
+
+/** Returns a cluster of one 0.5.0 node, in which "a" and "forced" have a waiting message. */
+async function rolledBack() {
+  const { boot, released } = await newCluster();
   const first = await boot(current, [payer(current, true)]);
   for (const name of ['a', 'forced']) await first.swarm.ref(name, 'Payer').call('pay');
   const old = await boot(released, [payer(released)]);
@@ -126,4 +131,42 @@ it("keeps the messages of a worker that has lost its outbox and can't restart", 
   await boot(current, [payer(current, true), Payee]);
   await host.close();
   await expectDelivery(caller.swarm);
+});
+
+it('keeps an orphan that has an inbox or a projection', async () => {
+  const write = vi.fn<() => void>();
+  @current.SwarmWorker()
+  class Order {
+    @current.SwarmState() items = 0;
+
+    @MessagePattern('add')
+    add(): void {
+      this.items++;
+    }
+
+    @current.SwarmProjection() readonly row = new current.Projection({ select: () => this.items, write });
+  }
+  const { boot, released } = await newCluster();
+  const first = await boot(current, [payer(current, true), Payee, Order]);
+  await first.swarm.ref('a', 'Payer').call('pay');
+  await first.swarm.ref('order', Order).call('add');
+  await expect.poll(() => first.swarm.ref('payee', Payee).call('read')).toBe(1);
+  await expect.poll(() => write).toHaveBeenCalled();
+  const classes = [
+    ['Payee', 'credits'],
+    ['Order', 'items'],
+  ].map(([type, field]) => {
+    class Older {
+      @MessagePattern('ping')
+      ping(): void {}
+    }
+    released.SwarmState()(Older.prototype, field!);
+    released.SwarmWorker({ type })(Older);
+    return Older;
+  });
+  const old = await boot(released, [payer(released), ...classes]);
+  await first.close();
+  const { swarm } = await boot(current, []);
+  await old.close();
+  for (const name of ['payee', 'order']) await expect(swarm.unregister(name)).rejects.toThrow('force');
 });

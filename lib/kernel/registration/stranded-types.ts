@@ -1,7 +1,7 @@
-// Finds the worker types whose replicas have waiting messages, although `Hello.relayTypes` lacks them. That happens after
-// a rollback, because older releases preserve the messages, but don't pass on the types.
+// Finds the worker types whose replicas have waiting messages, an inbox, or a projection, although `Hello.relayTypes`
+// lacks them. That happens after a rollback, because older releases preserve the state, but don't pass on the types.
 import { Buffer } from 'node:buffer';
-import { headOf } from '../../common/entries/index.js';
+import { headOf, INBOX, PROJECTION } from '../../common/entries/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import { bytesOf, type StateBytes } from '../../common/payload/state-bytes.js';
@@ -34,14 +34,14 @@ export class StrandedTypes {
 
   constructor(private readonly parts: StrandedTypesParts) {}
 
-  /** Adds a worker's type to `relayTypes` on all nodes if a local replica has waiting messages. */
+  /** Adds a worker's type to `relayTypes` on all nodes if a local replica has the state of a relay. */
   check(name: string): void {
     const { index, hostedReplicas, relayTypes, members } = this.parts;
     for (let replica = hostedReplicas.newestOf(name); replica; replica = replica.next) {
       const { state, registration } = replica;
       const head = state instanceof LoggedReplica ? state.head : state;
-      const row = mentionsOutbox(head) ? index.get(name) : undefined;
-      if (row?.registration !== registration || relayTypes.has(row.type) || !this.hasMessages(head)) continue;
+      const row = mentionsRelay(head) ? index.get(name) : undefined;
+      if (row?.registration !== registration || relayTypes.has(row.type) || !this.hasRelay(head)) continue;
       relayTypes.add(row.type);
       this.found.push(row.type);
       for (const peer of members.peers()) this.announce(peer);
@@ -53,7 +53,7 @@ export class StrandedTypes {
     const { ask, logger, runtime } = this.parts;
     if (this.found.length === 0 || !peer.linked || !protocolHas(peer.protocol, 'Hello.relayTypes')) return;
     ask(peer.info.id, RELAY_TYPES_TOPIC, this.found, ANNOUNCE_MS).catch((error: unknown) => {
-      logger.debug(`can't tell ${peer.info.id} which types have waiting messages: ${messageOf(error)}`);
+      logger.debug(`can't tell ${peer.info.id} which types have relays: ${messageOf(error)}`);
       runtime.after(ANNOUNCE_MS, () => this.announce(peer));
     });
   }
@@ -62,10 +62,11 @@ export class StrandedTypes {
     for (const type of types) this.parts.relayTypes.add(type);
   }
 
-  private hasMessages(state: StateBytes): boolean {
+  private hasRelay(state: StateBytes): boolean {
     try {
-      const { [REMINDERS]: reminders = [] } = asStateObject(this.parts.codec.decode(headOf(bytesOf(state))));
-      return (reminders as SavedReminder[]).some(({ pattern }) => pattern === OUTBOX_TASK);
+      const fields = asStateObject(this.parts.codec.decode(headOf(bytesOf(state))));
+      if (Object.keys(fields).some((key) => key === INBOX || key.startsWith(PROJECTION))) return true;
+      return ((fields[REMINDERS] ?? []) as SavedReminder[]).some(({ pattern }) => pattern === OUTBOX_TASK);
     } catch {
       // The worker's start reports a corrupt state, and `force` still deletes it.
       return true;
@@ -74,8 +75,8 @@ export class StrandedTypes {
 }
 
 /** Rules out most states without decoding them. */
-function mentionsOutbox(state: StateBytes): boolean {
+function mentionsRelay(state: StateBytes): boolean {
   const encoded =
     typeof state === 'string' ? state : Buffer.from(state.buffer, state.byteOffset, state.length);
-  return encoded.includes(OUTBOX_TASK);
+  return encoded.includes(OUTBOX_TASK) || encoded.includes(INBOX) || encoded.includes(PROJECTION);
 }
