@@ -1,12 +1,14 @@
 // Reads and updates small rows beside the roster that any node may change. An update is a compare-and-swap: its claim
 // fences every other writer, and shows whether the row has changed since it was read.
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
+import { backoffMs } from '../../../common/runtime/backoff.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import { STATEMENT_TIMEOUT_MS, StoreError, type WorkerStore } from '../../../stores/index.js';
 import { claimRow, contentOf, resultOf, type RosterStore, writeAfter } from './roster-row.js';
 
 const MAX_ATTEMPTS = 20;
+const MIN_BACKOFF_MS = 10;
 const MAX_BACKOFF_MS = 1_000;
 
 export type SharedContent = Record<string, unknown>;
@@ -56,8 +58,8 @@ export class SharedRows {
         // Some stores skip a row that another node is writing.
         if (!(error instanceof StoreError && error.failure === 'locked')) throw error;
       }
-      const backoffMs = Math.min(10 * 2 ** attempt, MAX_BACKOFF_MS) * runtime.random();
-      await new Promise<void>((resolve) => void runtime.after(backoffMs, resolve));
+      const delayMs = backoffMs(MIN_BACKOFF_MS, attempt, MAX_BACKOFF_MS) * runtime.random();
+      await new Promise<void>((resolve) => void runtime.after(delayMs, resolve));
     }
     throw new StoreError(
       this.store.database,
@@ -76,9 +78,8 @@ export class SharedRows {
     if (!content) return false;
     const claimed = await claimRow(store, { name, node }, fence + 1);
     if (claimed?.revision !== revision) return undefined;
-    return (
-      (await writeAfter(store, codec, { name, node }, claimed, { json: JSON.stringify(content) })) && true
-    );
+    const saved = await writeAfter(store, codec, { name, node }, claimed, { json: JSON.stringify(content) });
+    return saved ? true : undefined;
   }
 
   private async rowOf(name: string) {
