@@ -5,6 +5,8 @@ const FLOOD_MS = 1_000;
  * Several links can be flooding at once.
  */
 const FLOOD_SHARE = 0.2;
+/** The rest of a longer tick is left out of the window, because the process may have been paused or throttled. */
+const MAX_TICK_MS = 25;
 
 interface Watched {
   beganAt: number;
@@ -26,7 +28,9 @@ export class FloodWatch {
       this.links.set(link, { beganAt: nowMs, usedMs: 0 });
       return false;
     }
-    watched.usedMs += usedMs;
+    const countedMs = Math.min(usedMs, MAX_TICK_MS);
+    watched.usedMs += countedMs;
+    watched.beganAt += usedMs - countedMs;
     const watchedMs = nowMs - watched.beganAt;
     if (watchedMs < FLOOD_MS) return false;
     const isFlooding = watched.usedMs >= FLOOD_SHARE * watchedMs;
