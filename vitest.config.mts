@@ -11,6 +11,8 @@ export default defineConfig({
   oxc: { decorator: { legacy: true, emitDecoratorMetadata: true } },
   plugins: [process.env['COMPILED_LIBRARY'] === 'true' ? compiledLibraryPlugin() : pageFilesPlugin()],
   test: {
+    // The summary at the end of a run has only the messages, so they must show the values.
+    chaiConfig: { truncateThreshold: 600 },
     server: { deps: { external: [COMPILED_MODULES] } },
     projects: [
       {
