@@ -27,7 +27,7 @@ const CASTS_PER_FRAME = 4;
 export interface ConnectionParts extends SocketParts, SessionParts {
   readonly shares: CallerShares;
   readonly refreshes: Pick<Refreshes, 'isOutdated'>;
-  readonly missed: Pick<MissedRefreshes, 'areKnown'>;
+  readonly missed: Pick<MissedRefreshes, 'areKnownFor'>;
   readonly tickets: Tickets;
   readonly slots: CallerSlots;
   /** True if this node can't tell whether a ticket has expired, or has lost its links. */
@@ -88,20 +88,21 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
       if (this.parts.refreshes.isOutdated(session)) session.expire();
   }
 
-  resume(): void {
-    this.socket.read();
+  admitWaiting(): void {
+    for (const session of this.sessions.values())
+      if (session.waiting && this.parts.missed.areKnownFor(session))
+        this.admit(session, session.waiting.frame);
   }
 
   heartbeat(): void {
     for (const [id, at] of this.lateReplies ?? [])
       if (this.socket.outbox.time - at > MAX_CALL_MS) this.lateReplies?.delete(id);
     this.socket.heartbeat();
-    for (const session of this.sessions.values()) session.checkIncarnation();
+    for (const session of this.sessions.values()) session.heartbeat();
   }
 
   /** At the limit, a request waits for a call to finish. Waiting for a subscription could take forever. */
   isReadyFor(frame: ClientFrame): boolean {
-    if ('ticket' in frame) return this.parts.missed.areKnown;
     return !('session' in frame) || this.calls === 0 || this.requests.size < this.parts.limits.requests;
   }
 
@@ -197,7 +198,8 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   private startRequest(frame: RequestFrame): void {
     const { id, kind } = frame;
-    const session = this.sessions.get(frame.session);
+    const named = this.sessions.get(frame.session);
+    const session = named?.waiting ? undefined : named;
     if (!session && kind === 'cast') return this.report(id, new Refusal(NOT_SENT));
     // Either the client has been told to send this again in a new session, or the reply to this call is yet to come.
     if (!session || this.requests.has(id) || this.lateReplies?.has(id)) return;
@@ -247,6 +249,11 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
       outbox.send(id, notice, String(this.parts.access.newestStart()));
     });
     this.sessions.set(id, session);
+    if (this.parts.missed.areKnownFor(ticket)) this.admit(session, frame);
+    else session.wait(frame);
+  }
+
+  private admit(session: Session, frame: OpenFrame): void {
     clearTimeout(this.ticketTimer);
     this.ticketTimer = undefined;
     session.open(frame).catch((error: unknown) => this.crash(error));
@@ -256,7 +263,13 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     const session = this.sessions.get(id);
     if (!session) return;
     const ticket = this.readTicket(text);
-    if (ticket?.fingerprint === session.fingerprint) return session.extend(ticket);
+    if (
+      ticket?.fingerprint === session.fingerprint &&
+      (session.waiting || this.parts.missed.areKnownFor(ticket))
+    ) {
+      session.extend(ticket);
+      return this.admitWaiting();
+    }
     // The client opens a new session, in which every request is checked again.
     this.closeSession(session, true);
     this.socket.outbox.send(id, ticket ? 'changed' : 'expired');
@@ -278,11 +291,10 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   }
 
   private awaitTicket(): void {
-    this.ticketTimer = setTimeout(
+    // Any sessions are still waiting then, and another node may be able to check their tickets.
+    this.ticketTimer ??= setTimeout(
       () =>
-        this.parts.missed.areKnown
-          ? this.socket.close(CloseCode.refused, 'no valid ticket')
-          : this.shutDown(),
+        this.sessions.size > 0 ? this.shutDown() : this.socket.close(CloseCode.refused, 'no valid ticket'),
       NO_TICKET_MS,
     );
   }

@@ -18,21 +18,23 @@ import { WorkerRefs } from '../nest/services/worker-ref.js';
 import { GATEWAY_OPTIONS, type ResolvedGatewayOptions } from './gateway-options.js';
 import { GatewayServer } from './gateway-server.js';
 import { Isolation } from './isolation.js';
-import { MissedRefreshes } from './missed-refreshes.js';
-import { Refreshes } from './refreshes.js';
+import { type Exchange, MissedRefreshes } from './missed-refreshes.js';
+import { type Refresh, Refreshes } from './refreshes.js';
 import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
 const CLOCK_CHECK_MS = 1_000;
 const QUERY_MS = 5_000;
 
+type GatewayQuery = Refresh | Exchange;
+
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
 export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationShutdown {
   readonly access: ClientAccess;
   readonly refreshes: Refreshes;
+  readonly missed: MissedRefreshes;
   private readonly logger = new GuardedLogger(new Logger('SwarmGateway'));
-  private readonly missed: MissedRefreshes;
   private builtTickets: Tickets | undefined;
   private clock = { checkedAt: -Infinity, isWrong: false };
   private server: GatewayServer | undefined;
@@ -45,10 +47,12 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     private readonly http: HttpAdapterHost,
   ) {
     this.access = new ClientAccess(holder);
+    const ask = (node: string, query: GatewayQuery) =>
+      holder.kernel.monitor.ask(node, GATEWAY_TOPIC, query, QUERY_MS);
     this.refreshes = new Refreshes({
       ticketTtlMs: options.ticketTtlMs,
       nodes: () => this.nodes(),
-      ask: (node, query) => holder.kernel.monitor.ask(node, GATEWAY_TOPIC, query, QUERY_MS),
+      ask,
       refreshed: (callerId) => this.server?.refreshed(callerId),
       load: () => holder.kernel.monitor.loadRefreshes(),
       save: (refresh) => holder.kernel.monitor.saveRefresh(refresh),
@@ -57,8 +61,10 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
       refreshes: this.refreshes,
       logger: this.logger,
       nodes: () => this.nodes(),
+      ask,
+      storelessTypes: () => holder.kernel.monitor.storelessTypes(),
       isJoining: () => holder.kernel.self.status === 'joining',
-      known: () => this.server?.resume(),
+      learned: () => this.server?.admitWaiting(),
     });
   }
 
@@ -74,7 +80,10 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
 
   onApplicationBootstrap(): void {
     const { swarm, access, tickets, refreshes, missed, holder, logger } = this;
-    holder.monitor.answerGateway = (query) => refreshes.answer(query);
+    holder.monitor.answerGateway = (value) => {
+      const query = value as GatewayQuery;
+      return 'inForce' in query ? missed.answer(query) : refreshes.answer(query);
+    };
     holder.kernel.onEvent((event) => event.type === 'node-up' && missed.fetch(event.node));
     holder.kernel.watchStrangers((isAny) => missed.strangersChecked(isAny));
     missed.fetch();

@@ -83,9 +83,9 @@ export class GatewayServer {
     for (const connection of affected) connection.refreshed();
   }
 
-  /** Handles the tickets that have waited for `MissedRefreshes`. */
-  resume(): void {
-    for (const connection of this.connections.keys()) connection.resume();
+  /** Opens the sessions that have waited for `MissedRefreshes`. */
+  admitWaiting(): void {
+    for (const connection of this.connections.keys()) connection.admitWaiting();
   }
 
   private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {

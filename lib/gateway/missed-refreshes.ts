@@ -1,40 +1,76 @@
 // Fetches the refreshes that a gateway has missed, from its peers and the store. That happens when it starts, and
 // whenever a node comes up, which is also how a partition ends.
+//
+// A ticket is served only once the gateway has heard from a source that would know of its revocation. That's the store,
+// a peer that has read the store, or the process that issued the ticket, so a new ticket works during a store outage.
+import { randomInt } from 'node:crypto';
+import { keepLatest } from '../common/collections/keep-latest.js';
 import { RemoteError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
-import type { Refreshes } from './refreshes.js';
+import type { Refresh, Refreshes } from './refreshes.js';
+import { OLDER_ISSUER, type TicketContent } from './tickets.js';
 
 const RETRY_MS = 1_000;
 const WARN_AT_ATTEMPT = 5;
+const MAX_ISSUERS = 4_096;
+
+/** Two gateways send this in both directions, because a node that was paused doesn't know that its peers had removed it. */
+export interface Exchange {
+  readonly issuer: number;
+  readonly inForce: readonly Refresh[];
+  /** True if `inForce` includes the store's refreshes. */
+  readonly isComplete: boolean;
+}
 
 export interface MissedRefreshesParts {
-  readonly refreshes: Pick<Refreshes, 'catchUp' | 'load'>;
+  readonly refreshes: Pick<Refreshes, 'inForce' | 'apply' | 'syncWithStore'>;
   readonly logger: KernelLogger;
   /** Returns the IDs of all nodes, including this one. */
   nodes(): string[];
+  /** Resolves to the result of `answer` on a node, or to `undefined` if it has no gateway. */
+  ask(node: string, query: Exchange): Promise<unknown>;
+  /** See `StoredRefreshes.storelessTypes`. */
+  storelessTypes(): string[];
   isJoining(): boolean;
-  /** Called when `areKnown` becomes true. */
-  known(): void;
+  /** Called when `areKnownFor` may have become true for more tickets. */
+  learned(): void;
 }
 
 export class MissedRefreshes {
-  /** False until a new gateway can tell which tickets are revoked. */
-  areKnown = false;
+  /** Identifies this process in its tickets. */
+  readonly issuer = randomInt(OLDER_ISSUER + 1, 2 ** 48);
+  private readonly issuers = new Map<number, true>();
+  private readonly storelessTypes = new Set<string>();
+  private isComplete = false;
+  private hasAskedPeers = false;
   private firstExchanges: Promise<unknown> | undefined;
-  private loadTimer: NodeJS.Timeout | undefined;
+  private syncTimer: NodeJS.Timeout | undefined;
   private hadStrangers = false;
   private isClosed = false;
 
   constructor(private readonly parts: MissedRefreshesParts) {}
 
+  /** True if this gateway can tell whether the ticket is revoked. */
+  areKnownFor({ issuer, permit }: Pick<TicketContent, 'issuer' | 'permit'>): boolean {
+    if (!this.hasAskedPeers) return false;
+    return this.isComplete || this.issuers.has(issuer) || this.storelessTypes.has(permit.type);
+  }
+
   /** Call this at bootstrap, and with each node that comes up. */
   fetch(node?: string): void {
     const { parts } = this;
     if (parts.isJoining()) return;
-    if (this.firstExchanges && node !== undefined) void this.exchange(node);
-    this.firstExchanges ??= Promise.all(parts.nodes().map((peer) => this.exchange(peer)));
-    void this.load();
+    const exchanged = this.firstExchanges && node !== undefined ? this.exchange(node) : undefined;
+    this.firstExchanges ??= this.askPeers();
+    void this.sync(exchanged);
+  }
+
+  /** Applies a peer's refreshes, and returns this node's own. */
+  answer(query: Exchange): Exchange {
+    const own = this.own();
+    this.merge(query);
+    return own;
   }
 
   /** Unlinked nodes can pass on their refreshes only through the store, up to the moment when they stop. */
@@ -47,23 +83,30 @@ export class MissedRefreshes {
     this.isClosed = true;
   }
 
-  private async load(attempt = 1): Promise<void> {
+  private async sync(exchanged: Promise<void> | undefined, attempt = 1): Promise<void> {
     const { parts } = this;
     if (this.isClosed) return;
     try {
-      await Promise.all([parts.refreshes.load(), this.firstExchanges]);
+      const types = parts.storelessTypes();
+      const [hasStore] = await Promise.all([parts.refreshes.syncWithStore(), exchanged]);
+      if (hasStore) this.isComplete = true;
+      else for (const type of types) this.storelessTypes.add(type);
     } catch (error) {
-      clearTimeout(this.loadTimer);
-      this.loadTimer = setTimeout(() => void this.load(attempt + 1), RETRY_MS).unref();
-      if (attempt === WARN_AT_ATTEMPT && !this.areKnown)
+      clearTimeout(this.syncTimer);
+      this.syncTimer = setTimeout(() => void this.sync(exchanged, attempt + 1), RETRY_MS).unref();
+      if (attempt === WARN_AT_ATTEMPT && !this.isComplete)
         parts.logger.warn(
-          `can't read the revoked tickets, so clients wait until the store is available: ${messageOf(error)}`,
+          `can't read the revoked tickets, so clients need new tickets until the store is available: ${messageOf(error)}`,
         );
       return;
     }
-    if (this.areKnown) return;
-    this.areKnown = true;
-    parts.known();
+    parts.learned();
+  }
+
+  private async askPeers(): Promise<void> {
+    await Promise.all(this.parts.nodes().map((node) => this.exchange(node)));
+    this.hasAskedPeers = true;
+    this.parts.learned();
   }
 
   /** Resolves after the first attempt, so that one paused peer can't block the gateway. */
@@ -71,15 +114,28 @@ export class MissedRefreshes {
     const { parts } = this;
     if (this.isClosed || !parts.nodes().includes(node)) return;
     try {
-      await parts.refreshes.catchUp(node);
+      const reply = await parts.ask(node, this.own());
+      if (reply) this.merge(reply as Exchange);
     } catch (error) {
       // An older release rejects the query, and has no refreshes.
-      if (error instanceof RemoteError) return;
+      if (error instanceof RemoteError)
+        return this.merge({ issuer: OLDER_ISSUER, inForce: [], isComplete: false });
       setTimeout(() => void this.exchange(node, attempt + 1), RETRY_MS).unref();
       if (attempt === WARN_AT_ATTEMPT)
         parts.logger.warn(
           `can't exchange refreshes with ${node}, so either node may accept revoked tickets until a retry succeeds: ${messageOf(error)}`,
         );
     }
+  }
+
+  private own(): Exchange {
+    return { issuer: this.issuer, inForce: this.parts.refreshes.inForce(), isComplete: this.isComplete };
+  }
+
+  private merge({ issuer, inForce, isComplete }: Exchange): void {
+    for (const refresh of inForce) this.parts.refreshes.apply(refresh);
+    keepLatest(this.issuers, issuer, true, MAX_ISSUERS);
+    this.isComplete ||= isComplete;
+    this.parts.learned();
   }
 }

@@ -5,13 +5,12 @@
 import { performance } from 'node:perf_hooks';
 import { NodeUnavailableError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
-import type { StoredRefreshes } from '../kernel/durability/store/stored-refreshes.js';
+import type { StoredRefresh, StoredRefreshes } from '../kernel/durability/store/stored-refreshes.js';
 import type { Permit } from './permit.js';
 import { MAX_SKEW_MS } from './tickets.js';
 
 /** An empty `callerId` or `name` stands for all. `keepMs` is the time until all tickets up to the cutoff have expired. */
-type Refresh = readonly [callerId: string, name: string, cutoff: number, keepMs: number];
-type Query = Refresh | { readonly inForce: readonly Refresh[] };
+export type Refresh = readonly [callerId: string, name: string, cutoff: number, keepMs: number];
 type Subject = Pick<Permit, 'callerId' | 'name'>;
 
 export interface RefreshesParts extends Pick<StoredRefreshes, 'load' | 'save'> {
@@ -19,7 +18,7 @@ export interface RefreshesParts extends Pick<StoredRefreshes, 'load' | 'save'> {
   /** Returns the IDs of all nodes, including this one. */
   nodes(): string[];
   /** Resolves to the result of `answer` on a node, or to `undefined` if it has no gateway. */
-  ask(node: string, query: Query): Promise<unknown>;
+  ask(node: string, query: Refresh): Promise<unknown>;
   /** Ends the caller's sessions whose tickets are now outdated. */
   refreshed(callerId: string): void;
 }
@@ -69,24 +68,29 @@ export class Refreshes {
     if (failure) throw failure;
   }
 
-  /** Applies the refreshes in the store. */
-  async load(): Promise<void> {
-    for (const [callerId, name, cutoff, until] of await this.parts.load())
-      if (until > Date.now()) this.apply([callerId, name, cutoff, until - Date.now()]);
+  /** Applies the store's refreshes, and saves those that it has missed. Resolves to false if no node has a store. */
+  async syncWithStore(): Promise<boolean> {
+    const own = this.inForce();
+    const stored = await this.parts.load();
+    if (!stored) return false;
+    const now = Date.now();
+    for (const [callerId, name, cutoff, until] of stored)
+      if (until > now) this.apply([callerId, name, cutoff, until - now]);
+    const unsaved = own.filter((refresh) => !stored.some((other) => covers(other, refresh)));
+    await Promise.all(
+      unsaved.map(([callerId, name, cutoff, keepMs]) =>
+        this.parts.save([callerId, name, cutoff, now + keepMs]),
+      ),
+    );
+    return true;
   }
 
-  /** Applies a refresh, and returns the highest stamp so far. For a peer's list, returns this node's own. */
-  answer(value: unknown): number | Refresh[] {
-    const query = value as Query;
+  /** Applies a new refresh, and returns the highest stamp so far. */
+  answer(query: Refresh): number {
     const now = performance.now();
     for (const [callerId, { until }] of this.callers) {
       if (until > now) break;
       this.callers.delete(callerId);
-    }
-    if ('inForce' in query) {
-      const own = this.inForce();
-      for (const refresh of query.inForce) this.apply(refresh);
-      return own;
     }
     // A node that has stopped since may have issued a stamp just above an earlier cutoff.
     const earlier = Math.max(
@@ -97,16 +101,7 @@ export class Refreshes {
     return Math.max(this.lastStamp, earlier + 1);
   }
 
-  /**
-   * Exchanges the refreshes that either node has missed. They're sent in both directions, because a node that was
-   * paused doesn't know that its peers had removed it.
-   */
-  async catchUp(node: string): Promise<void> {
-    const reply = await this.parts.ask(node, { inForce: this.inForce() });
-    for (const refresh of (reply ?? []) as Refresh[]) this.apply(refresh);
-  }
-
-  private inForce(): Refresh[] {
+  inForce(): Refresh[] {
     const now = performance.now();
     return [...this.callers].flatMap(([callerId, { cutoffs, until }]) =>
       until > now
@@ -115,7 +110,7 @@ export class Refreshes {
     );
   }
 
-  private apply([callerId, name, cutoff, keepMs]: Refresh): void {
+  apply([callerId, name, cutoff, keepMs]: Refresh): void {
     const { cutoffs = new Map<string, number>(), until = 0 } = this.callers.get(callerId) ?? {};
     cutoffs.set(name, Math.max(cutoff, cutoffs.get(name) ?? 0));
     this.callers.delete(callerId);
@@ -132,4 +127,8 @@ export class Refreshes {
     if (!cutoffs || until <= performance.now()) return 0;
     return Math.max(cutoffs.get('') ?? 0, cutoffs.get(name) ?? 0);
   }
+}
+
+function covers([callerId, name, cutoff]: StoredRefresh, refresh: Refresh): boolean {
+  return cutoff >= refresh[2] && (callerId === '' || (callerId === refresh[0] && name === refresh[1]));
 }

@@ -16,6 +16,8 @@ import type { OpenedTicket } from './tickets.js';
 
 /** A token that is about to expire yields ever shorter tickets, so these aren't renewed early. */
 const MIN_RENEWABLE_MS = 1_000;
+/** How long a session waits before it asks for a new ticket, which the gateway can check without the store. */
+const PATIENCE_MS = 1_000;
 
 export interface SessionParts {
   readonly swarm: SwarmRegistry;
@@ -35,6 +37,10 @@ export class Session {
   endedIncarnation: string | undefined;
   /** See `TicketContent.stamp`. */
   stamp = 0;
+  /** See `TicketContent.issuer`. */
+  issuer = 0;
+  /** Set while the gateway can't tell whether the ticket is revoked. The client gets nothing from the worker then. */
+  waiting: { readonly frame: OpenFrame; readonly timer: NodeJS.Timeout } | undefined;
   isClosed = false;
   /** The ref for first attempts, which nearly always name the same incarnation. */
   private bound: { readonly incarnation: string; readonly ref: WorkerRef } | undefined;
@@ -64,10 +70,16 @@ export class Session {
     return this.parts.access.fencesResends(this.permit.type);
   }
 
+  wait(frame: OpenFrame): void {
+    this.waiting = { frame, timer: setTimeout(() => this.notify('expiring'), PATIENCE_MS) };
+  }
+
   /** Tells the client that it can send its requests. A session that has been open before doesn't recreate a deleted worker. */
   async open({ isRepeat, since }: OpenFrame): Promise<void> {
     const { access } = this.parts;
     const { name, type } = this.permit;
+    clearTimeout(this.waiting?.timer);
+    this.waiting = undefined;
     let registration = access.knownRegistration(name) ?? (await this.findRegistration(!isRepeat));
     if (since > 0 && !this.isClosed && access.mayHaveLost(type, since)) {
       this.notify('restarted');
@@ -75,6 +87,11 @@ export class Session {
     }
     this.announce(registration);
     if (!this.isClosed) this.notify('opened');
+  }
+
+  heartbeat(): void {
+    if (this.waiting) this.notify('expiring');
+    else this.checkIncarnation();
   }
 
   /** Tells the client if the worker has been created again. */
@@ -91,8 +108,9 @@ export class Session {
   }
 
   /** Continues with a ticket that has the same fingerprint. */
-  extend({ identity, expiresAt, stamp }: OpenedTicket): void {
+  extend({ identity, expiresAt, stamp, issuer }: OpenedTicket): void {
     this.stamp = stamp;
+    this.issuer = issuer;
     this.bound = undefined;
     this.identity = identity;
     this.callerRef = this.parts.access.refFor(this.ref, identity);
@@ -113,6 +131,7 @@ export class Session {
 
   close(): void {
     this.isClosed = true;
+    clearTimeout(this.waiting?.timer);
     clearTimeout(this.timer);
   }
 

@@ -34,7 +34,7 @@ export class SwarmGateway {
     worker: Type<W>,
     grant: G & { readonly [K in Exclude<keyof G, keyof Grant<W>>]: never },
   ): Ticket<ApiOf<W, G>> {
-    const { access, tickets, options, refreshes } = this.lifecycle;
+    const { access, tickets, options, refreshes, missed } = this.lifecycle;
     const { type } = this.swarm.existing(name, worker);
     const identity = access.identify(grant.caller);
     const granted = this.permitsOf(worker).permitOf(name, type, grant as Grant<unknown>);
@@ -44,7 +44,8 @@ export class SwarmGateway {
     if (this.lifecycle.hasWrongClock())
       throw new NoNodeAvailableError("this node can't issue tickets, because its clock is wrong");
     const expiresAt = Math.min(Date.now() + options.ticketTtlMs, grant.expiresAt?.getTime() ?? Infinity);
-    return { ticket: tickets.write({ permit, identity, expiresAt, stamp: refreshes.stampFor(permit) }) };
+    const stamp = refreshes.stampFor(permit);
+    return { ticket: tickets.write({ permit, identity, expiresAt, stamp, issuer: missed.issuer }) };
   }
 
   /**
@@ -53,7 +54,7 @@ export class SwarmGateway {
    *
    * @param name limits it to the tickets for one worker
    * @throws NodeUnavailableError if a node didn't confirm it, for example because it runs an older release, or if
-   * the store is unavailable. The other nodes have applied it, and you can call it again.
+   * the store or all hosts are unavailable. The other nodes have applied it, and you can call it again.
    * @throws TypeError if `callerId` isn't a non-empty string or a safe integer
    */
   async refresh(callerId: string | number, name?: string): Promise<void> {

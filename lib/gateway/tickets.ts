@@ -10,6 +10,8 @@ import type { TicketCipher } from './ticket-cipher.js';
 const FRAME_OVERHEAD_BYTES = 128;
 /** How far ahead a ticket's issuer may be. A node whose clock is off by more is unfit. */
 export const MAX_SKEW_MS = 60_000;
+/** The issuer of all tickets from 0.5.0 nodes. */
+export const OLDER_ISSUER = 0;
 
 export interface TicketContent {
   readonly permit: Permit;
@@ -18,6 +20,8 @@ export interface TicketContent {
   readonly expiresAt: number;
   /** Orders the ticket among its caller's refreshes. See `Refreshes`. */
   readonly stamp: number;
+  /** See `MissedRefreshes.issuer`. */
+  readonly issuer: number;
 }
 
 export interface OpenedTicket extends TicketContent {
@@ -36,7 +40,7 @@ export class Tickets {
   ) {}
 
   /** @throws UnserializableError, or PayloadTooLargeError if a client couldn't send the ticket */
-  write({ permit, identity, expiresAt, stamp }: TicketContent): string {
+  write({ permit, identity, expiresAt, stamp, issuer }: TicketContent): string {
     const rules = { root: 'grant', instances: 'flatten', maxBytes: this.frameBytes } as const;
     const content = [
       Date.now(),
@@ -45,6 +49,7 @@ export class Tickets {
       identity.caller,
       identity.context,
       stamp,
+      issuer,
     ];
     const ticket = this.cipher.seal(subjectOf(permit), this.codec.encode(content, rules));
     const maxBytes = this.frameBytes - FRAME_OVERHEAD_BYTES;
@@ -56,14 +61,16 @@ export class Tickets {
   read(ticket: string): OpenedTicket | undefined {
     const content = this.cipher.open(ticket);
     if (!content) return undefined;
-    const [issuedAt, expiresAt, permit, caller, context, stamp = issuedAt] = this.codec.decode(content) as [
-      number,
-      number,
-      Uint8Array,
-      Uint8Array,
-      Uint8Array | undefined,
-      number?,
-    ];
+    const [issuedAt, expiresAt, permit, caller, context, stamp = issuedAt, issuer = OLDER_ISSUER] =
+      this.codec.decode(content) as [
+        number,
+        number,
+        Uint8Array,
+        Uint8Array,
+        Uint8Array | undefined,
+        number?,
+        number?,
+      ];
     const now = Date.now();
     if (expiresAt <= now || issuedAt > now + MAX_SKEW_MS) return undefined;
     return {
@@ -71,6 +78,7 @@ export class Tickets {
       identity: { caller, context },
       expiresAt: expiresAt - Math.max(0, issuedAt - now),
       stamp,
+      issuer,
       fingerprint: createHash('sha256').update(permit).update(caller).digest('base64url'),
     };
   }

@@ -90,8 +90,13 @@ export class KernelMonitor {
   }
 
   /** See `StoredRefreshes.load`. */
-  loadRefreshes(): Promise<StoredRefresh[]> {
+  loadRefreshes(): Promise<StoredRefresh[] | undefined> {
     return this.interruptible(({ storedRefreshes }) => storedRefreshes.load());
+  }
+
+  /** See `StoredRefreshes.storelessTypes`. */
+  storelessTypes(): string[] {
+    return this.node().storedRefreshes.storelessTypes();
   }
 
   /** See `StoredRefreshes.save`. */

@@ -4,7 +4,7 @@ import { MAX_STORED_REFRESHES } from '../../../lib/kernel/durability/store/store
 import { SharedRows } from '../../../lib/kernel/durability/store/shared-rows.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
-import { RawClient, SESSION } from './support/raw-client.js';
+import { RawClient, refusal, SESSION } from './support/raw-client.js';
 import { Site, User, watch } from './support/site.js';
 
 describe('refresh()', () => {
@@ -70,8 +70,31 @@ describe('refresh()', () => {
 describe('refresh() and full cluster restarts', () => {
   const CLIENT = { node: { host: '127.0.0.1', port: 0, hosting: false } };
   const ticketOf = (site: Site, id: string) => site.ticket({ caller: { id } });
-  const verdictOn = async (site: Site, ticket: string) =>
-    (await (await RawClient.connect(site)).present(ticket))[1];
+  const verdictOf = (raw: RawClient) =>
+    eventually(
+      () => raw.of(SESSION).find(([, kind]) => kind !== 'expiring')?.[1] ?? expect.fail('no verdict'),
+    );
+
+  async function verdictOn(site: Site, ticket: string) {
+    const raw = await RawClient.connect(site);
+    await raw.present(ticket);
+    return verdictOf(raw);
+  }
+
+  /** Presents a ticket that the gateway can't check, and then calls the worker anyway. */
+  async function waitWith(site: Site, ticket: string) {
+    const raw = await RawClient.connect(site);
+    expect(await raw.present(ticket)).toEqual([SESSION, 'expiring']);
+    raw.start('call', 'say', 'too early');
+    expect(await raw.request('cast', 'say', 'too early')).toEqual(refusal(503));
+    return raw;
+  }
+
+  function breakReads() {
+    const read = vi.spyOn(SharedRows.prototype, 'read').mockRejectedValue(new Error('the database is down'));
+    onTestFinished(() => read.mockRestore());
+    return read;
+  }
 
   function shiftClock(ms: number) {
     const { now } = Date;
@@ -142,13 +165,70 @@ describe('refresh() and full cluster restarts', () => {
     const { site, restart } = await stored();
     const tickets = [ticketOf(site, 'ann'), ticketOf(site, 'ben')];
     await site.gateway.refresh('ben');
-    const read = vi.spyOn(SharedRows.prototype, 'read').mockRejectedValue(new Error('the database is down'));
-    onTestFinished(() => read.mockRestore());
+    const read = breakReads();
     const next = await restart();
-    const verdicts = Promise.all(tickets.map((ticket) => verdictOn(next, ticket)));
-    await eventually(() => expect(next.metric('connections')).toBe(2));
+    const clients = await Promise.all(tickets.map((ticket) => waitWith(next, ticket)));
     read.mockRestore();
-    expect(await verdicts).toEqual(['opened', 'expired']);
+    expect(await Promise.all(clients.map(verdictOf))).toEqual(['opened', 'expired']);
+    expect(await next.room.call('recent')).toEqual([]);
+  });
+
+  it('holds tickets on a client-only gateway that starts before the hosts', async () => {
+    const { site, store } = await stored();
+    const tickets = [ticketOf(site, 'ann'), ticketOf(site, 'ben')];
+    await site.gateway.refresh('ben');
+    await site.close();
+    const gateway = await Site.start({ cluster: site.cluster, swarm: CLIENT });
+    const clients = await Promise.all(tickets.map((ticket) => waitWith(gateway, ticket)));
+    const host = await Site.start({ joins: gateway, store });
+    expect(await Promise.all(clients.map(verdictOf))).toEqual(['opened', 'expired']);
+    expect(await host.room.call('recent')).toEqual([]);
+  });
+
+  it("serves a page with any running node's new ticket during a store outage", async () => {
+    const { site, store, restart } = await stored();
+    const user = new User(site);
+    await user.room.call('say', 'before');
+    breakReads();
+    const issuer = await restart();
+    user.route = () => issuer.ticket();
+    user.site = await Site.start({ joins: issuer, store });
+    await user.room.call('say', 'after');
+    expect(await issuer.room.call('recent')).toHaveLength(2);
+    expect(user.fetches).toBeGreaterThan(1);
+  });
+
+  it("doesn't extend a session with a ticket that it can't check", async () => {
+    const { site, restart } = await stored();
+    const ticket = site.ticket();
+    breakReads();
+    const raw = await RawClient.open(await restart());
+    raw.send('renew', SESSION, ticket);
+    await eventually(() => expect(raw.of(SESSION).at(-1)).toEqual([SESSION, 'changed']));
+  });
+
+  it('learns the revoked tickets from a running peer during a store outage', async () => {
+    const { site, store, restart } = await stored();
+    const [valid, revoked] = [ticketOf(site, 'ann'), ticketOf(site, 'ben')];
+    await site.gateway.refresh('ben');
+    const peer = await restart();
+    expect(await verdictOn(peer, valid)).toBe('opened');
+    breakReads();
+    const next = await Site.start({ joins: peer, store });
+    expect([await verdictOn(next, valid), await verdictOn(next, revoked)]).toEqual(['opened', 'expired']);
+  });
+
+  it('throws without a host, and saves the refresh once a host is up', async () => {
+    const gateway = await Site.start({ swarm: CLIENT });
+    const ticket = gateway.ticket();
+    await expect(gateway.gateway.refresh('ann')).rejects.toThrow('no host is connected');
+    const update = vi.spyOn(SharedRows.prototype, 'update');
+    onTestFinished(() => update.mockRestore());
+    const store = memoryStore();
+    const host = await Site.start({ joins: gateway, store });
+    await eventually(() => expect(update).toHaveResolvedWith(true));
+    await Promise.all([gateway.close(), host.close()]);
+    expect(await verdictOn(await Site.start({ cluster: host.cluster, store }), ticket)).toBe('expired');
   });
 
   it("throws if it can't save a refresh, but applies it", async () => {

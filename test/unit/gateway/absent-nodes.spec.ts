@@ -1,5 +1,7 @@
+import { Logger } from '@nestjs/common';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Isolation } from '../../../lib/gateway/isolation.js';
+import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { Refreshes } from '../../../lib/gateway/refreshes.js';
 
 it.each([
@@ -20,7 +22,18 @@ it.each([
   const permit = { callerId: 'ann', name: 'room' };
   const ticket = { permit, stamp: nodes['b']!.stampFor(permit) };
   await nodes['a']!.refresh('ann');
-  await nodes[observer]!.catchUp(peer);
+  const missedOf = (id: string): MissedRefreshes =>
+    new MissedRefreshes({
+      refreshes: nodes[id]!,
+      logger: new Logger(),
+      nodes: () => [peer],
+      ask: async (node, query) => missedOf(node).answer(query),
+      storelessTypes: () => [],
+      isJoining: () => false,
+      learned() {},
+    });
+  missedOf(observer).fetch();
+  await expect.poll(() => ended).toHaveLength(2);
   expect([nodes['b']!.isOutdated(ticket), ended]).toEqual([true, ['ann on a', 'ann on b']]);
 });
 

@@ -16,7 +16,7 @@ async function connect(options?: ClientOptions, areKnown = true) {
     swarm: { existing() {} },
     access: { refFor() {}, knownRegistration: () => 'first', incarnationOf: String },
     refreshes: { isOutdated: () => false },
-    missed: { areKnown },
+    missed: { areKnownFor: () => areKnown },
     isUnavailable: () => false,
     tickets: { read: (text: string) => (text === 'valid' ? ticket : undefined) },
   };
@@ -61,9 +61,12 @@ it('closes a connection that has had no valid ticket for ten seconds', async () 
 });
 
 it('sends a client to another node if the revoked tickets stay unknown for ten seconds', async () => {
-  const { closed } = await connect(undefined, false);
+  const { socket, closed, notices, present } = await connect(undefined, false);
+  socket.send(JSON.stringify(['open', 9, 'valid', 'abcdefghijklmnop', false]));
+  // The reply shows that the gateway has read the earlier frame.
+  await present('invalid');
   vi.advanceTimersByTime(10_000);
-  expect(await closed).toBe(1012);
+  expect([await closed, notices]).toEqual([1012, ['hello', 'expired', 'expiring']]);
 });
 
 it('disconnects a client that has been silent for three heartbeats', async () => {

@@ -6,7 +6,7 @@
 import { NodeUnavailableError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
-import type { NodeId } from '../../../protocol/node-info.js';
+import type { NodeId, NodeInfo } from '../../../protocol/node-info.js';
 import { protocolHas } from '../../../protocol/versions.js';
 import { STATEMENT_TIMEOUT_MS } from '../../../stores/index.js';
 import type { Members } from '../../cluster/members.js';
@@ -36,27 +36,34 @@ export class StoredRefreshes {
 
   constructor(private readonly parts: StoredRefreshesParts) {}
 
-  /** Resolves to an empty list if no node has a store. */
-  load(): Promise<StoredRefresh[]> {
+  /** Resolves to `undefined` if no node has a store. */
+  load(): Promise<StoredRefresh[] | undefined> {
     return this.run(undefined);
   }
 
+  /** Returns the worker types that are hosted without a store. Any other type's store may be on a node that isn't up yet. */
+  storelessTypes(): string[] {
+    return this.hosts().flatMap(({ hasStore, types }) => (hasStore ? [] : types));
+  }
+
   /**
-   * Does nothing if no node has a store.
+   * Does nothing if the hosts have no store.
    *
-   * @throws NodeUnavailableError if the store is unavailable
+   * @throws NodeUnavailableError if the store or all hosts are unavailable
    */
   async save(refresh: StoredRefresh): Promise<void> {
-    await this.run(refresh).catch((error: unknown) => {
+    try {
+      if (!(await this.run(refresh)) && this.hosts().length === 0) throw new Error('no host is connected');
+    } catch (error) {
       const reason = `it couldn't save the refresh, so a full cluster restart would undo it: ${messageOf(error)}`;
       throw new NodeUnavailableError(this.parts.members.self.info.id, reason);
-    });
+    }
   }
 
   /** Uses this node's own store: saves `refresh` if it's given, and otherwise returns the stored ones. */
-  async answer(refresh: StoredRefresh | undefined): Promise<StoredRefresh[]> {
+  async answer(refresh: StoredRefresh | undefined): Promise<StoredRefresh[] | undefined> {
     const { sharedRows, roster } = this.parts;
-    if (!sharedRows) return [];
+    if (!sharedRows) return undefined;
     if (refresh) return this.add(sharedRows, refresh).then(() => []);
     try {
       return refreshesOf(await sharedRows.read(ROW));
@@ -67,7 +74,14 @@ export class StoredRefreshes {
     }
   }
 
-  private async run(refresh: StoredRefresh | undefined): Promise<StoredRefresh[]> {
+  private hosts(): NodeInfo[] {
+    const { members } = this.parts;
+    return [members.self, ...members.peers()]
+      .map(({ info }) => info)
+      .filter(({ hosting, types }) => hosting && types.length > 0);
+  }
+
+  private async run(refresh: StoredRefresh | undefined): Promise<StoredRefresh[] | undefined> {
     const { sharedRows, members, runtime, ask } = this.parts;
     const peers = [...members.peers()].filter(
       ({ info, protocol }) => info.hasStore && protocolHas(protocol, 'Query.refreshes'),
