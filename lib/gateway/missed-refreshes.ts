@@ -4,6 +4,7 @@
 // A ticket is served only once the gateway has heard from a source that would know of its revocation. That's the store,
 // a peer that has read the store, or the process that issued the ticket, so a new ticket works during a store outage.
 import { randomInt } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import { keepLatest } from '../common/collections/keep-latest.js';
 import { RemoteError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
@@ -14,6 +15,8 @@ import { OLDER_ISSUER, type TicketContent } from './tickets.js';
 const RETRY_MS = 1_000;
 const WARN_AT_ATTEMPT = 5;
 const MAX_ISSUERS = 4_096;
+/** How long a new gateway waits for the store before it relies on its peers, which may have been partitioned. */
+const STORE_WAIT_MS = 2_000;
 
 /** Two gateways send this in both directions, because a node that was paused doesn't know that its peers had removed it. */
 export interface Exchange {
@@ -43,8 +46,7 @@ export class MissedRefreshes {
   private readonly issuers = new Map<number, true>();
   private readonly storelessTypes = new Set<string>();
   private isComplete = false;
-  private hasAskedPeers = false;
-  private firstExchanges: Promise<unknown> | undefined;
+  private firstRound: 'pending' | 'running' | 'done' = 'pending';
   private syncTimer: NodeJS.Timeout | undefined;
   private hadStrangers = false;
   private isClosed = false;
@@ -53,17 +55,15 @@ export class MissedRefreshes {
 
   /** True if this gateway can tell whether the ticket is revoked. */
   areKnownFor({ issuer, permit }: Pick<TicketContent, 'issuer' | 'permit'>): boolean {
-    if (!this.hasAskedPeers) return false;
+    if (this.firstRound !== 'done') return false;
     return this.isComplete || this.issuers.has(issuer) || this.storelessTypes.has(permit.type);
   }
 
   /** Call this at bootstrap, and with each node that comes up. */
   fetch(node?: string): void {
-    const { parts } = this;
-    if (parts.isJoining()) return;
-    const exchanged = this.firstExchanges && node !== undefined ? this.exchange(node) : undefined;
-    this.firstExchanges ??= this.askPeers();
-    void this.sync(exchanged);
+    if (this.parts.isJoining()) return;
+    if (this.firstRound === 'pending') void this.runFirstRound();
+    else void this.sync(node === undefined ? undefined : this.exchange(node));
   }
 
   /** Applies a peer's refreshes, and returns this node's own. */
@@ -83,7 +83,8 @@ export class MissedRefreshes {
     this.isClosed = true;
   }
 
-  private async sync(exchanged: Promise<void> | undefined, attempt = 1): Promise<void> {
+  /** Resolves after the first attempt. */
+  private async sync(exchanged?: Promise<void>, attempt = 1): Promise<void> {
     const { parts } = this;
     if (this.isClosed) return;
     try {
@@ -103,9 +104,13 @@ export class MissedRefreshes {
     parts.learned();
   }
 
-  private async askPeers(): Promise<void> {
-    await Promise.all(this.parts.nodes().map((node) => this.exchange(node)));
-    this.hasAskedPeers = true;
+  private async runFirstRound(): Promise<void> {
+    this.firstRound = 'running';
+    await Promise.all([
+      ...this.parts.nodes().map((node) => this.exchange(node)),
+      Promise.race([this.sync(), delay(STORE_WAIT_MS, undefined, { ref: false })]),
+    ]);
+    this.firstRound = 'done';
     this.parts.learned();
   }
 

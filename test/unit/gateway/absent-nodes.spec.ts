@@ -37,6 +37,23 @@ it.each([
   expect([nodes['b']!.isOutdated(ticket), ended]).toEqual([true, ['ann on a', 'ann on b']]);
 });
 
+it("relies on a peer's refreshes only once the store has had time to reply", async () => {
+  const missed = new MissedRefreshes({
+    refreshes: { inForce: () => [], apply() {}, syncWithStore: () => new Promise(() => {}) },
+    logger: new Logger(),
+    nodes: () => ['peer'],
+    ask: async () => ({ issuer: 1, inForce: [], isComplete: true }),
+    storelessTypes: () => [],
+    isJoining: () => false,
+    learned() {},
+  });
+  const isKnown = () => missed.areKnownFor({ issuer: 2, permit: { type: 'Room' } as never });
+  missed.fetch();
+  await new Promise(setImmediate);
+  expect(isKnown()).toBe(false);
+  await expect.poll(isKnown).toBe(true);
+});
+
 it('sends clients away only while an outage of the links lasts for ten seconds or more', () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
