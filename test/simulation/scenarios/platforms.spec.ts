@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
 import { AWAITED_MS } from '../../../lib/kernel/durability/replicas/recent-failures.js';
 import { DroppedNodes } from '../../../lib/kernel/durability/store/dropped-nodes.js';
 import { ListCalls } from '../harness/list-calls.js';
@@ -158,6 +159,21 @@ describe("if a worker's host and its replica node both lose the carrier", () => 
     expect(await lengthsOf(others)).toEqual([0]);
     expect(reported.mock.calls.map(([name]) => name).sort()).toEqual(others.sort());
   });
+});
+
+it('waits for its peer after an outage of the carrier that is shorter than a check', async () => {
+  const swarm = carriedLists(1);
+  await swarm.form(2);
+  const [node, peer] = [swarm.nodes[0]!, swarm.nodes[1]!];
+  for (const { key } of swarm.nodes) swarm.carrier.disconnect(key);
+  await swarm.advance(20);
+  swarm.carrier.reconnect(node.key);
+  await swarm.advance(500);
+  const { stall } = (node.kernel as unknown as { assembly: Assembly }).assembly.membership;
+  expect(stall.isStalled).toBe(true);
+  swarm.carrier.reconnect(peer.key);
+  await swarm.advance(5_000);
+  expect(stall.isStalled).toBe(false);
 });
 
 it('declares a node down that has crashed during an outage of the carrier', async () => {
