@@ -205,6 +205,14 @@ export class Placements {
     return [this.members.self, ...this.members.peers()].some(({ info }) => info.types.includes(type));
   }
 
+  /** Returns true if the worker type has hosts, and none of them keeps it in a store. */
+  isUnstored(type: string): boolean {
+    const hosts = [this.members.self, ...this.members.peers()].filter(
+      ({ info }) => info.hosting && info.types.includes(type),
+    );
+    return hosts.length > 0 && !hosts.some(({ info }) => info.store?.types.includes(type) ?? info.hasStore);
+  }
+
   private placementOf(type: string): TypePlacement {
     this.refresh();
     let known = this.byType.get(type);

@@ -1,5 +1,9 @@
-import { describe, expect, it } from 'vitest';
-import { watch } from './support/site.js';
+import { describe, expect, it, vi } from 'vitest';
+import { SwarmWorker } from '../../../lib/index.js';
+import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
+import { memoryStore } from '../../../lib/testing/index.js';
+import { Room } from './support/room.js';
+import { Site, User, watch } from './support/site.js';
 import { VirtualWeb } from './support/virtual-web.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
@@ -44,6 +48,19 @@ it('sends the calls behind one that ends its worker to the next worker, even abo
   const { wallet } = await web.open();
   await web.settle(Promise.all(range(20).map((at) => wallet.call(at % 9 ? 'pay' : 'checkOut', at))), 5_000);
   expect(web.books.applied).toEqual(range(20));
+});
+
+it('creates an ended replicated worker again during a store outage', async () => {
+  @SwarmWorker({ durability: 'backup' })
+  class ReplicatedRoom extends Room {}
+  const store = memoryStore() as StoreBackend;
+  const site = await Site.start({ store, module: { providers: [ReplicatedRoom] } });
+  const grant = { caller: { id: 'ann' }, create: true, call: ['say', 'finish', 'recent'] } as const;
+  const { room } = new User(site, () => site.gateway.ticket('room', ReplicatedRoom, grant).ticket);
+  await room.call('say', 'before');
+  vi.spyOn(store, 'find').mockRejectedValue(new Error('the database is down'));
+  await Promise.all([room.call('finish'), room.call('say', 'after')]);
+  expect(await room.call('recent')).toEqual([expect.stringContaining('after')]);
 });
 
 describe('casts', () => {
