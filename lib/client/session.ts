@@ -70,6 +70,8 @@ export class Session {
   /** The value of the last `opened` notice, by which a gateway recognizes a full cluster restart. */
   private since: unknown;
   private isRouteFailing = false;
+  /** True if a gateway has asked for a new ticket instead of opening the session. */
+  private isUnchecked = false;
   /** Identifies the worker from its creation to its ending, or is empty. Only that worker can recognize a resent call. */
   private incarnation = '';
   private wasOpen = false;
@@ -93,9 +95,9 @@ export class Session {
     return this.requests.size === 0;
   }
 
-  /** True if requests are waiting for a ticket route that is failing. */
+  /** True if requests are waiting for a ticket route that is failing, or for a gateway to check the ticket. */
   get isStalled(): boolean {
-    return this.isRouteFailing && !this.ticket && !this.isIdle;
+    return (this.isUnchecked || (this.isRouteFailing && !this.ticket)) && !this.isIdle;
   }
 
   start(spec: RequestSpec): Request {
@@ -188,13 +190,18 @@ export class Session {
       this.isOpen = this.wasOpen = true;
       this.refusals = 0;
       this.since = value;
+      this.isUnchecked = false;
+      this.parts.report();
       this.flush();
     } else if (kind === 'restarted') {
       // The worker wasn't deleted, so the subscriptions start over, as they would after a reload.
       for (const request of this.requests.values()) request.hasItems = false;
     } else if (kind === 'incarnation') this.setIncarnation(value as string);
-    else if (kind === 'expiring') this.renew();
-    else if (kind === 'changed') this.reset();
+    else if (kind === 'expiring') {
+      this.isUnchecked = !this.isOpen;
+      this.parts.report();
+      this.renew();
+    } else if (kind === 'changed') this.reset();
     else if (kind === 'error') {
       if ((value as Failure).status === 429 && this.parts.makeRoom(this.id)) this.reset();
       else this.end(value as Failure);

@@ -198,6 +198,26 @@ describe('refresh() and full cluster restarts', () => {
     expect(user.fetches).toBeGreaterThan(1);
   });
 
+  it.each(['fails', 'returns the old ticket'])(
+    'keeps a page reconnecting during a store outage if its route %s',
+    async (how) => {
+      const { site, restart } = await stored();
+      const ticket = site.ticket();
+      const user = new User(site, () => ticket);
+      await user.room.call('say', 'before');
+      const status = watch(user.client.status);
+      const read = breakReads();
+      if (how === 'fails') user.route = () => 500;
+      user.site = await restart();
+      const call = user.room.call('say', 'after');
+      await eventually(() => expect(user.fetches).toBeGreaterThan(1));
+      expect(status.items.at(-1)).toMatchObject({ state: 'reconnecting' });
+      read.mockRestore();
+      await call;
+      expect(status.items.at(-1)).toMatchObject({ state: 'connected' });
+    },
+  );
+
   it("doesn't extend a session with a ticket that it can't check", async () => {
     const { site, restart } = await stored();
     const ticket = site.ticket();

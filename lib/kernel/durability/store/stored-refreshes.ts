@@ -52,12 +52,16 @@ export class StoredRefreshes {
    * @throws NodeUnavailableError if the store or all hosts are unavailable
    */
   async save(refresh: StoredRefresh): Promise<void> {
-    try {
-      if (!(await this.run(refresh)) && this.hosts().length === 0) throw new Error('no host is connected');
-    } catch (error) {
+    const { id } = this.parts.members.self.info;
+    const saved = await this.run(refresh).catch((error: unknown) => {
       const reason = `it couldn't save the refresh, so a full cluster restart would undo it: ${messageOf(error)}`;
-      throw new NodeUnavailableError(this.parts.members.self.info.id, reason);
-    }
+      throw new NodeUnavailableError(id, reason);
+    });
+    if (!saved && this.hosts().length === 0)
+      throw new NodeUnavailableError(
+        id,
+        'no host is connected, so the refresh may be lost; try again once one is up',
+      );
   }
 
   /** Uses this node's own store: saves `refresh` if it's given, and otherwise returns the stored ones. */
