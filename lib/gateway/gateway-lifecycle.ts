@@ -10,7 +10,8 @@ import {
 import { HttpAdapterHost } from '@nestjs/core';
 import { createPayloadCodec } from '../common/payload/payload-codec.js';
 import { GuardedLogger } from '../common/runtime/guarded-logger.js';
-import { GATEWAY_TOPIC } from '../nest/monitoring/gateway-meter.js';
+import { GATEWAY_QUERY_MS, GATEWAY_TOPIC } from '../nest/monitoring/gateway-meter.js';
+import { type GatewayQuery, TicketCutoffs } from '../nest/monitoring/ticket-cutoffs.js';
 import { ClientAccess } from '../nest/services/client-access.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import { SwarmRegistry } from '../nest/services/swarm-registry.service.js';
@@ -18,15 +19,12 @@ import { WorkerRefs } from '../nest/services/worker-ref.js';
 import { GATEWAY_OPTIONS, type ResolvedGatewayOptions } from './gateway-options.js';
 import { GatewayServer } from './gateway-server.js';
 import { Isolation } from './isolation.js';
-import { type Exchange, MissedRefreshes } from './missed-refreshes.js';
-import { type Refresh, Refreshes } from './refreshes.js';
+import { MissedRefreshes } from './missed-refreshes.js';
+import { Refreshes } from './refreshes.js';
 import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
 const CLOCK_CHECK_MS = 1_000;
-const QUERY_MS = 5_000;
-
-type GatewayQuery = Refresh | Exchange;
 
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
@@ -35,6 +33,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   readonly refreshes: Refreshes;
   readonly missed: MissedRefreshes;
   private readonly logger = new GuardedLogger(new Logger('SwarmGateway'));
+  private readonly cutoffs = new TicketCutoffs((callerId) => this.server?.refreshed(callerId));
   private builtTickets: Tickets | undefined;
   private clock = { checkedAt: -Infinity, isWrong: false };
   private server: GatewayServer | undefined;
@@ -48,16 +47,17 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   ) {
     this.access = new ClientAccess(holder);
     const ask = (node: string, query: GatewayQuery) =>
-      holder.kernel.monitor.ask(node, GATEWAY_TOPIC, query, QUERY_MS);
+      holder.kernel.monitor.ask(node, GATEWAY_TOPIC, query, GATEWAY_QUERY_MS);
     this.refreshes = new Refreshes({
+      cutoffs: this.cutoffs,
       ticketTtlMs: options.ticketTtlMs,
       nodes: () => this.nodes(),
       ask,
-      refreshed: (callerId) => this.server?.refreshed(callerId),
       load: () => holder.kernel.monitor.loadRefreshes(),
       save: (refresh) => holder.kernel.monitor.saveRefresh(refresh),
     });
     this.missed = new MissedRefreshes({
+      cutoffs: this.cutoffs,
       refreshes: this.refreshes,
       logger: this.logger,
       nodes: () => this.nodes(),
@@ -80,10 +80,10 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
 
   onApplicationBootstrap(): void {
     const { swarm, access, tickets, refreshes, missed, holder, logger } = this;
-    holder.monitor.answerGateway = (value) => {
-      const query = value as GatewayQuery;
-      return 'inForce' in query ? missed.answer(query) : refreshes.answer(query);
-    };
+    // The node has replied to queries since it joined.
+    this.cutoffs.merge(holder.monitor.cutoffs.list());
+    holder.monitor.answerGateway = (query) =>
+      'inForce' in query ? missed.answer(query) : refreshes.answer(query);
     holder.kernel.onEvent((event) => event.type === 'node-up' && missed.fetch(event.node));
     holder.kernel.watchStrangers((isAny) => missed.strangersChecked(isAny));
     missed.fetch();

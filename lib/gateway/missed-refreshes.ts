@@ -2,14 +2,15 @@
 // whenever a node comes up, which is also how a partition ends.
 //
 // A ticket is served only once the gateway has heard from a source that would know of its revocation. That's the store,
-// a peer that has read the store, or the process that issued the ticket, so a new ticket works during a store outage.
+// a peer that has its content, or the process that issued the ticket, so a new ticket works during a store outage.
 import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keepLatest } from '../common/collections/keep-latest.js';
 import { RemoteError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
-import type { Refresh, Refreshes } from './refreshes.js';
+import type { CutoffList, TicketCutoffs } from '../nest/monitoring/ticket-cutoffs.js';
+import type { Refreshes } from './refreshes.js';
 import { OLDER_ISSUER, type TicketContent } from './tickets.js';
 
 const RETRY_MS = 1_000;
@@ -18,21 +19,14 @@ const MAX_ISSUERS = 4_096;
 /** How long a new gateway waits for the store before it relies on its peers, which may have been partitioned. */
 const STORE_WAIT_MS = 2_000;
 
-/** Two gateways send this in both directions, because a node that was paused doesn't know that its peers had removed it. */
-export interface Exchange {
-  readonly issuer: number;
-  readonly inForce: readonly Refresh[];
-  /** True if `inForce` includes the store's refreshes. */
-  readonly isComplete: boolean;
-}
-
 export interface MissedRefreshesParts {
-  readonly refreshes: Pick<Refreshes, 'inForce' | 'apply' | 'syncWithStore'>;
+  readonly cutoffs: TicketCutoffs;
+  readonly refreshes: Pick<Refreshes, 'syncWithStore'>;
   readonly logger: KernelLogger;
   /** Returns the IDs of all nodes, including this one. */
   nodes(): string[];
-  /** Resolves to the result of `answer` on a node, or to `undefined` if it has no gateway. */
-  ask(node: string, query: Exchange): Promise<unknown>;
+  /** Resolves to the node's own list. */
+  ask(node: string, query: CutoffList): Promise<unknown>;
   /** See `StoredRefreshes.storelessTypes`. */
   storelessTypes(): string[];
   isJoining(): boolean;
@@ -45,7 +39,6 @@ export class MissedRefreshes {
   readonly issuer = randomInt(OLDER_ISSUER + 1, 2 ** 48);
   private readonly issuers = new Map<number, true>();
   private readonly storelessTypes = new Set<string>();
-  private isComplete = false;
   private firstRound: 'pending' | 'running' | 'done' = 'pending';
   private syncTimer: NodeJS.Timeout | undefined;
   private hadStrangers = false;
@@ -56,7 +49,7 @@ export class MissedRefreshes {
   /** True if this gateway can tell whether the ticket is revoked. */
   areKnownFor({ issuer, permit }: Pick<TicketContent, 'issuer' | 'permit'>): boolean {
     if (this.firstRound !== 'done') return false;
-    return this.isComplete || this.issuers.has(issuer) || this.storelessTypes.has(permit.type);
+    return this.parts.cutoffs.isComplete || this.issuers.has(issuer) || this.storelessTypes.has(permit.type);
   }
 
   /** Call this at bootstrap, and with each node that comes up. */
@@ -67,7 +60,7 @@ export class MissedRefreshes {
   }
 
   /** Applies a peer's refreshes, and returns this node's own. */
-  answer(query: Exchange): Exchange {
+  answer(query: CutoffList): CutoffList {
     const own = this.own();
     this.merge(query);
     return own;
@@ -87,20 +80,21 @@ export class MissedRefreshes {
   private async sync(exchanged?: Promise<void>, attempt = 1): Promise<void> {
     const { parts } = this;
     if (this.isClosed) return;
+    const wasComplete = parts.cutoffs.isComplete;
     try {
       const types = parts.storelessTypes();
       const [hasStore] = await Promise.all([parts.refreshes.syncWithStore(), exchanged]);
-      if (hasStore) this.isComplete = true;
-      else for (const type of types) this.storelessTypes.add(type);
+      if (!hasStore) for (const type of types) this.storelessTypes.add(type);
     } catch (error) {
       clearTimeout(this.syncTimer);
       this.syncTimer = setTimeout(() => void this.sync(exchanged, attempt + 1), RETRY_MS).unref();
-      if (attempt === WARN_AT_ATTEMPT && !this.isComplete)
+      if (attempt === WARN_AT_ATTEMPT && !parts.cutoffs.isComplete)
         parts.logger.warn(
           `can't read the revoked tickets, so clients need new tickets until the store is available: ${messageOf(error)}`,
         );
-      return;
     }
+    // Nodes without a gateway don't read the store.
+    if (!wasComplete && parts.cutoffs.isComplete) for (const node of parts.nodes()) void this.exchange(node);
     parts.learned();
   }
 
@@ -119,8 +113,7 @@ export class MissedRefreshes {
     const { parts } = this;
     if (this.isClosed || !parts.nodes().includes(node)) return;
     try {
-      const reply = await parts.ask(node, this.own());
-      if (reply) this.merge(reply as Exchange);
+      this.merge((await parts.ask(node, this.own())) as CutoffList);
     } catch (error) {
       // An older release rejects the query, and has no refreshes.
       if (error instanceof RemoteError)
@@ -133,14 +126,13 @@ export class MissedRefreshes {
     }
   }
 
-  private own(): Exchange {
-    return { issuer: this.issuer, inForce: this.parts.refreshes.inForce(), isComplete: this.isComplete };
+  private own(): CutoffList {
+    return { ...this.parts.cutoffs.list(), issuer: this.issuer };
   }
 
-  private merge({ issuer, inForce, isComplete }: Exchange): void {
-    for (const refresh of inForce) this.parts.refreshes.apply(refresh);
-    keepLatest(this.issuers, issuer, true, MAX_ISSUERS);
-    this.isComplete ||= isComplete;
+  private merge(list: CutoffList): void {
+    this.parts.cutoffs.merge(list);
+    if (list.issuer !== undefined) keepLatest(this.issuers, list.issuer, true, MAX_ISSUERS);
     this.parts.learned();
   }
 }

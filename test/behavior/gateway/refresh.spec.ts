@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeUnavailableError, SwarmCluster } from '../../../lib/index.js';
 import { MAX_STORED_REFRESHES } from '../../../lib/kernel/durability/store/stored-refreshes.js';
 import { SharedRows } from '../../../lib/kernel/durability/store/shared-rows.js';
+import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
 import { RawClient, refusal, SESSION } from './support/raw-client.js';
@@ -237,6 +238,26 @@ describe('refresh() and full cluster restarts', () => {
     const next = await Site.start({ joins: peer, store });
     expect([await verdictOn(next, valid), await verdictOn(next, revoked)]).toEqual(['opened', 'expired']);
   });
+
+  it.each(['no store', 'a store outage'])(
+    'learns the revoked tickets from hosts without a gateway, with %s',
+    async (setup) => {
+      const options = { hasGateway: false, ...(setup !== 'no store' && { store: memoryStore() }) };
+      const host = await Site.start(options);
+      const gateway = await Site.start({ joins: host, swarm: CLIENT });
+      const [valid, revoked] = [ticketOf(gateway, 'ann'), ticketOf(gateway, 'ben')];
+      expect(await verdictOn(gateway, revoked)).toBe('opened');
+      await gateway.gateway.refresh('ben');
+      await gateway.close();
+      breakReads();
+      const successor = await Site.start({ ...options, joins: host });
+      const { cutoffs } = successor.app.get(KernelHolder).monitor;
+      await eventually(() => expect(cutoffs.list().inForce).toHaveLength(1));
+      await host.close();
+      const next = await Site.start({ joins: successor, swarm: CLIENT });
+      expect([await verdictOn(next, valid), await verdictOn(next, revoked)]).toEqual(['opened', 'expired']);
+    },
+  );
 
   it('throws without a host, and saves the refresh once a host is up', async () => {
     const gateway = await Site.start({ swarm: CLIENT });

@@ -3,6 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Isolation } from '../../../lib/gateway/isolation.js';
 import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { Refreshes } from '../../../lib/gateway/refreshes.js';
+import { TicketCutoffs } from '../../../lib/nest/monitoring/ticket-cutoffs.js';
 
 it.each([
   ['a', 'b'],
@@ -10,6 +11,7 @@ it.each([
 ])('passes on a missed refresh if only %s notices that %s is back', async (observer, peer) => {
   const ended: string[] = [];
   const nodes: Record<string, Refreshes> = {};
+  const cutoffs: Record<string, TicketCutoffs> = {};
   for (const id of ['a', 'b'])
     nodes[id] = new Refreshes({
       ticketTtlMs: 60_000,
@@ -17,13 +19,14 @@ it.each([
       load: async () => [],
       save: async () => {},
       ask: async (node, query) => nodes[node]!.answer(query),
-      refreshed: (caller) => ended.push(`${caller} on ${id}`),
+      cutoffs: (cutoffs[id] = new TicketCutoffs((caller) => ended.push(`${caller} on ${id}`))),
     });
   const permit = { callerId: 'ann', name: 'room' };
   const ticket = { permit, stamp: nodes['b']!.stampFor(permit) };
   await nodes['a']!.refresh('ann');
   const missedOf = (id: string): MissedRefreshes =>
     new MissedRefreshes({
+      cutoffs: cutoffs[id]!,
       refreshes: nodes[id]!,
       logger: new Logger(),
       nodes: () => [peer],
@@ -39,7 +42,8 @@ it.each([
 
 it("relies on a peer's refreshes only once the store has had time to reply", async () => {
   const missed = new MissedRefreshes({
-    refreshes: { inForce: () => [], apply() {}, syncWithStore: () => new Promise(() => {}) },
+    cutoffs: new TicketCutoffs(),
+    refreshes: { syncWithStore: () => new Promise(() => {}) },
     logger: new Logger(),
     nodes: () => ['peer'],
     ask: async () => ({ issuer: 1, inForce: [], isComplete: true }),

@@ -47,6 +47,7 @@ const GRANT: Grant<Room> = {
 export interface SiteOptions extends Partial<SwarmGatewayOptions> {
   readonly cluster?: string;
   readonly joins?: Site;
+  readonly hasGateway?: boolean;
   readonly store?: StateStore;
   readonly swarm?: SwarmModuleOptions;
   readonly adapter?: AbstractHttpAdapter;
@@ -70,6 +71,7 @@ export class Site {
       joins,
       cluster = joins?.cluster ?? randomUUID(),
       store,
+      hasGateway = true,
       swarm: more,
       adapter,
       module,
@@ -89,7 +91,7 @@ export class Site {
       ...module,
       imports: [
         swarm,
-        SwarmGatewayModule.forRoot({ secret: SECRET, ...gateway }),
+        ...(hasGateway ? [SwarmGatewayModule.forRoot({ secret: SECRET, ...gateway })] : []),
         ...(module?.imports ?? []),
       ],
       providers: [Room, Unkeyed, Probe, ...(module?.providers ?? [])],
