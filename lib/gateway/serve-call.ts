@@ -42,20 +42,30 @@ export function serveCall(exchange: Exchange, data: unknown): void {
 }
 
 async function sendKeyed(exchange: Exchange, send: (ref: WorkerRef) => Promise<unknown>): Promise<unknown> {
-  const { frame, session, outbox } = exchange;
+  const { frame, session } = exchange;
   const { incarnation, isRepeat } = frame;
   if (isRepeat) return send(session.refTo(incarnation, true));
   // No resend of this call can have run, or will.
   if (incarnation === '' || incarnation === session.endedIncarnation) return send(session.callerRef);
+  // A running worker shows whether the incarnation has ended, even during a store outage.
+  if (session.canRecreate) {
+    await ruleOutResend(exchange);
+    await session.recreate(timeLeftFor(exchange));
+  }
   try {
     return await send(session.refTo(incarnation, false));
   } catch (error) {
     if (!(error instanceof WorkerNotFoundError)) throw error;
   }
-  // A resend may be what ended the worker. A client closes its connection before it resends, so a pong rules that out.
-  if (!(await outbox.pacer.roundTrip(timeLeftFor(exchange))) || session.isClosed) throw new Refusal(NOT_SENT);
+  await ruleOutResend(exchange);
   session.endedIncarnation = incarnation;
   return send(session.callerRef);
+}
+
+/** A resend may be what ended the worker. A client closes its connection before it resends, so a pong rules that out. */
+async function ruleOutResend(exchange: Exchange): Promise<void> {
+  const { session, outbox } = exchange;
+  if (!(await outbox.pacer.roundTrip(timeLeftFor(exchange))) || session.isClosed) throw new Refusal(NOT_SENT);
 }
 
 /** @throws Refusal if the frame was delayed past its deadline, because the client may have acted on its failure since */

@@ -17,7 +17,7 @@ import type { OpenedTicket } from './tickets.js';
 /** A token that is about to expire yields ever shorter tickets, so these aren't renewed early. */
 const MIN_RENEWABLE_MS = 1_000;
 /** How long a session waits before it asks for a new ticket, which the gateway can check without the store. */
-const PATIENCE_MS = 1_000;
+const NEW_TICKET_AFTER_MS = 1_000;
 
 export interface SessionParts {
   readonly swarm: SwarmRegistry;
@@ -70,8 +70,19 @@ export class Session {
     return this.parts.access.fencesResends(this.permit.type);
   }
 
+  /** True if the worker is missing, and creating it needs no store, unlike looking for it. */
+  get canRecreate(): boolean {
+    const { name, type, create } = this.permit;
+    return !!create && this.parts.access.isMissingUnstored(name, type);
+  }
+
+  async recreate(timeoutMs: number): Promise<void> {
+    const { name, type, create } = this.permit;
+    await this.parts.swarm.registerOrGet(name, type, create?.args, { timeoutMs });
+  }
+
   wait(frame: OpenFrame): void {
-    this.waiting = { frame, timer: setTimeout(() => this.notify('expiring'), PATIENCE_MS) };
+    this.waiting = { frame, timer: setTimeout(() => this.notify('expiring'), NEW_TICKET_AFTER_MS) };
   }
 
   /** Tells the client that it can send its requests. A session that has been open before doesn't recreate a deleted worker. */

@@ -253,6 +253,11 @@ export class KernelNode implements Kernel {
     return this.runningNode().index.lookup(name);
   }
 
+  isMissingUnstored(name: string, type: string): boolean {
+    const { index, storedNames, placements } = this.runningNode();
+    return !index.get(name) && storedNames !== undefined && !placements.isStoredAnywhere(type);
+  }
+
   *rows({ prefix, type, node, group }: RowFilter): IterableIterator<RegistryRow> {
     const { index } = this.runningNode();
     for (const row of group === undefined ? index.listedRows() : index.membersOf(group)) {

@@ -94,6 +94,8 @@ export interface Kernel {
    * Returns the name's row from the local copy of the registry, or `undefined` if its worker isn't running.
    */
   lookup(name: string): RegistryRow | undefined;
+  /** True if a message to the name would wait for a store lookup, although workers of this type aren't stored. */
+  isMissingUnstored(name: string, type: string): boolean;
   rows(filter: RowFilter): IterableIterator<RegistryRow>;
   count(): number;
   /** Returns a page of a type's running and sleeping workers. */

@@ -205,12 +205,12 @@ export class Placements {
     return [this.members.self, ...this.members.peers()].some(({ info }) => info.types.includes(type));
   }
 
-  /** Returns true if the worker type has hosts, and none of them keeps it in a store. */
-  isUnstored(type: string): boolean {
-    const hosts = [this.members.self, ...this.members.peers()].filter(
-      ({ info }) => info.hosting && info.types.includes(type),
+  /** Returns true if any host keeps the worker type in a store. */
+  isStoredAnywhere(type: string): boolean {
+    return [this.members.self, ...this.members.peers()].some(
+      ({ info }) =>
+        info.hosting && info.types.includes(type) && (info.store?.types.includes(type) ?? info.hasStore),
     );
-    return hosts.length > 0 && !hosts.some(({ info }) => info.store?.types.includes(type) ?? info.hasStore);
   }
 
   private placementOf(type: string): TypePlacement {

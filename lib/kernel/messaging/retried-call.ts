@@ -81,7 +81,7 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
     private readonly retries: Retries,
     private readonly caller: ReplyTarget,
     private readonly key: string | undefined,
-    readonly isFirstRegistration: OutgoingCall['isFirstRegistration'],
+    private readonly isFirstRegistration: OutgoingCall['isFirstRegistration'],
   ) {}
 
   /** Takes charge of a call's first message, whose reply target leads to this object. */

@@ -86,8 +86,6 @@ export interface RouterParts extends RemoteMessagesParts {
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** True if the application has a store, so a worker without a row may be asleep. */
   readonly hasStore: boolean | undefined;
-  /** See `Placements.isUnstored`. */
-  isUnstored(type: string): boolean;
   /**
    * Returns the node that coordinates a name, if that node is a peer and has a store. The coordinator can
    * find the worker and wake it.
@@ -597,16 +595,7 @@ export class Router {
     error: SwarmError,
     failures: number,
   ): Promise<void> {
-    const { runtime, index, isUnstored } = this.parts;
-    // The store may have another worker of that name, but not the one that such a call is for.
-    const hasEnded = ({ sender, workerType }: Message): boolean =>
-      sender?.isFirstRegistration !== undefined && workerType !== undefined && isUnstored(workerType);
-    if (!index.get(name))
-      this.parked.refuse(
-        name,
-        (message) => isEarlier(message) && hasEnded(message),
-        () => new WorkerNotFoundError(name),
-      );
+    const { runtime } = this.parts;
     const delayMs = backoffMs(OUTAGE_RETRY_MS, failures, OUTAGE_RETRY_MAX_MS);
     const neededUntil = runtime.now() + 2 * delayMs + OUTAGE_RETRY_MS;
     // A call from another node has no sender here. It reached this node just as its worker fell asleep.

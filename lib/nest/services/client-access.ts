@@ -76,6 +76,11 @@ export class ClientAccess {
     return rowIfRunning(this.holder.kernelIfBuilt(), name)?.registration;
   }
 
+  /** See `Kernel.isMissingUnstored`. */
+  isMissingUnstored(name: string, type: string): boolean {
+    return this.holder.kernel.isMissingUnstored(name, type);
+  }
+
   /** Returns the registration that a ref from `locate()` or `registerOrGet()` was created for. */
   registrationOf(ref: WorkerRef): string | undefined {
     return new WorkerRefs(this.holder).describe(ref)?.registration;

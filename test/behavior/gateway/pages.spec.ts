@@ -1,12 +1,16 @@
 import { describe, expect, it, vi } from 'vitest';
-import { SwarmWorker } from '../../../lib/index.js';
+import { SwarmRegistry, SwarmWorker } from '../../../lib/index.js';
 import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
 import { memoryStore } from '../../../lib/testing/index.js';
-import { Room } from './support/room.js';
-import { Site, User, watch } from './support/site.js';
+import { watch } from './support/site.js';
 import { VirtualWeb } from './support/virtual-web.js';
+import { Books, Wallet } from './support/wallet.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
+
+@SwarmWorker({ type: 'Wallet', durability: 'backup' })
+class ReplicatedWallet extends Wallet {}
+const REPLICATED = { providers: [ReplicatedWallet, Books] };
 
 describe('a call that an abandoned connection delivers late', () => {
   it.each([
@@ -30,17 +34,21 @@ describe('a call that an abandoned connection delivers late', () => {
     },
   );
 
-  it("doesn't run after its resend has ended the worker", async () => {
-    const web = await VirtualWeb.start();
-    const { wallet, line } = await web.open();
-    line.stall();
-    await web.settle(wallet.call('checkOut', 'once'));
-    // The close frame never arrives.
-    line.up.chunks.length = 2;
-    line.stall(false);
-    await web.advance(1_000);
-    expect([web.gateways[0]?.meter.requests.get('call'), web.books.applied]).toEqual([2, ['once']]);
-  });
+  it.each([false, true])(
+    "doesn't run after its resend has ended the replicated worker (with a store: %s)",
+    async (hasStore) => {
+      const web = await VirtualWeb.start({ module: REPLICATED, store: hasStore ? memoryStore() : undefined });
+      const { wallet, line } = await web.open();
+      line.stall();
+      await web.settle(wallet.call('checkOut', 'once'));
+      // The close frame never arrives.
+      line.up.chunks.length = 2;
+      line.stall(false);
+      await web.advance(1_000);
+      expect([web.gateways[0]?.meter.requests.get('call'), web.books.applied]).toEqual([2, ['once']]);
+      expect(web.site.app.get(SwarmRegistry).count()).toBe(0);
+    },
+  );
 });
 
 it('sends the calls behind one that ends its worker to the next worker, even above the limit of requests', async () => {
@@ -50,17 +58,23 @@ it('sends the calls behind one that ends its worker to the next worker, even abo
   expect(web.books.applied).toEqual(range(20));
 });
 
-it('creates an ended replicated worker again during a store outage', async () => {
-  @SwarmWorker({ durability: 'backup' })
-  class ReplicatedRoom extends Room {}
-  const store = memoryStore() as StoreBackend;
-  const site = await Site.start({ store, module: { providers: [ReplicatedRoom] } });
-  const grant = { caller: { id: 'ann' }, create: true, call: ['say', 'finish', 'recent'] } as const;
-  const { room } = new User(site, () => site.gateway.ticket('room', ReplicatedRoom, grant).ticket);
-  await room.call('say', 'before');
-  vi.spyOn(store, 'find').mockRejectedValue(new Error('the database is down'));
-  await Promise.all([room.call('finish'), room.call('say', 'after')]);
-  expect(await room.call('recent')).toEqual([expect.stringContaining('after')]);
+describe.each([
+  ['fails', () => Promise.reject(new Error('the database is down'))],
+  ['hangs', () => new Promise<never>(() => {})],
+])('while the store %s, a call creates an ended replicated worker again', (_, find) => {
+  it.each([false, true])('without waiting for a lookup (one is already running: %s)', async (isRunning) => {
+    const store = memoryStore() as StoreBackend;
+    const web = await VirtualWeb.start({ module: REPLICATED, store });
+    const { wallet } = await web.open();
+    vi.spyOn(store, 'find').mockImplementation(find);
+    await web.settle(wallet.call('checkOut', 'before'));
+    const swarm = web.site.app.get(SwarmRegistry);
+    const other = isRunning && swarm.call('wallet', 'pay', 'other', { idempotencyKey: 'key' });
+    const paid = wallet.call('pay', 'after');
+    await web.advance(2_000);
+    expect(web.books.applied).toEqual(isRunning ? ['before', 'other', 'after'] : ['before', 'after']);
+    await Promise.all([paid, other]);
+  });
 });
 
 describe('casts', () => {

@@ -53,8 +53,6 @@ export interface CallTarget {
 
 /** Decides on the attempts of a call that this node has made and may retry. */
 export interface CallSender {
-  /** See `OutgoingCall.isFirstRegistration`. */
-  readonly isFirstRegistration?: ((registration: string) => boolean) | undefined;
   /** Sets `message.attempt` for a target. Returns false if it has failed the message instead. */
   prepare(message: Message, target: CallTarget): boolean;
 }

@@ -139,7 +139,7 @@ export class VirtualWeb {
     useVirtualTime();
     const web = new VirtualWeb();
     const site = (web.site = await web.settle(
-      Site.start({ ...options, module: { providers: [Wallet, Books] } }),
+      Site.start({ module: { providers: [Wallet, Books] }, ...options }),
     ));
     const { access, tickets, refreshes, options: resolved } = site.app.get(GatewayLifecycle);
     const services = {

@@ -120,7 +120,6 @@ export class MessagingNode {
       dropped: (name: string, pattern: string, reason: string) =>
         void this.dropped.push(`${name} ${pattern}: ${reason}`),
       warn: (line: string) => void this.warnings.push(line),
-      isUnstored: () => true,
       ...{ hasStore: false, coordinatorWithStore: undefined, storeFailureOf: undefined, observer: undefined },
       ...{ hasSuccessor: undefined, reasonNotRunning: undefined, isFinishing: undefined },
       calledOrphans: undefined,
