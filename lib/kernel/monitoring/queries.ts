@@ -53,8 +53,8 @@ export class Queries {
   async ask(node: NodeId, topic: string, data: unknown, timeoutMs: number): Promise<unknown> {
     const { self, runtime, transport, codec, refs } = this.parts;
     if (node === self) return this.queryHandler(topic, data);
-    if (!this.canAsk(node))
-      throw new NotHandledError(node, "the node isn't connected, or is too old to support queries");
+    if (transport.protocolOf(node) === undefined) throw new NotHandledError(node, "the node isn't connected");
+    if (!this.canAsk(node)) throw new NotHandledError(node, 'the node is too old to support queries');
     const body = this.encode(node, data);
     const pending = (this.pending ??= new PendingRequests(runtime));
     const answer = await new Promise<QueryAnswerFrame | undefined>((resolve, reject) => {
