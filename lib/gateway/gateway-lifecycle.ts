@@ -10,9 +10,8 @@ import {
 import { HttpAdapterHost } from '@nestjs/core';
 import { createPayloadCodec } from '../common/payload/payload-codec.js';
 import { GuardedLogger } from '../common/runtime/guarded-logger.js';
-import { GATEWAY_QUERY_MS, GATEWAY_TOPIC } from '../nest/monitoring/gateway-meter.js';
-import { type GatewayQuery, TicketCutoffs } from '../nest/monitoring/ticket-cutoffs.js';
 import { ClientAccess } from '../nest/services/client-access.js';
+import type { GatewayQuery } from '../nest/services/gateway-queries.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
 import { SwarmRegistry } from '../nest/services/swarm-registry.service.js';
 import { WorkerRefs } from '../nest/services/worker-ref.js';
@@ -33,7 +32,6 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
   readonly refreshes: Refreshes;
   readonly missed: MissedRefreshes;
   private readonly logger = new GuardedLogger(new Logger('SwarmGateway'));
-  private readonly cutoffs = new TicketCutoffs((callerId) => this.server?.refreshed(callerId));
   private builtTickets: Tickets | undefined;
   private clock = { checkedAt: -Infinity, isWrong: false };
   private server: GatewayServer | undefined;
@@ -46,10 +44,10 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     private readonly http: HttpAdapterHost,
   ) {
     this.access = new ClientAccess(holder);
-    const ask = (node: string, query: GatewayQuery) =>
-      holder.kernel.monitor.ask(node, GATEWAY_TOPIC, query, GATEWAY_QUERY_MS);
+    const { cutoffs } = holder.gatewayQueries;
+    const ask = (node: string, query: GatewayQuery) => holder.gatewayQueries.ask(node, query);
     this.refreshes = new Refreshes({
-      cutoffs: this.cutoffs,
+      cutoffs,
       ticketTtlMs: options.ticketTtlMs,
       nodes: () => this.nodes(),
       ask,
@@ -57,7 +55,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
       save: (refresh) => holder.kernel.monitor.saveRefresh(refresh),
     });
     this.missed = new MissedRefreshes({
-      cutoffs: this.cutoffs,
+      cutoffs,
       refreshes: this.refreshes,
       logger: this.logger,
       nodes: () => this.nodes(),
@@ -80,10 +78,10 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
 
   onApplicationBootstrap(): void {
     const { swarm, access, tickets, refreshes, missed, holder, logger } = this;
-    // The node has replied to queries since it joined.
-    this.cutoffs.merge(holder.monitor.cutoffs.list());
-    holder.monitor.answerGateway = (query) =>
-      'inForce' in query ? missed.answer(query) : refreshes.answer(query);
+    holder.gatewayQueries.gateway = {
+      answer: (query) => ('inForce' in query ? missed.answer(query) : refreshes.answer(query)),
+      refreshed: (callerId) => this.server?.refreshed(callerId),
+    };
     holder.kernel.onEvent((event) => event.type === 'node-up' && missed.fetch(event.node));
     holder.kernel.watchStrangers((isAny) => missed.strangersChecked(isAny));
     missed.fetch();

@@ -9,7 +9,7 @@ import { keepLatest } from '../common/collections/keep-latest.js';
 import { RemoteError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
-import type { CutoffList, TicketCutoffs } from '../nest/monitoring/ticket-cutoffs.js';
+import type { CutoffList, TicketCutoffs } from '../nest/services/ticket-cutoffs.js';
 import type { Refreshes } from './refreshes.js';
 import { OLDER_ISSUER, type TicketContent } from './tickets.js';
 

@@ -5,7 +5,7 @@
 import { NodeUnavailableError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
 import type { StoredRefresh, StoredRefreshes } from '../kernel/durability/store/stored-refreshes.js';
-import type { Refresh, TicketCutoffs } from '../nest/monitoring/ticket-cutoffs.js';
+import type { Refresh, TicketCutoffs } from '../nest/services/ticket-cutoffs.js';
 import type { Permit } from './permit.js';
 import { MAX_SKEW_MS } from './tickets.js';
 

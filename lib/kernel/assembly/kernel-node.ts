@@ -445,7 +445,7 @@ export class KernelNode implements Kernel {
         { ...this.parts, options: this.options, runtime: this.runtime, events: this.events, transport },
         bound,
         () => this.viewChanged(),
-        (topic, data) => this.monitor.queryHandler(topic, data),
+        (topic, data) => this.monitor.onQuery(topic, data),
       );
       return transportHandler(this.assembly);
     });

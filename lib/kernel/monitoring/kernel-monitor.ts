@@ -16,8 +16,8 @@ import type { RelayBacklog } from '../workers/api/relay-definitions.interface.js
 
 /** Available as soon as the node is listening, and during shutdown. */
 export class KernelMonitor {
-  /** Handles incoming queries. */
-  queryHandler: QueryHandler = (topic) => {
+  private readonly topicHandlers = new Map<string, (data: unknown) => unknown>();
+  private queryHandler: QueryHandler = (topic) => {
     throw new Error(`This node has no handler for the query "${topic}"`);
   };
 
@@ -123,5 +123,15 @@ export class KernelMonitor {
   /** Sets the handler for incoming queries. Until it's set, every query fails. */
   answerQueries(queryHandler: QueryHandler): void {
     this.queryHandler = queryHandler;
+  }
+
+  /** Sets a separate handler for one topic. */
+  answerTopic(topic: string, handler: (data: unknown) => unknown): void {
+    this.topicHandlers.set(topic, handler);
+  }
+
+  onQuery(topic: string, data: unknown): unknown {
+    const handler = this.topicHandlers.get(topic);
+    return handler ? handler(data) : this.queryHandler(topic, data);
   }
 }

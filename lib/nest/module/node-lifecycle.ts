@@ -161,6 +161,7 @@ export class SwarmNodeLifecycle {
     this.holder.propagator = propagator;
     const tools = { runtime: parts.runtime, codec };
     this.holder.setKernel(kernel, (instance) => explorer.definitionFor(instance), monitor, tools);
+    this.holder.gatewayQueries.listen(this.logger);
     given.nodeBuilt?.(() => this.stop());
   }
 

@@ -2,10 +2,6 @@
 export const GATEWAY_REFUSALS = ['origin', 'ticket', 'forbidden', 'malformed', 'limit', 'slow'] as const;
 export type GatewayRefusal = (typeof GATEWAY_REFUSALS)[number];
 
-/** The topic of a `GatewayQuery`. */
-export const GATEWAY_TOPIC = 'gateway';
-export const GATEWAY_QUERY_MS = 5_000;
-
 /** The counters of a node's gateway. */
 export class GatewayMeter {
   connections = 0;

@@ -11,14 +11,13 @@ import { MAX_LISTED_WORKERS, type StoreReport } from './activity-report.js';
 import { EventLoopDelay } from './event-loop-delay.js';
 import { EventSummaries } from './event-summaries.js';
 import { FailureCounts } from './failure-counts.js';
-import { GATEWAY_QUERY_MS, GATEWAY_TOPIC, type GatewayMeter } from './gateway-meter.js';
+import type { GatewayMeter } from './gateway-meter.js';
 import { HourlyCounts } from './hourly-counts.js';
 import { LoadSamples, SAMPLE_INTERVAL_MS } from './load-samples.js';
 import { Meters } from './meters.js';
 import { type JobLoad, prometheusText } from './metrics.js';
 import { Topic, type NodeReport, type ReportQuery, type WorkerReport } from './node-report.js';
 import { NodeLogger } from './node-logger.js';
-import { type GatewayQuery, TicketCutoffs } from './ticket-cutoffs.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 
 export interface NodeMonitorParts {
@@ -37,8 +36,6 @@ export class NodeMonitor {
   readonly meters: Meters;
   /** Set by the gateway, if the application has one. */
   gateway: GatewayMeter | undefined;
-  answerGateway: ((query: GatewayQuery) => unknown) | undefined;
-  readonly cutoffs = new TicketCutoffs();
   private readonly events = new EventSummaries();
   private readonly dropped = new HourlyCounts();
   private readonly conflicts = new HourlyCounts();
@@ -57,10 +54,7 @@ export class NodeMonitor {
   /** Attaches the monitor to a node. Call this before the node starts. */
   observe(kernel: Kernel): void {
     this.kernel = kernel;
-    kernel.onEvent((event) => {
-      this.eventHappened(event);
-      if (event.type === 'node-up' && !this.answerGateway) this.passOnCutoffs(kernel, event.node);
-    });
+    kernel.onEvent((event) => this.eventHappened(event));
     kernel.monitor.answerQueries((topic, data) => this.answer(kernel, topic, data));
   }
 
@@ -168,27 +162,12 @@ export class NodeMonitor {
         return kernel.monitor.taskSearch().failingOfNode();
       case Topic.failedWake:
         return kernel.monitor.failedWakes().find(({ name }) => name === data);
-      case GATEWAY_TOPIC:
-        return this.answerGateway
-          ? this.answerGateway(data as GatewayQuery)
-          : this.cutoffs.answer(data as GatewayQuery);
       case Topic.drain:
         this.drain(kernel);
         return true;
       default:
         throw new Error(`this version of nestjs-swarm does not support the query "${topic}"`);
     }
-  }
-
-  /** The hosts may be replaced while no gateway is running. Every other node sends the list too, so there is no retry. */
-  private passOnCutoffs(kernel: Kernel, node: string): void {
-    const list = this.cutoffs.list();
-    if (list.inForce.length === 0 && !list.isComplete) return;
-    kernel.monitor
-      .ask(node, GATEWAY_TOPIC, list, GATEWAY_QUERY_MS)
-      .catch((error: unknown) =>
-        this.parts.logger.debug(`${node} didn't take the revoked tickets: ${messageOf(error)}`),
-      );
   }
 
   private workerReport(kernel: Kernel, name: string): WorkerReport | undefined {

@@ -9,6 +9,7 @@ import type { SwarmEvent } from '../../common/events/index.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { GuardedLogger } from '../../common/runtime/guarded-logger.js';
+import { GatewayQueries } from './gateway-queries.js';
 import { OptionWarnings } from './option-warnings.js';
 import { yieldIfDue } from './yield-if-due.js';
 import { RegistryChanges } from './registry-changes.js';
@@ -41,6 +42,7 @@ export class KernelHolder {
   propagator: ContextPropagator | undefined;
   readonly optionWarnings = new OptionWarnings(new GuardedLogger(new Logger('Swarm')));
   readonly presence = new NodePresence(this);
+  readonly gatewayQueries = new GatewayQueries(this);
   private built:
     | {
         readonly kernel: Kernel;

@@ -251,7 +251,7 @@ describe('refresh() and full cluster restarts', () => {
       await gateway.close();
       breakReads();
       const successor = await Site.start({ ...options, joins: host });
-      const { cutoffs } = successor.app.get(KernelHolder).monitor;
+      const { cutoffs } = successor.app.get(KernelHolder).gatewayQueries;
       await eventually(() => expect(cutoffs.list().inForce).toHaveLength(1));
       await host.close();
       const next = await Site.start({ joins: successor, swarm: CLIENT });

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Isolation } from '../../../lib/gateway/isolation.js';
 import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { Refreshes } from '../../../lib/gateway/refreshes.js';
-import { TicketCutoffs } from '../../../lib/nest/monitoring/ticket-cutoffs.js';
+import { TicketCutoffs } from '../../../lib/nest/services/ticket-cutoffs.js';
 
 it.each([
   ['a', 'b'],

@@ -12,8 +12,6 @@ export interface CutoffList {
   readonly isComplete: boolean;
 }
 
-export type GatewayQuery = Refresh | CutoffList;
-
 /**
  * The cutoffs of `gateway.refresh()`. Every node keeps them, so that they outlive the gateways for as long as the
  * workers' state does.
@@ -69,14 +67,6 @@ export class TicketCutoffs {
   merge({ inForce, isComplete }: CutoffList): void {
     this.apply(inForce);
     this.isComplete ||= isComplete;
-  }
-
-  /** Handles a query on a node without a gateway. For a peer's list, returns this node's own. */
-  answer(query: GatewayQuery): CutoffList | undefined {
-    if (!('inForce' in query)) return void this.apply([query]);
-    const own = this.list();
-    this.merge(query);
-    return own;
   }
 
   private exactly(callerId: string, name: string): number {
