@@ -2,7 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { SwarmRegistry, SwarmWorker } from '../../../lib/index.js';
 import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
 import { memoryStore } from '../../../lib/testing/index.js';
-import { watch } from './support/site.js';
+import { Room } from './support/room.js';
+import { Site, User, watch } from './support/site.js';
 import { VirtualWeb } from './support/virtual-web.js';
 import { Books, Wallet } from './support/wallet.js';
 
@@ -75,6 +76,19 @@ describe.each([
     expect(web.books.applied).toEqual(isRunning ? ['before', 'other', 'after'] : ['before', 'after']);
     await Promise.all([paid, other]);
   });
+});
+
+it('creates an ended replicated worker again for a queued call during a store outage', async () => {
+  @SwarmWorker({ durability: 'backup' })
+  class ReplicatedRoom extends Room {}
+  const store = memoryStore() as StoreBackend;
+  const site = await Site.start({ store, module: { providers: [ReplicatedRoom] } });
+  const grant = { caller: { id: 'ann' }, create: true, call: ['say', 'finish', 'recent'] } as const;
+  const { room } = new User(site, () => site.gateway.ticket('room', ReplicatedRoom, grant).ticket);
+  await room.call('say', 'before');
+  vi.spyOn(store, 'find').mockRejectedValue(new Error('the database is down'));
+  await Promise.all([room.call('finish'), room.call('say', 'after')]);
+  expect(await room.call('recent')).toEqual([expect.stringContaining('after')]);
 });
 
 describe('casts', () => {
