@@ -124,6 +124,12 @@ describe('what Nest does not document', () => {
   });
 });
 
+it('declares no generator function inside a function, because only a major GC frees its hidden classes', () => {
+  expect(
+    allSources.filter(({ text }) => /^ +(async )?function\*/m.test(text)).map(({ path }) => path),
+  ).toEqual([]);
+});
+
 describe('the kernel', () => {
   const kernel = sources
     .filter(({ layer }) => layer.startsWith('kernel/'))
