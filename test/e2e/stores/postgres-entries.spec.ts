@@ -2,6 +2,7 @@
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeRuntime } from '../../../lib/common/runtime/node-runtime.js';
+import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { StoredWorkers } from '../../../lib/kernel/durability/store/stored-workers.js';
 import type { SaveRequest } from '../../../lib/stores/index.js';
 import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
@@ -9,7 +10,7 @@ import { codeBelow } from '../../package/support/pages.js';
 import { encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
-import { firstSave, stateWithReminder } from './support/requests.js';
+import { firstSave, stateOf, stateWithReminder } from './support/requests.js';
 import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { dueNames } from './support/node-store.js';
@@ -261,6 +262,53 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     expect(await node.save(saves, TIMEOUT_MS)).toMatchObject([{ isDone: true }, { failure: 'rejected' }]);
     expect(await node.find(['bad'], TIMEOUT_MS)).toMatchObject([{ revision: 3 }]);
     expect(await entriesOf(node, 'bad')).toEqual([entryOf(2), entryOf(3)]);
+  });
+
+  it.each([1, 2, 3])('saves any text in a batch of names, keys, and states (seed %i)', async (seed) => {
+    const { node, pool } = connect();
+    const random = seededRandom(seed);
+    const pieces = [...'\t\n\r\\"\',{} aé😀\x1E\x1F', '\\n', '\\N', 'NULL', '$2'];
+    const text = () =>
+      Array.from({ length: random() * 5 }, () => pieces[Math.floor(random() * pieces.length)]).join('');
+    await node.prepareEntries(TIMEOUT_MS);
+    const query = vi.spyOn(pool, 'query');
+    for (let round = 0; round < 30; round++) {
+      const workers = Array.from({ length: 2 + random() * 4 }, (_, at) => ({
+        claim: { name: `${text()}-${round}-${at}-${text()}`, node: `a${text()}` },
+        state: { [text()]: text(), long: text().repeat(50) },
+        written: [{ ...entryOf(1, text(), text()), field: text() }],
+      }));
+      await node.claim(
+        workers.map(({ claim }) => Object.assign(firstClaim(claim.name), claim)),
+        TIMEOUT_MS,
+      );
+      const saves = workers.map(({ claim, state, written }) =>
+        Object.assign(entrySave(claim.name, 1, { replacesAll: true, written }), claim, {
+          state: encoded(state),
+        }),
+      );
+      query.mockClear();
+      expect(await node.save(saves, TIMEOUT_MS)).toEqual(saves.map(() => ({ isDone: true })));
+
+      // A failed batch is retried row by row, which would hide a broken statement.
+      const sent = query.mock.calls.filter((call) => JSON.stringify(call).includes('saved_at = now()'));
+      const claims = workers.map(({ claim }) => claim.name + claim.node).join();
+      expect(sent).toHaveLength(claims.includes('\x1E') || claims.includes('\x1F') ? 2 : 1);
+      for (const { claim, state, written } of workers)
+        expect([await stateOf(node, claim.name), await entriesOf(node, claim.name)]).toEqual([
+          state,
+          written,
+        ]);
+    }
+  });
+
+  it('saves a batch through a view of a renamed table', async () => {
+    const { node, schema } = connect();
+    for (const name of 'ab') await firstSave(node, name, {});
+    await operator.query(`alter table ${schema}.workers rename to renamed;
+      create view ${schema}.workers as table ${schema}.renamed`);
+    const saves = Array.from('ab', (name) => ({ name, fence: 1, node: 'a', revision: 2, state: encoded(2) }));
+    expect(await node.save(saves, TIMEOUT_MS)).toEqual([{ isDone: true }, { isDone: true }]);
   });
 
   it.each([1, 3])(

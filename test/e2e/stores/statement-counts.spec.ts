@@ -104,7 +104,7 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('a worker with incrementa
     const sent = query.mock.calls
       .map(([statement]) => statement as unknown as { name?: string; values: Array<string | null> })
       .filter(({ values }) =>
-        values.some((value) => names.includes(value!) || value?.startsWith('@deleted-')),
+        values.some((value) => ['@deleted-', ...names].some((name) => value?.includes(name))),
       );
     query.mockRestore();
     return { statements: sent.length, unprepared: sent.filter(({ name }) => !name).length };

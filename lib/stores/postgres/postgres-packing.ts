@@ -1,0 +1,28 @@
+// Sends a batch of saves as one text parameter, which costs both sides less than hundreds of parameters.
+//
+// Nothing is escaped. The separators are control characters that valid JSON can't contain, even as whitespace.
+import type { RowRemoval } from '../backend/store-backend.js';
+
+const ROW_SEPARATOR = '\x1E';
+const CELL_SEPARATOR = '\x1F';
+const SEPARATOR = new RegExp(`[${ROW_SEPARATOR}${CELL_SEPARATOR}]`);
+
+/** Leaves out a request with a separator in its `name` or `node`. No other column may be free text. An empty cell is null. */
+export function packedRequestsOf(columns: readonly string[], requests: readonly RowRemoval[]): string {
+  return requests
+    .filter(({ name, node }) => !SEPARATOR.test(name) && !SEPARATOR.test(node))
+    .map((request) => columns.map((column) => request[column as keyof RowRemoval]).join(CELL_SEPARATOR))
+    .join(ROW_SEPARATOR);
+}
+
+/**
+ * Returns the query that splits `$2` into requests. The innermost subquery hides their number, or PostgreSQL would plan small batches
+ * again. With `offset 0`, each cell is split off and parsed only once.
+ */
+export function unpackedRequests(types: Readonly<Record<string, string>>): string {
+  const typed = Object.entries(types).map(([column, type], at) => `cells[${at + 1}]::${type} as ${column}`);
+  const rows = `unnest(string_to_array((select $2::text), chr(${ROW_SEPARATOR.charCodeAt(0)})))`;
+  return `select ${typed.join(', ')} from (
+      select string_to_array(${rows}, chr(${CELL_SEPARATOR.charCodeAt(0)}), '') as cells offset 0
+    ) as packed offset 0`;
+}
