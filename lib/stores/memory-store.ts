@@ -67,7 +67,15 @@ class MemoryBackend extends StoreBackend {
       const { state, reminders, answers } = claimed;
       const firstPage =
         request.withEntries && found?.entries ? pageOf(found, -1, CLAIMED_ENTRIES) : undefined;
-      return { isDone: true, row: claimed, state, reminders, answers, firstPage };
+      return {
+        isDone: true,
+        row: claimed,
+        state,
+        reminders,
+        answers,
+        firstPage,
+        isMarked: Number(claimed.dueAt) < 0,
+      };
     });
   }
 

@@ -29,7 +29,7 @@ import {
   type ScanRequest,
 } from './backend/store-backend.js';
 import { StoreError, type StoreFailure, type StoreOperation } from './backend/store.error.js';
-import { type ColumnDigests, digestsOf, unchangedColumns } from './json/unchanged-columns.js';
+import { type ColumnDigests, digestsOf, STATE_COLUMNS, unchangedColumns } from './json/unchanged-columns.js';
 
 /** The registration data of a stored worker. Only `groups` can change while the worker is registered. */
 export interface StoredRegistration {
@@ -94,6 +94,11 @@ export interface SaveRequest extends Omit<RowRemoval, 'ifRevision' | 'format'>, 
   readonly revision: number;
   /** The encoded state, with its reminders and call records. */
   readonly state: Uint8Array;
+  /**
+   * If set, only the groups and the due time are written, which needs `base`. The due time comes from this reminders column,
+   * because `state` may be corrupt.
+   */
+  readonly keeps?: Pick<RowResult, 'reminders'> | undefined;
   /** The worker's new groups. If omitted, the stored groups are unchanged. */
   readonly groups?: readonly string[] | undefined;
   /** True if the worker must stay awake for its groups. Its row is then listed by `members` instead of `due`. */
@@ -126,6 +131,10 @@ export type ClaimResult =
        * reminders.
        */
       readonly isCleared?: true;
+      /** See `SaveRequest.keeps`. */
+      readonly reminders?: string | undefined;
+      /** True if the row has the mark of `SaveRequest.isMember`. */
+      readonly isMarked?: true | undefined;
       readonly firstPage?: EntryPage | undefined;
       readonly digests?: ColumnDigests | undefined;
     }
@@ -414,10 +423,10 @@ function rowClaimOf({ insert, ...request }: ClaimRequest): RowClaim {
 }
 
 function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> {
-  const { name, fence, node, revision, base, entries, ifEntry } = request;
-  const columns = columnsOfState(request.state);
+  const { name, fence, node, revision, base, entries, ifEntry, keeps } = request;
+  const columns = columnsOfState(keeps ? stateOfColumns('{}', keeps.reminders, null) : request.state);
   const digests = digestsOf(columns);
-  const unchanged = unchangedColumns(base?.digests, digests);
+  const unchanged = keeps ? STATE_COLUMNS : unchangedColumns(base?.digests, digests);
   const ifRevision = entries || unchanged.length > 0 ? base?.revision : undefined;
   const groups = request.groups && JSON.stringify(request.groups);
   const row = {
@@ -447,7 +456,15 @@ function columnsOf(registration: StoredRegistration): RegistrationColumns {
   return { ...registration, args: args && toReadable(args), groups: JSON.stringify(groups) };
 }
 
-function claimResultOf({ isDone, row, state, reminders, answers, firstPage }: RowResult): ClaimResult {
+function claimResultOf({
+  isDone,
+  row,
+  state,
+  reminders,
+  answers,
+  firstPage,
+  isMarked,
+}: RowResult): ClaimResult {
   const worker = workerOf(row);
   if (!isDone || !worker) return { isDone: false, worker };
   if (typeof state === 'string' && state.trim() !== 'null')
@@ -457,10 +474,19 @@ function claimResultOf({ isDone, row, state, reminders, answers, firstPage }: Ro
       state: stateOfColumns(state, reminders, answers),
       digests: digestsOf({ state, reminders, answers }),
       firstPage,
+      reminders: reminders ?? undefined,
+      isMarked: isMarked || undefined,
     };
   if (worker.revision === 0) return { isDone, worker, state: null };
   // The call records describe changes to the state that was cleared.
-  return { isDone, worker, state: stateOfColumns('{}', reminders, null), isCleared: true };
+  return {
+    isDone,
+    worker,
+    state: stateOfColumns('{}', reminders, null),
+    isCleared: true,
+    reminders: reminders ?? undefined,
+    isMarked: isMarked || undefined,
+  };
 }
 
 function writeResultOf({ isDone, row }: RowResult): WriteResult {

@@ -6,6 +6,9 @@ import {
   OperationTimeoutError,
   WorkerNotFoundError,
 } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
+import { withTimeout } from '../../common/runtime/with-timeout.js';
+import type { GroupOutcome } from '../durability/store/stored-groups.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -42,16 +45,21 @@ type GroupChangesParts = RequestParts &
 
 type GroupChange = Pick<ChangeGroupFrame, 'group' | 'name' | 'joins' | 'registration'>;
 
+/** The row of a worker that is moving here. */
+export interface IncomingRow {
+  readonly row: Row;
+  /** True if the source saves the worker's groups. */
+  readonly isCopy: boolean;
+}
+
 export class GroupChanges {
   /** The types that `warnIfSleepy` has warned about. */
   private readonly warned = new Set<string>();
 
   constructor(
     private readonly parts: GroupChangesParts,
-    /**
-     * Changes the groups of a worker that is moving here. Returns false if its source still controls them.
-     */
-    private readonly changeIncoming: (name: string, group: string, joins: boolean, asker: NodeId) => boolean,
+    /** See `IncomingMoves.changeableBy`. */
+    private readonly incoming: (name: string, asker: NodeId) => IncomingRow | undefined,
   ) {}
 
   /**
@@ -70,7 +78,8 @@ export class GroupChanges {
     const { runtime, registerTimeoutMs, index, waiters, membership, placements, refs, self } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
     while (runtime.now() < deadline) {
-      if (this.changeHere(change, self) && (await this.whenChangeSaved(name, deadline))) return undefined;
+      const changing = this.changeHere(change, self, deadline);
+      if (changing && (await changing)) return undefined;
       const row = index.get(name);
       const { isComplete } = this.parts.completeness;
       if (!row && isComplete) throw new WorkerNotFoundError(name);
@@ -99,30 +108,34 @@ export class GroupChanges {
   }
 
   onChangeGroup(from: NodeId, frame: ChangeGroupFrame): void {
-    const { id, name, timeoutMs } = frame;
+    const { id, timeoutMs } = frame;
     const deadline = this.parts.runtime.now() + timeoutMs;
     const work = async (): Promise<Reply> => {
-      const isDone = this.changeHere(frame, from) && (await this.whenChangeSaved(name, deadline));
+      const isDone = await this.changeHere(frame, from, deadline);
       return { outcome: isDone ? 'ok' : 'elsewhere' };
     };
     respondWith(this.parts, from, id, work());
   }
 
-  /** Applies a group change locally. Returns false if this node doesn't host the worker, or the change has to wait. */
-  private changeHere({ group, name, joins, registration }: GroupChange, asker: NodeId): boolean {
-    const { rows } = this.parts;
-    const row = rows.get(name);
-    if (!row?.occupiesName) return this.changeIncoming(name, group, joins, asker);
+  /** Applies a group change locally. The result is false if this node doesn't host the worker, or the change has to wait. */
+  private changeHere(change: GroupChange, asker: NodeId, deadline: number): Promise<boolean> | false {
+    const { group, name, joins, registration } = change;
+    const { rows, durability } = this.parts;
+    const own = rows.get(name);
+    const incoming = own?.occupiesName ? undefined : this.incoming(name, asker);
+    const row = own?.occupiesName ? own : incoming?.row;
+    if (!row) return false;
     if (row.isPinned && (registration ?? row.registration) !== row.registration) {
       // The ref's object has been replaced, so it's in no group.
       if (joins) throw new WorkerNotFoundError(name);
-      return true;
+    } else if (incoming?.isCopy) {
+      rows.changeGroup(row, group, joins);
+    } else {
+      if (joins) this.warnIfSleepy(row, group);
+      const saving = durability.changeGroup(row, group, joins, deadline);
+      if (saving !== true) return this.whenSaved(saving, row, change, deadline);
     }
-    if (this.parts.durability.doubtsGroups(row)) return false;
-    rows.changeGroup(row, group, joins);
-    this.parts.durability.groupsChanged(row);
-    if (joins) this.warnIfSleepy(row, group);
-    return true;
+    return this.whenSent();
   }
 
   private warnIfSleepy({ name, type, isPinned }: Row, group: string): void {
@@ -159,26 +172,40 @@ export class GroupChanges {
   }
 
   /**
-   * Resolves once the change has been sent to all peers and, for a stored worker, persisted. Resolves to false if the
-   * store has refused the save.
+   * Resolves to true once a stored worker's change is saved, and has been sent to all peers.
    *
    * @throws OperationTimeoutError
    */
-  private whenChangeSaved(name: string, deadline: number): Promise<boolean> {
-    const { host, rows, runtime, durability, logPublisher } = this.parts;
-    const row = rows.get(name);
-    return new Promise((resolve, reject) => {
-      if (!row?.isRunning || !durability.lacksGroups(name))
-        return logPublisher.log.whenFlushed(() => resolve(true));
-      const state = host.stateOf(name);
-      const timeoutMs = Math.max(0, deadline - runtime.now());
-      const timer = runtime.after(timeoutMs, () =>
-        reject(new OperationTimeoutError(`saving the groups of "${name}"`, timeoutMs)),
-      );
-      return durability.outrankOthers(row, () => {
-        timer.cancel();
-        logPublisher.log.whenFlushed(() => resolve(!state?.isRejected));
-      });
-    });
+  private async whenSaved(
+    saving: Promise<GroupOutcome>,
+    row: Row,
+    change: GroupChange,
+    deadline: number,
+  ): Promise<boolean> {
+    const { rows, runtime, durability, logger } = this.parts;
+    const { name, group, joins } = change;
+    const timeoutMs = Math.max(0, deadline - runtime.now());
+    const what = `saving the groups of "${name}"`;
+    const outcome = await withTimeout(runtime, timeoutMs, 'no reply', () => saving).catch(
+      async (error: unknown) => {
+        logger.debug(`Failed ${what}: ${messageOf(error)}`);
+        if (runtime.now() + RECHECK_MS >= deadline)
+          throw new OperationTimeoutError(what, timeoutMs, durability.storeFailureOf(name));
+        await jitteredDelay(this.parts, RECHECK_MS / 2);
+        return false;
+      },
+    );
+    if (typeof outcome === 'boolean') return outcome && this.whenSent();
+    // The target of a move without a state has the claim, and its start may be waiting for this change.
+    if (!outcome.isPrepared) return false;
+    const request = { kind: FrameKind.ChangeGroup, name, group, joins, registration: null } as const;
+    if ((await sendRequest(this.parts, outcome.node, request, deadline))?.outcome !== 'ok' || !rows.has(row))
+      return false;
+    rows.changeGroup(row, group, joins);
+    return this.whenSent();
+  }
+
+  private whenSent(): Promise<boolean> {
+    return new Promise((resolve) => this.parts.logPublisher.log.whenFlushed(() => resolve(true)));
   }
 }

@@ -71,7 +71,8 @@ export interface RowMark extends RowRemoval {
 }
 
 /** A row with the columns of its state. `state` is null unless it was requested. */
-export interface FullRow extends StoreRow, Pick<StateColumns, 'reminders' | 'answers'> {
+export interface FullRow
+  extends StoreRow, Pick<RowResult, 'isMarked'>, Pick<StateColumns, 'reminders' | 'answers'> {
   readonly state: string | null;
   /** The time of the last save, in ISO 8601. It's required only with the state. */
   readonly savedAt?: string | null | undefined;
@@ -208,6 +209,8 @@ export interface RowResult {
   readonly row?: StoreRow | undefined;
   /** The first entries of the claimed revision. A backend may leave them out, and must if they could be of another revision. */
   readonly firstPage?: EntryPage | undefined;
+  /** True if the row is due before the Unix epoch, which marks a group member. Only returned by a claim. */
+  readonly isMarked?: boolean | undefined;
   /** The saved state, if any. Only returned by a claim. */
   readonly state?: string | null | undefined;
   /** The saved reminders, if any. Only returned by a claim. */

@@ -2,8 +2,8 @@
 // double a worker's memory.
 import { createHash } from 'node:crypto';
 
-const COLUMNS = ['state', 'reminders', 'answers'] as const;
-type Column = (typeof COLUMNS)[number];
+export const STATE_COLUMNS = ['state', 'reminders', 'answers'] as const;
+type Column = (typeof STATE_COLUMNS)[number];
 
 /** Shorter columns are always written. Databases rewrite them with the rest of the row anyway. */
 const MIN_DIGESTED_LENGTH = 1_000;
@@ -16,7 +16,7 @@ export function digestsOf(columns: { readonly [C in Column]?: string | null | un
   | ColumnDigests
   | undefined {
   let digests: { [C in Column]?: string } | undefined;
-  for (const column of COLUMNS) {
+  for (const column of STATE_COLUMNS) {
     const text = columns[column];
     if (text && text.length >= MIN_DIGESTED_LENGTH)
       (digests ??= {})[column] = createHash('sha256').update(text).digest('base64');
@@ -30,6 +30,6 @@ export function unchangedColumns(
   next: ColumnDigests | undefined,
 ): readonly Column[] {
   return stored && next
-    ? COLUMNS.filter((column) => next[column] !== undefined && next[column] === stored[column])
+    ? STATE_COLUMNS.filter((column) => next[column] !== undefined && next[column] === stored[column])
     : [];
 }

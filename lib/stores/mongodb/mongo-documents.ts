@@ -57,6 +57,7 @@ export function rowOf(document: Document): FullRow {
     state: fromBson(state),
     reminders: fromBson(reminders ?? undefined),
     answers: fromBson(answers ?? undefined),
+    isMarked: Number(document['dueAt']) < 0,
     savedAt: (document['savedAt'] as Partial<Date> | undefined)?.toJSON?.(),
   };
 }

@@ -123,9 +123,9 @@ class MongoBackend extends StoreBackend {
     const judge: Judge<RowClaim> = (request, row) => {
       if (!row && request.insert) return void missing.add(request);
       if (!row || !grantsClaim(row, request)) return { isDone: false, row };
-      const { fence, node, state, reminders, answers } = row;
+      const { fence, node, state, reminders, answers, isMarked } = row;
       const isGranted = fence === request.fence && node === request.node;
-      return isGranted ? { isDone: true, row, state, reminders, answers } : undefined;
+      return isGranted ? { isDone: true, row, state, reminders, answers, isMarked } : undefined;
     };
     return this.run(async () => {
       const results = await this.settle(cluster, requests, send, judge, WITHOUT.nothing);

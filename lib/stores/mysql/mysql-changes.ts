@@ -47,9 +47,9 @@ export function decideClaim(request: RowClaim, row: FullRow | undefined): Decisi
     return { result: { isDone: true, row: { ...columns, name } }, change: { kind: 'insert', name, columns } };
   }
   if (!row || !grantsClaim(row, request)) return refusal(row);
-  const { state, reminders, answers } = row;
+  const { state, reminders, answers, isMarked } = row;
   return {
-    result: { isDone: true, row: { ...row, fence, node }, state, reminders, answers },
+    result: { isDone: true, row: { ...row, fence, node }, state, reminders, answers, isMarked },
     change: { kind: 'update', name, columns: { fence, node } },
     detour: row.fence === fence ? detourOf(row) : undefined,
   };

@@ -19,7 +19,7 @@ const SELECTED = {
   row: ROW_COLUMNS,
   found: `${ROW_COLUMNS}, if(instr(reminders, '${OUTBOX_TASK}'), reminders, null)`,
   records: `${ROW_COLUMNS}, reminders, answers`,
-  state: `${ROW_COLUMNS}, reminders, answers, state, null, saved_at`,
+  state: `${ROW_COLUMNS}, reminders, answers, state, null, saved_at, due_at < '1970-01-01'`,
 };
 const TABLE_OPTIONS = 'engine = InnoDB row_format = dynamic character set utf8mb4 collate utf8mb4_bin';
 /** The latest time that a `datetime` column can hold. */
@@ -214,7 +214,7 @@ export function entryOf([id, field, entryKey, value]: TextRow): StoreEntry {
 
 export function rowOf(values: TextRow): SelectedRow {
   const [name, registration, type, args, groups, fence, node, revision, format] = values;
-  const [reminders, answers, state, hasEntry, savedAt] = values.slice(9);
+  const [reminders, answers, state, hasEntry, savedAt, isMarked] = values.slice(9);
   return {
     name: name!,
     registration: registration!,
@@ -230,6 +230,7 @@ export function rowOf(values: TextRow): SelectedRow {
     state: state ?? null,
     savedAt: savedAt && `${savedAt.replace(' ', 'T')}Z`,
     hasEntry: hasEntry === '1',
+    isMarked: isMarked === '1',
   };
 }
 

@@ -196,6 +196,7 @@ for index, request in ipairs(requests) do
         table.insert(result, (field ~= 'state' or operation ~= 'read') and redis.call('HGET', row.key, field))
       end
       table.insert(result, is_read and redis.call('HGET', row.key, 'savedAt'))
+      table.insert(result, redis.call('HGET', row.key, 'dueAt'))
     elseif operation == 'find' then
       local reminders = redis.call('HGET', row.key, 'reminders')
       if reminders and string.find(reminders, '${OUTBOX_TASK}', 1, true) then

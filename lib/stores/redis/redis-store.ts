@@ -345,7 +345,8 @@ function resultOf(
     reminders: nullableColumn(values[RETURNED_FIELDS.length + 1]),
     answers: nullableColumn(values[RETURNED_FIELDS.length + 2]),
     savedAt: nullableColumn(values[RETURNED_FIELDS.length + 3]),
-    firstPage: entryPageOf((values[RETURNED_FIELDS.length + 4] ?? []) as unknown[]),
+    isMarked: nullableColumn(values[RETURNED_FIELDS.length + 4])?.startsWith('1969-'),
+    firstPage: entryPageOf((values[RETURNED_FIELDS.length + 5] ?? []) as unknown[]),
   };
 }
 

@@ -128,7 +128,14 @@ class SqliteBackend extends StoreBackend {
         assertChanged(statements.claim.run(fence, node, cluster, name));
         const [saved] = statements.state.all(cluster, name) as [Omit<RowResult, 'isDone'>];
         const { state, reminders, answers } = saved;
-        return { isDone: true, row: { ...row, fence, node }, state, reminders, answers };
+        return {
+          isDone: true,
+          row: { ...row, fence, node },
+          state,
+          reminders,
+          answers,
+          isMarked: Boolean(saved.isMarked),
+        };
       }
       if (!insert) return { isDone: false };
       const { type, args, groups, registration } = insert;
@@ -350,7 +357,7 @@ create index if not exists ${table}_due on ${table} (cluster, due_at, name) wher
       // Cast to text, because an operator's `readfile()` stores a blob, which would otherwise look like a
       // missing state.
       state: client.prepare(`select cast(state as text) as state, cast(reminders as text) as reminders,
-        cast(answers as text) as answers from ${table} ${where}`),
+        cast(answers as text) as answers, due_at like '1969-%' as isMarked from ${table} ${where}`),
       insert: client.prepare(`insert into ${table}
         (cluster, name, type, args, groups, revision, fence, node, registration, format)
         values (?, ?, ?, ?, ?, 0, ?, ?, ?, ?)`),

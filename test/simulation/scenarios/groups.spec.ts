@@ -455,3 +455,25 @@ it("doesn't let a resumed node forward messages that newer ones have overtaken",
     for (const ids of site.groups.kept.values()) expect(ids).toEqual(ids.toSorted((a, b) => a - b));
     expect(site.groups.violations(false)).toEqual([]);
   }));
+
+it.each([
+  ['a deploy', true],
+  ['a rollback', false],
+])('keeps the change of a restarting member whose host crashes in %s', (_, isReleased) =>
+  withSite(async (site) => {
+    const host = await Object.assign(site, { isReleased }).boot();
+    await site.groups.create(host);
+    const groups = host.app!.get(host.library.SwarmGroups);
+    groups.publish(GROUP, 'fail');
+    await site.world.sleep(50);
+    await groups.leave(GROUP, 'member-0');
+    const next = await Object.assign(site, { isReleased: !isReleased }).boot();
+    expect(runningOn(host)).toBe(0);
+    site.world.crash(host);
+    await site.world.sleep(20_000);
+    expect([runningOn(next), site.database.table.get('member-0')]).toMatchObject([
+      MEMBERS - 1,
+      { groups: '[]' },
+    ]);
+  }),
+);

@@ -1,7 +1,8 @@
 // While a host is paused, its stored worker changes its groups elsewhere, and falls asleep. No row then shows that the
 // host's groups are outdated.
-import { expect, it } from 'vitest';
-import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { afterEach, expect, it, vi } from 'vitest';
+import { WorkerStore } from '../../../lib/stores/index.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 async function startOutdatedHost(isSuspended: boolean) {
   const { swarm, host, successor, third, call, until } = await startNotebook({
@@ -25,6 +26,8 @@ async function startOutdatedHost(isSuspended: boolean) {
   };
   return { swarm, host, finalGroups };
 }
+
+afterEach(() => void vi.restoreAllMocks());
 
 const STATUSES = ['running', 'suspended'];
 
@@ -98,4 +101,110 @@ it('keeps the newer groups if a resumed node passes an outdated row to a new nod
   await swarm.advance(40_000);
   await call('add', 'last', node);
   expect(swarm.visibleRow(node, NAME)!.groups).toEqual([]);
+});
+
+it.each(STATUSES)('leaves a group that the resumed host of a %s worker has never seen', async (status) => {
+  const { swarm, host, finalGroups } = await startOutdatedHost(status === 'suspended');
+  await swarm.settle(host.kernel.leaveGroup('new', NAME));
+  expect(await finalGroups()).toEqual([]);
+});
+
+/** Restarts a member of "old", whose start then fails or hangs until `repair()`. */
+async function startBroken(how: string) {
+  let isBroken = false;
+  let starts = 0;
+  const notebook = await startNotebook({
+    isStored: true,
+    async start() {
+      starts++;
+      if (isBroken && how === 'suspended') throw new Error('broken');
+      if (isBroken) await new Promise(() => undefined);
+    },
+  });
+  const { swarm, host, third, until } = notebook;
+  await swarm.settle(third.kernel.joinGroup('old', NAME));
+  const { supervisor, rows } = partsOf(host);
+  isBroken = true;
+  supervisor.claimLost(rows.get(NAME)!);
+  await until(() => starts === 2 && rows.get(NAME)!.isSuspended === (how === 'suspended'));
+  return { ...notebook, repair: () => (isBroken = false) };
+}
+
+it.each(['suspended', 'starting'])(
+  'keeps the changes of a %s worker whose host then crashes',
+  async (how) => {
+    const { swarm, host, successor, third, call, repair } = await startBroken(how);
+    await swarm.settle(
+      Promise.all([host.kernel.leaveGroup('old', NAME), host.kernel.joinGroup('new', NAME)]),
+    );
+    for (const node of [host, successor, third]) swarm.crash(node);
+    repair();
+    const { node, started } = swarm.boot();
+    await swarm.settle(started);
+    await swarm.advance(30_000);
+    expect(swarm.visibleRow(node, NAME)?.groups).toEqual(['new']);
+    expect(await call('read', undefined, node)).toEqual(['first']);
+  },
+);
+
+it('keeps a change of a worker that has just moved, and then fails over to a resumed node', async () => {
+  const { swarm, host, successor, third, until } = await startNotebook({ isStored: true });
+  const claim = vi.spyOn(WorkerStore.prototype, 'claim').mockRejectedValue(new Error('unavailable'));
+  await swarm.settle(swarm.stop(host));
+  const joined = outcomeOf(third.kernel.joinGroup('new', NAME));
+  await swarm.advance(100);
+  swarm.pause(third);
+  swarm.crash(successor);
+  claim.mockRestore();
+  await swarm.advance(6_000);
+  swarm.resume(third);
+  await until(() => partsOf(third).rows.get(NAME)?.isRunning === true);
+  const isAcknowledged = (await swarm.settle(joined)) === undefined;
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(isAcknowledged ? ['new'] : []);
+});
+
+it("doesn't acknowledge a change that the store can't save", async () => {
+  const { swarm, third } = await startBroken('suspended');
+  vi.spyOn(WorkerStore.prototype, 'save').mockRejectedValue(new Error('unavailable'));
+  expect(await swarm.settle(outcomeOf(third.kernel.joinGroup('new', NAME)))).toMatch(/TIMEOUT/);
+});
+
+it("doesn't acknowledge a change with a save that was queued before it", async () => {
+  const { swarm, host } = await startNotebook({ isStored: true });
+  const save = vi.spyOn(WorkerStore.prototype, 'save');
+  const { groupChanges } = partsOf(host);
+  const joins = ['a', 'b'].map((group) => groupChanges.changeMembership(group, NAME, true));
+  const lastSaved = () =>
+    save.mock.calls[save.mock.settledResults.findLastIndex(({ value }) => value)]![0][0]!.groups;
+  expect(await swarm.settle(Promise.all(joins).then(lastSaved))).toEqual(['a', 'b']);
+});
+
+it.each(STATUSES)('lets a %s worker join a group while it starts on the target of a move', async (status) => {
+  let group = 'a';
+  const { swarm, host, third, call } = await startNotebook({
+    isStored: true,
+    start: (_instance, worker) => worker.join(group),
+  });
+  const { supervisor, rows } = partsOf(host);
+  group = 'b';
+  if (status === 'suspended') supervisor.claimLost(rows.get(NAME)!);
+  await swarm.settle(swarm.stop(host));
+  expect(swarm.story.join()).toContain('1 worker(s) handed off');
+  await call('add', 'last');
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['a', 'b']);
+});
+
+it('saves nothing when a member moves or restarts', async () => {
+  const { swarm, host, successor, call } = await startNotebook({
+    isStored: true,
+    start: (_instance, worker) => worker.join('a'),
+  });
+  await swarm.advance(10_000);
+  const save = vi.spyOn(WorkerStore.prototype, 'save');
+  await swarm.settle(swarm.stop(host));
+  await call('read');
+  swarm.crash(successor);
+  await swarm.advance(10_000);
+  expect(await call('read')).toEqual(['first']);
+  expect(save.mock.calls.flatMap(([requests]) => requests).filter(({ name }) => name === NAME)).toEqual([]);
 });

@@ -36,19 +36,15 @@ export function mayLackRow({ status, replicaNodes, lacksReplicas }: Partial<RowC
 export class MissingRows {
   /** How the current and former peers use the store. During a deploy, they can have another version of a class. */
   private readonly peers = new Map<NodeId, NodeInfo['store']>();
-  /** The start of the first process that was linked under each ID. */
-  private readonly firstStarts = new Map<NodeId, number>();
+  /** Those of them that use the store with a release before protocol 10. */
+  readonly earlierRelease = new Map<NodeId, true>();
 
   constructor(private readonly parts: MissingRowsParts) {}
 
-  nodeLinked({ id, store, firstIncarnation }: NodeInfo): void {
+  nodeLinked({ id, store }: NodeInfo): void {
     keepLatest(this.peers, id, store, MAX_PEERS);
-    keepLatest(this.firstStarts, id, this.firstStarts.get(id) ?? firstIncarnation, MAX_PEERS);
-  }
-
-  /** False if only another node can have passed the row on, perhaps after a long pause. */
-  wasLinkedTo({ node = '', fence }: FormerRow): boolean {
-    return (this.firstStarts.get(node) ?? Infinity) < fence;
+    if (store && !store.resident) keepLatest(this.earlierRelease, id, true, MAX_PEERS);
+    else this.earlierRelease.delete(id);
   }
 
   /** Returns true if the last activation of a class with stored fields had a row in the store. */

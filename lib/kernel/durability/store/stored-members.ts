@@ -2,7 +2,7 @@
 // the index of due times lists them, however many other workers there are.
 //
 // A row lacks the mark if an earlier release saved it last, or if its class had `idleMs` then. Only a scan finds those. It's
-// needed once, because a member saves whenever it starts or moves.
+// needed once, because a member that starts or moves without the mark saves it.
 import { messageOf } from '../../../common/errors/thrown.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
 import {

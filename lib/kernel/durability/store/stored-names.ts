@@ -102,8 +102,7 @@ export class StoredNames {
     const { registration = worker?.registration } = request;
     if (isDone || !worker || worker.registration !== registration) return { result, claim: fence };
     clock.observe(worker.fence);
-    if (request.ifNode !== undefined || (worker.node !== self && members.get(worker.node)))
-      return { result, claim: fence };
+    if (worker.node !== self && members.get(worker.node)) return { result, claim: fence };
     const above = clock.next();
     return {
       result: await claims.add(withProperties(request, { fence: above, node: self }), options),

@@ -83,6 +83,7 @@ class Target {
       },
       durability: {
         workerRuns: ignore,
+        claimOf: ignore,
         newestRowOf: ignore,
         replicaFieldsAfter: () => ({ replicaNodes: [], lacksReplicas: false }),
       },
@@ -231,9 +232,9 @@ describe('sourceStopped', () => {
 
   it('when starting: lets the worker change its groups', async () => {
     const target = await targetIn('starting');
-    expect(target.moves.changeGroup(NAME, 'group', true, 'target')).toBe(false);
+    expect(target.moves.changeableBy(NAME, 'target')).toBeUndefined();
     target.sourceDown();
-    expect(target.moves.changeGroup(NAME, 'group', true, 'target')).toBe(true);
+    expect(target.moves.changeableBy(NAME, 'target')).toEqual({ row: target.row, isCopy: false });
   });
 
   it("when prepared: hands the worker to Failover with its orphan's groups", async () => {
@@ -314,7 +315,7 @@ describe('abort', () => {
 
   it('when starting-orphaned: passes changed groups to Failover if the start fails', async () => {
     const target = await targetIn('starting-orphaned');
-    target.moves.changeGroup(NAME, 'group', true, 'target');
+    target.rows.changeGroup(target.row!, 'group', true);
     await target.startFailed();
     expect([target.row, target.groupsForFailover]).toEqual([undefined, ['group']]);
   });

@@ -1,0 +1,219 @@
+// Keeps a stored worker's groups. A change is acknowledged only once the store has it, so each start takes the store's
+// groups, however old the registry's row is. Until a worker's first save, the registry has the only copy.
+//
+// A running worker saves its groups with its state. For any other worker, only the groups are written, because its start may be
+// waiting for the change, or may never succeed.
+import { isSameList } from '../../../common/collections/same-list.js';
+import type { HybridLogicalClock } from '../../../common/runtime/hybrid-logical-clock.js';
+import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { NodeId } from '../../../protocol/node-info.js';
+import { type ClaimResult, RowFormat, type StoredWorker } from '../../../stores/index.js';
+import type { OwnRows } from '../../tracker/own-rows.js';
+import type { RegistryIndex } from '../../tracker/registry-index.js';
+import type { Row } from '../../tracker/row.js';
+import type { Tombstones } from '../../tracker/tombstones.js';
+import type { SavedStateSource } from '../../workers/state/durable-state.js';
+import type { WorkerHost } from '../../workers/worker-host.js';
+import type { ClaimChecks } from './claim-checks.js';
+import type { FormerRow, MissingRows } from './missing-rows.js';
+import type { Roster } from './roster.js';
+import type { StoreConnection } from './store-connection.js';
+
+type Granted = Extract<ClaimResult, { readonly isDone: true }>;
+
+const SAME_ENTRIES = { format: RowFormat.entries, replacesAll: false, written: [], deleted: [] };
+
+/** The part of an activation's persistence status that concerns its groups. */
+interface GroupStatus {
+  readonly claim: number | undefined;
+  readonly state: SavedStateSource | undefined;
+  readonly savedRevision: number;
+  savedGroups: readonly string[] | undefined;
+}
+
+/** True if a change may be acknowledged, and false if it must be retried. A row is that of a peer that has the claim. */
+export type GroupOutcome = boolean | Row;
+
+export interface StoredGroupsParts {
+  readonly self: NodeId;
+  readonly runtime: Runtime;
+  readonly clock: HybridLogicalClock;
+  readonly rows: OwnRows;
+  readonly index: Pick<RegistryIndex, 'rowsOf'>;
+  readonly tombstones: Tombstones;
+  readonly host: WorkerHost;
+  readonly roster: Pick<Roster, 'whenClaimable'>;
+  readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt'>;
+  readonly missingRows: Pick<MissingRows, 'earlierRelease'>;
+  isResident(type: string): boolean;
+  /** Called when a group member with `idleMs` is claimed or saved. */
+  savesUnmarkedMember(type: string): void;
+}
+
+export class StoredGroups {
+  /** The rows whose start has yet to read the store, which would overwrite a change. */
+  readonly loading = new WeakSet<Row>();
+  /** Each name's last write. Such writes add no revision, so the store couldn't order them. */
+  private readonly writes = new Map<string, Promise<GroupOutcome>>();
+
+  constructor(
+    private readonly parts: StoredGroupsParts,
+    private readonly storeConnection: StoreConnection,
+    private readonly statuses: ReadonlyMap<string, GroupStatus>,
+  ) {}
+
+  /** True if the worker's row needs the mark that wakes it. See `StoredMembers`. */
+  needsMark(type: string, groups: readonly string[]): boolean {
+    if (groups.length === 0) return false;
+    if (this.parts.isResident(type)) return true;
+    this.parts.savesUnmarkedMember(type);
+    return false;
+  }
+
+  /** Returns the row's groups if a claim has found them in the store, with the right mark. */
+  savedIn({ worker, isMarked }: Granted, { type, groups }: Row): readonly string[] | undefined {
+    return isSameList(worker.groups, groups) && Boolean(isMarked) === this.needsMark(type, groups)
+      ? groups
+      : undefined;
+  }
+
+  /** True if the worker's last host ran an earlier release, which also acknowledges changes that it hasn't saved. */
+  mayBeUnsaved({ name, node = '' }: FormerRow): Promise<boolean> | boolean {
+    const { earlierRelease } = this.parts.missingRows;
+    if (earlierRelease.size === 0) return false;
+    return (
+      earlierRelease.has(node) ||
+      this.storeConnection.searches.add({ name }).then((found) => earlierRelease.has(found?.node ?? ''))
+    );
+  }
+
+  /** See `DurabilityRouter.loadsGroups`. */
+  areLoadedBy(row: Row): boolean {
+    return this.loading.has(row) || Boolean(this.statuses.get(row.name)?.savedRevision);
+  }
+
+  adopt(row: Row, groups: readonly string[]): void {
+    const { rows } = this.parts;
+    if (rows.has(row) && !isSameList(row.groups, groups)) rows.setGroups(row, groups);
+  }
+
+  /**
+   * Adds a local worker to a group or removes it.
+   *
+   * @throws StoreError
+   */
+  async change(row: Row, group: string, joins: boolean, deadline: number): Promise<GroupOutcome> {
+    const { rows, host, tombstones } = this.parts;
+    const { name } = row;
+    if (this.isLoading(row)) return false;
+    const status = this.statuses.get(name);
+    if (status || (host.has(name) && !row.isPrepared)) {
+      rows.changeGroup(row, group, joins);
+      if (!status || (await this.saveClaimed(row, status, deadline))) return true;
+      if (this.statuses.has(name)) return false;
+    }
+    const outcome = await this.inTurn(name, deadline, () => this.changeUnclaimed(row, group, joins));
+    return outcome || tombstones.has(row.registration);
+  }
+
+  /**
+   * Saves only the groups of a claimed row. Resolves to false if the row has changed since the claim.
+   *
+   * @throws StoreError
+   */
+  async write({ worker, state, reminders }: Granted, groups: readonly string[]): Promise<boolean> {
+    const { name, type, fence, node, revision, format } = worker;
+    if (!state) return true;
+    const entries = format === RowFormat.entries ? SAME_ENTRIES : undefined;
+    const kept = { name, fence, node, revision, base: { revision }, state, entries, keeps: { reminders } };
+    const isMember = this.needsMark(type, groups);
+    return (await this.storeConnection.saveHere({ ...kept, groups, isMember })).isDone;
+  }
+
+  /** Saves the registry's groups for an activation. Resolves to false if it stops first, or has lost its claim. */
+  private async saveClaimed(row: Row, status: GroupStatus, deadline: number): Promise<GroupOutcome> {
+    const { host, claimChecks } = this.parts;
+    const { name, type, registration } = row;
+    const isCurrent = (): boolean => this.statuses.get(name) === status;
+    const stateOf = () => (row.isRunning ? host.stateOf(name) : status.state);
+    if (status.savedGroups === row.groups) {
+      // A newer activation may have undone what this one takes for saved.
+      const found = claimChecks.isInDoubt ? await claimChecks.find(name, type, () => false) : 'skipped';
+      if (found === 'skipped' || found?.fence === status.claim) return true;
+      status.savedGroups = undefined;
+    }
+    if (!stateOf()) {
+      if (status.savedRevision === 0) return true;
+      const isSaved = await this.inTurn(name, deadline, async () => {
+        if (status.savedGroups === row.groups) return true;
+        const claimed = await this.claim({ name, registration, node: this.parts.self }, status.claim!);
+        if (!claimed.isDone || !isCurrent() || stateOf()) return false;
+        const { groups } = row;
+        status.savedGroups = undefined;
+        if (!(await this.write(claimed, groups)) || status.state) return false;
+        status.savedGroups = groups;
+        return true;
+      });
+      if (isSaved) return true;
+    }
+    const state = isCurrent() && stateOf();
+    if (!state) return false;
+    state.renew();
+    return new Promise((resolve) =>
+      state.whenSaved(
+        () => resolve(true),
+        () => resolve(false),
+      ),
+    );
+  }
+
+  /** Changes the store's groups, and then copies them to the registry. */
+  private async changeUnclaimed(row: Row, group: string, joins: boolean): Promise<GroupOutcome> {
+    const { self, rows, index, roster, missingRows } = this.parts;
+    const { name, type, registration } = row;
+    const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
+    const changed = (groups: readonly string[]): readonly string[] => {
+      if (groups.includes(group) === joins) return groups;
+      return joins ? [...groups, group] : groups.filter((other) => other !== group);
+    };
+    await roster.whenClaimable(name, type);
+    const found = await this.storeConnection.searches.add({ name });
+    if (!isUnclaimed()) return false;
+    const isStored = found?.registration === registration && found.revision > 0;
+    const groupsIn = (stored: StoredWorker) =>
+      changed(missingRows.earlierRelease.has(found!.node) ? row.groups : stored.groups);
+    let groups = isStored ? groupsIn(found) : changed(row.groups);
+    if (isStored && !isSameList(groups, found.groups)) {
+      const holder = index.rowsOf(name).find(({ node }) => node === found.node && node !== self);
+      if (holder && !holder.orphaned) return holder;
+      // The lowest possible token doesn't refuse a start whose claim is on its way.
+      const claimed = await this.claim(found, found.node === self ? found.fence : found.fence + 1);
+      if (!claimed.isDone) return false;
+      groups = groupsIn(claimed.worker);
+      if (!(await this.write(claimed, groups))) return false;
+      if (!isUnclaimed()) return index.rowsOf(name).length === 0;
+    }
+    this.adopt(row, groups);
+    return true;
+  }
+
+  private isLoading(row: Row): boolean {
+    return this.loading.has(row) && !row.isSuspended;
+  }
+
+  private claim(
+    { name, registration, node }: Pick<StoredWorker, 'name' | 'registration' | 'node'>,
+    fence: number,
+  ): Promise<ClaimResult> {
+    const { self, clock } = this.parts;
+    clock.observe(fence);
+    return this.storeConnection.claims.add({ name, registration, fence, node: self, ifNode: node });
+  }
+
+  private inTurn(name: string, deadline: number, work: () => Promise<GroupOutcome>): Promise<GroupOutcome> {
+    const run = async (): Promise<GroupOutcome> => this.parts.runtime.now() < deadline && work();
+    const write = this.writes.get(name)?.then(run, run) ?? run();
+    this.writes.set(name, write);
+    return write.finally(() => this.writes.get(name) === write && this.writes.delete(name));
+  }
+}
