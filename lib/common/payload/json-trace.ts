@@ -1,224 +1,110 @@
-// A `toJSON()` can copy the fields of any object that it reaches. To learn which, it runs on a copy that grows as it's read.
+// A `toJSON()` can copy the fields of any object that it reaches. To learn which, those fields become getters until the
+// message is encoded. Copies or proxies would break private fields, arrow functions, and `===`.
+import { env } from 'node:process';
 import { types } from 'node:util';
-import { hasFields, mapItems, replaceObjects } from './replace-objects.js';
-import { canShare, watchChanges } from './shared-objects.js';
-
-export type Fields = Readonly<Record<string, unknown>>;
+import { copyWith, type Fields, replaceObjects } from './replace-objects.js';
 
 /** What a class's decorators say about its fields. */
 export interface ClassRules {
-  isHidden(key: string): boolean;
-  maskOf?(key: string): ((object: Fields) => unknown) | undefined;
-  /** Returns the field that class-transformer renames to `name`. */
-  fieldNamed?(name: string): string | undefined;
+  /** The keys of the class's prototypes that have a rule. */
+  readonly getters: readonly string[];
+  /** Returns `'hidden'`, or a function that masks the field. */
+  ruleOf(key: string): 'hidden' | ((object: Fields) => unknown) | undefined;
   /** Returns the rules that a field declares for its value or item, even if that is a plain object. */
-  typeOf(key: string, object: Fields, item: Fields): readonly ClassRules[];
+  typeOf(key: string, object: Fields, item: Fields): ClassRules | undefined;
 }
 
-/** An object, with the rules of its class and of the field that holds it. */
-export interface Owner {
-  readonly fields: Fields;
-  readonly rules: readonly ClassRules[];
-  /** The rules that aren't from its class. They also apply to the fields that its `toJSON()` adds. */
-  readonly foreign: readonly ClassRules[];
+/** The calls of `toJSON()` that are on the stack. */
+export const running: JsonTrace[] = [];
+/** The objects whose fields are getters for now, with the functions that restore them. */
+const watched = new Map<object, Array<() => unknown>>();
+
+/** Gives all objects their fields back, unless a `toJSON()` is still running. */
+export function restoreFields(): void {
+  if (running.length > 0) return;
+  for (const restore of [...watched.values()].flat()) restore();
+  watched.clear();
 }
 
 export class JsonTrace {
-  /** The owner of each field that may have been copied, by key and value. */
-  readonly reads = new Map<string, Map<unknown, Owner>>();
-  /** What class-transformer has already masked, by key: the results, and their owners' prototypes. */
-  readonly masked = new Map<string, Set<unknown>>();
-  /** Each object that was reached, and a test for whether `toJSON()` has changed its copy. */
-  readonly reached = new Map<object, () => boolean>();
-  private readonly copies = new Map<object, object>();
-  private isSharing = false;
-  private readonly unlisted: Array<[Owner, string]> = [];
-  /** The owners of masked fields, by key and by the text of the value before and after the mask. */
-  private readonly texts = new Map<string, Map<string | undefined, Owner>>();
+  /** Each object that was reached, and what the method got in its place. */
+  readonly reached = new Map<unknown, unknown>();
+  /** What class-transformer has already masked or renamed, by key: the results, and their objects. */
+  readonly converted = new Map<string, Set<unknown>>();
+  private readonly reads = new Map<string, Map<Fields, number>>();
+  private readonly sources = new Map<string, Map<unknown, Fields>>();
+  private mayCopy = true;
 
-  constructor(
-    private readonly ownerOf: (object: object) => Owner,
-    private readonly originals: WeakMap<object, object>,
-  ) {}
+  constructor(private readonly rulesOf: (object: object) => ClassRules) {}
 
   /** Calls `toJSON()` so that it can read hidden fields, but doesn't find them by listing keys. */
   run(value: { toJSON(): unknown }): unknown {
-    let json: unknown;
+    running.push(this);
     try {
-      json = this.runOnCopy(value);
-    } catch {
-      // A copy has no private fields. A real error is thrown again below.
-    }
-    // If the method needs the original, or may be bound to it, assume that it reads everything.
-    const isBlind = json === undefined || Object.hasOwn(value, 'toJSON');
-    if (isBlind) replaceObjects(value, (object, inside) => this.copyOf(object) && inside());
-    // MikroORM needs the identity of its entities.
-    const needsOriginal = this.reads.has('__helper');
-    // Otherwise, a hidden field that wasn't read wasn't copied. A related object's own method may be bound, too.
-    if (isBlind || needsOriginal || this.reads.has('toJSON'))
-      for (const [owner, key] of this.unlisted) this.record(owner, key, owner.fields[key]);
-    // The copies in the result stand for their originals, so those need the method's changes too.
-    const original = value.toJSON();
-    return this.unlisted.length > 0 && !needsOriginal ? (json ?? original) : original;
-  }
-
-  /** True if `origin` masks a field, and class-transformer hasn't done so for its class. */
-  owesMask(origin: Owner, key: string): boolean {
-    if (!maskOf(origin, key) || origin.fields[key] === undefined) return false;
-    return !this.masked.get(key)?.has(Object.getPrototypeOf(origin.fields));
-  }
-
-  /** True if `item` is the value of a visible field that class-transformer renames to `name`. */
-  isRenamed(owner: Owner, name: string, item: unknown): boolean {
-    return owner.rules.some((rules) => {
-      const key = rules.fieldNamed?.(name);
-      if (key === undefined || hides(owner, key)) return false;
-      return maskOf(owner, key) ? this.masked.get(key)?.has(item) : Object.is(owner.fields[key], item);
-    });
-  }
-
-  /**
-   * Returns the owner whose masked value can replace a field that `toJSON()` has changed. The change may be a redaction,
-   * so there is none if that value would reveal more than `form` does.
-   */
-  ownerOfChanged(origin: Owner, key: string, form: Fields): Owner | undefined {
-    const rawOf = (fields: Fields) => this.leavesOf(() => fields[key]);
-    const maskedOf = (owner: Owner, fields = owner.fields) =>
-      this.leavesOf(() => maskOf(owner, key)?.(fields));
-    const shown = rawOf(form);
-    if (shown && shown.join() === rawOf(origin.fields)?.join()) return origin;
-    // In a sorted or filtered list, the value is from another item.
-    if (!this.texts.has(key)) {
-      const owners = [...(this.reads.get(key)?.values() ?? [])].filter((one) => maskOf(one, key));
-      const entries = owners.flatMap((one) =>
-        [rawOf(one.fields), maskedOf(one)].map((leaves) => [leaves?.join(), one] as const),
-      );
-      this.texts.set(key, new Map(entries));
-    }
-    const match = shown && this.texts.get(key)?.get(shown.join());
-    if (match) return match;
-    const revealed = new Set([shown, maskedOf(origin, form)].flat());
-    return maskedOf(origin)?.every((leaf) => revealed.has(leaf)) ? origin : undefined;
-  }
-
-  /** Lists the keys and values in a value's JSON, without their types or their positions in lists. */
-  private leavesOf(read: () => unknown): string[] | undefined {
-    const { originals } = this;
-    const leaves: string[] = [];
-    try {
-      JSON.stringify(read(), function (key, given) {
-        const item = originals.get(given) ?? given;
-        leaves.push(`${Array.isArray(this) ? '' : key}:${hasFields(item) ? '{}' : String(item)}`);
-        return types.isMap(item) || types.isSet(item) ? [...item] : hasFields(item) && item;
-      });
-      return leaves;
-    } catch {
-      // The value has a cycle, or a mask can't take what `toJSON()` has made. It then matches nothing.
-      return undefined;
+      const subject = this.reach(value) as typeof value;
+      const json = subject.toJSON();
+      return json === subject ? { ...subject } : json;
+    } catch (error) {
+      // A frozen object's copy has no private fields.
+      if ([...this.reached].every(([object, copy]) => object === copy)) throw error;
+      this.reached.clear();
+      this.mayCopy = false;
+      return this.run(value);
+    } finally {
+      running.pop();
     }
   }
 
-  /** Only a full copy shows what the method reads and changes. If it could have shared objects, it runs again with them. */
-  private runOnCopy(value: { toJSON(): unknown }): unknown {
-    const json = (this.copyOf(value) as typeof value).toJSON();
-    if (this.reads.has('__helper')) return json;
-    if (this.canShare(value) || ![...this.reached.keys()].some((one) => this.canShare(one))) return json;
-    this.isSharing = true;
-    this.copies.clear();
-    return (this.copyOf(value) as typeof value).toJSON();
-  }
-
-  private canShare(value: object): boolean {
-    return canShare(value, (object) => {
-      if (this.reached.get(object)?.()) return true;
-      if (Array.isArray(object) || Object.getPrototypeOf(object) === Object.prototype) return false;
-      const owner = this.ownerOf(object);
-      return (
-        inheritedKeysOf(object, owner).length > 0 ||
-        Object.getOwnPropertyNames(object).some((key) => isRuled(owner, key))
-      );
-    });
-  }
-
-  private copyOf(value: unknown): unknown {
-    // A Mongoose document would cache its copy.
-    if (!hasFields(value) || '$__' in value || types.isRegExp(value) || this.originals.has(value))
-      return value;
-    if (this.copies.has(value)) return this.copies.get(value);
-    // The first entry ends a cycle.
-    this.copies.set(value, value);
-    if (this.isSharing && this.canShare(value)) return value;
-    const copy = mapItems(value, (item) => this.copyOf(item)) ?? this.lazyCopyOf(value);
-    this.copies.set(value, copy);
-    this.originals.set(copy, value);
-    if (!this.reached.has(value)) this.reached.set(value, watchChanges(copy));
-    return copy;
-  }
-
-  private lazyCopyOf(value: Fields): object {
-    const owner = this.ownerOf(value);
-    const copy = Object.create(Object.getPrototypeOf(value)) as object;
-    const inherited = inheritedKeysOf(value, owner);
-    for (const key of [...inherited, ...Reflect.ownKeys(value)] as string[]) {
-      const isListed = Object.prototype.propertyIsEnumerable.call(value, key);
-      const isUnlisted = isListed && hides(owner, key);
-      if (isUnlisted) this.unlisted.push([owner, key]);
-      if (maskOf(owner, key)) this.record(owner, key, value[key]);
-      Object.defineProperty(copy, key, {
-        get: () => this.copyOf(this.record(owner, key, Reflect.get(value, key, copy))),
-        set(item) {
-          Object.defineProperty(copy, key, { value: item, writable: true });
-        },
-        enumerable: isListed && !isUnlisted,
-        configurable: true,
-      });
+  /** Returns the object from which the method has read this field. A number may have become text. */
+  sourceOf(key: string, item: unknown): Fields | undefined {
+    const idOf = (one: unknown) => this.reached.get(one) ?? (typeof one === 'number' ? String(one) : one);
+    if (!this.sources.has(key)) {
+      const read = [...(this.reads.get(key) ?? [])].toSorted(([, a], [, b]) => a - b);
+      this.sources.set(key, new Map(read.map(([one]) => [idOf(one[key]), one])));
     }
-    return copy;
+    return this.sources.get(key)?.get(idOf(item));
   }
 
   /** A value that another object shows under the same key is no secret, unless that object may be backing a getter. */
-  private record(owner: Owner, key: string, given: unknown): unknown {
-    const item = this.originals.get(given as object) ?? given;
-    const owners = this.reads.get(key) ?? new Map<unknown, Owner>();
-    const rankOf = (one?: Owner): number => {
-      if (!one || !isRuled(one, key)) return one ? 2 : 0;
-      return 'value' in (Object.getOwnPropertyDescriptor(one.fields, key) ?? {}) ? 1 : 3;
-    };
-    if (rankOf(owner) > rankOf(owners.get(item))) this.reads.set(key, owners.set(item, owner));
-    return item;
+  private record(object: Fields, key: string, rule: unknown, isGetter: boolean): void {
+    this.reads.set(key, (this.reads.get(key) ?? new Map()).set(object, rule ? (isGetter ? 2 : 0) : 1));
   }
-}
 
-/** By rules and prototype, because an ORM's base class has many methods. */
-const inheritedKeys = new WeakMap<ClassRules, WeakMap<object, string[]>>();
+  private reach(value: unknown): unknown {
+    return replaceObjects(value, (object, inside) => this.watch(object, inside), this.reached);
+  }
 
-/** Returns the hidden and masked keys of an object's classes. */
-function inheritedKeysOf(value: object, owner: Owner): string[] {
-  const prototype = (Object.getPrototypeOf(value) ?? Object.prototype) as object;
-  return owner.rules.flatMap((rules) => {
-    const known = inheritedKeys.get(rules) ?? new WeakMap<object, string[]>();
-    const keys =
-      known.get(prototype) ?? keysOf(prototype).filter((key) => isRuled({ ...owner, rules: [rules] }, key));
-    inheritedKeys.set(rules, known.set(prototype, keys));
-    return keys;
-  });
-}
-
-/** Includes the keys of base classes, except `Object`. */
-function keysOf(prototype: object | null): string[] {
-  const base = prototype && (Object.getPrototypeOf(prototype) as object | null);
-  return base ? [...Object.getOwnPropertyNames(prototype), ...keysOf(base)] : [];
-}
-
-/** A `toJSON()` may add fields, even if its class hides all that it doesn't expose. */
-export function hides({ fields, rules }: Owner, key: string): boolean {
-  return rules.some((one) => one.isHidden(key)) && key in fields;
-}
-
-export function maskOf({ rules }: Owner, key: string): ((object: Fields) => unknown) | undefined {
-  return rules.map((one) => one.maskOf?.(key)).find(Boolean);
-}
-
-export function isRuled({ rules }: Owner, key: string): boolean {
-  return rules.some((one) => one.isHidden(key) || one.maskOf?.(key));
+  private watch(object: Fields, inside: () => object): object {
+    const { getters, ruleOf } = this.rulesOf(object);
+    for (const key of getters) this.record(object, key, true, true);
+    if (Array.isArray(object)) return inside();
+    if (watched.has(object)) return object;
+    const all = Object.entries(Object.getOwnPropertyDescriptors(object));
+    const fields = all.filter(([key, { enumerable }]) => (enumerable && key[0] !== '$') || ruleOf(key));
+    const isOpaque = Symbol.iterator in object || types.isProxy(object) || object === env;
+    if (isOpaque || fields.some(([, { configurable }]) => !configurable)) {
+      // Its reads can't be seen, so assume all of them.
+      for (const [key, field] of fields) this.record(object, key, ruleOf(key), 'get' in field);
+      const form = inside();
+      const hidden = Object.entries(form).filter(([key]) => ruleOf(key) === 'hidden');
+      return this.mayCopy ? copyWith(form, hidden, false) : object;
+    }
+    const restores = fields.map(([key, field]) => {
+      const rule = ruleOf(key);
+      const enumerable = Boolean(field.enumerable) && rule !== 'hidden';
+      function get(this: object): unknown {
+        const item = field.get ? field.get.call(this) : field.value;
+        running.at(-1)?.record(object, key, rule, 'get' in field);
+        return running.at(-1)?.reach(item) ?? item;
+      }
+      function set(this: object, value: unknown): void {
+        Object.defineProperty(this, key, { ...field, enumerable, value });
+      }
+      Object.defineProperty(object, key, { get, set: (field.writable ? set : field.set)!, enumerable });
+      const isChanged = () => rule !== 'hidden' && Object.getOwnPropertyDescriptor(object, key)?.get !== get;
+      return () => isChanged() || Reflect.defineProperty(object, key, field);
+    });
+    watched.set(object, restores);
+    return object;
+  }
 }

@@ -8,6 +8,7 @@ import { PayloadEncoder } from './payload-encoder.js';
 import { explainPayloadProblem } from './payload-problem.js';
 import { StringCache } from './string-cache.js';
 import { HiddenFields, type HiddenFieldsSource } from './hidden-fields.js';
+import { restoreFields } from './json-trace.js';
 
 /** The encoding of `undefined`, the most common reply. */
 const NOTHING = new Uint8Array(0);
@@ -61,6 +62,7 @@ class TaggedPayloadCodec implements PayloadCodec {
     } catch (error) {
       throw this.toPayloadError(error, value, rules);
     } finally {
+      if (rules.instances === 'public') restoreFields();
       encoder.forgetValue();
       this.encoder = encoder;
     }

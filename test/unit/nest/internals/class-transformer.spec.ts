@@ -308,8 +308,6 @@ const textsOf = (notes: typeof NOTES) => notes.map(({ text }) => ({ text }));
 
 it.each([
   ['clones', changing(NOTES, publicNotes, structuredClone)],
-  ['maps', changing(NOTES, publicNotes, textsOf)],
-  ['formats', changing('secret42', lastTwo, (text) => text.toUpperCase())],
   ['converts from a bigint', changing(12_345n, lastTwo, String)],
   [
     'converts from a date',
@@ -324,11 +322,20 @@ it.each([
   expect(copy(value)).toStrictEqual(instanceToPlain(value));
 });
 
-it("doesn't let @Transform() undo a redaction by toJSON()", () => {
-  expect(copy(changing('secret', String, () => null))).toStrictEqual({ field: null });
-  expect(copy(changing('secret', String, lastTwo))).toStrictEqual({});
-  expect(copy(changing(NOTES, textsOf, publicNotes))).toStrictEqual({});
-  expect(advice.at(-1)?.subject).toBe('Changing.field');
+it.each([
+  ['removes', changing('secret', String, () => null)],
+  ['shortens', changing('secret', String, lastTwo)],
+  ['filters', changing(NOTES, textsOf, publicNotes)],
+  [
+    'formats',
+    changing(
+      1999,
+      (cents) => cents / 100,
+      (cents) => `$${cents / 100}`,
+    ),
+  ],
+])('keeps what toJSON() computes if it %s a field with @Transform()', (_, value) => {
+  expect(copy(value)).toStrictEqual(JSON.parse(JSON.stringify(value)));
 });
 
 it('masks the right items of a list that toJSON() has filtered and formatted', () => {
@@ -388,4 +395,47 @@ it('lets toJSON() compare objects by identity, and change others once', () => {
     }
   }
   expect(copy(new Member())).toStrictEqual({ log: { days: [1, 2, 3] } });
+});
+
+it('calls toJSON() once, on the original, which can compare any object', () => {
+  const admin = Object.assign(new User(), { rights: Array.from({ length: 1000 }, (_, id) => ({ id })) });
+  class Post extends User {
+    author = admin;
+    #calls = 0;
+    toJSON() {
+      return { calls: ++this.#calls, isOfficial: this.author === admin, keys: Object.keys(this) };
+    }
+  }
+  expect(copy(new Post())).toStrictEqual({ calls: 1, isOfficial: true, keys: ['name', 'author'] });
+});
+
+it('restores the fields of all objects, even if toJSON() overwrites a hidden one and throws', () => {
+  class Failing extends User {
+    friend = new User();
+    toJSON() {
+      this.hash = undefined;
+      throw new Error(this.friend.name);
+    }
+  }
+  const value = new Failing();
+  const fields = () => [value, value.friend].map((one) => Object.getOwnPropertyDescriptors(one));
+  const before = fields();
+  expect(() => copy(value)).toThrow(/Ada/);
+  expect(fields()).toStrictEqual(before);
+});
+
+it('transforms a field once if toJSON() moves it into a class with the same mask', () => {
+  class Line {
+    @Transform(({ value }) => value / 100) price: number;
+    constructor(price: number) {
+      this.price = price;
+    }
+  }
+  class Basket {
+    lines = [new Line(500), new Line(50_000)];
+    toJSON() {
+      return this.lines.map(({ price }) => new Line(price));
+    }
+  }
+  expect(copy(new Basket())).toStrictEqual([{ price: 5 }, { price: 500 }]);
 });

@@ -1,4 +1,5 @@
 // Compares what users see of random classes with Nest's serializer. Keys and values are few, so that they often coincide.
+import { inspect } from 'node:util';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
@@ -44,6 +45,7 @@ const level = fc.record({
   hidesOthers: fc.boolean(),
   hasType: fc.boolean(),
   hasGetter: fc.boolean(),
+  isFrozen: fc.constantFrom(false, false, true),
   usesPrivate: fc.boolean(),
   isPlain: fc.constantFrom(false, false, true),
 });
@@ -66,8 +68,13 @@ function define([own, ...below]: Level[]): { cls?: unknown; make(): unknown } {
   if (own.hasType) Type(() => child.cls)(Entity.prototype, 'child');
   const one = (row: object) => {
     const value = child.make();
-    const field = { enumerable: true, ...(own.hasGetter ? { get: () => value } : { value }) };
-    return Object.defineProperty(Object.assign(own.isPlain ? {} : new Entity(), row), 'child', field);
+    const field = {
+      enumerable: true,
+      configurable: true,
+      ...(own.hasGetter ? { get: () => value } : { value }),
+    };
+    const entity = Object.defineProperty(Object.assign(own.isPlain ? {} : new Entity(), row), 'child', field);
+    return own.isFrozen ? Object.freeze(entity) : entity;
   };
   return { cls: Entity, make: () => (own.rows.length > 1 ? own.rows.map(one) : one(own.rows[0]!)) };
 }
@@ -75,7 +82,9 @@ function define([own, ...below]: Level[]): { cls?: unknown; make(): unknown } {
 it("shows the same fields and values as Nest's serializer", () => {
   const property = fc.property(fc.array(level, { minLength: 1, maxLength: 4 }), (levels) => {
     const value = define(levels).make();
+    const before = inspect(value, { depth: null });
     expect(copy(value)).toEqual(instanceToPlain(value));
+    expect(inspect(value, { depth: null })).toBe(before);
   });
   fc.assert(property, { seed: 1, numRuns: 500 });
 });
