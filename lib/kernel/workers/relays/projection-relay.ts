@@ -12,8 +12,8 @@ import { END, positionKeyOf, type RelayParts } from './relay-fields.js';
 import { isRelayTask, RelayTask, type Round } from './relay-task.js';
 
 const RULES = { root: 'the result of select()', instances: 'flatten', maxBytes: 1024 * 1024 } as const;
-/** One place of its own, and six that all projections share. Three that hang then leave room in a pool of ten. */
-const WRITES_AT_ONCE = 7;
+/** Per projection and node, while its writes succeed. See `NodeSteps.writeSettled`. */
+const WRITES_AT_ONCE = 8;
 /** A write that has timed out keeps its place, so one worker's locked row could take them all. */
 const WRITES_PER_WORKER = 2;
 const WRITE_TIMEOUT_MS = 30_000;
@@ -27,6 +27,7 @@ export class ProjectionRelay {
   private readonly source: ProjectionSource;
   private readonly task: RelayTask;
   private readonly key: symbol;
+  private readonly limitKey: string;
   /** True if code without this projection may have changed the entries before this activation. */
   private readonly hasGap: boolean;
   /** See `rebuildAbove`. */
@@ -49,8 +50,9 @@ export class ProjectionRelay {
       throw new TypeError(`the entries of ${type}'s projection "${name}" must be one of its state fields`);
     this.hasGap = this.table !== undefined && !this.table.projectedBy?.includes(name);
     // Each projection has a place of its own, so that a search index that hangs doesn't hold up a table.
+    this.limitKey = `${PROJECTION}${type}.${name}`;
     this.task = new RelayTask(parts, PROJECTION + name, () => this.read(), {
-      limit: { key: `${PROJECTION}${type}.${name}`, max: WRITES_AT_ONCE },
+      limit: { key: this.limitKey, max: WRITES_AT_ONCE },
       timeoutMs: WRITE_TIMEOUT_MS,
     });
   }
@@ -113,10 +115,13 @@ export class ProjectionRelay {
           "its earlier writes have timed out, but haven't finished; look for a lock, and give the queries a timeout",
         );
       this.runningWrites++;
+      let hasSucceeded = false;
       try {
         await this.source.write({ name: owner.name, version: position.version, value, ...entries, signal });
+        hasSucceeded = true;
       } finally {
         this.runningWrites--;
+        owner.hosted.parts.steps.writeSettled(this.limitKey, hasSucceeded);
       }
       return () => {
         this.lastWrite = write;
