@@ -53,7 +53,7 @@ export interface Delivery {
   readonly data: unknown;
   /** The size of the sender's outbox. Nodes of protocol 9 neither set nor read this and the next properties. */
   readonly backlog?: number;
-  /** The share of its available bytes that the sender's outbox takes. Unset if that's far from its limit. */
+  /** The share of its rationed bytes that the sender's outbox takes. Unset if that's far from its limit. */
   readonly fill?: number;
   /** The time since an earlier attempt that may have reached the handler without a reply. */
   readonly doubtMs?: number;

@@ -13,12 +13,19 @@ const MAX_MESSAGES = 10_000;
 const MAX_RECEIVERS = 1_000;
 /** Each receiver has a task, which is a part of every save. */
 const MAX_EXTRA_RECEIVERS = 2_000;
-/** The share of its _space_ that an outbox may fill. That is what the rest of the state leaves of `maxPayloadBytes`. */
+/**
+ * An outbox's _space_ is what the rest of the state leaves of `maxPayloadBytes`. Only the last bytes of it are rationed:
+ * as many as make a step hold the largest message.
+ */
+const RATIONED_BYTES = 16 * 1024 * 1024;
+/** The share of the rationed space that an outbox may fill. */
 const MAX_FILL = 3 / 4;
-/** What each exception adds to that. The last step stays free for the tasks that empty the outbox. */
+/** What each exception adds to that. */
 const FILL_STEP = 1 / 64;
+/** What stays free for the tasks that empty the outbox, unless a step of the whole space is less. */
+const ALL_TASKS_BYTES = 1024 * 1024;
 /** What a single message leaves free, because it needs only one task. */
-const TASK_BYTES = 1024;
+export const TASK_BYTES = 1024;
 
 /** How full a sender's outbox is. */
 export type Load = Pick<Delivery, 'backlog' | 'fill'>;
@@ -56,7 +63,7 @@ export class OutboxLimits {
     const backlog = this.parts.fields[QUEUE].size;
     if (!this.isTight(0)) return { backlog };
     const { bytes } = this.tally();
-    return { backlog, fill: bytes / (bytes + this.freeBytes) };
+    return { backlog, fill: 1 - this.freeBytes / Math.min(bytes + this.freeBytes, RATIONED_BYTES) };
   }
 
   /**
@@ -100,12 +107,13 @@ export class OutboxLimits {
 
   private maxBytes(tally: Tally, receiver: string, bytes: number, sender: Load | undefined): number {
     const space = tally.bytes + this.freeBytes;
+    const rationed = Math.min(space, RATIONED_BYTES);
     let maxFill = MAX_FILL;
     if (sender || tally.of(receiver).bytes < space * FILL_STEP) maxFill += FILL_STEP;
     if (sender) maxFill = Math.max(maxFill, sender.fill ?? 0) + FILL_STEP;
-    const reserve = Math.min(space * FILL_STEP, tally.size === 0 ? TASK_BYTES : Infinity);
+    const reserve = Math.min(space * FILL_STEP, tally.size === 0 ? TASK_BYTES : ALL_TASKS_BYTES);
     // The last message may cross the limit, because it can be larger than a step.
-    return Math.floor(Math.min(space * maxFill + bytes, space - reserve));
+    return Math.floor(Math.min(space - rationed * (1 - maxFill) + bytes, space - reserve));
   }
 
   private maxMessages(extra: number): number {
@@ -118,7 +126,8 @@ export class OutboxLimits {
 
   /** False if the outbox can grow by this much and still be within `MAX_FILL`, whatever its size. */
   private isTight(bytes: number): boolean {
-    return this.freeBytes - bytes < this.parts.owner.hosted.parts.maxPayloadBytes * (1 - MAX_FILL);
+    const rationed = Math.min(this.parts.owner.hosted.parts.maxPayloadBytes, RATIONED_BYTES);
+    return this.freeBytes - bytes < rationed * (1 - MAX_FILL);
   }
 
   private tally(): Tally {

@@ -39,6 +39,17 @@ it('keeps bytes for other receivers', async () => {
   expect(() => send('healthy')).not.toThrow();
 });
 
+it('reserves 4 MiB of a large space, where a delivery still finds room', async () => {
+  const { outbox, onCredit, deliver, advance } = await relayWorker({}, { maxPayloadBytes: 32 << 20 });
+  const data = 'x'.repeat(255 << 10);
+  const send = () => outbox().send({ to: 'till', type: 'Till', pattern: 'credit', data });
+  expect(() => Array.from({ length: 128 }, send)).toThrow('but the limit is');
+  expect(Math.floor(outbox().size / 4)).toBe(28);
+  await advance(100);
+  onCredit.mockImplementation(send);
+  expect(await deliver(1, { backlog: 1 })).toBe('applied');
+});
+
 it('sends from a state that is nearly full', async () => {
   const worker = await relayWorker({}, { maxPayloadBytes: 10_000 });
   worker.call.mockResolvedValue('applied');
