@@ -65,7 +65,9 @@ export async function failingTasks(
   else if (lines.length > 0) terminal.print(`${(terminal.size ? tableOf(found) : lines).join('\n')}\n`);
   else if (found.isComplete) terminal.complain('No task is failing.\n');
   if (!found.isComplete)
-    terminal.complain("The list may be incomplete: it's too long, or a node didn't reply.\n");
+    terminal.complain(
+      "The list may be incomplete: it's too long, a node didn't reply, or a worker is parked.\n",
+    );
   return lines.length === 0 ? EXIT.ok : EXIT.unhealthy;
 }
 

@@ -122,6 +122,12 @@ export class RestartBackoff {
     return this.failures.get(registration)?.reason;
   }
 
+  /** Returns how often in a row the worker has failed to start, and why, or `undefined` if it hasn't. */
+  failedStartsOf(registration: string): { readonly attempts: number; readonly reason: string } | undefined {
+    const { failedStarts: attempts, reason } = this.failures.get(registration) ?? NO_FAILURES;
+    return attempts > 0 && reason !== undefined ? { attempts, reason } : undefined;
+  }
+
   private backoffMs(failures: number, factor: number, minMs = 0): number {
     const grownMs = FIRST_BACKOFF_MS * factor ** Math.min(failures - 1, 16);
     return Math.min(Math.max(grownMs, minMs), MAX_BACKOFF_MS) * (0.5 + this.runtime.random());

@@ -374,8 +374,8 @@ export class SwarmRegistry {
 
   /**
    * Lists the cluster's failing tasks, including those of sleeping workers, without waking any. Stuck and quarantined
-   * tasks come first. `isComplete` is false if the search stopped at 1,000 tasks or 10,000 stored workers, or a node
-   * didn't reply.
+   * tasks come first. `isComplete` is false if the search stopped at 1,000 tasks or 10,000 stored workers, a node
+   * didn't reply, or a replicated worker that may have tasks is waiting to restart.
    *
    * @throws NoNodeAvailableError if the store is unavailable
    */

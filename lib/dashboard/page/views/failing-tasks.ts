@@ -34,7 +34,7 @@ export const failingTasksView: View<FailingTasksView> = {
         'p',
         { class: 'under' },
         sign('watch'),
-        'The list may be incomplete: it’s too long, or a node didn’t reply.',
+        'The list may be incomplete: it’s too long, a node didn’t reply, or a worker is parked.',
       ),
     isComplete && tasks.length === 0 && none('No task is failing.'),
     h(
