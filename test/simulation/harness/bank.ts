@@ -27,6 +27,8 @@ export class Bank {
   isReleased = false;
   /** True while accounts refuse the texts that others pass them. */
   isClosed = false;
+  payerHasInbox = false;
+  onStart: (node: Node) => unknown = () => undefined;
   onCredit: (cents: number, node: Node, ctx: SwarmContext) => unknown = () => undefined;
   onWrite: (name: string, node: Node) => unknown = () => undefined;
 
@@ -74,7 +76,7 @@ export const swarmOf = ({ app, library }: Node): SwarmRegistry => app!.get(libra
 function accountOf(bank: Bank, node: Node, type: 'Account' | 'Payer'): Type {
   const { library } = node;
 
-  @library.SwarmWorker({ type, inbox: type === 'Account' })
+  @library.SwarmWorker({ type, inbox: type === 'Account' || bank.payerHasInbox })
   class Account {
     @library.SwarmState() private readonly credits: number[] = [];
     @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
@@ -87,6 +89,10 @@ function accountOf(bank: Bank, node: Node, type: 'Account' | 'Payer'): Type {
     });
 
     constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
+
+    onWorkerStart(): unknown {
+      return bank.onStart(node);
+    }
 
     @MessagePattern('pay')
     pay([to, amounts, how = 'ref']: [string, number[], ('ref' | 'existing')?]): void {

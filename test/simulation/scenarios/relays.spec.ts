@@ -35,6 +35,31 @@ describe('an outbox', () => {
       { nodes: 1 },
     ));
 
+  it.each([
+    ['after a batch that was partly applied', 20_000],
+    ['in the middle of a batch', 2_000],
+  ])('counts every crash if the sender moves %s', (_, timeoutMs) =>
+    withBank(
+      async (bank, world) => {
+        const names = upTo(9).map(String);
+        await Promise.all(names.map((name) => bank.call(name, 'read')));
+        await world.sleep(1_000);
+        const receiver = names.find((name) => bank.hostOf(name) !== bank.hostOf('1'))!;
+        let crashes = 0;
+        bank.onCredit = (cents, node) =>
+          cents === 2 && node.sleep(1_600).then(() => (crashes++, bank.replace(node)));
+        // With the short drain, the first crash happens while the sender is starting on its next node.
+        bank.onStart = (node) => crashes === 0 && node.sleep(600);
+        await bank.call('1', 'pay', [receiver, [1, 2]]);
+        await world.sleep(500);
+        await world.stop(bank.hostOf('1'));
+        await world.sleep(60_000);
+        expect([crashes, await bank.failing()]).toEqual([3, ['1 quarantined']]);
+      },
+      { nodes: 5, options: { drain: { timeoutMs } } },
+    ),
+  );
+
   it('lets a receiver unregister all of its senders', () =>
     withBank(async (bank, world) => {
       const players = ['ada', 'bob'];
@@ -199,27 +224,26 @@ describe('an outbox', () => {
 });
 
 describe('a receiver that waits for an ending sender', () => {
-  it.each([
-    ['Account', true],
-    ['Account', false],
-    ['Payer', true],
-  ])('reaches the next %s, although another receiver is failing (store: %s)', (type, hasStore) =>
-    withBank(
-      async (bank, world) => {
-        bank.onCredit = (cents, node) =>
-          cents === 9 ? Promise.reject(new Error('declined')) : swarmOf(node).ref('a', type).call('read');
-        await bank.swarm.ref('a', type).call('close', { b: [1, 2, 3], c: [9] });
-        await world.sleep(1_000);
-        expect(await bank.swarm.call('b', 'read', undefined, { timeoutMs: 200 })).toEqual([[1, 2, 3], 0]);
-        expect(await bank.failing()).toEqual([expect.stringMatching(/^@SwarmOutbox/)]);
-        await bank.deploy(true);
-        await bank.deploy(false);
-        bank.onCredit = () => undefined;
-        await world.sleep(60_000);
-        expect([await bank.call('c', 'read'), await bank.failing()]).toEqual([[[9], 0], []]);
-      },
-      { hasStore, nodes: 2 },
-    ),
+  it.each([true, false])(
+    'reaches its successor, although another receiver is failing (store: %s)',
+    (hasStore) =>
+      withBank(
+        async (bank, world) => {
+          bank.onCredit = (cents, node) =>
+            cents === 9
+              ? Promise.reject(new Error('declined'))
+              : swarmOf(node).ref('a', 'Account').call('read');
+          await bank.call('a', 'close', { b: [1, 2, 3], c: [9] });
+          await world.sleep(1_000);
+          expect(await bank.swarm.call('b', 'read', undefined, { timeoutMs: 200 })).toEqual([[1, 2, 3], 0]);
+          expect(await bank.failing()).toEqual([expect.stringMatching(/^@SwarmOutbox/)]);
+          await bank.deploy(true);
+          bank.onCredit = () => undefined;
+          await world.sleep(60_000);
+          expect([await bank.call('c', 'read'), await bank.failing()]).toEqual([[[9], 0], []]);
+        },
+        { hasStore, nodes: 2 },
+      ),
   );
 
   it.each([1_000, 60_000])("finishes if two receivers call each other's senders for %i ms", (timeoutMs) =>
@@ -259,7 +283,26 @@ describe('a receiver that waits for an ending sender', () => {
       { hasStore: false },
     ));
 
-  it('names the cycle and serves its callers if the sender has no couriers', () =>
+  it('gets the messages of a sender without an inbox after a rollback', () =>
+    withBank(async (bank, world) => {
+      const errors: string[] = [];
+      bank.onCredit = (_, node) => {
+        swarmOf(node)
+          .ref('a', 'Payer')
+          .call('read')
+          .catch(({ message }: Error) => errors.push(message));
+        throw new Error('declined');
+      };
+      await bank.swarm.ref('a', 'Payer').call('close', { b: [1] });
+      await world.sleep(2_000);
+      expect(errors).toEqual([]);
+      await bank.deploy(true);
+      bank.onCredit = () => undefined;
+      await world.sleep(60_000);
+      expect(await bank.call('b', 'read')).toEqual([[1], 0]);
+    }));
+
+  it.each([true, false])('names the cycle until the sender has an inbox (store: %s)', (hasStore) =>
     withBank(
       async (bank, world) => {
         bank.onCredit = (_, node) => swarmOf(node).ref('a', 'Payer').call('read');
@@ -269,10 +312,36 @@ describe('a receiver that waits for an ending sender', () => {
           Array(3).fill(expect.stringContaining('which waits for this call')),
         );
         expect(await bank.swarm.call('b', 'read', undefined, { timeoutMs: 200 })).toEqual([[], 0]);
+        bank.payerHasInbox = true;
+        await bank.deploy(false);
+        await world.sleep(60_000);
+        expect([await bank.call('b', 'read'), await bank.failing()]).toEqual([[[1], 0], []]);
       },
-      { hasStore: false },
-    ));
+      { hasStore },
+    ),
+  );
 });
+
+it.each([true, false])("doesn't hide the tasks of a worker that can't restart (store: %s)", (hasStore) =>
+  withBank(
+    async (bank, world) => {
+      await bank.call('a', 'work', 4_000);
+      await world.sleep(100);
+      bank.onStart = () => Promise.reject(new Error('no license'));
+      world.crash(bank.hostOf('a'));
+      await world.sleep(10_000);
+      const task = { name: 'a', task: 'job', reason: expect.stringContaining('no license') };
+      expect(await bank.swarm.failingTasks()).toMatchObject({
+        tasks: hasStore ? [task] : [],
+        isComplete: hasStore,
+      });
+      bank.onStart = () => undefined;
+      await world.sleep(60_000);
+      expect(await bank.swarm.failingTasks()).toEqual({ tasks: [], isComplete: true });
+    },
+    { hasStore },
+  ),
+);
 
 it("delivers and projects while a drain waits for the worker's step", () =>
   withBank(async (bank, world) => {
@@ -318,22 +387,30 @@ describe("a projection's write", () => {
         await projected('healthy');
         await credit('payer', 'Payer');
         await world.sleep(90_000);
-        expect(started).toBe(8);
+        expect(started).toBe(6);
         await lock;
         await Promise.all(['account', 'payer'].map(projected));
       },
       { nodes: 1 },
     ));
 
-  it("gets half of the places beside another projection's backlog", () =>
+  it('has eight places per projection only while writes succeed', () =>
     withBank(
       async (bank, world) => {
-        const started: string[] = [];
-        bank.onWrite = (name, node) => (started.push(name), node.sleep(1_000));
+        let [running, isLocked] = [0, false];
+        bank.onWrite = async (_, node) => {
+          running++;
+          await node.sleep(1_000);
+          running--;
+          if (isLocked) throw new Error('lock timeout');
+        };
         for (const type of ['Account', 'Payer'])
-          await Promise.all(upTo(20).map((n) => bank.swarm.ref(type + n, type).call('credit', 1)));
-        await world.sleep(2_500);
-        expect(started.slice(-8).filter((name) => name.startsWith('Payer'))).toHaveLength(4);
+          await Promise.all(upTo(40).map((n) => bank.swarm.ref(type + n, type).call('credit', 1)));
+        await world.sleep(1_500);
+        expect(running).toBe(16);
+        isLocked = true;
+        await world.sleep(2_000);
+        expect(running).toBe(6);
       },
       { nodes: 1 },
     ));
@@ -353,7 +430,7 @@ describe("a projection's write", () => {
     ));
 
   it.each([
-    [30, 7],
+    [30, 5],
     [1, 2],
   ])('keeps its place after a timeout, so %i workers start %i', (workers, expected) =>
     withBank(

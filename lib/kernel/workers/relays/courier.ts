@@ -17,9 +17,9 @@ export function courierTypeOf(type: string): string {
   return COURIER_PREFIX + type;
 }
 
-/** Nodes of protocol 9 host couriers only for a class with an inbox, so any other needs a store to survive a rollback. */
-export function hasCouriers({ relays, isStored }: WorkerDefinition): boolean {
-  return relays?.bindOutbox !== undefined && (relays.hasInbox || isStored === true);
+/** Nodes of protocol 9 host couriers only for a class with an inbox, so a rollback would strand the messages of any other. */
+export function hasCouriers({ relays }: WorkerDefinition): boolean {
+  return relays?.bindOutbox !== undefined && relays.hasInbox;
 }
 
 /** Returns the definition of a type's couriers, if it has any. */

@@ -11,6 +11,10 @@ interface Doubt {
 export class Doubts {
   private byReceiver: Map<string, Doubt[]> | undefined;
 
+  get isEmpty(): boolean {
+    return !this.byReceiver?.size;
+  }
+
   /** Puts the messages up to this stamp in doubt, unless they already are. */
   add(receiver: string, stamp: number, since: number): void {
     if (this.since(receiver, stamp) !== undefined) return;

@@ -31,7 +31,7 @@ import { assertStateAccess } from '../tasks/task-scope.js';
 import { archiveAddressOf } from './archive.js';
 import { courierTypeOf, hasCouriers, type Parcel } from './courier.js';
 import { Doubts } from './doubts.js';
-import { OutboxLimits } from './outbox-limits.js';
+import { OutboxLimits, TASK_BYTES } from './outbox-limits.js';
 import { END, QUEUE, type RelayParts, SENDER, STAMPS_PER_MS } from './relay-fields.js';
 import { RelayTask, type Round } from './relay-task.js';
 import { tableOf } from '../collections/entry-table.js';
@@ -69,6 +69,9 @@ export class OutboxRelay implements OutboxControl {
   /** The size of the next batch, for the receivers whose batches have grown. */
   private batchSizes: Map<string, number> | undefined;
   private readonly doubts = new Doubts();
+  private runningRounds = 0;
+  /** The receivers whose next message has timed out. */
+  private timedOut: Set<string> | undefined;
   /** The messages that this activation has added, and that have certainly never reached a handler. */
   private unhandled: WeakSet<Slot> | undefined;
   private readonly limits: OutboxLimits;
@@ -117,8 +120,8 @@ export class OutboxRelay implements OutboxControl {
       if (this.waitsFor(chain)) this.requestHandover();
       return undefined;
     }
-    // Until an attempt has failed, the receiver may not be awaiting its call.
-    const receiver = chain.find((one) => this.task.reasonOf(one) !== undefined);
+    // Until an attempt has timed out, the receiver may not be awaiting its call.
+    const receiver = chain.find((one) => this.timedOut?.has(one));
     return (
       receiver &&
       `"${name}" is ending and waits for its message to "${receiver}", which waits for this call. Give ${hosted.definition.type} @SwarmWorker({ inbox: true }), or don't await the call`
@@ -136,10 +139,21 @@ export class OutboxRelay implements OutboxControl {
   track(): void {
     const { owner, fields } = this.parts;
     if (!owner.hasStarted) this.adopt();
+    this.trackDoubts();
     // A courier takes one parcel, and `die` can still send.
     if (this.handover !== 'due' || !fields[END]?.isRetired) return;
     this.handover = 'begun';
     this.task.restartAll();
+  }
+
+  /** Lets the doubts survive a move, including those about a round that the move interrupts. */
+  private trackDoubts(): void {
+    const { owner, state, fields } = this.parts;
+    const sender = fields[SENDER];
+    const hasDoubts = !this.doubts.isEmpty || (owner.isPaused && this.runningRounds > 0);
+    if (!sender || hasDoubts === Boolean(sender.hasDoubts)) return;
+    if (!hasDoubts) fields[SENDER] = { id: sender.id, stamp: sender.stamp };
+    else if (state.serializer.collections!.freeBytes > TASK_BYTES) fields[SENDER] = { ...sender, hasDoubts };
   }
 
   send(message: Omit<QueuedMessage, 'at'>): void {
@@ -170,7 +184,7 @@ export class OutboxRelay implements OutboxControl {
     const { owner, fields } = this.parts;
     const id = fields[SENDER]?.id ?? hashOf(owner.name, owner.hosted.parts.services.node, owner.fence);
     fields[QUEUE].set(stamp, message);
-    fields[SENDER] = { id, stamp };
+    fields[SENDER] = { ...fields[SENDER], id, stamp };
     (this.unhandled ??= new WeakSet()).add(this.slotOf(stamp)!);
   }
 
@@ -242,8 +256,8 @@ export class OutboxRelay implements OutboxControl {
       batches.set(to, batch);
     }
     for (const [to, { last, at }] of batches) {
-      // A move waits for the running rounds.
-      if (!owner.isArriving || this.task.hasFailed(to))
+      // Nodes of protocol 9 don't save their doubts, so a failed attempt counts too.
+      if (!owner.isArriving || fields[SENDER]?.hasDoubts || this.task.hasFailed(to))
         this.doubts.add(to, last, state.now() - Math.max(owner.context.now() - at, 0));
       this.task.ensure(to);
     }
@@ -276,6 +290,7 @@ export class OutboxRelay implements OutboxControl {
     const isHandover = this.handover === 'begun' && attempt % 2 === 1 && batch.length > 0;
     const leftovers = mayBeAwaited || isHandover ? this.oldest(receiver, Infinity) : undefined;
     return async () => {
+      this.runningRounds++;
       try {
         const startedAt = state.now();
         const { sent, crashes, isOutdated } = isHandover
@@ -289,8 +304,13 @@ export class OutboxRelay implements OutboxControl {
           if (crashes) this.task.crashed(receiver, crashes, batch[sent.length]![1].pattern);
         };
       } catch (error) {
-        if (isTimeout(error)) this.requestHandover();
+        if (isTimeout(error)) {
+          (this.timedOut ??= new Set()).add(receiver);
+          this.requestHandover();
+        }
         throw undelivered(batch[0]![1], error);
+      } finally {
+        this.runningRounds--;
       }
     };
   }
@@ -401,6 +421,7 @@ export class OutboxRelay implements OutboxControl {
   private remove(receiver: string, batch: Batch): void {
     for (const [stamp] of batch) this.parts.fields[QUEUE].delete(stamp);
     const [next] = this.oldest(receiver, 1);
+    this.timedOut?.delete(receiver);
     this.doubts.drop(receiver, next?.[0]);
     if (next) this.task.ensure(receiver);
     else this.batchSizes?.delete(receiver);

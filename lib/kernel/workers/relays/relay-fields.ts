@@ -23,8 +23,8 @@ export const STAMPS_PER_MS = 1024;
 export interface RelayFields {
   /** The waiting messages by stamp, oldest first. */
   [QUEUE]: SwarmMap<number, QueuedMessage>;
-  /** The sender's ID, and its latest stamp. */
-  [SENDER]?: { readonly id: string; readonly stamp: number };
+  /** The sender's ID, its latest stamp, and whether a message is in doubt (doubts.ts). */
+  [SENDER]?: { readonly id: string; readonly stamp: number; readonly hasDoubts?: true };
   /** The stamp of the last applied message by sender, least recently used first. */
   [MARKS]: SwarmMap<string, number>;
   /** The highest mark that may have been forgotten. Unset until the inbox has read its archive. */
