@@ -11,7 +11,6 @@ import {
 } from '../../common/errors/index.js';
 import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
-import { withoutStack } from '../../common/errors/without-stack.js';
 import type { PendingRequest } from '../messaging/pending-requests.js';
 import { toWireError } from '../messaging/wire-error.js';
 import type { Row } from '../tracker/row.js';
@@ -110,17 +109,16 @@ export function sendResponse(parts: RequestParts, to: NodeId, id: number, reply:
     outcome: reply.outcome === 'taken' ? 'error' : reply.outcome,
     node: reply.outcome === 'elsewhere' ? (reply.owner ?? null) : (row?.node ?? null),
     row: row ? withoutBulk(row) : null,
-    error: wireErrorOf(parts, reply),
+    error: wireErrorOf(reply),
   });
 }
 
 /**
  * Returns the value of a reply's `error` field. An `ok` reply uses the field to explain why the worker isn't
- * running, for the benefit of callers that timed out.
+ * running, for the benefit of callers that timed out. A taken name needs no error, because the reply has its row.
  */
-function wireErrorOf(parts: RequestParts, reply: Reply): WireError | null {
-  if (reply.outcome === 'taken') return toWireError(withoutStack(() => alreadyRegistered(parts, reply.row)));
-  if (reply.outcome === 'elsewhere' || reply.why === undefined) return null;
+function wireErrorOf(reply: Reply): WireError | null {
+  if (reply.outcome !== 'ok' || reply.why === undefined) return null;
   return { code: 'ERR_SWARM_WORKER_START', message: truncate(reply.why, MAX_REASON_CHARS), details: {} };
 }
 
