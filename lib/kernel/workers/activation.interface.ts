@@ -28,6 +28,8 @@ export interface ActivationSpec {
   readonly isSaved?: boolean | undefined;
   /** True if `fields` holds only reminders, so that the worker starts as if it had never saved a state. */
   readonly isFresh?: boolean | undefined;
+  /** True if the worker is being woken, so a message is probably on its way. */
+  readonly wasAsleep?: boolean;
   /**
    * True if the worker is moving here and the source node hasn't released it yet. The worker handles no
    * messages until `WorkerHost.resume` is called.

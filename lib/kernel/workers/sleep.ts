@@ -5,6 +5,10 @@ import type { ActivationInternals } from './activation-internals.interface.js';
 
 /** Time limit for the `sleep` hook, during which messages wait. */
 const HOOK_TIMEOUT_MS = 5_000;
+/** Idle timers fire at multiples of this, so that workers fall asleep together, and share their statements and frames. */
+const ROUND_MS = 50;
+/** How long a woken worker waits for its first activity, if `idleMs` is less. Its caller sends nothing until it's running. */
+const FIRST_ACTIVITY_MS = 1_000;
 
 export class Sleep {
   /**
@@ -15,13 +19,16 @@ export class Sleep {
   /** True if the activation has stopped because the worker went to sleep. */
   isAsleep = false;
   private activeAt = 0;
+  private extraMs = 0;
   private timer: Timer | undefined;
 
   constructor(
     private readonly owner: ActivationInternals,
     private readonly idleMs: number,
+    wasAsleep = false,
   ) {
     this.noteActivity();
+    if (wasAsleep) this.extraMs = Math.max(0, FIRST_ACTIVITY_MS - idleMs);
     this.checkIn(idleMs);
   }
 
@@ -31,6 +38,7 @@ export class Sleep {
    */
   noteActivity(): void {
     this.activeAt = this.owner.hosted.parts.runtime.calendar.now();
+    this.extraMs = 0;
   }
 
   /** When the worker was last active, on the calendar's monotonic clock. `undefined` if it can't sleep now. */
@@ -49,9 +57,12 @@ export class Sleep {
 
   private checkIn(ms: number): void {
     const { calendar } = this.owner.hosted.parts.runtime;
-    this.timer = calendar.after(ms, () => {
-      const leftMs = Math.ceil(this.activeAt + this.idleMs - calendar.now());
-      this.checkIn(leftMs > 0 ? leftMs : this.idleMs);
+    // A test that advances its calendar by exactly `idleMs` expects the worker to sleep.
+    const roundMs = calendar.isSteady ? 1 : Math.min(ROUND_MS, this.idleMs);
+    const now = Math.floor(calendar.now());
+    this.timer = calendar.after(Math.ceil((now + ms) / roundMs) * roundMs - now, () => {
+      const leftMs = Math.ceil(this.activeAt + this.idleMs + this.extraMs - calendar.now());
+      this.checkIn(leftMs > 0 ? Math.min(leftMs, this.idleMs) : this.idleMs);
       // A relay's next attempt would only wake the worker again, and its backlog would be missing from the metrics.
       if (this.owner.fields?.relays?.isBehind) return;
       if (leftMs <= 0 && this.idleSince !== undefined) void this.fallAsleep();
