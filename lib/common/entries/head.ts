@@ -132,3 +132,10 @@ function isCount(value: unknown): boolean {
 export function extraTimeMs(entries: number, bytes: number): number {
   return Math.floor(Math.max(entries / 10, bytes / 5_000));
 }
+
+/** Returns the number of entries that a head announces. Throws like `summaryOf`. */
+export function entryCountOf(head: Readonly<Record<string, unknown>>): number {
+  const keys = head[KEYS];
+  const fields = Object.values(summaryOf(head)?.fields ?? {});
+  return fields.reduce((sum, { size }) => sum + size, typeof keys === 'number' ? keys : 0);
+}

@@ -8,6 +8,7 @@ import {
   COLLECTIONS,
   type CollectionsSummary,
   type Entry,
+  entryCountOf,
   EntryLog,
   extraTimeMs,
   forEachEntry,
@@ -124,12 +125,12 @@ class CollectionsLoad {
 
   /** The number of entries that the head announces, or that a conversion will create. */
   get savedCount(): number {
-    const sizes = Object.values(this.summary?.fields ?? {}).map(({ size }) => size);
+    let count = entryCountOf(this.values);
     for (const { name } of this.collections?.tables.keys() ?? []) {
       const plain = this.values[name];
-      sizes.push(plain instanceof Map ? plain.size : Array.isArray(plain) ? plain.length : 0);
+      count += plain instanceof Map ? plain.size : Array.isArray(plain) ? plain.length : 0;
     }
-    return sizes.reduce((sum, size) => sum + size, this.savedKeyCount);
+    return count;
   }
 
   private get savedKeyCount(): number {

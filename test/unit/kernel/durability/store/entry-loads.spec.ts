@@ -1,16 +1,20 @@
 import { expect, it } from 'vitest';
+import { KEYS } from '../../../../../lib/common/entries/index.js';
 import { NodeRuntime } from '../../../../../lib/common/runtime/node-runtime.js';
 import { EntryLoads } from '../../../../../lib/kernel/durability/store/entry-loads.js';
 import type { ActivationSpec } from '../../../../../lib/kernel/workers/activation.interface.js';
 import type { StoredWorker } from '../../../../../lib/stores/index.js';
 
+/** A head is one byte here: its number of full pages. */
+const codec = { decode: ([pages]: Uint8Array) => ({ [KEYS]: 500 * pages! }) };
+
 /** Loads workers with these numbers of pages together. */
-async function load(pageCounts: number[]) {
+async function load(pageCounts: number[], announced = pageCounts) {
   let pagesRead = 0;
   const extraMs = pageCounts.map(() => 0);
   const host = { extendStart: (name: string, ms: number) => void (extraMs[Number(name)]! += ms) };
   const loads = new EntryLoads(
-    { runtime: Object.assign(new NodeRuntime(), { sliceEnd: () => Infinity }), host },
+    { runtime: Object.assign(new NodeRuntime(), { sliceEnd: () => Infinity }), host, codec },
     {
       async entries({ name, cursor = '0' }) {
         const page = Number(cursor) + 1;
@@ -27,7 +31,11 @@ async function load(pageCounts: number[]) {
   );
   const readyAfter = await Promise.all(
     pageCounts.map((_, at) =>
-      loads.load({ name: String(at) } as StoredWorker, {} as ActivationSpec, undefined).then(() => pagesRead),
+      loads
+        .load({ name: String(at) } as StoredWorker, {} as ActivationSpec, {
+          state: Uint8Array.of(announced[at]! - 1),
+        })
+        .then(() => pagesRead),
     ),
   );
   return { readyAfter, extraMs };
@@ -35,9 +43,13 @@ async function load(pageCounts: number[]) {
 
 it('finishes large workers one after another, and a small one before them', async () => {
   const { readyAfter } = await load([...Array<number>(16).fill(20), 1]);
-  expect(readyAfter[0]).toBeLessThan(80);
+  for (let at = 0; at < 16; at++) expect(readyAfter[at]).toBeLessThanOrEqual(20 * (at + 1) + 2);
   expect(readyAfter[16]).toBeLessThan(readyAfter[0]!);
   expect(readyAfter[15]).toBe(321);
+});
+
+it('loads every page even if the head announces fewer', async () => {
+  expect((await load([20], [1])).readyAfter).toEqual([20]);
 });
 
 it('extends the deadline of a start while it waits for its turn', async () => {
