@@ -95,6 +95,27 @@ describe('TCP link', () => {
     expect(written() - before).toBe(unit(ping).length);
   });
 
+  it.each<[string, Frame]>([
+    ['reply', { kind: FrameKind.Answer, id: 1, body: Buffer.alloc(1), error: null }],
+    ['pong', { kind: FrameKind.Pong, id: 1, viewVersion: 0 }],
+  ])('writes a %s before the next handler of a busy tick runs, although calls wait', async (_, frame) => {
+    const [a, b] = await pair();
+    const written = (): number => a.transport.inspect().links[0]!.bytesOut;
+    const request = call(1, Buffer.alloc(1));
+    const handle = (sent: Frame): Promise<number> =>
+      new Promise((resolve) => {
+        setImmediate(() => {
+          resolve(written());
+          a.send(b, sent);
+        });
+      });
+    await nextTick();
+    const seen = await Promise.all([request, request, frame, request].map(handle));
+    expect(seen.slice(1).map((bytes, at) => bytes > seen[at]!)).toEqual([true, false, true]);
+    await until(() => b.frames.length === 4, 'all');
+    expect(b.frames[2]!.frame.kind).toBe(frame.kind);
+  });
+
   it('delivers frames in order in both directions, and counts them', async () => {
     const [a, b] = await pair();
     for (let id = 0; id < 1000; id += 1) {
