@@ -302,6 +302,19 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     }
   });
 
+  it("reads only a batch's rows from a table that has never been analyzed", async () => {
+    const { node, schema, rowsRead } = connect();
+    for (const name of 'abc') await firstSave(node, name, {});
+    await node.prepareEntries(TIMEOUT_MS);
+    await operator.query(`alter table ${schema}.workers set (autovacuum_enabled = false);
+      insert into ${schema}.workers (cluster, name, type, groups, revision, fence, node, registration, format)
+      select 'shop', 'old-' || n, 'Cart', '[]', 0, 1, 'a', 'r', 1 from generate_series(1, 1000) as n`);
+    for (let revision = 2; revision < 10; revision++) {
+      const saves = Array.from('abc', (name) => entrySave(name, revision, { written: [entryOf(revision)] }));
+      expect(await rowsRead('workers', () => node.save(saves, TIMEOUT_MS))).toBeLessThan(20);
+    }
+  });
+
   it('saves a batch through a view of a renamed table', async () => {
     const { node, schema } = connect();
     for (const name of 'ab') await firstSave(node, name, {});
