@@ -2,6 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { cpu, folder, stopAll, until } from './lab.mjs';
+import { warmUp } from './warm-up.mjs';
 
 const { file, options, method, output } = JSON.parse(process.argv[2]);
 const keys = Array.from({ length: method.keys }, (_, index) => `counter-${index}`);
@@ -55,15 +56,17 @@ async function measure() {
   const system = await launch(options);
   for (const key of keys) await until(key, async () => (await system.get(key)) === 0);
   const samples = {};
+  const rateOver = async (seconds) => (await load(system, method.inFlight[0], seconds)).callsPerS;
+  const warmed = await warmUp(rateOver, method.warmUpSeconds);
   for (const inFlight of method.inFlight) {
-    // The first warm-up also compiles the code, so the second can be short.
-    await load(system, inFlight, inFlight > 1 ? method.warmUpSeconds : method.warmUpSeconds / 5);
+    // Most of the code has been compiled, so another load needs only one discarded sample.
+    if (inFlight !== method.inFlight[0]) await load(system, inFlight, method.seconds);
     samples[inFlight] = [];
     for (let count = 0; count < method.repeats; count++)
       samples[inFlight].push(await load(system, inFlight, method.seconds));
   }
   await verify(system);
-  return { version: system.version, samples };
+  return { version: system.version, warmUp: warmed, samples };
 }
 
 const interrupted = new Promise((_, reject) => {

@@ -13,7 +13,7 @@ const COMPARISONS = [
 ];
 
 /** Returns the table and its introduction. Throws if the results lack one of its rows. */
-export function headlinesOf({ machine, method, groups }) {
+export function headlinesOf({ node, machine, method, groups }) {
   const rateOf = (name, inFlight) => {
     const row = groups.flatMap(({ rows }) => rows).find((one) => one.name === name);
     if (!row) throw new Error(`the results have no row "${name}"`);
@@ -26,7 +26,7 @@ export function headlinesOf({ machine, method, groups }) {
     ),
   );
   return [
-    `The table divides the [production module](docs/start/production.md)'s calls per second by the other system's, from one run on ${machine.cores} cores. ` +
+    `The table divides the [production module](docs/start/production.md)'s calls per second by the other system's, from one run on ${machine.cpu} with ${machine.cores} shared cores and Node.js ${node}. ` +
       'See the [rates, guarantees, and method](docs/reference/performance.md#compared-with-other-systems).',
     [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`).join('\n'),
   ];
