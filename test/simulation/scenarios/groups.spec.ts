@@ -1,4 +1,5 @@
 // Group messages reach the members that aren't running, after a crash and after a full cluster restart.
+import { MessagePattern } from '@nestjs/microservices';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
   SwarmCluster,
@@ -477,3 +478,54 @@ it.each([
     ]);
   }),
 );
+
+describe('a publisher that shuts down', () => {
+  it.each([
+    ['a running member that hangs', { isStarting: false, handlerMs: 20_000, reported: [GROUP] }],
+    ['a starting member that hangs', { isStarting: true, handlerMs: 20_000, reported: ['slow'] }],
+    ['a prompt member', { isStarting: false, handlerMs: 100, reported: [] }],
+  ])(
+    'exits soon, and reports only what is unconfirmed, with %s',
+    (_, { isStarting, handlerMs, reported }) => {
+      let handled = 0;
+      const providers = (node: Node) => {
+        @SwarmWorker()
+        class Slow {
+          async onWorkerStart(worker: WorkerContext): Promise<void> {
+            await worker.join(GROUP);
+            await node.sleep(500);
+          }
+
+          @MessagePattern('work')
+          async work(): Promise<void> {
+            await node.sleep(handlerMs);
+            handled++;
+          }
+        }
+        return [Slow];
+      };
+      return withSite(
+        async (site) => {
+          const { world } = site;
+          const host = await site.boot();
+          site.moduleOptions = { node: { name: 'client', hosting: false } };
+          const sender = await site.boot();
+          await world.sleep(2_000);
+          const dropped: string[] = [];
+          sender.app!.get(SwarmCluster).events$.subscribe((event) => {
+            if (event.type === 'message-dropped') dropped.push(event.name);
+          });
+          const registered = host.app!.get(SwarmRegistry).register('slow', 'Slow');
+          await world.sleep(isStarting ? 200 : 1_000);
+          sender.app!.get(SwarmGroups).publish(GROUP, 'work');
+          await registered;
+          const { tookMs } = await sender.app!.get(SwarmCluster).drain();
+          expect(tookMs).toBeLessThan(500);
+          await world.sleep(handlerMs);
+          expect([dropped, handled]).toEqual([reported, 1]);
+        },
+        { hasStore: false, providers },
+      );
+    },
+  );
+});
