@@ -1,9 +1,12 @@
 // Mutations that make a group message miss a member, or reach it twice or out of order (guarantee P18).
+import { StoredGroups } from '../../../lib/kernel/durability/store/stored-groups.js';
 import { StoredMembers } from '../../../lib/kernel/durability/store/stored-members.js';
 import { PublishReceipt } from '../../../lib/kernel/messaging/publish-receipt.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { GroupMembers } from '../../../lib/kernel/registration/group-members.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
+import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import type { SimulatedHistory } from './histories.js';
 import { historyOf } from './guarantee.mutations.js';
 import { type Mutation, replaceMethod } from './mutation.interface.js';
 
@@ -13,7 +16,37 @@ function misjudge(change: (members: Row[]) => Row[]): void {
   );
 }
 
+const unseenJoin: SimulatedHistory = {
+  name: 'a failover to a node that has missed the join of a suspended worker',
+  async run() {
+    const { swarm, host, successor, third } = await startNotebook({ isStored: true });
+    const { supervisor, rows } = partsOf(host);
+    swarm.network.cut(successor.key, host.key);
+    supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('on request'));
+    await swarm.advance(5);
+    await swarm.settle(host.kernel.joinGroup('new', NAME));
+    for (const node of [host, third]) swarm.crash(node);
+    await swarm.advance(30_000);
+    const isMember = swarm.visibleRow(successor, NAME)?.groups.includes('new');
+    return { violations: isMember ? [] : ['lost: an acknowledged join'], story: swarm.story };
+  },
+};
+
 export const groupMutations: readonly Mutation[] = [
+  {
+    name: "acknowledges a suspended worker's group change without saving it",
+    promise: /^lost/,
+    history: unseenJoin,
+    withinSeeds: 1,
+    plant: () => replaceMethod(StoredGroups, StoredGroups.prototype.write, async () => true),
+  },
+  {
+    name: "restarts a stored worker with the registry's groups",
+    promise: /^lost/,
+    history: unseenJoin,
+    withinSeeds: 1,
+    plant: () => replaceMethod(StoredGroups, StoredGroups.prototype.mayBeUnsaved, () => true),
+  },
   {
     name: 'leaves restarting members out of their groups',
     promise: /^skipped/,
