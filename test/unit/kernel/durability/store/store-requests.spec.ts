@@ -47,6 +47,23 @@ it('sends the requests for one name in order, one statement after another', asyn
   expect(database.statements).toEqual(['a1,b1', 'a2', 'a3', 'a4']);
 });
 
+it.each([
+  ['holds a smaller statement briefly behind a large one', 'abcdefgh', 'xy', [], ['x,y']],
+  ['sends a held statement once it is as large', 'abcdefgh', 'stuvwxyz', ['s,t,u,v,w,x,y,z'], []],
+  ['holds nothing behind a small statement', 'abcdefg', 'xy', ['x'], []],
+])('%s', async (_, running, later, sentEarly, sentLate) => {
+  const { database, add, advance } = queueOf();
+  for (const label of running) void add(label);
+  for (const label of later) {
+    await advance(1);
+    void add(label);
+  }
+  await advance(1);
+  expect(database.statements.splice(1)).toEqual(sentEarly);
+  await advance(50);
+  expect(database.statements.splice(1)).toEqual(sentLate);
+});
+
 it('shares a read that is still waiting, but not one that has been sent', async () => {
   const { add, advance } = queueOf({ isRead: true });
   const replies = [add('a1'), add('a2')];
