@@ -6,7 +6,9 @@ import './meter.js';
 const { countMembershipChanges } = await import('./membership.js');
 const { countMessages } = await import('./messages.js');
 const { countTraffic } = await import('./traffic.js');
+const { countWakes } = await import('./wakes.js');
 
+const wakes = await countWakes();
 const changes = await countMembershipChanges();
-const counts = { ...(await countMessages()), ...changes, ...(await countTraffic()) };
+const counts = { ...(await countMessages()), ...changes, ...(await countTraffic()), ...wakes };
 process.stdout.write(JSON.stringify(counts), () => process.exit(0));
