@@ -269,7 +269,12 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
       expect(members).toMatchObject([{ name: 'b' }, { name: 'ü' }]);
       expect(await own.members(members[0], TIMEOUT_MS)).toEqual([members[1]]);
       expect(await own.due(0, undefined, TIMEOUT_MS)).toMatchObject([{ name: 'a' }]);
-      // After a move, a member saves the same revision again.
+      const claims = await own.claim(
+        all.map((name) => firstClaim(name)),
+        TIMEOUT_MS,
+      );
+      expect(claims).toMatchObject([undefined, true, true].map((isMarked) => ({ isDone: true, isMarked })));
+      // After a move, a member without the mark saves the same revision again.
       await own.save(
         all.map((name) => Object.assign({ name, isMember: name === 'a' }, held)),
         TIMEOUT_MS,

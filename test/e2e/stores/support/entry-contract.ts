@@ -97,6 +97,20 @@ export function describeEntries(databaseOf: () => Database, newName: () => strin
     }
     const FIRST = [entryOf(1), entryOf(2, { posts: 0 }, 'ann'), entryOf(3)];
 
+    it('saves only the groups and the due time of group members', async () => {
+      const { store, names, saveAll, all, expectStored } = await workers();
+      const reminders = toReadable(
+        encoded([{ pattern: 'close', key: '', due: new Date(5), data: null, failures: 0 }]),
+      );
+      const change = { base: { revision: 1 }, state: encoded({}), groups: ['a'], keeps: { reminders } };
+      await saveAll((name) => ({ ...entrySave(name, 1, {}), ...change }));
+      await expectStored(1, FIRST);
+      expect(await store.find(names, TIMEOUT_MS)).toMatchObject(all({ groups: ['a'] }));
+      const due = await store.due(5, undefined, TIMEOUT_MS);
+      expect(due.map(({ name }) => name)).toEqual(expect.arrayContaining(names));
+      await saveAll((name) => entrySave(name, 2, {}));
+    });
+
     it('inserts, overwrites, and deletes entries together with the state', async () => {
       const { save, expectStored } = await workers();
       await expectStored(1, FIRST);
