@@ -9,6 +9,7 @@ import { nodeOf } from '../with-node.mjs';
 import { differencesOf } from './compare.mjs';
 
 const RECORDS = new URL('counts.json', import.meta.url);
+const PROGRAMS = ['test/tools/counts/main', 'test/tools/counts/keyed-calls'];
 const V8_FLAGS = [
   // Optimized code inlines calls and omits allocations, and when it arrives depends on the machine's load.
   '--max-opt=0',
@@ -25,7 +26,10 @@ const HUNG_AFTER_MS = 600_000;
 
 const { values } = parseArgs({ options: { update: { type: 'boolean' } } });
 const records = JSON.parse(readFileSync(RECORDS, 'utf8'));
-const main = join(compile(['test/tools/counts/main.ts'], 'counts'), 'test/tools/counts/main.js');
+const compiled = compile(
+  PROGRAMS.map((program) => `${program}.ts`),
+  'counts',
+);
 
 if (values.update) update();
 else check(process.versions.node.split('.')[0]);
@@ -59,7 +63,9 @@ function check(major) {
 
 function countWith(major) {
   const options = { encoding: 'utf8', timeout: HUNG_AFTER_MS, stdio: ['ignore', 'pipe', 'inherit'] };
-  return JSON.parse(execFileSync(nodeOf(major), [...V8_FLAGS, main], options));
+  const run = (program) =>
+    execFileSync(nodeOf(major), [...V8_FLAGS, join(compiled, `${program}.js`)], options);
+  return Object.assign(...PROGRAMS.map((program) => JSON.parse(run(program))));
 }
 
 function print(major, recorded, counted) {

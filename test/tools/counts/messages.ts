@@ -133,7 +133,7 @@ async function countOne(operation: Operation, size: number): Promise<Counts> {
 }
 
 /** @param hosting for each node, true if it hosts workers */
-async function startCluster(hosting: readonly boolean[], providers: Type[], store?: StateStore) {
+export async function startCluster(hosting: readonly boolean[], providers: Type[], store?: StateStore) {
   const common = { ...PATIENT, suspectAfterMs: 600_000, cluster: randomUUID(), secret: randomUUID(), store };
   const apps = [];
   const peers: string[] = [];
