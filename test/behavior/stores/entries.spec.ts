@@ -291,7 +291,7 @@ describe('if the store loses the entries of a running worker', () => {
 describe('loading', () => {
   it('restores values, keys, and their order from several pages', async () => {
     const { store, room, post, sleep } = await boot();
-    const lines = [undefined, null, new Date(1), Buffer.from('bytes'), '\0', ...numbers(1_200)];
+    const lines = [undefined, null, new Date(1), Buffer.from('bytes'), '\0', ...numbers(5_200)];
     const topics = [
       ['b', '1'],
       [2, '2'],
