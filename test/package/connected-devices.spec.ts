@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Type } from '@nestjs/common';
 import { WsAdapter } from '@nestjs/platform-ws';
-import { Test } from '@nestjs/testing';
 import {
   staticPeers,
   SwarmCluster,
@@ -15,9 +14,10 @@ import {
   WorkerNotFoundError,
 } from 'nestjs-swarm';
 import { filter, firstValueFrom } from 'rxjs';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { PATIENCE_MS } from '../e2e/support/patience.js';
+import { bootServer } from '../support/boot-app.js';
 import { compilePage } from './support/compiled-page.js';
 
 /** The device "gone" is authenticated only once its socket has closed. */
@@ -53,13 +53,16 @@ async function startNode(peers: string[]) {
     suspectAfterMs: PATIENCE_MS,
   };
   const discovery = peers.length > 0 ? [staticPeers(peers)] : [];
-  const module = await Test.createTestingModule({
-    imports: [SwarmModule.forRoot({ cluster: 'connected-devices', discovery, ...timeouts })],
-    providers: [CommandsService, ...Object.values<Type>(await load('fleet.gateway'))],
-  }).compile();
-  const app = module.createNestApplication({ logger: false });
-  await app.useWebSocketAdapter(new WsAdapter(app)).listen(0, '127.0.0.1');
-  onTestFinished(() => app.close());
+  const app = await bootServer(
+    {
+      imports: [SwarmModule.forRoot({ cluster: 'connected-devices', discovery, ...timeouts })],
+      providers: [CommandsService, ...Object.values<Type>(await load('fleet.gateway'))],
+    },
+    {
+      forceCloseConnections: false,
+      beforeListen: (created) => created.useWebSocketAdapter(new WsAdapter(created)),
+    },
+  );
   return { app, url: await app.getUrl(), cluster: app.get(SwarmCluster), commands: app.get(CommandsService) };
 }
 

@@ -1,11 +1,11 @@
 // A cluster is rolled back from 0.6.0 to 0.5.0, after which no node remembers the outbox of a replicated worker. It's then
 // upgraded through a single 0.6.0 node, which never holds that worker's replica, so this build has to find out by itself.
-import { Inject, Module, type Provider } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { Inject, type Provider } from '@nestjs/common';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as current from '../../lib/index.js';
 import { PATIENT } from '../e2e/support/patience.js';
+import { bootApp } from '../support/boot-app.js';
 import { freePort } from '../support/free-port.js';
 import { releasedModule } from './released-build.js';
 
@@ -81,9 +81,7 @@ function newCluster() {
       strategy: FIRST,
       ...timeouts,
     };
-    @Module({ imports: [library.SwarmModule.forRoot(options)], providers })
-    class AppModule {}
-    const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+    const app = await bootApp({ imports: [library.SwarmModule.forRoot(options)], providers });
     const close = async () => void (running.delete(address) && (await app.close()));
     onTestFinished(close);
     running.set(address, app.get(library.SwarmCluster));

@@ -1,12 +1,12 @@
 // Runs a node with OpenTelemetry's real `pg` instrumentation.
 import { MessagePattern } from '@nestjs/microservices';
-import { Test } from '@nestjs/testing';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import type { Pool } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import { openTelemetry } from '../../../lib/opentelemetry/index.js';
 import { postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
+import { bootApp } from '../../support/boot-app.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import { hasClients, requireClient } from '../support/clients.js';
 import { PATIENCE_MS } from '../support/patience.js';
@@ -43,7 +43,7 @@ it.skipIf(!hasClients || whyNoServer('postgres') !== undefined)(
 
     const options = { discovery: [], callTimeoutMs: PATIENCE_MS, telemetry: openTelemetry() };
     const imports = [SwarmModule.forRoot({ ...options, store: postgresStore(pool) })];
-    const app = await (await Test.createTestingModule({ imports, providers: [Cart] }).compile()).init();
+    const app = await bootApp({ imports, providers: [Cart] });
     await app.get(SwarmRegistry).ref('cart', Cart).call('add');
     await app.close();
 

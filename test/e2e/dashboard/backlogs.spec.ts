@@ -1,13 +1,13 @@
 // Shows a failing outbox and projection in the metrics and the CLI, and skips the message.
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { Test } from '@nestjs/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
 import { SwarmCluster, SwarmModule, SwarmRegistry } from '../../../lib/index.js';
 import { ActivationContext } from '../../../lib/kernel/workers/activation-context.js';
 import { Account, decline, MINUTE, Outside } from '../../behavior/data/support/bank.js';
 import { memoryStore } from '../../support/all-stores.js';
+import { bootServer } from '../../support/boot-app.js';
 import { eventually } from '../../support/eventually.js';
 import { PATIENT } from '../support/patience.js';
 import { run } from '../../../lib/dashboard/cli/run.js';
@@ -16,16 +16,13 @@ import { LIBRARY_VERSION } from '../../../lib/nest/monitoring/index.js';
 const COMMAND = fileURLToPath(new URL('../../../dist/dashboard/cli/main.js', import.meta.url));
 
 async function startFailing(showState: boolean, timeouts = {}) {
-  const module = await Test.createTestingModule({
+  const app = await bootServer({
     imports: [
       SwarmModule.forRoot({ ...PATIENT, ...timeouts, discovery: [], store: memoryStore() }),
       SwarmDashboardModule.forRoot({ guards: [{ canActivate: () => true }], actions: true, showState }),
     ],
     providers: [Account, Outside],
-  }).compile();
-  const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-  onTestFinished(() => app.close());
-  await app.listen(0, '127.0.0.1');
+  });
   const url = `${await app.getUrl()}/swarm`;
   const swarm = app.get(SwarmRegistry);
   Object.assign(app.get(Outside), {

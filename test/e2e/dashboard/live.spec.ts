@@ -1,9 +1,8 @@
 import 'reflect-metadata';
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { expect, it, onTestFinished } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
 import { SwarmCluster } from '../../../lib/index.js';
+import { bootServer } from '../../support/boot-app.js';
 import { AppSwarm } from '../support/app-swarm.js';
 import { observerOf } from '../support/observer.js';
 import { eventually } from '../../support/eventually.js';
@@ -23,11 +22,9 @@ it.skipIf(!hasBrowser())(
   async () => {
     const swarm = await AppSwarm.boot(3);
     onTestFinished(() => swarm.end());
-    @Module({ imports: [observerOf(swarm), SwarmDashboardModule.forRoot({ guards: [everybody] })] })
-    class ObserverModule {}
-    const app = await NestFactory.create(ObserverModule, { logger: false, forceCloseConnections: true });
-    onTestFinished(() => app.close());
-    await app.listen(0, '127.0.0.1');
+    const app = await bootServer({
+      imports: [observerOf(swarm), SwarmDashboardModule.forRoot({ guards: [everybody] })],
+    });
     const browser = await Browser.start();
     onTestFinished(() => browser.close());
     const page = await browser.open();

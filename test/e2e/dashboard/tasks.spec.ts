@@ -2,9 +2,9 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { MessagePattern } from '@nestjs/microservices';
-import { Test } from '@nestjs/testing';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
+import { bootServer } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import {
   DurableTask,
@@ -90,17 +90,13 @@ async function startCluster(openStore: (() => StateStore) | undefined, showState
 
   const boot = async (peers: string[]) => {
     const discovery = peers.length > 0 ? [staticPeers(peers)] : [];
-    const module = await Test.createTestingModule({
+    return bootServer({
       imports: [
         SwarmModule.forRoot({ ...PATIENT, cluster: 'billing', discovery, store: openStore?.() }),
         SwarmDashboardModule.forRoot({ guards: [{ canActivate: () => true }], actions: true, showState }),
       ],
       providers: [Invoice],
-    }).compile();
-    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-    onTestFinished(() => app.close());
-    await app.listen(0, '127.0.0.1');
-    return app;
+    });
   };
   const app = await boot([]);
   const { host, port } = app.get(SwarmCluster).self;

@@ -1,10 +1,9 @@
 import 'reflect-metadata';
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { afterEach, expect, it } from 'vitest';
 import { LiveSwarmView } from '../../../lib/dashboard/swarm-view.js';
 import { SwarmCluster, SwarmRegistry } from '../../../lib/index.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
+import { bootApp } from '../../support/boot-app.js';
 import { eventually } from '../../support/eventually.js';
 import { AppSwarm } from '../support/app-swarm.js';
 import { observerOf } from '../support/observer.js';
@@ -15,10 +14,7 @@ afterEach(() => swarm.end());
 
 /** Starts an in-process node that hosts no workers, and returns its view of the cluster. */
 async function observer() {
-  @Module({ imports: [observerOf(swarm)] })
-  class ObserverModule {}
-  const app = await NestFactory.createApplicationContext(ObserverModule, { logger: false });
-  onTestFinished(() => app.close());
+  const app = await bootApp({ imports: [observerOf(swarm)] });
   return {
     view: new LiveSwarmView(app.get(KernelHolder)),
     cluster: app.get(SwarmCluster),

@@ -2,11 +2,11 @@
 import { rm } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { setTimeout as passed } from 'node:timers/promises';
-import { Test } from '@nestjs/testing';
 import { SwarmModule, SwarmRegistry } from 'nestjs-swarm';
 import { createTestWorker, SwarmTestCluster, type TestWorker } from 'nestjs-swarm/testing';
 import { lastValueFrom, map, take, toArray } from 'rxjs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { bootServer } from '../../support/boot-app.js';
 import { afterEachStep, loadRecipes, type Recipes, statusOf } from '../apps/delivery/recipes.js';
 import { PATIENCE_MS } from '../support/patience.js';
 import { compileRecipes } from './support/recipes.js';
@@ -257,14 +257,11 @@ describe('the example of an agent', () => {
 });
 
 it('applies a repeated webhook or HTTP request once', async () => {
-  const module = await Test.createTestingModule({
+  const app = await bootServer({
     imports: [SwarmModule.forRoot({ discovery: [], callTimeoutMs: PATIENCE_MS })],
     controllers: [recipes.LoyaltyController],
     providers: [recipes.Loyalty],
-  }).compile();
-  const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-  onTestFinished(() => app.close());
-  await app.listen(0, '127.0.0.1');
+  });
   async function post(path: string, body: object, headers: object = {}): Promise<unknown> {
     const response = await fetch(`${await app.getUrl()}/loyalty/${path}`, {
       method: 'POST',
@@ -290,14 +287,11 @@ it('replies to a purchase with its shipment, its decline, or its cancellation', 
     refund: vi.fn(),
     ship: vi.fn(),
   };
-  const module = await Test.createTestingModule({
+  const app = await bootServer({
     imports: [SwarmModule.forRoot({ discovery: [], callTimeoutMs: PATIENCE_MS })],
     controllers: [recipes.PurchasesController],
     providers: [recipes.Purchase, { provide: recipes.Shop, useValue: shop }],
-  }).compile();
-  const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-  onTestFinished(() => app.close());
-  await app.listen(0, '127.0.0.1');
+  });
   const put = async (id: number) => fetch(`${await app.getUrl()}/purchases/${id}`, { method: 'PUT' });
   const [first, repeated] = [await (await put(1)).json(), await (await put(1)).json()];
   expect([first, shop.ship.mock.calls]).toEqual([repeated, [[(first as { parcel: string }).parcel]]]);

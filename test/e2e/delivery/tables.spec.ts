@@ -3,14 +3,14 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Type } from '@nestjs/common';
-import { Test } from '@nestjs/testing';
 import { SwarmModule, SwarmRegistry } from 'nestjs-swarm';
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { Pool } from 'pg';
 import { DataSource } from 'typeorm';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { compileFiles } from '../../package/support/compiled-page.js';
 import { codeFiles, TABLE_PAGES, textOf } from '../../package/support/pages.js';
+import { bootServer } from '../../support/boot-app.js';
 import { eventually } from '../../support/eventually.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import { hasClients, requireClient } from '../support/clients.js';
@@ -57,7 +57,7 @@ describe.skipIf(whyNoServer('postgres') !== undefined || !hasClients)('the pages
   });
 
   async function start(table = 'OrderTable') {
-    const module = await Test.createTestingModule({
+    const app = await bootServer({
       imports: [SwarmModule.forRoot({ ...PATIENT, discovery: [], store: postgresStore(pool) })],
       controllers: [page['SeatsController']!],
       providers: [
@@ -67,10 +67,7 @@ describe.skipIf(whyNoServer('postgres') !== undefined || !hasClients)('the pages
         { provide: DataSource, useValue: db },
         { provide: page['PrismaService']!, useValue: prisma },
       ],
-    }).compile();
-    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-    onTestFinished(() => app.close());
-    await app.listen(0, '127.0.0.1');
+    });
     return { app, swarm: app.get(SwarmRegistry), get: (name: string) => app.get(page[name]!) };
   }
 

@@ -1,9 +1,8 @@
 // Expires rows that the published 0.2.0 package wrote, with a rollback in between. The wall clock skips an hour between the releases.
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as library from '../../../lib/index.js';
+import { bootApp } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import * as stores from '../../support/all-stores.js';
 import { releasedModule } from '../../released/released-build.js';
@@ -44,15 +43,9 @@ async function run(
 
   const options = { cluster: 'shop', discovery: [], store: openStore(build.stores) };
 
-  @Module({ imports: [SwarmModule.forRoot(options)], providers: [Cart] })
-  class AppModule {}
-
-  const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
-  try {
-    await work(app.get(SwarmRegistry));
-  } finally {
-    await app.close();
-  }
+  const app = await bootApp({ imports: [SwarmModule.forRoot(options)], providers: [Cart] });
+  await work(app.get(SwarmRegistry));
+  await app.close();
 }
 
 it.each(combinations(databaseKinds, 'postgres'))(

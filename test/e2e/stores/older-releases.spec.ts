@@ -1,9 +1,8 @@
 // Passes collections between this build and the releases that can't read entries, with a full cluster restart in between.
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import * as current from '../../../lib/index.js';
+import { bootApp } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import { loadBuild } from '../../released/support/stores.js';
 import * as stores from '../../support/all-stores.js';
@@ -56,10 +55,7 @@ async function newCluster(kind: DatabaseKind) {
       discovery: [],
       store: openStore(ownStores),
     };
-    @Module({ imports: [SwarmModule.forRoot(options)], providers: [Room] })
-    class AppModule {}
-    const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
-    onTestFinished(() => app.close());
+    const app = await bootApp({ imports: [SwarmModule.forRoot(options)], providers: [Room] });
     const registry = app.get(library.SwarmRegistry);
     const callAll = (pattern: string, line?: string) =>
       Promise.all(NAMES.map((name) => registry.call(name, pattern, line)));

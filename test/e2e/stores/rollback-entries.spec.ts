@@ -1,10 +1,9 @@
 // Passes a row with collections, incremental keys, and waiting tasks between a release and this build on each database,
 // with a full cluster restart in between.
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import * as library from '../../../lib/index.js';
+import { bootApp } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import { releasesSince } from '../../released/released-build.js';
 import { loadBuild } from '../../released/support/stores.js';
@@ -54,11 +53,7 @@ async function startApplication(build: typeof CURRENT, openStore: OpenStore, cha
 
   const options = { cluster: 'shop', discovery: [], store: openStore(build.stores) };
 
-  @Module({ imports: [SwarmModule.forRoot(options)], providers: [Account] })
-  class AppModule {}
-
-  const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
-  onTestFinished(() => app.close());
+  const app = await bootApp({ imports: [SwarmModule.forRoot(options)], providers: [Account] });
   const account = app.get(SwarmRegistry).ref(NAME, 'Account');
   return {
     close: () => app.close(),

@@ -1,9 +1,8 @@
 // Passes what 0.5.0 first stored between each release since and this build: state versions, long journals, outputs,
 // and deletion marks.
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { bootApp } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import { collect } from '../../behavior/gateway/support/site.js';
 import { releasesSince } from '../../released/released-build.js';
@@ -79,10 +78,7 @@ async function startApplication(build: Build, { openStore, effects, hosting = tr
     node: { hosting },
     store: openStore(loaded.stores),
   };
-  @Module({ imports: [SwarmModule.forRoot(options)], providers: [Agent] })
-  class AppModule {}
-  const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
-  onTestFinished(() => app.close());
+  const app = await bootApp({ imports: [SwarmModule.forRoot(options)], providers: [Agent] });
   const registry = app.get(SwarmRegistry);
   return { close: () => app.close(), registry, agent: registry.ref('agent', Agent) };
 }

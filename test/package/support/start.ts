@@ -1,10 +1,10 @@
 // Starts the workers and applications of examples with the built library. Each closes when its test finishes.
 import type { ModuleMetadata, Provider, Type } from '@nestjs/common';
-import { Test } from '@nestjs/testing';
 import { SwarmModule } from 'nestjs-swarm';
 import { createTestWorker, SwarmTestCluster } from 'nestjs-swarm/testing';
 import { onTestFinished, vi } from 'vitest';
 import { PATIENCE_MS } from '../../e2e/support/patience.js';
+import { bootServer } from '../../support/boot-app.js';
 
 export async function startWorker(type: Type<object>, options?: Parameters<typeof createTestWorker>[1]) {
   const worker = await createTestWorker(type, options);
@@ -28,12 +28,8 @@ export async function startCluster(providers: Provider[]): Promise<SwarmTestClus
 }
 
 export async function startApp(metadata: ModuleMetadata) {
-  const module = await Test.createTestingModule(metadata).compile();
-  const app = module.createNestApplication({ logger: false });
-  await app.listen(0, '127.0.0.1');
-  let closing: Promise<void> | undefined;
-  const close = () => (closing ??= app.close());
-  onTestFinished(close);
+  const app = await bootServer(metadata, { forceCloseConnections: false });
+  const close = () => app.close();
   const url = await app.getUrl();
   return { app, url, close, get: (path: string, headers = {}) => fetch(`${url}/${path}`, { headers }) };
 }

@@ -1,19 +1,16 @@
 import type { INestApplicationContext, Type } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { onTestFinished } from 'vitest';
 import type * as current from '../../../lib/index.js';
 import { openSqlite } from '../../e2e/stores/support/open-sqlite.mjs';
 import { PATIENT } from '../../e2e/support/patience.js';
+import { bootApp } from '../../support/boot-app.js';
 import { type Build, loadBuild } from './stores.js';
 
 /** Sets up a cluster of one node with a store, whose build can change with each restart. */
 export async function restartsOf(classesOf: (library: typeof current, build: Build) => Type[]) {
   const database = await openSqlite(':memory:');
   let app: INestApplicationContext | undefined;
-  onTestFinished(async () => {
-    await app?.close();
-    database.close();
-  });
+  onTestFinished(() => database.close());
 
   /** @param inBetween runs while no node does */
   async function restart(build: Build, inBetween?: () => void): Promise<current.SwarmRegistry> {
@@ -26,8 +23,7 @@ export async function restartsOf(classesOf: (library: typeof current, build: Bui
       discovery: [],
       store: stores.sqliteStore(database),
     });
-    const root = { module: class {}, imports: [swarm], providers: classesOf(library, build) };
-    app = await NestFactory.createApplicationContext(root, { logger: false, abortOnError: false });
+    app = await bootApp({ imports: [swarm], providers: classesOf(library, build) });
     return app.get(library.SwarmRegistry);
   }
 

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
 import { Test } from '@nestjs/testing';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
 import {
   DurableTask,
@@ -15,6 +15,7 @@ import {
 } from '../../../lib/index.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { everybody } from '../../e2e/dashboard/support/dashboard.app.js';
+import { bootServer } from '../../support/boot-app.js';
 import { eventually } from '../../support/eventually.js';
 
 @SwarmWorker()
@@ -54,24 +55,18 @@ describe('SwarmDashboardModule', () => {
 
   it("shows the application's workers and unregisters one", async () => {
     const imports = [SwarmModule.forRoot({ cluster: 'lamps', discovery: [] }), dashboard()];
-    const module = await Test.createTestingModule({ imports, providers: [Lamp] }).compile();
-    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-    await app.listen(0, '127.0.0.1');
-    try {
-      await app.get(SwarmRegistry).register('hall', Lamp);
-      const ask = async (path: string, method = 'GET') =>
-        (await fetch(`${await app.getUrl()}/swarm/api/${path}`, { method })).json();
-      expect(await ask('overview')).toMatchObject({
-        cluster: 'lamps',
-        actions: true,
-        workers: { running: 1 },
-      });
-      expect(await ask('name?name=hall')).toMatchObject({ type: 'Lamp', status: 'running' });
-      expect(await ask('unregister?name=hall', 'POST')).toEqual({ done: true });
-      expect(await ask('name?name=hall')).toMatchObject({ status: 'unknown' });
-    } finally {
-      await app.close();
-    }
+    const app = await bootServer({ imports, providers: [Lamp] });
+    await app.get(SwarmRegistry).register('hall', Lamp);
+    const ask = async (path: string, method = 'GET') =>
+      (await fetch(`${await app.getUrl()}/swarm/api/${path}`, { method })).json();
+    expect(await ask('overview')).toMatchObject({
+      cluster: 'lamps',
+      actions: true,
+      workers: { running: 1 },
+    });
+    expect(await ask('name?name=hall')).toMatchObject({ type: 'Lamp', status: 'running' });
+    expect(await ask('unregister?name=hall', 'POST')).toEqual({ done: true });
+    expect(await ask('name?name=hall')).toMatchObject({ status: 'unknown' });
   });
 
   it.each([undefined, 1])("lists a worker's tasks without their data, with idleMs %s", async (idleMs) => {
@@ -91,10 +86,7 @@ describe('SwarmDashboardModule', () => {
       SwarmModule.forRoot({ cluster: 'doors', discovery: [], store: memoryStore() }),
       dashboard(),
     ];
-    const module = await Test.createTestingModule({ imports, providers: [Door] }).compile();
-    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-    onTestFinished(() => app.close());
-    await app.listen(0, '127.0.0.1');
+    const app = await bootServer({ imports, providers: [Door] });
     await app.get(SwarmRegistry).ref('front', Door).call('enter');
     await eventually(async () => {
       const text = await (await fetch(`${await app.getUrl()}/swarm/api/name?name=front`)).text();
@@ -109,35 +101,29 @@ describe('SwarmDashboardModule', () => {
   it('shows jobs, reminders, and sleeping workers', async () => {
     const store = memoryStore();
     const imports = [SwarmModule.forRoot({ cluster: 'alarms', discovery: [], store }), dashboard()];
-    const module = await Test.createTestingModule({ imports, providers: [Alarm, Nightly] }).compile();
-    const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
-    await app.listen(0, '127.0.0.1');
-    try {
-      const registry = app.get(SwarmRegistry);
-      const ask = async (path: string) =>
-        (await fetch(`${await app.getUrl()}/swarm/api/${path}`)).json() as Promise<Record<string, unknown>>;
-      const alarm = await registry.register('bedroom', Alarm);
-      await alarm.call('set', undefined);
-      await eventually(() => expect(registry.count()).toBe(0));
-      const ring = { name: 'bedroom', pattern: 'ring', key: 'early', due: DUE };
-      expect(await ask('name?name=bedroom')).toMatchObject({
-        ...{ status: 'asleep', type: 'Alarm', node: null, reminderCount: 1 },
-        reminders: [ring],
-      });
-      await eventually(async () =>
-        expect(await ask('jobs')).toMatchObject({
-          jobs: [{ name: 'Nightly.clean', expression: '0 3 * * *', next: expect.any(Number), runs: [] }],
-          singletons: [
-            { name: 'Nightly.watch', node: expect.stringContaining('@'), since: expect.any(Number) },
-          ],
-        }),
-      );
-      expect((await ask('jobs')).reminders).toEqual({ next: [ring], withinHour: 0, hasMore: false });
-      const { types, workers } = await ask('overview');
-      expect([types, workers]).toMatchObject([[{ type: 'Alarm', workers: 0 }], { running: 0 }]);
-    } finally {
-      await app.close();
-    }
+    const app = await bootServer({ imports, providers: [Alarm, Nightly] });
+    const registry = app.get(SwarmRegistry);
+    const ask = async (path: string) =>
+      (await fetch(`${await app.getUrl()}/swarm/api/${path}`)).json() as Promise<Record<string, unknown>>;
+    const alarm = await registry.register('bedroom', Alarm);
+    await alarm.call('set', undefined);
+    await eventually(() => expect(registry.count()).toBe(0));
+    const ring = { name: 'bedroom', pattern: 'ring', key: 'early', due: DUE };
+    expect(await ask('name?name=bedroom')).toMatchObject({
+      ...{ status: 'asleep', type: 'Alarm', node: null, reminderCount: 1 },
+      reminders: [ring],
+    });
+    await eventually(async () =>
+      expect(await ask('jobs')).toMatchObject({
+        jobs: [{ name: 'Nightly.clean', expression: '0 3 * * *', next: expect.any(Number), runs: [] }],
+        singletons: [
+          { name: 'Nightly.watch', node: expect.stringContaining('@'), since: expect.any(Number) },
+        ],
+      }),
+    );
+    expect((await ask('jobs')).reminders).toEqual({ next: [ring], withinHour: 0, hasMore: false });
+    const { types, workers } = await ask('overview');
+    expect([types, workers]).toMatchObject([[{ type: 'Alarm', workers: 0 }], { running: 0 }]);
   });
 
   it('fails to start without SwarmModule', async () => {

@@ -1,8 +1,7 @@
-import { Module, type LoggerService } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import type { LoggerService } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
 import { inspect } from 'node:util';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 
 import {
   staticPeers,
@@ -13,6 +12,7 @@ import {
   SwarmWorker,
   type SwarmModuleOptions,
 } from '../../../lib/index.js';
+import { bootApp } from '../../support/boot-app.js';
 import { waitUntil } from '../../support/wait-until.js';
 
 /** Distinctive values, so that even a partial leak is detected. */
@@ -44,18 +44,14 @@ class EveryLine implements LoggerService {
 }
 
 const logger = new EveryLine();
-const apps: Array<{ close(): Promise<void> }> = [];
-afterEach(() => Promise.all(apps.splice(0).map((app) => app.close())));
 
 async function boot(options: SwarmModuleOptions) {
-  class AppModule {}
-  Module({ imports: [SwarmModule.forRoot({ cluster: 'shop', debug: true, ...options })], providers: [Echo] })(
-    AppModule,
+  const app = await bootApp(
+    { imports: [SwarmModule.forRoot({ cluster: 'shop', debug: true, ...options })], providers: [Echo] },
+    { logger },
   );
-  const app = await NestFactory.createApplicationContext(AppModule, { logger, abortOnError: false });
-  apps.push(app);
   const [cluster, registry] = [app.get(SwarmCluster), app.get(SwarmRegistry)];
-  return { cluster, registry, address: `127.0.0.1:${cluster.self.port}` };
+  return { app, cluster, registry, address: `127.0.0.1:${cluster.self.port}` };
 }
 
 describe('the cluster secret', () => {
@@ -82,7 +78,7 @@ describe('the cluster secret', () => {
       ({ cluster }) => JSON.stringify(cluster.inspect()) + inspect(cluster.nodes(), { depth: 10 }),
     );
     const explained = JSON.stringify(a.cluster.explain('one'));
-    await Promise.all(apps.splice(0).map((app) => app.close()));
+    await Promise.all(nodes.map(({ app }) => app.close()));
     const all = [
       ...logger.lines,
       ...shown,

@@ -2,9 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type INestApplication, Module, type ModuleMetadata } from '@nestjs/common';
-import { type AbstractHttpAdapter, NestFactory } from '@nestjs/core';
-import { ExpressAdapter } from '@nestjs/platform-express';
+import type { INestApplication, ModuleMetadata } from '@nestjs/common';
+import type { AbstractHttpAdapter } from '@nestjs/core';
 import { onTestFinished } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
 import {
@@ -29,6 +28,7 @@ import {
   SwarmRegistry,
   type WorkerRef,
 } from '../../../../lib/index.js';
+import { bootServer } from '../../../support/boot-app.js';
 import { Probe, Room, tenants, Unkeyed } from './room.js';
 
 export const SECRET = 'a secret that is only for these tests';
@@ -87,7 +87,7 @@ export class Site {
       ...(peer ? { discovery: [staticPeers([peer])] } : { discovery: [], aloneAfterMs: 1 }),
       ...more,
     });
-    @Module({
+    const metadata = {
       ...module,
       imports: [
         swarm,
@@ -95,19 +95,13 @@ export class Site {
         ...(module?.imports ?? []),
       ],
       providers: [Room, Unkeyed, Probe, ...(module?.providers ?? [])],
-    })
-    class AppModule {}
+    };
     const logs: string[] = [];
     const record = (message: unknown): void => void logs.push(String(message));
     const logger = { log() {}, warn: record, error: record };
-    const app = await NestFactory.create(AppModule, adapter ?? new ExpressAdapter(), {
-      logger,
-      abortOnError: false,
-    });
+    const app = await bootServer(metadata, { adapter, beforeListen, logger, forceCloseConnections: false });
     const site = new Site(app, cluster, logs);
     onTestFinished(() => site.close());
-    beforeListen?.(app);
-    await app.listen(0, '127.0.0.1');
     return site;
   }
 

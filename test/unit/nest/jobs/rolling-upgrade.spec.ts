@@ -5,13 +5,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { INestApplicationContext } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { expect, it, onTestFinished } from 'vitest';
 import * as current from '../../../../lib/index.js';
 import { LATEST_RELEASE, releasesSince } from '../../../released/released-build.js';
 import { type Build, loadBuild } from '../../../released/support/stores.js';
 import { openSqlite } from '../../../e2e/stores/support/open-sqlite.mjs';
 import { PATIENT } from '../../../e2e/support/patience.js';
+import { bootApp } from '../../../support/boot-app.js';
 
 /** A strategy that places every worker on the most recently started node. */
 const NEWEST: current.DistributionStrategy = {
@@ -59,9 +59,7 @@ class Deploy {
       store: this.file === undefined ? undefined : stores.sqliteStore(await openSqlite(this.file)),
     });
     const logger = { log() {}, warn() {}, error: (line: unknown) => void this.errors.push(line) };
-    const root = { module: class {}, imports: [swarm], providers: [Reports] };
-    const app = await NestFactory.createApplicationContext(root, { logger, abortOnError: false });
-    onTestFinished(() => app.close());
+    const app = await bootApp({ imports: [swarm], providers: [Reports] }, { logger });
     const cluster = app.get(library.SwarmCluster);
     cluster.events$.subscribe((event) => event.type === 'run-missed' && this.missed.push(event.due));
     this.ports.push(cluster.self.port);

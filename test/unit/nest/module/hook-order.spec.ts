@@ -16,6 +16,7 @@ import { KernelNode } from '../../../../lib/kernel/assembly/kernel-node.js';
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import { TEST_PARTS } from '../../../../lib/nest/module/test-parts.js';
 import { MemoryNetwork } from '../../../../lib/transport/memory/memory-network.js';
+import { bootApp } from '../../../support/boot-app.js';
 
 let steps: string[] = [];
 
@@ -142,9 +143,7 @@ describe('before the node has started', () => {
         }
       }
     }
-    @Module({ imports: [swarm()], providers: [Early] })
-    class App {}
-    const context = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
+    const context = await bootApp({ imports: [swarm()], providers: [Early] });
     await context.close();
     expect(errors).toEqual([expect.any(NotStartedError), expect.any(NotStartedError), 0]);
     expect(String(errors[0])).toContain('onApplicationBootstrap');

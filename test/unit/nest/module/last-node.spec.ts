@@ -1,7 +1,5 @@
 // The order of a shutdown on a node that has nowhere to move its workers.
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { Module, type Type } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
 import { promiseWithResolvers } from '../../../../lib/common/runtime/promise-with-resolvers.js';
@@ -19,6 +17,7 @@ import {
 import { memoryStore } from '../../../../lib/testing/index.js';
 import { watch } from '../../../behavior/support/readers.js';
 import { PATIENCE_MS } from '../../../e2e/support/patience.js';
+import { bootApp } from '../../../support/boot-app.js';
 import { eventually } from '../../../support/eventually.js';
 
 let gate = promiseWithResolvers<void>();
@@ -44,12 +43,10 @@ class Score {
 /** Starts an application that runs `onDestroy` in a destroy hook of its own. */
 async function start(options: SwarmModuleOptions, onDestroy: () => unknown = () => undefined) {
   gate = promiseWithResolvers<void>();
-  @Module({
+  const app = await bootApp({
     imports: [SwarmModule.forRoot({ discovery: [], callTimeoutMs: PATIENCE_MS, ...options })],
     providers: [Score, { provide: 'service', useValue: { onModuleDestroy: onDestroy } }],
-  })
-  class AppModule {}
-  const app = await NestFactory.createApplicationContext(AppModule as Type, { logger: false });
+  });
   const registry = app.get(SwarmRegistry);
   return { app, registry, cluster: app.get(SwarmCluster), score: registry.ref('score', Score) };
 }

@@ -1,7 +1,6 @@
 import type { Server } from 'node:http';
 import process from 'node:process';
-import { Controller, Get, Injectable, Module, type OnModuleDestroy, Param } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { Controller, Get, Injectable, type OnModuleDestroy, Param } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { SwarmCluster, SwarmModule, SwarmRegistry, SwarmWorker } from '../../../../lib/index.js';
@@ -10,6 +9,7 @@ import { MemoryNetwork } from '../../../../lib/transport/memory/memory-network.j
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import type { Timer } from '../../../../lib/common/runtime/runtime.interface.js';
 import { PATIENT } from '../../../e2e/support/patience.js';
+import { bootServer } from '../../../support/boot-app.js';
 
 /** A delay that the nodes use for nothing else. */
 const NOTICE_MS = 54_321;
@@ -101,11 +101,10 @@ async function applications() {
       drain: { noticeMs: NOTICE_MS, timeoutMs: 2 * NOTICE_MS },
       [TEST_PARTS]: parts,
     } as object);
-    @Module({ imports: [swarm], controllers: [Requests], providers: [Echo, Database] })
-    class App {}
-    const app = await NestFactory.create(App, { logger: false });
-    await app.listen(0, '127.0.0.1');
-    return app;
+    return bootServer(
+      { imports: [swarm], controllers: [Requests], providers: [Echo, Database] },
+      { forceCloseConnections: false },
+    );
   });
   const [first, second] = await Promise.all(boots);
   await Promise.all([first, second].map((app) => app!.get(SwarmCluster).ready({ nodes: 2 })));

@@ -1,5 +1,4 @@
 import { Injectable, Module, type ModuleMetadata } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
 import { Test } from '@nestjs/testing';
 import { describe, expect, it } from 'vitest';
@@ -16,6 +15,7 @@ import {
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import { TEST_PARTS } from '../../../../lib/nest/module/test-parts.js';
 import { MemoryNetwork } from '../../../../lib/transport/memory/memory-network.js';
+import { bootApp } from '../../../support/boot-app.js';
 
 @SwarmWorker()
 class Device {
@@ -43,14 +43,8 @@ function options(more: SwarmModuleOptions = {}): SwarmModuleOptions {
   } as SwarmModuleOptions;
 }
 
-async function boot(metadata: ModuleMetadata) {
-  class AppModule {}
-  Module(metadata)(AppModule);
-  return NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
-}
-
 async function problemsOf(metadata: ModuleMetadata): Promise<readonly string[]> {
-  const error: unknown = await boot(metadata).catch((reason: unknown) => reason);
+  const error: unknown = await bootApp(metadata).catch((reason: unknown) => reason);
   if (!(error instanceof SwarmConfigurationError)) throw error;
   return error.faults;
 }
@@ -80,7 +74,7 @@ describe('SwarmModule', () => {
     @Module({ providers: [Somewhere, Device] })
     class FeatureModule {}
     lines.length = 0;
-    const app = await boot({ imports: [FeatureModule, SwarmModule.forRoot(options())] });
+    const app = await bootApp({ imports: [FeatureModule, SwarmModule.forRoot(options())] });
     const { registry, cluster } = app.get(Somewhere, { strict: false });
     expect(lines).toEqual([
       'Swarm "shop": api-1@127.0.0.1:7946 is up, alone (no discovery is configured), hosting Device',
@@ -100,7 +94,7 @@ describe('SwarmModule', () => {
     ['useExisting', { useExisting: Factory }, 'by-class'],
   ])('accepts options from %s', async (_title, how, cluster) => {
     lines.length = 0;
-    const app = await boot({ imports: [SwarmModule.forRootAsync({ imports: [ConfigModule], ...how })] });
+    const app = await bootApp({ imports: [SwarmModule.forRootAsync({ imports: [ConfigModule], ...how })] });
     expect(lines[0]).toContain(`Swarm "${cluster}"`);
     await app.close();
   });
@@ -143,7 +137,7 @@ describe('SwarmModule', () => {
 
   it('runs several applications in one process', async () => {
     const apps = await Promise.all(
-      [1, 2].map(() => boot({ imports: [SwarmModule.forRoot(options())], providers: [Device] })),
+      [1, 2].map(() => bootApp({ imports: [SwarmModule.forRoot(options())], providers: [Device] })),
     );
     await Promise.all(
       apps.map(async (app) => {
@@ -172,7 +166,7 @@ describe('SwarmModule', () => {
     ['calls an empty group', (_, _count, groups) => groups.multiCall('nobody', 'ping')],
     ['registers new names', (registry, count) => registry.register(`lamp-${count}`, Device)],
   ])("doesn't starve the event loop if a single node repeatedly %s", async (_, ask) => {
-    const app = await boot({ imports: [SwarmModule.forRoot(options())], providers: [Device] });
+    const app = await bootApp({ imports: [SwarmModule.forRoot(options())], providers: [Device] });
     const registry = app.get(SwarmRegistry);
     await registry.register('lamp', Device);
     const timer = { isDue: false };
@@ -190,10 +184,10 @@ describe('SwarmModule', () => {
         ...options(),
         [TEST_PARTS]: { transport: network.transport({ host: '127.0.0.1', port: 1 }) },
       }) as SwarmModuleOptions;
-    const app = await boot({ imports: [SwarmModule.forRoot(taken())] });
-    await expect(boot({ imports: [SwarmModule.forRoot(taken())] })).rejects.toThrow();
+    const app = await bootApp({ imports: [SwarmModule.forRoot(taken())] });
+    await expect(bootApp({ imports: [SwarmModule.forRoot(taken())] })).rejects.toThrow();
     await app.close();
-    const again = await boot({ imports: [SwarmModule.forRoot(taken())] });
+    const again = await bootApp({ imports: [SwarmModule.forRoot(taken())] });
     await again.close();
   });
 });

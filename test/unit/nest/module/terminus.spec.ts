@@ -1,11 +1,11 @@
-import { type INestApplication, Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import type { INestApplication } from '@nestjs/common';
 import { TerminusModule } from '@nestjs/terminus';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { staticQuorumRing, SwarmCluster, SwarmModule, SwarmWorker } from '../../../../lib/index.js';
 import { TEST_PARTS, type TestParts } from '../../../../lib/nest/module/test-parts.js';
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import { MemoryNetwork } from '../../../../lib/transport/memory/memory-network.js';
+import { bootServer } from '../../../support/boot-app.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
 import { HealthController } from '../../../package/types/health.controller.js';
 
@@ -20,12 +20,12 @@ beforeEach(async () => {
     logger: new QuietLogger(),
   };
   const swarm = SwarmModule.forRoot({ cluster: 'test', discovery: [], [TEST_PARTS]: parts } as object);
-  @Module({ imports: [swarm, TerminusModule], controllers: [HealthController], providers: [Payment] })
-  class App {}
-  app = await NestFactory.create(App, { logger: false });
-  await app.listen(0, '127.0.0.1');
+  app = await bootServer({
+    imports: [swarm, TerminusModule],
+    controllers: [HealthController],
+    providers: [Payment],
+  });
 });
-afterEach(() => app.close());
 
 async function health() {
   const response = await fetch(`${await app.getUrl()}/health`);

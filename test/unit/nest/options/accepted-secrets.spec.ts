@@ -1,14 +1,11 @@
-import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 
 import { SwarmCluster, SwarmModule, type DiscoveryProvider } from '../../../../lib/index.js';
 import { MulticastCodec, type MulticastMessage } from '../../../../lib/discovery/multicast-message.js';
+import { bootApp } from '../../../support/boot-app.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
 
 const SECRET = 'a secret of more than sixteen characters';
-const apps: Array<{ close(): Promise<void> }> = [];
-afterEach(() => Promise.all(apps.splice(0).map((app) => app.close())));
 
 /**
  * Starts an application with this secret. Returns its `SwarmCluster` and the secrets passed to its discovery
@@ -28,10 +25,7 @@ async function boot(secret: string | readonly string[], peers: readonly number[]
     discovery: [discovery],
     aloneAfterMs: peers.length === 0 ? 0 : 1_000,
   };
-  class AppModule {}
-  Module({ imports: [SwarmModule.forRoot(options)] })(AppModule);
-  const app = await NestFactory.createApplicationContext(AppModule, { logger: new QuietLogger() });
-  apps.push(app);
+  const app = await bootApp({ imports: [SwarmModule.forRoot(options)] }, { logger: new QuietLogger() });
   return { cluster: app.get(SwarmCluster), secrets };
 }
 
