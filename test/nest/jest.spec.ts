@@ -66,7 +66,7 @@ beforeAll(async () => {
   await write(`${APP}/package.json`, { ...manifest, jest: { ...manifest['jest'], ...added.jest } });
   const workers = [
     ...codeFiles([
-      'README.md',
+      'docs/start/quick-start.md',
       'docs/guides/workers.md',
       'docs/guides/sleep.md',
       'docs/guides/state.md',

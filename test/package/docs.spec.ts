@@ -4,7 +4,7 @@ import * as library from '../../lib/index.js';
 import { resolveOptions } from '../../lib/nest/options/resolve-options.js';
 import { documentedDeployment } from '../soak/deploy/support/manifest.js';
 import { linksOf } from './support/links.js';
-import { PAGES, SKILL, tableRows, textOf } from './support/pages.js';
+import { PAGES, QUICK_START, SKILL, tableRows, textOf } from './support/pages.js';
 import { root, run } from './support/run.js';
 import { SNIPPET_PAGES, uncheckedSnippetsOf } from './support/snippets.js';
 
@@ -124,6 +124,17 @@ it("names only pages that exist in the library's messages and comments", () => {
     .flatMap((file) => textOf(`lib/${file}`).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
   expect(pages.length).toBeGreaterThan(10);
   expect(pages.filter((page) => !PAGES.includes(page))).toEqual([]);
+});
+
+describe('the README', () => {
+  it('stays below 9 KB', () => {
+    expect(Buffer.byteLength(textOf('README.md'))).toBeLessThan(9_000);
+  });
+
+  it('installs the same package as the quick start', () => {
+    const command = /^npm install \S*nestjs-swarm\S*/m.exec(textOf('README.md'))?.[0];
+    expect(textOf(QUICK_START).split('\n')).toContain(command);
+  });
 });
 
 describe('the guides and the pages for operators', () => {

@@ -24,7 +24,7 @@ import { redisStore } from 'nestjs-swarm/redis';
 import { Client } from 'pg';
 import postgres from 'postgres';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DatabaseServer, whyNoServer } from '../e2e/stores/support/database-server.js';
 import { hasClients, requireClient } from '../e2e/support/clients.js';
 import { startDatabase, startServer } from '../e2e/support/databases.js';
@@ -61,7 +61,7 @@ const PAGES = [
 let folder: string;
 
 beforeAll(async () => {
-  const pages = PAGES.map((page) => `docs/${page}.md`);
+  const pages = ['README.md', ...PAGES.map((page) => `docs/${page}.md`)];
   ({ folder } = await transpilePages(pages, { 'src/readings.service.ts': READINGS_SERVICE }));
   await mkdir(join(folder, 'node_modules'));
   const link = (name: string, target: string) =>
@@ -92,6 +92,25 @@ async function addToCart(swarmModule: Type | DynamicModule): Promise<unknown> {
 }
 
 const addWith = (store: StateStore) => addToCart(SwarmModule.forRoot({ cluster: 'shop', store }));
+
+describe('the README', () => {
+  it('counts likes from both nodes', async () => {
+    const Service = await documented<Type<{ like(post: string): Promise<number> }>>('likes', 'LikesService');
+    const cluster = await startCluster([await documented('likes', 'Likes'), Service]);
+    for (const node of [0, 1]) expect(await cluster.app(node).get(Service).like('a')).toBe(node + 1);
+  });
+
+  it("raises a hall's lights, and runs the hook of one that moves", async () => {
+    const log = vi.spyOn(console, 'log').mockReturnValue();
+    onTestFinished(() => log.mockRestore());
+    const lightHall = await documented<(...services: object[]) => Promise<number[]>>('lights', 'lightHall');
+    const cluster = await startCluster([await documented('lights', 'Light')]);
+    const swarm = cluster.app(0).get(SwarmRegistry);
+    expect(await lightHall(swarm, cluster.app(0).get(SwarmGroups))).toEqual([15, 15]);
+    await cluster.stop(swarm.whereis('light:1')?.node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1);
+    expect(log).toHaveBeenCalledWith('Moving at level 15');
+  });
+});
 
 describe('workers', () => {
   it('books a seat once, and hides its margin', async () => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { build } from 'rolldown';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { NPM_SETTINGS, pack, versionsOf } from './support/fresh-app.js';
-import { codeBelow } from './support/pages.js';
+import { codeBelow, QUICK_START } from './support/pages.js';
 import { run, runShell } from './support/run.js';
 
 const MAIN = `
@@ -48,13 +48,13 @@ beforeAll(async () => {
   await writeFile(join(app, 'package.json'), JSON.stringify({ name: 'pinned', dependencies }));
   await writeFile(join(app, 'main.mjs'), MAIN);
   await Promise.all([pack(join(folder, 'nestjs-swarm')), runShell('npm install', app, NPM_SETTINGS)]);
-  for (const line of codeBelow('README.md', '## Installation')[1]!.code.trim().split('\n'))
+  for (const line of codeBelow(QUICK_START, '## Installation')[1]!.code.trim().split('\n'))
     await runShell(line, app, NPM_SETTINGS);
 }, 300_000);
 
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-it("runs after the README's commands", async () => {
+it("runs after the quick start's commands", async () => {
   expect(await run(process.execPath, ['main.mjs'], app)).toBe('{"name":"Ada"}\n');
 });
 

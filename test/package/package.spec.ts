@@ -121,7 +121,7 @@ describe('the packed library in a fresh application', () => {
     expect(links.filter(({ file }) => !files.includes(file))).toEqual([]);
   });
 
-  it("works as the README's quick start describes", async () => {
+  it('works as the quick start describes', async () => {
     await quickStart.follow();
     const { answers, live } = quickStart;
     expect(answers.map(({ given }) => given)).toEqual(

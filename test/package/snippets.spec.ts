@@ -153,22 +153,6 @@ it('passes start arguments, and runs the hooks of a move', async () => {
   await expect.poll(() => log).toEqual(expect.arrayContaining([{ model: 'L1' }, 'packed', 'closed']));
 });
 
-it("counts the README's lamp", async () => {
-  @SwarmWorker()
-  class Counter {
-    @SwarmState() total = 0;
-    @MessagePattern('add') add(amount: number) {
-      return (this.total += amount);
-    }
-    @ReadOnly() @MessagePattern('read') read() {
-      return this.total;
-    }
-  }
-  const swarm = (await startWorker(Counter)).worker.registry;
-  await swarm.ref('lamp', Counter).call('add', 1);
-  expect(await firstValueFrom(swarm.ref('lamp', Counter).live('read'))).toBe(1);
-});
-
 it('applies a call once per idempotency key', async () => {
   const { room } = await startRoom();
   const tick = (idempotencyKey: string) => room.call('tick', undefined, { idempotencyKey });

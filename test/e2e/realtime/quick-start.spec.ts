@@ -1,4 +1,4 @@
-// Stops the README's application with Ctrl+C while Chromium shows its live query.
+// Stops the quick start's application with Ctrl+C while Chromium shows its live query.
 import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -28,7 +28,7 @@ describe.skipIf(!hasBrowser())("the quick start's application", () => {
   let browser: Browser;
   beforeAll(async () => {
     [folder, browser] = await Promise.all([
-      compilePage('README.md', { 'src/main.ts': MAIN }),
+      compilePage('docs/start/quick-start.md', { 'src/main.ts': MAIN }),
       Browser.start(),
     ]);
   });

@@ -13,7 +13,7 @@ const OURS = join(root, 'node_modules');
 /** Development tools, which are linked into the application's parent folder instead of being installed. */
 const TOOLS = ['@nestjs/cli', '@nestjs/schematics', '@types/node', 'typescript', 'vitest'];
 
-/** npm settings for the README's commands. The npm cache already has this repository's dependencies. */
+/** npm settings for the quick start's commands. The npm cache already has this repository's dependencies. */
 export const NPM_SETTINGS = {
   npm_config_prefer_offline: 'true',
   npm_config_ignore_scripts: 'true',
@@ -99,7 +99,7 @@ export class FreshApp {
   }
 }
 
-/** Packs the current build into `folder`, which stands in for the clone that the README installs from. */
+/** Packs the current build into `folder`, which stands in for the clone that the quick start installs from. */
 export async function pack(folder: string): Promise<Packed> {
   await mkdir(folder);
   const flags = ['--json', '--ignore-scripts', '--pack-destination', folder];

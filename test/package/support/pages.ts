@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { root } from './run.js';
 
+export const QUICK_START = 'docs/start/quick-start.md';
 export const SKILL = 'skills/nestjs-swarm/SKILL.md';
 
 /** The README, the skill, and the pages in `docs/`, relative to the repository root. */

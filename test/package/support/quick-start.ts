@@ -1,6 +1,6 @@
 import { waitUntil } from '../../support/wait-until.js';
 import type { FreshApp } from './fresh-app.js';
-import { codeBelow, type CodeBlock } from './pages.js';
+import { codeBelow, type CodeBlock, QUICK_START, textOf } from './pages.js';
 import { ServerProcess } from './server-process.js';
 
 /** A response from the quick start's controller. */
@@ -10,18 +10,18 @@ export interface Counted {
   readonly node: string;
 }
 
-/** The documented (`told`) and actual (`given`) responses to one of the README's requests. */
+/** The documented (`told`) and actual (`given`) responses to one of the page's requests. */
 export interface Answer {
   readonly told: Counted;
   readonly given: Counted;
 }
 
-/** Follows the README's installation and quick start in a fresh application, block by block. */
+/** Follows the quick start in a fresh application, block by block. */
 export class QuickStart {
   readonly answers: Answer[] = [];
-  /** The README's live query: its documented first event, and the text that it has received so far. */
+  /** The page's live query: its documented first event, and the text that it has received so far. */
   readonly live = { told: '', given: '' };
-  /** The started processes, keyed by their port in the README, in start order. */
+  /** The started processes, keyed by their port on the page, in start order. */
   private readonly started = new Map<string, ServerProcess>();
 
   constructor(private readonly app: FreshApp) {}
@@ -32,10 +32,10 @@ export class QuickStart {
 
   async follow(): Promise<void> {
     // The first block of "Installation" packs the library, which FreshApp has already done.
-    const [, ...installation] = codeBelow('README.md', '## Installation');
-    // The introduction's first block is for a clone of the repository.
-    const [, ...worker] = codeBelow('README.md', '# nestjs-swarm');
-    for (const block of [...installation, ...worker, ...codeBelow('README.md', '## Quick start')]) {
+    const [, ...blocks] = textOf(QUICK_START)
+      .match(/^## .*/gm)!
+      .flatMap((heading) => codeBelow(QUICK_START, heading));
+    for (const block of blocks) {
       // Ctrl+C appears only in the prose.
       if (/^Stop the first process with Ctrl\+C\./m.test(block.introduction))
         await this.processes[0]?.end('SIGINT');
@@ -78,7 +78,7 @@ export class QuickStart {
     await waitUntil(() => this.live.given.includes('data:'), `"${line}" prints an event`);
   }
 
-  /** Starts a process on a free port, because the README's port may be in use. */
+  /** Starts a process on a free port, because the page's port may be in use. */
   private async start(line: string): Promise<void> {
     const [, port, script] = /^PORT=(\d+) node (\S+)/.exec(line) ?? [];
     if (port === undefined || script === undefined)

@@ -1,7 +1,7 @@
 // What a seed chooses: a worker class, its load, and the circumstances of the faults. Add every new worker option here.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 
-/** The rows of the README's table of guarantees. */
+/** The rows of the summary in docs/reference/guarantees.md. */
 export const GUARANTEES = ['deploy', 'one', 'retry', 'quorum', 'store', 'linearizable'] as const;
 export type Guarantee = (typeof GUARANTEES)[number];
 
@@ -120,7 +120,7 @@ export function sizeOf(guarantee: Guarantee, { nodes }: Plan): number {
   return Number(nodes);
 }
 
-/** Adds what the guarantee needs from a class, according to the README, and resolves features that can't be combined. */
+/** Adds what the guarantee needs from a class, according to the summary, and resolves features that can't be combined. */
 export function withSetupOf(guarantee: Guarantee, plan: Plan): Plan {
   const lacksRetries = guarantee === 'retry' && (plan.calls === 'plain' || plan.calls === 'concurrent');
   const calls = lacksRetries ? 'retried' : plan.calls;

@@ -1,5 +1,5 @@
-// Tests one of the README's guarantees from outside: it injects only the faults that the guarantee names, and judges
-// only what callers saw. If a seed fails, fix the library or narrow the README. Never add an exemption.
+// Tests one of the manual's guarantees from outside: it injects only the faults that the guarantee names, and judges
+// only what callers saw. If a seed fails, fix the library or narrow the guarantee. Never add an exemption.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { SwarmGroups } from '../../../lib/index.js';
 import type { Outcome } from '../runs/outcome.js';
@@ -198,7 +198,7 @@ class GuaranteeRun {
 
   private checks(): Checks {
     const { guarantee, plan } = this;
-    // No call can succeed while its worker can't start, and the README says so.
+    // No call can succeed while its worker can't start, and the guarantee says so.
     const startsInTime = ['none', 'wrongClock'].includes(plan.condition);
     return {
       noFailures: (guarantee === 'deploy' || guarantee === 'retry') && startsInTime,

@@ -1,4 +1,4 @@
-// The figures that the docs publish. Each appears on one page only.
+// The figures that the docs publish.
 
 /** A line of a table. */
 export interface Figure {
@@ -27,24 +27,29 @@ const BARE_UPDATE = 'one bare update per call';
 const failover = (durability: string): string =>
   `10 k workers with durability '${durability}' answer after SIGKILL of their node`;
 
-/** The README's table. */
-export const HEADLINES: readonly Figure[] = [
-  of(
-    'failover',
-    'called workers reply after SIGKILL of a node with 50 k',
-    'Time from `kill -9` of a node with 50,000 workers until a called one replies',
-  ),
-  of(
-    'postgres',
-    failover('backup'),
-    'Time from `kill -9` of a node until all of its 10,000 workers have replied again',
-  ),
-  of('postgres', failover('store'), 'The same with PostgreSQL, until each has acknowledged a write'),
-  of('drain', 'until the node has left, for 10 k workers', 'Handoff of 10,000 workers after SIGTERM'),
-];
+/** The figure that the README quotes. */
+export const FAILOVER: Figure = of(
+  'failover',
+  'called workers reply after SIGKILL of a node with 50 k',
+  'Time from `kill -9` of a node with 50,000 workers until a called one replies',
+);
 
 /** The tables of docs/reference/performance.md that follow the one about calls. */
 export const SECTIONS: readonly Section[] = [
+  {
+    heading: 'Failovers and deploys',
+    introduction: 'These workers have no store, unless the row names one.',
+    figures: [
+      FAILOVER,
+      of(
+        'postgres',
+        failover('backup'),
+        'Time from `kill -9` of a node until all of its 10,000 workers have replied again',
+      ),
+      of('postgres', failover('store'), 'The same with PostgreSQL, until each has acknowledged a write'),
+      of('drain', 'until the node has left, for 10 k workers', 'Handoff of 10,000 workers after SIGTERM'),
+    ],
+  },
   {
     heading: 'Authentication overhead',
     introduction: 'With a [`secret`](../operate/security.md#secret), nodes authenticate every write.',
@@ -114,12 +119,14 @@ export const SECTIONS: readonly Section[] = [
     introduction:
       'These results use a [store](../guides/stores.md) on the same machine, and 200 B of state. The database is PostgreSQL, unless the row names another.',
     figures: [
-      ...['create a stored worker', 'wake a sleeping worker'].flatMap((what) =>
-        [1, 64].map((width) =>
-          of('postgres', `${width} in flight: calls that ${what}`, `Calls that ${what}, ${width} in flight`),
+      ...[1, 64].map((width) =>
+        of(
+          'postgres',
+          `${width} in flight: calls that create a stored worker`,
+          `Calls that create a stored worker, ${width} in flight`,
         ),
       ),
-      // The comparison with other systems has the rates for 1 and 64.
+      // The comparison with other systems has the rates for 1 and 64, and those of wakes.
       ...[8, 256].map((width) =>
         of(
           'postgres',
@@ -217,7 +224,7 @@ export const SECTIONS: readonly Section[] = [
   {
     heading: 'Membership changes',
     introduction:
-      'Moving workers competes with calls for the CPU. Lowering [`handoff.concurrency`](options.md) reduces the delays, but makes a join take longer. On saturated cores, calls can time out: over all runs with 0.5.0, a join had 0–370 failed calls, with a median of 0.',
+      'Moving workers competes with calls for the CPU. Lowering [`handoff.concurrency`](options.md) reduces the delays, but makes a join take longer. On saturated cores, calls can time out.',
     figures: [
       of(
         'join',
@@ -225,6 +232,7 @@ export const SECTIONS: readonly Section[] = [
         'Rebalancing when a fourth node joins (10,000 replicated workers, 10,000 calls per second)',
       ),
       of('join', 'longest pause of a name', 'The slowest call during that join'),
+      of('join', 'calls that failed', 'Calls that failed during that join'),
       of(
         'replication',
         'event loop, 50 k workers when a node joins: p99',

@@ -1,6 +1,6 @@
 import type { Row } from './bench-case.interface.js';
 import type { Environment } from './environment.js';
-import { type Figure, HEADLINES, SECTIONS } from './figures.js';
+import { FAILOVER, type Figure, SECTIONS } from './figures.js';
 import type { Summary } from './stats.js';
 
 /** The contents of a `--json` results file. */
@@ -18,15 +18,15 @@ const END = '<!-- end of figures -->';
  * wasn't measured.
  */
 export const FIGURES_OF: ReadonlyMap<string, (results: Results) => string[]> = new Map([
-  ['README.md', headlines],
+  ['README.md', headline],
   ['docs/reference/performance.md', allFigures],
 ]);
 
-function headlines({ before, rows }: Results): string[] {
+function headline({ before, rows }: Results): string[] {
+  const { summary, unit } = measured(rows, FAILOVER.case, FAILOVER.title);
   return [
-    `These are failovers and deploys, without a store unless the row names one, from \`npm run bench\` with ${before.versions['nestjs-swarm']} on ${before.cores} cores and Node.js ${before.versions['node']}:`,
-    '',
-    ...tableOf(HEADLINES, rows),
+    `**Failover in ${figure(summary.median, unit)}:** the time from \`kill -9\` of a node with 50,000 replicated workers until a called one replies` +
+      ` (\`npm run bench\`, version ${before.versions['nestjs-swarm']}).`,
   ];
 }
 

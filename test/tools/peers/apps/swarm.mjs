@@ -1,4 +1,4 @@
-// The README's counter, with the options of docs/start/production.md if it has a store. Decorators are applied by hand, so that nothing needs a compiler.
+// The quick start's counter, with the options of docs/start/production.md if it has a store. Decorators are applied by hand, so that nothing needs a compiler.
 import 'reflect-metadata';
 import { Controller, Headers, Inject, Module, Param, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

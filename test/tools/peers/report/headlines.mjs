@@ -1,4 +1,6 @@
-// The README's table, which compares rates as ratios. The rates themselves are in docs/reference/performance.md.
+// The README's figures, and the table of ratios in docs/reference/performance.md. Both throw if the results lack a row.
+import { figure } from './figure.mjs';
+import { markdownTable } from './markdown-table.mjs';
 
 /** Each comparison is a label, and the names of two rows of one group. */
 const COMPARISONS = [
@@ -6,28 +8,45 @@ const COMPARISONS = [
   ['The same, waking a sleeping worker', 'swarm-wakes', 'postgres-update', 'One SQL statement, no actors'],
   ['With an idempotency key, over HTTP', 'swarm-keyed-http', 'restate-http', 'Restate'],
   ['Without a key', 'swarm-postgres', 'effect', 'Effect cluster'],
-  ['Without a key', 'swarm-postgres', 'rivet', 'Rivet'],
+  ['Without a key', 'swarm-postgres', 'rivet', 'Rivet, forced to save each call'],
   ['A workflow of three steps', 'swarm-task-http', 'restate-workflow-http', 'Restate'],
   ['A workflow of three steps', 'swarm-task-http', 'dbos-http', 'DBOS'],
   ['Without a store, replicated in memory', 'swarm-memory', 'redlock', 'A Redis lock, no replica'],
 ];
 
-/** Returns the table and its introduction. Throws if the results lack one of its rows. */
-export function headlinesOf({ node, machine, method, groups }) {
-  const rateOf = (name, inFlight) => {
-    const row = groups.flatMap(({ rows }) => rows).find((one) => one.name === name);
-    if (!row) throw new Error(`the results have no row "${name}"`);
-    return row.medians[inFlight].callsPerS;
-  };
-  const head = ['Call', 'Compared with', ...method.inFlight.map((count) => `${count} in flight`)];
-  const body = COMPARISONS.map(([label, ours, theirs, system]) =>
-    [label, system].concat(
-      method.inFlight.map((count) => `${(rateOf(ours, count) / rateOf(theirs, count)).toPrecision(2)}×`),
-    ),
-  );
+/** Returns the README's paragraphs. */
+export function headlinesOf({ node, machine, groups }) {
+  const { medians, version } = rowOf(groups, 'swarm-keyed');
+  const ratio = (ours, theirs, inFlight = 64) => ratioOf(groups, ours, theirs, inFlight);
   return [
-    `The table divides the [production module](docs/start/production.md)'s calls per second by the other system's, from one run on ${machine.cpu} with ${machine.cores} shared cores and Node.js ${node}. ` +
-      'See the [rates, guarantees, and method](docs/reference/performance.md#compared-with-other-systems).',
-    [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`).join('\n'),
+    `**${figure(medians[64].callsPerS)} calls per second** on three nodes, with 64 in flight, each committed to PostgreSQL with its idempotency key (\`npm run bench:peers\`, version ${version.split(' ').at(-1)}).`,
+    `**${ratio('swarm-keyed', 'postgres-update')} the rate of one SQL statement** that does the same without actors, and ${ratio('swarm-keyed', 'postgres-update', 1)} with one call in flight.`,
+    `**${ratio('swarm-keyed-http', 'restate-http')} the rate of Restate,** with both behind HTTP. Without a key, it's ${ratio('swarm-postgres', 'rivet')} that of Rivet, if Rivet is forced to save each call, which isn't its default.`,
+    `All processes shared ${machine.cores} cores (${machine.cpu}), on Node.js ${node}. See [all figures and the method](docs/reference/performance.md).`,
   ];
+}
+
+/** Returns the paragraphs of the section with all ratios. */
+export function ratiosOf({ method: { inFlight }, groups }) {
+  return [
+    '### Ratios',
+    "This table divides nestjs-swarm's calls per second by the other system's:",
+    markdownTable(
+      ['Call', 'Compared with', ...inFlight.map((count) => `${count} in flight`)],
+      COMPARISONS.map(([label, ours, theirs, system]) =>
+        [label, system].concat(inFlight.map((count) => ratioOf(groups, ours, theirs, count))),
+      ),
+    ),
+  ];
+}
+
+function ratioOf(groups, ours, theirs, inFlight) {
+  const rateOf = (name) => rowOf(groups, name).medians[inFlight].callsPerS;
+  return `${(rateOf(ours) / rateOf(theirs)).toPrecision(2)}×`;
+}
+
+function rowOf(groups, name) {
+  const row = groups.flatMap(({ rows }) => rows).find((one) => one.name === name);
+  if (!row) throw new Error(`the results have no row "${name}"`);
+  return row;
 }
