@@ -1,6 +1,7 @@
 // Bundles the compiled modules into `dist`, because Node.js loads a few large files several times faster than hundreds of small ones.
 // All entry points share their chunks, so each class exists once, and each entry point loads only the code that it imports.
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { build } from 'rolldown';
 
 const { exports, bin } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
@@ -36,12 +37,29 @@ await build({
     dir: 'dist',
     chunkFileNames: 'chunks/[name].js',
     sourcemap: true,
+    // Stack traces need only the positions.
+    sourcemapExcludeSources: true,
     // Errors and Nest's messages use the names of classes.
     keepNames: true,
     minifyInternalExports: false,
-    // The declarations and the source maps have them.
+    // The declarations have them.
     comments: { jsdoc: false },
     // Only Jest has `require`, and an application's bundler must recognize it.
     polyfillRequire: false,
   },
 });
+
+removeUnreachableDeclarations();
+
+/** The compiler declares every module, but applications can reach only those that an entry point's types import. */
+function removeUnreachableDeclarations() {
+  const files = readdirSync('dist', { recursive: true }).map((file) => join('dist', file));
+  const unreached = new Set(files.filter((file) => file.endsWith('.d.ts')));
+  const visit = (file) => {
+    if (!unreached.delete(file)) return;
+    for (const [, path] of readFileSync(file, 'utf8').matchAll(/['"](\.\.?\/[^'"]+)\.js['"]/g))
+      visit(join(file, '..', `${path}.d.ts`));
+  };
+  for (const { types } of Object.values(exports)) if (types) visit(join(types));
+  for (const file of unreached) rmSync(file);
+}

@@ -180,6 +180,16 @@ describe('the packed library in a fresh application', () => {
     expect(sources).toHaveLength(new Set(sources).size);
   });
 
+  it('has exactly the declarations that its entry points reach', async () => {
+    const entries = Object.values((await manifest()).exports);
+    const reached = new Set(entries.flatMap((entry) => (typeof entry === 'object' ? join(entry.types) : [])));
+    for (const file of reached)
+      for (const { fileName } of ts.preProcessFile(readFileSync(join(installed, file), 'utf8')).importedFiles)
+        if (fileName.startsWith('.')) reached.add(join(file, '..', fileName.replace(/js$/, 'd.ts')));
+    const packed = app.packed.files.filter((path) => path.endsWith('.d.ts'));
+    expect(packed.filter((path) => !reached.has(join(path)))).toEqual([]);
+  });
+
   it('accepts undefined for every optional setting', () => {
     const dist = join(installed, 'dist');
     const names = new Set(readFileSync(join(dist, 'index.d.ts'), 'utf8').match(/\b\w+Options\b/g));

@@ -13,6 +13,7 @@ rmSync(join(SITE, 'pages'), { recursive: true, force: true });
 for (const name of ['package.json', 'package-lock.json', '.npmrc']) copy(`test/tools/site/${name}`, name);
 copy('test/tools/site/config.mjs', '.vitepress/config.mjs');
 for (const path of ['README.md', 'CHANGELOG.md', 'docs', 'skills']) copy(path, `pages/${path}`);
+copy('test/tools/site/public', 'pages/public');
 copy('LICENSE', 'pages/LICENSE.md');
 // VitePress copies only the images that pages link to.
 for (const path of ['docs/alerts.yml', 'docs/grafana.json', 'llms.txt']) copy(path, `pages/public/${path}`);

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { slug } from 'github-slugger';
 
+const base = `${process.env.SITE_BASE ?? ''}/`;
 const asIndex = (path) => path.replace(/README\.md/, 'index.md');
 
 /** llms.txt is generated from the manual's index, and has its sections and pages. */
@@ -22,7 +23,11 @@ const sidebar = index
 export default {
   title: 'nestjs-swarm',
   description: /^> (.+)/m.exec(index)[1],
-  base: `${process.env.SITE_BASE ?? ''}/`,
+  base,
+  head: [
+    ['link', { rel: 'icon', href: `${base}favicon.svg` }],
+    ['link', { rel: 'stylesheet', href: `${base}site.css` }],
+  ],
   srcDir: 'pages',
   outDir: 'dist',
   rewrites: asIndex,
@@ -43,6 +48,21 @@ export default {
       { text: 'API', link: '/docs/reference/api' },
       { text: 'Changelog', link: '/CHANGELOG' },
     ],
-    search: { provider: 'local' },
+    search: {
+      provider: 'local',
+      options: {
+        _render: (source, env, markdown) =>
+          env.relativePath.includes('internals/') ? '' : markdown.render(source, env),
+        miniSearch: {
+          searchOptions: {
+            // VitePress sends this function's text to the browser, so it can't use other variables.
+            boostDocument: (id) => {
+              if (/reference\/api|CHANGELOG/.test(id)) return 0.2;
+              return /docs\/(guides|start)\//.test(id) ? 3 : 1;
+            },
+          },
+        },
+      },
+    },
   },
 };
