@@ -82,7 +82,7 @@ async function demo() {
 /** Restarts the killed process, and sends a light load until the user stops the demo. */
 async function stay(nodes, ids) {
   const back = await fleet.start(VICTIM);
-  console.log(`\n  Restarted ${VICTIM}. Open ${nodes[0].url}/swarm, or press Ctrl+C to stop.`);
+  console.log(`\n  Restarted ${VICTIM}. Open ${nodes[0].url}/ops, or press Ctrl+C to stop.`);
   const all = [...nodes, back];
   for (let index = 0; ; index += 1) {
     const { url } = all[index % all.length];
@@ -103,7 +103,7 @@ async function startNodes() {
   }, "the processes haven't discovered each other");
   say('processes', `formed a cluster in ${since(startedAt)}, with no broker or configuration:`);
   for (const { name, url, pid } of nodes) say('', `${name}  ${url}  (process ${pid})`);
-  say('dashboard', `${nodes[0].url}/swarm`);
+  say('dashboard', `${nodes[0].url}/ops`);
   return nodes;
 }
 

@@ -327,7 +327,7 @@ describe('routes', () => {
       imports: [SwarmModule.forRoot(), await documented('ops/ops.module', 'OpsModule')],
     });
     const statuses = ['', 'Bearer wrong', 'Bearer sesame', `Basic ${btoa('ops:sesame')}`].map(
-      async (authorization) => (await get('swarm', { authorization })).status,
+      async (authorization) => (await get('ops', { authorization })).status,
     );
     expect(await Promise.all(statuses)).toEqual([401, 401, 200, 200]);
   });

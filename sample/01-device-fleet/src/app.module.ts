@@ -13,7 +13,7 @@ import { LocalGuard } from './ops/local.guard.js';
       node: { name: process.env['NODE_NAME'] }, // The demo sets it to get readable node names.
       callTimeoutMs: 30_000, // Retries must fit into the timeout, even if the failover is slow.
     }),
-    SwarmDashboardModule.forRoot({ guards: [LocalGuard], actions: true }),
+    SwarmDashboardModule.forRoot({ path: 'ops', guards: [LocalGuard], actions: true }),
     DevicesModule,
     ConnectionsModule,
   ],

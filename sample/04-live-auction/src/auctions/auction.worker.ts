@@ -1,5 +1,5 @@
 import { ConflictException } from '@nestjs/common';
-import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import {
   type OnWorkerStart,
   Presence,
@@ -73,7 +73,7 @@ export class AuctionWorker implements OnWorkerStart<Lot> {
     return bid;
   }
 
-  @EventPattern<string>('close')
+  @MessagePattern('close')
   close(): void {
     this.isClosed = true;
   }
