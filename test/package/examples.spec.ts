@@ -43,7 +43,7 @@ const PAGES = [
   'operate/monitoring',
   'reference/guarantees',
   'reference/without-a-store',
-  ...['config', 'device', 'queue', 'waking-workers'].map((name) => `recipes/${name}`),
+  ...['device', 'queue'].map((name) => `recipes/${name}`),
   'guides/calls',
   'guides/groups',
   'guides/lifecycle',

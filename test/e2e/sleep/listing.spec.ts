@@ -15,9 +15,9 @@ const SENSORS = Array.from({ length: 120 }, (_, index) => `sensor-${index}`).sor
 const eventually = <T>(check: () => T | Promise<T>): Promise<T> =>
   vi.waitFor(check, { timeout: PATIENCE_MS, interval: 200 });
 
-it('runs the recipe as it is printed in docs/recipes/waking-workers.md', () => {
+it('runs the recipe as it is printed in docs/recipes/device.md', () => {
   const recipe = readFileSync(new URL('../apps/state/sensors.ts', import.meta.url), 'utf8');
-  expect(textOf('docs/recipes/waking-workers.md')).toContain(recipe);
+  expect(textOf('docs/recipes/device.md')).toContain(recipe);
 });
 
 it.each(combinations(currentDatabaseKinds, 'postgres'))(
