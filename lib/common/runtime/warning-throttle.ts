@@ -1,22 +1,30 @@
 const INTERVAL_MS = 60_000;
-/**
- * The maximum number of distinct peers to log per minute, so that a peer with many addresses can't flood the
- * log.
- */
-const MAX_PEERS = 100;
+/** Keeps a peer with many addresses, or a client that chooses the keys, from flooding the log. */
+const MAX_KEYS_PER_MINUTE = 100;
 
-/** Allows one log line per peer per minute, for up to `MAX_PEERS` peers. */
+/** Limits how often a log line repeats. Its key says what it's about, such as a peer or a worker type. */
 export class WarningThrottle {
-  /** The time of each peer's last log line, oldest first. */
+  /** The time of each key's last log line, oldest first. */
   private readonly allowedAt = new Map<string, number>();
+  private readonly allowedOnce = new Set<string>();
 
-  allows(peer: string, nowMs: number): boolean {
-    for (const [allowedPeer, atMs] of this.allowedAt) {
+  constructor(private readonly maxOnceKeys = 1_000) {}
+
+  /** Allows one line per key per minute, for up to `MAX_KEYS_PER_MINUTE` keys. */
+  allows(key: string, nowMs: number): boolean {
+    for (const [allowedKey, atMs] of this.allowedAt) {
       if (nowMs - atMs < INTERVAL_MS) break;
-      this.allowedAt.delete(allowedPeer);
+      this.allowedAt.delete(allowedKey);
     }
-    if (this.allowedAt.has(peer) || this.allowedAt.size >= MAX_PEERS) return false;
-    this.allowedAt.set(peer, nowMs);
+    if (this.allowedAt.has(key) || this.allowedAt.size >= MAX_KEYS_PER_MINUTE) return false;
+    this.allowedAt.set(key, nowMs);
+    return true;
+  }
+
+  /** Allows only the first line of each key, for up to `maxOnceKeys` keys. */
+  allowsOnce(key: string): boolean {
+    if (this.allowedOnce.has(key) || this.allowedOnce.size >= this.maxOnceKeys) return false;
+    this.allowedOnce.add(key);
     return true;
   }
 }

@@ -7,6 +7,7 @@ import {
   WorkerNotFoundError,
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
+import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import { withTimeout } from '../../common/runtime/with-timeout.js';
 import type { GroupOutcome } from '../durability/store/stored-groups.js';
 import { fromWireError } from '../messaging/wire-error.js';
@@ -54,7 +55,7 @@ export interface IncomingRow {
 
 export class GroupChanges {
   /** The types that `warnIfSleepy` has warned about. */
-  private readonly warned = new Set<string>();
+  private readonly warnings = new WarningThrottle();
 
   constructor(
     private readonly parts: GroupChangesParts,
@@ -140,9 +141,8 @@ export class GroupChanges {
 
   private warnIfSleepy({ name, type, isPinned }: Row, group: string): void {
     const { host, isStored, logger } = this.parts;
-    if (isPinned || !isStored(type) || host.definition(type)?.idleMs === undefined || this.warned.has(type))
-      return;
-    this.warned.add(type);
+    if (isPinned || !isStored(type) || host.definition(type)?.idleMs === undefined) return;
+    if (!this.warnings.allowsOnce(type)) return;
     logger.warn(
       `${type} "${name}" joined the group "${group}", but publish() and multiCall() skip it while it's asleep. If it must get every message, remove idleMs from ${type}, or send to it by name`,
     );

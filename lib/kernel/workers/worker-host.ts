@@ -55,8 +55,6 @@ import { backlogsOf } from './relays/backlogs.js';
 import { hasStrandedMessages } from './stranded-messages.js';
 import type { Slot } from './collections/slots.js';
 
-/** The number of different warnings that `warnOnce` logs. */
-const MAX_WARNINGS = 1_000;
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
 const SAVE_TIMEOUT_MS = 5_000;
@@ -130,7 +128,7 @@ export class WorkerHost {
       failures.log(`${type} "${name}" ${verb} "${pattern}"`, error);
     const newContext = (): NodeAsyncContext => (wrapper ? emptyAsyncContext() : new NodeAsyncContext());
     let lastNumber = 0;
-    const warned = new Set<string>();
+    const warnings = new WarningThrottle();
     const parts: ActivationParts = {
       ...{ runtime, codec, logger, services, observer, handlerFailed },
       ...{ mailboxLimit, maxPayloadBytes, saveTimeoutMs, debug },
@@ -140,9 +138,7 @@ export class WorkerHost {
       runningTasks: this.taskRuns,
       steps: this.steps,
       warnOnce(key, text) {
-        if (warned.has(key) || warned.size >= MAX_WARNINGS) return;
-        warned.add(key);
-        logger.warn(text);
+        if (warnings.allowsOnce(key)) logger.warn(text);
       },
       context: new IsolatedContexts(newContext()),
       wrapper,
