@@ -1,6 +1,7 @@
 // Decides which addresses to dial, and when. There are four sources: discovery, members that peers have
 // reported, members whose link broke, and former members. Dialing former members lets a partition heal even
 // if discovery knows only one seed.
+import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { PROVIDER_TIMEOUT_MS, type DiscoveryProvider } from '../../discovery/discovery-provider.interface.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
@@ -96,7 +97,10 @@ export class Dialer {
   private readonly answered = new Set<DiscoveryProvider>();
   private pending = new Set<string>();
   private isAskingProviders = false;
-  private isLostRoundDue = false;
+  private readonly lostRound = new CoalescedTask(
+    (run) => this.runtime.after(RECENTLY_LOST_ROUND_MS * (0.5 + this.runtime.random()), run),
+    () => this.dialRecentlyLost(),
+  );
   /** True if the next round should start as soon as the current one ends. */
   private isRoundRequested = false;
   private roundStartedAt = 0;
@@ -173,22 +177,17 @@ export class Dialer {
   rememberLost(address: Address): void {
     const key = addressKey(address);
     keepLatest(this.formerMembers, key, { address, until: this.runtime.now() + FORMER_MS }, FORMER_LIMIT);
-    this.dialRecentlyLost();
+    this.lostRound.schedule();
   }
 
   private dialRecentlyLost(): void {
-    if (this.isLostRoundDue) return;
-    this.isLostRoundDue = true;
-    this.runtime.after(RECENTLY_LOST_ROUND_MS * (0.5 + this.runtime.random()), () => {
-      this.isLostRoundDue = false;
-      const since = this.runtime.now() + FORMER_MS - RECENTLY_LOST_MS;
-      const recent = [...this.formerMembers.values()]
-        .filter(({ until }) => until > since)
-        .slice(-RECENTLY_LOST_LIMIT);
-      for (const { address } of recent)
-        if (!this.view.isAddressLinked(addressKey(address))) this.transport.dial(address);
-      if (recent.length > 0) this.dialRecentlyLost();
-    });
+    const since = this.runtime.now() + FORMER_MS - RECENTLY_LOST_MS;
+    const recent = [...this.formerMembers.values()]
+      .filter(({ until }) => until > since)
+      .slice(-RECENTLY_LOST_LIMIT);
+    for (const { address } of recent)
+      if (!this.view.isAddressLinked(addressKey(address))) this.transport.dial(address);
+    if (recent.length > 0) this.lostRound.schedule();
   }
 
   /** Records the outcome of a dial. Must be called for every dial. */

@@ -1,6 +1,7 @@
 // Limits concurrent restarts during failover, so that they don't overload this node or a database. A starting
 // worker may call another worker that is still waiting for a slot. To avoid a deadlock, such a start gives up
 // its own slot (guarantee P7).
+import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 
 const MAX_RESTARTS = 64;
@@ -25,7 +26,10 @@ interface Start {
 export class RestartSlots {
   /** The starts that hold a slot, by name, oldest first. */
   private readonly taken = new Map<string, Start>();
-  private checkDue = false;
+  private readonly stuckCheck = new CoalescedTask(
+    (run) => this.runtime.after(STUCK_AFTER_MS, run),
+    () => this.dropStuck(),
+  );
 
   constructor(
     private readonly runtime: Runtime,
@@ -39,7 +43,7 @@ export class RestartSlots {
   hasFreeSlot(isCalled = false): boolean {
     const slots = Math.min(Math.max(this.room(this.taken.size), MIN_RESTARTS), MAX_RESTARTS);
     if (this.taken.size < slots + (isCalled ? CALLED_RESTARTS : 0)) return true;
-    this.dropStuckLater();
+    this.stuckCheck.schedule();
     return false;
   }
 
@@ -73,15 +77,10 @@ export class RestartSlots {
     this.freed();
   }
 
-  private dropStuckLater(): void {
-    if (this.checkDue) return;
-    this.checkDue = true;
-    this.runtime.after(STUCK_AFTER_MS, () => {
-      this.checkDue = false;
-      const limit = this.runtime.now() - STUCK_AFTER_MS;
-      for (const [name, { progressAt, openCalls }] of this.taken)
-        if (openCalls > 0 && progressAt <= limit) this.taken.delete(name);
-      this.freed();
-    });
+  private dropStuck(): void {
+    const limit = this.runtime.now() - STUCK_AFTER_MS;
+    for (const [name, { progressAt, openCalls }] of this.taken)
+      if (openCalls > 0 && progressAt <= limit) this.taken.delete(name);
+    this.freed();
   }
 }

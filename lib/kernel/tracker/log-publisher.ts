@@ -1,6 +1,7 @@
 // Streams this node's log to all peers, and tracks when enough of them have acknowledged an entry (guarantees
 // P4 and P6).
 import { appendItem, type LinkedItem, removeItem, LinkedList } from '../../common/collections/linked-list.js';
+import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { FrameKind, type LogRequestFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -64,7 +65,10 @@ export class LogPublisher {
   private readonly waiters = new LinkedList<AckWaiter>();
   /** True while the hedge timer is running. When it fires, all peers are asked to acknowledge. */
   private isHedgeDue = false;
-  private isRecheckDue = false;
+  private readonly nextRecheck = new CoalescedTask(
+    (run) => this.parts.runtime.defer(run),
+    () => this.recheckWaiters(),
+  );
   /** When entries were last sent, in monotonic time. */
   lastChangeAt = 0;
 
@@ -90,12 +94,7 @@ export class LogPublisher {
    */
   peersChanged(): void {
     // Recheck once per tick, because there are thousands of changes when many nodes start at once.
-    if (this.waiters.isEmpty || this.isRecheckDue) return;
-    this.isRecheckDue = true;
-    this.parts.runtime.defer(() => {
-      this.isRecheckDue = false;
-      this.recheckWaiters();
-    });
+    if (!this.waiters.isEmpty) this.nextRecheck.schedule();
   }
 
   /** Handles a peer's log request. `isFirst` is true for the first request on its current link. */

@@ -5,6 +5,7 @@
 // - It periodically gossips orphans that haven't restarted to a random peer, which may have missed them or
 //   may know that they have ended. Orphans that won a conflict go to all peers, because only the loser's node
 //   knows about them.
+import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { FrameKind, type OrphansFrame } from '../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
@@ -22,7 +23,13 @@ const ROWS_PER_GOSSIP = 64;
 const DEFERRED_QUERIES_LIMIT = 1_024;
 
 export class OrphanGossip {
-  private isScheduled = false;
+  private readonly nextRound = new CoalescedTask(
+    (run) => this.parts.runtime.after(GOSSIP_INTERVAL_MS * (0.5 + this.parts.runtime.random()), run),
+    () => {
+      this.gossipSample();
+      this.schedule();
+    },
+  );
 
   constructor(
     private readonly parts: Pick<
@@ -63,14 +70,7 @@ export class OrphanGossip {
 
   /** Schedules the next gossip round. Rounds continue until no dead node has rows left. */
   schedule(): void {
-    if (this.isScheduled || this.dead.size === 0) return;
-    this.isScheduled = true;
-    const { runtime } = this.parts;
-    runtime.after(GOSSIP_INTERVAL_MS * (0.5 + runtime.random()), () => {
-      this.isScheduled = false;
-      this.gossipSample();
-      this.schedule();
-    });
+    if (this.dead.size > 0) this.nextRound.schedule();
   }
 
   /**
