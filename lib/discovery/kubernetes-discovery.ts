@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { types } from 'node:util';
 
+import { backoffMs } from '../common/runtime/backoff.js';
 import type { Address } from '../protocol/node-info.js';
 import type { DiscoveryContext, DiscoveryProvider } from './discovery-provider.interface.js';
 import { EndpointSlices } from './endpoint-slices.js';
@@ -153,7 +154,7 @@ export class KubernetesDiscovery implements DiscoveryProvider {
    * jitter spreads out retries, because `Retry-After` is the same for every node.
    */
   private async backOff(failures: number, signal: AbortSignal, leastMs = 0): Promise<void> {
-    const longest = Math.min(INITIAL_BACKOFF_MS * 2 ** (failures - 1), MAX_BACKOFF_MS);
+    const longest = backoffMs(INITIAL_BACKOFF_MS, failures - 1, MAX_BACKOFF_MS);
     const pauseMs = leastMs + longest * (0.5 + this.random() / 2);
     await pause(pauseMs, undefined, { signal, ref: false }).catch(() => undefined);
   }

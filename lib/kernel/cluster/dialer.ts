@@ -1,6 +1,7 @@
 // Decides which addresses to dial, and when. There are four sources: discovery, members that peers have
 // reported, members whose link broke, and former members. Dialing former members lets a partition heal even
 // if discovery knows only one seed.
+import { backoffMs } from '../../common/runtime/backoff.js';
 import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { PROVIDER_TIMEOUT_MS, type DiscoveryProvider } from '../../discovery/discovery-provider.interface.js';
 import { messageOf } from '../../common/errors/thrown.js';
@@ -53,14 +54,14 @@ const RECENTLY_LOST_ROUND_MS = 500;
 
 interface RepeatedDial {
   readonly address: Address;
-  backoffMs: number;
+  redials: number;
   timer: Timer | undefined;
 }
 
 /** A node that responded at an address other than its advertised one. */
 interface Alias {
   readonly id: NodeId;
-  readonly backoffMs: number;
+  readonly repeats: number;
   readonly until: number;
 }
 
@@ -146,7 +147,7 @@ export class Dialer {
   dialUntilLinked(address: Address): void {
     const key = addressKey(address);
     if (this.repeatedDials.has(key)) return;
-    this.repeatedDials.set(key, { address, backoffMs: REDIAL_MIN_MS, timer: undefined });
+    this.repeatedDials.set(key, { address, redials: 0, timer: undefined });
     this.transport.dial(address);
   }
 
@@ -156,7 +157,7 @@ export class Dialer {
   dialLaterUntilLinked(address: Address): void {
     const key = addressKey(address);
     if (this.repeatedDials.has(key)) return;
-    const redial: RepeatedDial = { address, backoffMs: REDIAL_MIN_MS, timer: undefined };
+    const redial: RepeatedDial = { address, redials: 0, timer: undefined };
     this.repeatedDials.set(key, redial);
     this.scheduleRedial(redial);
   }
@@ -221,13 +222,9 @@ export class Dialer {
     // alone if it stopped dialing.
     if (addressKey(peer) === key || this.view.isJoining()) return;
     const before = this.aliases.get(key);
-    const backoffMs = before?.id === peer.id ? Math.min(before.backoffMs * 2, ALIAS_MAX_MS) : ALIAS_MIN_MS;
-    keepLatest(
-      this.aliases,
-      key,
-      { id: peer.id, backoffMs, until: this.runtime.now() + backoffMs },
-      ALIAS_LIMIT,
-    );
+    const repeats = before?.id === peer.id ? before.repeats + 1 : 0;
+    const until = this.runtime.now() + backoffMs(ALIAS_MIN_MS, repeats, ALIAS_MAX_MS);
+    keepLatest(this.aliases, key, { id: peer.id, repeats, until }, ALIAS_LIMIT);
   }
 
   /** True if this address recently reached a linked node that advertises a different address. */
@@ -239,10 +236,10 @@ export class Dialer {
   private scheduleRedial(redial: RepeatedDial | undefined): void {
     if (!redial) return;
     redial.timer?.cancel();
-    redial.timer = this.runtime.after(redial.backoffMs * (0.5 + this.runtime.random()), () => {
+    const delayMs = backoffMs(REDIAL_MIN_MS, redial.redials++, REDIAL_MAX_MS);
+    redial.timer = this.runtime.after(delayMs * (0.5 + this.runtime.random()), () => {
       if (!this.view.isAddressLinked(addressKey(redial.address))) this.transport.dial(redial.address);
     });
-    redial.backoffMs = Math.min(redial.backoffMs * 2, REDIAL_MAX_MS);
   }
 
   private startRound(): void {

@@ -1,5 +1,6 @@
 // Tracks moves that failed in the worker's own code, and schedules retries with exponential backoff. The
 // cause is often temporary, such as a database that the target can't reach yet.
+import { backoffMs } from '../../common/runtime/backoff.js';
 import { NameTimers } from '../registration/name-timers.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 
@@ -63,10 +64,11 @@ export class FailedMoves {
    */
   backOff(name: string, pausedMs: number): number {
     const attempt = this.failures.get(name)?.attempt ?? 1;
-    const grownMs = FIRST_BACKOFF_MS * 2 ** Math.min(attempt - 1, 8) * (1 + this.runtime.random() / 2);
-    const backoffMs = Math.min(Math.max(grownMs, MIN_WORKING_FACTOR * pausedMs), MAX_BACKOFF_MS);
-    this.backoffs.set(name, backoffMs, () => this.retry(name));
-    return backoffMs;
+    const grownMs =
+      backoffMs(FIRST_BACKOFF_MS, attempt - 1, MAX_BACKOFF_MS) * (1 + this.runtime.random() / 2);
+    const delayMs = Math.min(Math.max(grownMs, MIN_WORKING_FACTOR * pausedMs), MAX_BACKOFF_MS);
+    this.backoffs.set(name, delayMs, () => this.retry(name));
+    return delayMs;
   }
 
   /**

@@ -2,6 +2,7 @@
 // interrupts it.
 import { messageOf } from '../../common/errors/thrown.js';
 import { truncate } from '../../common/errors/truncate.js';
+import { backoffMs } from '../../common/runtime/backoff.js';
 import { type HandoffDecision, ignore, restart } from '../../kernel/workers/api/handoff-decision.js';
 import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import type { SingletonJob } from './job.interface.js';
@@ -63,17 +64,17 @@ export class SingletonWorker implements SingletonStatus {
 
   private async hold({ signal, end }: Tenure): Promise<void> {
     const { node, job } = this;
-    let backoffMs = RETRY_MS;
+    let failures = 0;
     while (!signal.aborted) {
       const calledAt = node.now();
       try {
         await this.attempt(signal);
       } catch (error) {
-        if (node.now() - calledAt > RECOVERED_AFTER_MS) backoffMs = RETRY_MS;
-        const next = signal.aborted ? 'while stopping' : `and will be retried in ${backoffMs / 1_000} s`;
+        if (node.now() - calledAt > RECOVERED_AFTER_MS) failures = 0;
+        const delayMs = backoffMs(RETRY_MS, failures++, RETRY_MAX_MS);
+        const next = signal.aborted ? 'while stopping' : `and will be retried in ${delayMs / 1_000} s`;
         node.methodThrew(job, `threw ${next}`, error, signal);
-        await node.backOff(backoffMs, signal);
-        backoffMs = Math.min(2 * backoffMs, RETRY_MAX_MS);
+        await node.backOff(delayMs, signal);
       }
     }
     end();
