@@ -4,11 +4,11 @@ import { KEYS, summaryOf } from '../common/entries/index.js';
 import { messageOf } from '../common/errors/thrown.js';
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import type { StoredDetails, StoredWorkers } from '../kernel/durability/store/stored-workers.js';
+import type { StateText } from '../kernel/monitoring/state-text.interface.js';
 import { type ShownEntry, stateTextOf } from '../kernel/monitoring/state-text.js';
 import { asStateObject, RowFormat, type StoreEntry } from '../stores/index.js';
 import { decodeStored, fromReadable } from '../stores/json/readable-payload.js';
 import { sumOf } from './swarm-picture.js';
-import type { StateContent } from './swarm-view.interface.js';
 
 /** Stores read only forward, so of a larger state, we read the entries that this many last writes have added. */
 const MAX_ENTRIES = 2_000;
@@ -17,14 +17,11 @@ const CACHE_MS = 10_000;
 const MAX_CACHED = 16;
 
 export class SleepingState {
-  private readonly cache = new Map<
-    string,
-    { readonly at: number; readonly content: Promise<StateContent> }
-  >();
+  private readonly cache = new Map<string, { readonly at: number; readonly content: Promise<StateText> }>();
 
   constructor(private readonly runtime: Runtime) {}
 
-  async of(stored: StoredWorkers, row: StoredDetails): Promise<StateContent> {
+  async of(stored: StoredWorkers, row: StoredDetails): Promise<StateText> {
     if (row.format !== RowFormat.entries || row.state === null) return contentOf(row, []);
     const [key, at] = [`${row.fence} ${row.revision} ${row.name}`, this.runtime.now()];
     const cached = this.cache.get(key);
@@ -49,7 +46,7 @@ async function newestEntries(stored: StoredWorkers, row: StoredDetails): Promise
   );
 }
 
-function contentOf({ state, reminders }: StoredDetails, entries: readonly StoreEntry[]): StateContent {
+function contentOf({ state, reminders }: StoredDetails, entries: readonly StoreEntry[]): StateText {
   const entriesOf = (field: string) =>
     entries
       .filter((one) => one.field === field)

@@ -1,5 +1,6 @@
 // The data model of the dashboard, the CLI, and the JSON routes. No response grows with the number of
 // workers.
+import type { StateText } from '../kernel/monitoring/state-text.interface.js';
 import type { ActivityView, CallErrorView } from './activity-view.interface.js';
 
 /**
@@ -235,18 +236,6 @@ export interface NamesView {
   readonly incomplete?: string | undefined;
 }
 
-/** A worker's state fields as text, or the reason why they can't be shown. `text` is `null` if there are none. */
-export type StateContent =
-  | {
-      readonly text: string | null;
-      readonly tasks?: string;
-      /** `tasks` without those of outboxes, inboxes, and projections. Absent if that's the same. */
-      readonly ownTasks?: string;
-      readonly outbox?: string;
-      readonly internals?: string;
-    }
-  | { readonly fault: string };
-
 export interface NameView extends NameHit {
   /** A sentence that says where the worker runs. */
   readonly answer: Sentence;
@@ -262,7 +251,7 @@ export interface NameView extends NameHit {
     /** The version of the state. It may be absent if it's 0. */
     readonly version?: number | undefined;
     /** The state fields. Absent unless the `showState` option is on. */
-    readonly content?: StateContent | undefined;
+    readonly content?: StateText | undefined;
   };
   readonly fence: number | null;
   readonly groups: readonly string[];

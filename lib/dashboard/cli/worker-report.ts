@@ -1,5 +1,6 @@
 // Formats a worker's details as text for `why`: its trouble, then its tasks and state, and its placement last.
-import type { NameView, StateContent } from '../swarm-view.interface.js';
+import type { StateText } from '../../kernel/monitoring/state-text.interface.js';
+import type { NameView } from '../swarm-view.interface.js';
 import { clock } from '../text/quantities.js';
 import { outlineOf, placementLevelOf, troubleOf } from '../text/worker-trouble.js';
 import { taskLines } from './task-commands.js';
@@ -27,7 +28,7 @@ export function whyLines(found: NameView, now: number): string[] {
   return paragraphs.flatMap((lines) => (lines.length > 0 ? [''].concat(lines) : [])).slice(1);
 }
 
-function stateParts(content: StateContent, outline: string): string[][] {
+function stateParts(content: StateText, outline: string): string[][] {
   if ('fault' in content) return [part('State', [`Cannot show it: ${content.fault}`])];
   return [
     part(`State (${outline})`, content.text?.split('\n')),

@@ -16,6 +16,7 @@ import {
   summaryOf,
   VERSION,
 } from '../../common/entries/index.js';
+import type { StateText } from './state-text.interface.js';
 import { taskValuesOf } from './task-details.js';
 import type { QueuedMessage } from '../workers/api/relay-definitions.interface.js';
 import type { Slot } from '../workers/collections/slots.js';
@@ -28,21 +29,6 @@ const SHOWN_ENTRIES = { list: 20, map: 100 };
 /** Limits the entries of one collection, so that the newest ones aren't truncated. */
 const SHOWN_BYTES = 32 * 1024;
 const OMITTED = new Set([REMINDERS, RECORDS, KEYS, CLIENT_KEYS, COLLECTIONS, JOURNALS, VERSION]);
-
-/**
- * A worker's state fields as text, or the reason why they can't be shown. `text` is `null` if there are none.
- * `tasks` has the values of its tasks, `outbox` its waiting messages, and `internals` the swarm's own fields.
- */
-export type StateText =
-  | {
-      readonly text: string | null;
-      readonly tasks?: string;
-      /** `tasks` without those of relays. Absent if that's the same. */
-      readonly ownTasks?: string;
-      readonly outbox?: string;
-      readonly internals?: string;
-    }
-  | { readonly fault: string };
 
 /** An entry with either its value or its bytes. */
 export type ShownEntry = Partial<Pick<Slot, 'value' | 'bytes' | 'size'>> & { readonly key: unknown };

@@ -1,6 +1,7 @@
 // A worker's detail view: its trouble, then its tasks and state, and its placement last.
 import { isRelayName } from '../../../common/entries/relay-names.js';
-import type { NameHit, NameView, StateContent, UnknownNameView } from '../../swarm-view.interface.js';
+import type { StateText } from '../../../kernel/monitoring/state-text.interface.js';
+import type { NameHit, NameView, UnknownNameView } from '../../swarm-view.interface.js';
 import { clock, count, counted, moment, size, span } from '../../text/quantities.js';
 import { DURABILITY_LABELS } from '../../text/words.js';
 import { outlineOf, placementLevelOf, troubleOf } from '../../text/worker-trouble.js';
@@ -210,7 +211,7 @@ function collectionSizes(collections: NonNullable<NameView['state']['collections
   ]);
 }
 
-function stateParts(name: string, content: StateContent): Content {
+function stateParts(name: string, content: StateText): Content {
   if ('fault' in content) return part('State', none('Cannot show the state: ', own(content.fault)));
   const { text, outbox, tasks, ownTasks = tasks, internals } = content;
   const [isOpen, button] = fold(`internals ${name}`, 'Show internal fields');
