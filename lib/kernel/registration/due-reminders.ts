@@ -164,7 +164,7 @@ export class DueReminders {
   /** Reads the next page of the list, and continues for as long as it finds workers to wake. */
   private async sweepOn(): Promise<void> {
     for (let hasWoken = true; hasWoken;) {
-      const page = await this.readPage(this.sweep);
+      const page = await this.wakePage(this.parts.storeConnection.due(POLL_MS, this.sweep));
       this.sweep = page.rows[MAX_BATCH_NAMES - 1];
       hasWoken = page.hasWoken && this.sweep !== undefined;
     }
@@ -177,7 +177,7 @@ export class DueReminders {
     if (!after) this.hadBacklog = false;
     let last: DueRow[] = [];
     do {
-      const { rows } = await this.readPage(after);
+      const { rows } = await this.wakePage(this.parts.storeConnection.due(POLL_MS, after));
       for (const { name } of rows) unlisted.delete(name);
       last = [...last, ...rows].slice(-MAX_BATCH_NAMES - 1);
       // A list that fits on a page needs no tail. After an error, the next poll continues from here.
@@ -188,15 +188,18 @@ export class DueReminders {
     for (const name of unlisted) if (!this.failures.get(name)?.memberType) this.failures.delete(name);
   }
 
-  /** Starts waking the sleeping workers on one page of the list. */
-  private async readPage(after: DueRow | undefined): Promise<{ rows: DueRow[]; hasWoken: boolean }> {
-    const rows = await this.parts.storeConnection.due(POLL_MS, after);
+  /** Starts waking the sleeping workers on one page of due reminders, or of group members. */
+  async wakePage(
+    page: Promise<DueRow[]>,
+    areMembers = false,
+  ): Promise<{ rows: DueRow[]; hasWoken: boolean }> {
+    const rows = await page;
     const { strangers, index } = this.parts;
     // A worker that seems asleep may be running on a node that has only just started.
     if (strangers && rows.some(({ name }) => !index.get(name))) await strangers.look();
     let hasWoken = false;
-    for (const row of rows) hasWoken = this.wakeIfAsleep(row) || hasWoken;
-    this.hadBacklog ||= this.queue.queued > 0;
+    for (const row of rows) hasWoken = this.wakeIfAsleep(row, areMembers) || hasWoken;
+    if (!areMembers) this.hadBacklog ||= this.queue.queued > 0;
     return { rows, hasWoken };
   }
 

@@ -5,7 +5,6 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { type DueRow, MAX_BATCH_NAMES } from '../../stores/index.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { Strangers } from '../durability/store/strangers.js';
-import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { DueReminders } from './due-reminders.js';
 
 const CHECK_MS = 1_000;
@@ -15,10 +14,9 @@ const REST_MS = 3_600_000;
 export interface MemberSweepParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
-  readonly index: Pick<RegistryIndex, 'get'>;
   readonly storedWorkers: Pick<StoredWorkers, 'memberPage'>;
-  readonly strangers: Pick<Strangers, 'isAnyListed' | 'writes' | 'look'> | undefined;
-  readonly dueReminders: Pick<DueReminders, 'isPoller' | 'wakeIfAsleep' | 'hasQueuedMembers'>;
+  readonly strangers: Pick<Strangers, 'isAnyListed' | 'writes'> | undefined;
+  readonly dueReminders: Pick<DueReminders, 'isPoller' | 'wakePage' | 'hasQueuedMembers'>;
 }
 
 export class MemberSweep {
@@ -38,16 +36,13 @@ export class MemberSweep {
 
   /** Reads the whole list, and starts waking the sleepers. Never rejects. */
   async sweep(): Promise<void> {
-    const { runtime, logger, index, storedWorkers, strangers, dueReminders } = this.parts;
+    const { runtime, logger, storedWorkers, dueReminders } = this.parts;
     if (!dueReminders.isPoller) return;
     this.dueAt = runtime.now() + REST_MS;
     try {
       let after: DueRow | undefined;
       do {
-        const rows = await storedWorkers.memberPage(after);
-        // A worker that seems asleep may be running on a node that has only just started.
-        if (rows.some(({ name }) => !index.get(name))) await strangers?.look();
-        for (const row of rows) dueReminders.wakeIfAsleep(row, true);
+        const { rows } = await dueReminders.wakePage(storedWorkers.memberPage(after), true);
         // Some may not have fit into the queue.
         if (dueReminders.hasQueuedMembers) this.sweepSoon();
         after = rows[MAX_BATCH_NAMES - 1];
