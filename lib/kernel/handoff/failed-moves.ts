@@ -1,7 +1,7 @@
 // Tracks moves that failed in the worker's own code, and schedules retries with exponential backoff. The
 // cause is often temporary, such as a database that the target can't reach yet.
 import { backoffMs } from '../../common/runtime/backoff.js';
-import { NameTimers } from '../registration/name-timers.js';
+import { NameTimers } from '../supervision/name-timers.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 
 /** The initial retry delay. It doubles with each failure, and has up to 50% jitter added. */

@@ -1,9 +1,9 @@
 import type { RowAcks } from '../registration/row-acks.js';
 import type { WorkerStops } from '../registration/worker-stops.js';
-import type { ProcessCrashes } from '../registration/process-crashes.js';
+import type { ProcessCrashes } from '../supervision/process-crashes.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { CapableHosts } from '../registration/capable-hosts.js';
-import type { Supervisor } from '../registration/supervisor.js';
+import type { Supervisor } from '../supervision/supervisor.js';
 import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { PacedSender } from '../tracker/paced-sender.js';
 import type { Row } from '../tracker/row.js';

@@ -1,7 +1,7 @@
 // The queries that the dashboard's node sends to its peers, and their replies. Nodes of different versions
 // exchange these, so only add fields, and don't assume that a peer sends every field.
 import type { StateLocation, UnfitVitals, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
-import type { FailedWake } from '../../kernel/registration/due-reminders.js';
+import type { FailedWake } from '../../kernel/sleep/due-reminders.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
 import type { Advice } from '../../common/runtime/advice.js';

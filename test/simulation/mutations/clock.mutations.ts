@@ -1,5 +1,5 @@
 // Mutations that make a guarantee depend on the wall clock.
-import { MisdatedSleepers } from '../../../lib/kernel/registration/misdated-sleepers.js';
+import { MisdatedSleepers } from '../../../lib/kernel/sleep/misdated-sleepers.js';
 import * as misdated from '../../../lib/kernel/workers/reminders/misdated-reminder.js';
 import { Reminders } from '../../../lib/kernel/workers/reminders/reminders.js';
 import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';

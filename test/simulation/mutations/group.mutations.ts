@@ -3,7 +3,7 @@ import { StoredGroups } from '../../../lib/kernel/durability/store/stored-groups
 import { StoredMembers } from '../../../lib/kernel/durability/store/stored-members.js';
 import { PublishReceipt } from '../../../lib/kernel/messaging/publish-receipt.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
-import { GroupMembers } from '../../../lib/kernel/registration/group-members.js';
+import { GroupMembers } from '../../../lib/kernel/groups/group-members.js';
 import type { Row } from '../../../lib/kernel/tracker/row.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import type { SimulatedHistory } from './histories.js';

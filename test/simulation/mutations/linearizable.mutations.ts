@@ -1,7 +1,7 @@
 // Mutations in claim checks (guarantee P13), the roster, and expiry.
 import { ClaimChecks } from '../../../lib/kernel/durability/store/claim-checks.js';
 import { Roster } from '../../../lib/kernel/durability/store/roster.js';
-import { Expiry } from '../../../lib/kernel/registration/expiry.js';
+import { Expiry } from '../../../lib/kernel/sleep/expiry.js';
 import { EndedMessage } from '../../../lib/kernel/workers/fields/ended-message.js';
 import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
 import { EXPIRE_AFTER_MS } from '../harness/stored-lists.js';

@@ -13,7 +13,7 @@ import { NameLookup } from '../../../lib/kernel/registration/name-lookup.js';
 import { Unregistrar } from '../../../lib/kernel/registration/unregistrar.js';
 import { Replacement } from '../../../lib/kernel/registration/replacement.js';
 import { WorkerStarts } from '../../../lib/kernel/registration/worker-starts.js';
-import { Supervisor } from '../../../lib/kernel/registration/supervisor.js';
+import { Supervisor } from '../../../lib/kernel/supervision/supervisor.js';
 import { OwnRows } from '../../../lib/kernel/tracker/own-rows.js';
 import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
 import { RegistryCompleteness } from '../../../lib/kernel/tracker/registry-completeness.js';

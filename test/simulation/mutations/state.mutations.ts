@@ -11,7 +11,7 @@ import { Conflicts } from '../../../lib/kernel/handoff/conflicts/conflicts.js';
 import { LastReplicas } from '../../../lib/kernel/handoff/last-replicas.js';
 import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
-import { Supervisor } from '../../../lib/kernel/registration/supervisor.js';
+import { Supervisor } from '../../../lib/kernel/supervision/supervisor.js';
 import { Row } from '../../../lib/kernel/tracker/row.js';
 import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
 import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';

@@ -6,7 +6,7 @@ import {
 } from '../../../../lib/common/runtime/virtual-runtime.js';
 import type { IncomingMovePhase } from '../../../../lib/kernel/handoff/incoming-move-phase.js';
 import { IncomingMoves } from '../../../../lib/kernel/handoff/incoming-moves.js';
-import type { PreparedWorker } from '../../../../lib/kernel/registration/failover.js';
+import type { PreparedWorker } from '../../../../lib/kernel/supervision/failover.js';
 import { OwnLog } from '../../../../lib/kernel/tracker/own-log.js';
 import { OwnRows } from '../../../../lib/kernel/tracker/own-rows.js';
 import { RegistryIndex } from '../../../../lib/kernel/tracker/registry-index.js';

@@ -1,12 +1,9 @@
 import { expect, it } from 'vitest';
-import { NoNodeAvailableError, UnknownWorkerTypeError } from '../../../../../lib/common/errors/index.js';
-import {
-  DueReminders,
-  type DueRemindersParts,
-} from '../../../../../lib/kernel/registration/due-reminders.js';
-import { VirtualRuntime, VirtualScheduler } from '../../../../../lib/common/runtime/virtual-runtime.js';
-import { QuietLogger } from '../../../../support/quiet.logger.js';
-import { type DueRow, MAX_BATCH_NAMES } from '../../../../../lib/stores/index.js';
+import { NoNodeAvailableError, UnknownWorkerTypeError } from '../../../../lib/common/errors/index.js';
+import { DueReminders, type DueRemindersParts } from '../../../../lib/kernel/sleep/due-reminders.js';
+import { VirtualRuntime, VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
+import { QuietLogger } from '../../../support/quiet.logger.js';
+import { type DueRow, MAX_BATCH_NAMES } from '../../../../lib/stores/index.js';
 
 const placementsOn = (hosts: number) =>
   ({ eligible: () => Array.from({ length: hosts }) }) as unknown as DueRemindersParts['placements'];

@@ -3,8 +3,8 @@
 import { FrameKind } from '../../protocol/frame.js';
 import type { Row } from '../tracker/row.js';
 import type { Failover } from './failover.js';
-import type { RegistrationParts } from './registration-parts.js';
-import { type RequestParts, sendRequest } from './requests.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
+import { type RequestParts, sendRequest } from '../registration/requests.js';
 
 type CalledOrphansParts = RequestParts &
   Pick<

@@ -14,13 +14,13 @@ import {
 } from '../workers/api/worker-definition.interface.js';
 import { reportCertainLoss } from '../workers/state/state-loss.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { CapableHosts } from './capable-hosts.js';
-import type { WorkerStops } from './worker-stops.js';
+import type { CapableHosts } from '../registration/capable-hosts.js';
+import type { WorkerStops } from '../registration/worker-stops.js';
 import { RestartBackoff } from './restart-backoff.js';
 import { PendingRestarts } from './pending-restarts.js';
-import type { RegistrationParts } from './registration-parts.js';
-import { refusalOf } from './start-refusal.js';
-import type { WorkerStarts } from './worker-starts.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
+import { refusalOf } from '../registration/start-refusal.js';
+import type { WorkerStarts } from '../registration/worker-starts.js';
 
 /** How often a node without a lease rechecks whether it can end a registration. */
 const LEASE_RETRY_MS = 100;

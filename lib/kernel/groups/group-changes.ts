@@ -14,8 +14,8 @@ import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Row } from '../tracker/row.js';
-import { type RequestParts, sendRequest, respondWith, type Reply } from './requests.js';
-import type { RegistrationParts } from './registration-parts.js';
+import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */

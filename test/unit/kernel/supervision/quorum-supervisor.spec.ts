@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { type Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
-import type { QuorumPhase } from '../../../../lib/kernel/registration/quorum-state.js';
+import type { QuorumPhase } from '../../../../lib/kernel/supervision/quorum-state.js';
 import {
   QuorumSupervisor,
   type QuorumSupervisorParts,
-} from '../../../../lib/kernel/registration/quorum-supervisor.js';
+} from '../../../../lib/kernel/supervision/quorum-supervisor.js';
 
 const ignore = (): void => undefined;
 

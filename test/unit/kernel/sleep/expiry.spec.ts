@@ -5,7 +5,7 @@ import { Members } from '../../../../lib/kernel/cluster/members.js';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import { SharedRows } from '../../../../lib/kernel/durability/store/shared-rows.js';
 import { StoredWorkers } from '../../../../lib/kernel/durability/store/stored-workers.js';
-import { Expiry, type ExpiryParts } from '../../../../lib/kernel/registration/expiry.js';
+import { Expiry, type ExpiryParts } from '../../../../lib/kernel/sleep/expiry.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
 import { type StoreBackend, WorkerStore } from '../../../../lib/stores/index.js';
 

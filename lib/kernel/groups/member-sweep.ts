@@ -5,7 +5,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { type DueRow, MAX_BATCH_NAMES } from '../../stores/index.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { Strangers } from '../durability/store/strangers.js';
-import type { DueReminders } from './due-reminders.js';
+import type { DueReminders } from '../sleep/due-reminders.js';
 
 const CHECK_MS = 1_000;
 /** The time between sweeps without such an event. An operator may have restored rows. */

@@ -14,8 +14,8 @@ import { type StoredMember, storedMemberOf, type StoredMembers } from '../durabi
 import type { MemberSource } from '../messaging/group-messages.js';
 import { RegistryIndex } from '../tracker/registry-index.js';
 import { Row, RowStatus } from '../tracker/row.js';
-import type { DueReminders } from './due-reminders.js';
-import type { RegistrationParts } from './registration-parts.js';
+import type { DueReminders } from '../sleep/due-reminders.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
 
 export const MEMBERS_TOPIC = 'sleeping-members';
 

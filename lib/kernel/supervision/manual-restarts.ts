@@ -19,14 +19,14 @@ import type { OutgoingCall } from '../messaging/outgoing-call.js';
 import { type Row, RowStatus } from '../tracker/row.js';
 import type { Message } from '../workers/mailbox/message.js';
 import type { CalledOrphans } from './called-orphans.js';
-import type { NameLookup } from './name-lookup.js';
-import type { NotRunningReasons } from './not-running-reasons.js';
+import type { NameLookup } from '../registration/name-lookup.js';
+import type { NotRunningReasons } from '../registration/not-running-reasons.js';
 import type { ProcessCrashes } from './process-crashes.js';
-import type { Registrar } from './registrar.js';
-import type { RegistrationParts } from './registration-parts.js';
+import type { Registrar } from '../registration/registrar.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { Supervisor } from './supervisor.js';
-import { assertType } from './unregistrar.js';
-import type { WorkerStarts } from './worker-starts.js';
+import { assertType } from '../registration/unregistrar.js';
+import type { WorkerStarts } from '../registration/worker-starts.js';
 import { isRelayName } from '../../common/entries/index.js';
 
 /** The topic of the query. Its payload is a `RestartRequest`. */

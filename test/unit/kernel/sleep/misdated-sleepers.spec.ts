@@ -4,7 +4,7 @@ import { VirtualRuntime, VirtualScheduler } from '../../../../lib/common/runtime
 import {
   MisdatedSleepers,
   type MisdatedSleepersParts,
-} from '../../../../lib/kernel/registration/misdated-sleepers.js';
+} from '../../../../lib/kernel/sleep/misdated-sleepers.js';
 import { changed, newTask } from '../../../../lib/kernel/workers/tasks/saved-task.js';
 import { type DueRow, MAX_BATCH_NAMES } from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';

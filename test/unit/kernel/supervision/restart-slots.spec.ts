@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { RestartSlots } from '../../../../lib/kernel/registration/restart-slots.js';
+import { RestartSlots } from '../../../../lib/kernel/supervision/restart-slots.js';
 import { VirtualRuntime, VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
 
 const ANSWER_MS = 100;

@@ -10,7 +10,7 @@ import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
 import type { Crashes } from '../../protocol/row-content.js';
 import { NameTimers } from './name-timers.js';
-import type { RegistrationParts } from './registration-parts.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
 
 /** The restart delay after the first crash. */
 const RESTART_DELAY_MS = 10_000;

@@ -11,10 +11,10 @@ import { runSliced } from '../../common/runtime/slices.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Row } from '../tracker/row.js';
 import { latestCrashes } from './process-crashes.js';
-import type { TombstoneQuery } from './tombstone-query.js';
-import type { RegistrationParts } from './registration-parts.js';
+import type { TombstoneQuery } from '../registration/tombstone-query.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
 import { RestartSlots } from './restart-slots.js';
-import type { WorkerStarts, StartSpec } from './worker-starts.js';
+import type { WorkerStarts, StartSpec } from '../registration/worker-starts.js';
 
 /** The delay before orphans are rescanned after one fails to start. */
 const RESCAN_MS = 1_000;

@@ -4,7 +4,7 @@ import { ShuttingDownError, WorkerNotFoundError } from '../../common/errors/inde
 import { messageOf } from '../../common/errors/thrown.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
 import type { Row } from '../tracker/row.js';
-import type { RegistrationParts } from './registration-parts.js';
+import type { RegistrationParts } from '../registration/registration-parts.js';
 
 const CONCURRENCY = 32;
 const FIRST_RETRY_MS = 1_000;
