@@ -4,7 +4,7 @@
 // stamp that any node can have issued, so it covers exactly the earlier tickets even if the nodes' clocks differ.
 import { NodeUnavailableError } from '../common/errors/index.js';
 import { messageOf } from '../common/errors/thrown.js';
-import type { StoredRefresh, StoredRefreshes } from '../kernel/durability/store/stored-refreshes.js';
+import type { StoredRefresh, StoredRefreshes } from '../kernel/durability/roster/stored-refreshes.js';
 import type { Refresh, TicketCutoffs } from '../nest/services/ticket-cutoffs.js';
 import type { Permit } from './permit.js';
 import { MAX_SKEW_MS } from './tickets.js';

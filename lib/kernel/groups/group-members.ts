@@ -9,7 +9,7 @@ import { runSliced } from '../../common/runtime/slices.js';
 import type { NodeId, NodeInfo } from '../../protocol/node-info.js';
 import { MAX_BATCH_NAMES, STATEMENT_TIMEOUT_MS } from '../../stores/index.js';
 import type { Members } from '../cluster/members.js';
-import type { StoreStatus } from '../durability/store/store-connection.js';
+import type { StoreStatus } from '../durability/connection/store-connection.js';
 import { type StoredMember, storedMemberOf, type StoredMembers } from '../durability/store/stored-members.js';
 import type { MemberSource } from '../messaging/group-messages.js';
 import { RegistryIndex } from '../tracker/registry-index.js';

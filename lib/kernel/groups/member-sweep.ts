@@ -4,7 +4,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { type DueRow, MAX_BATCH_NAMES } from '../../stores/index.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
-import type { Strangers } from '../durability/store/strangers.js';
+import type { Strangers } from '../durability/roster/strangers.js';
 import type { DueReminders } from '../sleep/due-reminders.js';
 
 const CHECK_MS = 1_000;

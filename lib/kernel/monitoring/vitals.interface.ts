@@ -1,7 +1,7 @@
 import type { NodeInfo } from '../../protocol/node-info.js';
 import type { PressureLevel } from '../cluster/memory-pressure.js';
 import type { Unfitness } from '../cluster/fitness.js';
-import type { StoreStatus } from '../durability/store/store-connection.js';
+import type { StoreStatus } from '../durability/connection/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
 import type { ListedReminder } from './pending-reminders.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';

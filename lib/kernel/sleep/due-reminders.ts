@@ -5,7 +5,7 @@
 // A running task stays overdue, so the list of due workers can start with thousands that are awake, or queued. A poll then reads
 // only the end of the list, where new entries appear, and one page of the rest.
 import type { Members } from '../cluster/members.js';
-import type { StoreConnection } from '../durability/store/store-connection.js';
+import type { StoreConnection } from '../durability/connection/store-connection.js';
 import { UnknownWorkerTypeError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
@@ -15,8 +15,8 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { type DueRow, MAX_BATCH_NAMES, type ScannedRow } from '../../stores/index.js';
 import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
-import type { Roster } from '../durability/store/roster.js';
-import type { Strangers } from '../durability/store/strangers.js';
+import type { Roster } from '../durability/roster/roster.js';
+import type { Strangers } from '../durability/roster/strangers.js';
 import type { Placements } from '../distribution/placements.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
 import { isUnreadableState } from '../workers/fields/unreadable-state.error.js';

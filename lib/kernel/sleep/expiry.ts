@@ -21,9 +21,9 @@ import type { RegistryCompleteness } from '../tracker/registry-completeness.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import type { Row } from '../tracker/row.js';
 import type { WorkerHost } from '../workers/worker-host.js';
-import type { SharedRows } from '../durability/store/shared-rows.js';
+import type { SharedRows } from '../durability/roster/shared-rows.js';
 import { SweepPosition } from './sweep-position.js';
-import type { Roster } from '../durability/store/roster.js';
+import type { Roster } from '../durability/roster/roster.js';
 
 /** The pause between two sweeps is a tenth of `expireAfterMs`, within these limits. */
 const MIN_INTERVAL_MS = 1_000;

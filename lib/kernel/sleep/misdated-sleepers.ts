@@ -3,7 +3,7 @@
 import { messageOf } from '../../common/errors/thrown.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { type DueRow, MAX_BATCH_NAMES, remindersOfColumn, type SavedReminder } from '../../stores/index.js';
-import type { StoreConnection } from '../durability/store/store-connection.js';
+import type { StoreConnection } from '../durability/connection/store-connection.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import type { RegistryIndex } from '../tracker/registry-index.js';
 import { correctedReminder } from '../workers/reminders/misdated-reminder.js';

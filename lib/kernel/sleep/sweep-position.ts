@@ -2,7 +2,7 @@
 // each one started over, the last rows would never expire.
 import { messageOf } from '../../common/errors/thrown.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
-import type { SharedRows } from '../durability/store/shared-rows.js';
+import type { SharedRows } from '../durability/roster/shared-rows.js';
 
 /** The shared row that maps types to cursors. */
 const ROW = 'sweeps';

@@ -6,7 +6,7 @@
 import { RemoteError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { StatementKind, StoreObserver } from '../../kernel/durability/store/store-connection.js';
+import type { StatementKind, StoreObserver } from '../../kernel/durability/connection/store-connection.js';
 import type { CallObserver } from '../../kernel/messaging/call-observer.interface.js';
 import { DispatchChannel } from '../../kernel/workers/handlers/dispatch-channel.js';
 import type { DispatchObserver, Evictions } from '../../kernel/workers/handlers/hosted-type.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeUnavailableError, SwarmCluster } from '../../../lib/index.js';
-import { MAX_STORED_REFRESHES } from '../../../lib/kernel/durability/store/stored-refreshes.js';
-import { SharedRows } from '../../../lib/kernel/durability/store/shared-rows.js';
+import { MAX_STORED_REFRESHES } from '../../../lib/kernel/durability/roster/stored-refreshes.js';
+import { SharedRows } from '../../../lib/kernel/durability/roster/shared-rows.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';

@@ -1,6 +1,6 @@
 // Mutations that let a worker's saved entries differ from those in its memory (guarantee P9).
 import { LoggedReplica } from '../../../lib/kernel/durability/replicas/logged-replica.js';
-import { StoreConnection } from '../../../lib/kernel/durability/store/store-connection.js';
+import { StoreConnection } from '../../../lib/kernel/durability/connection/store-connection.js';
 import { WorkerCollections } from '../../../lib/kernel/workers/collections/worker-collections.js';
 import { retriedCalls } from '../runs/retried-calls.run.js';
 import type { SimulatedHistory } from './histories.js';

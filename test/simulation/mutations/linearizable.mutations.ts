@@ -1,6 +1,6 @@
 // Mutations in claim checks (guarantee P13), the roster, and expiry.
 import { ClaimChecks } from '../../../lib/kernel/durability/store/claim-checks.js';
-import { Roster } from '../../../lib/kernel/durability/store/roster.js';
+import { Roster } from '../../../lib/kernel/durability/roster/roster.js';
 import { Expiry } from '../../../lib/kernel/sleep/expiry.js';
 import { EndedMessage } from '../../../lib/kernel/workers/fields/ended-message.js';
 import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';

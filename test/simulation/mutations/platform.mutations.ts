@@ -2,8 +2,8 @@
 import { FailureDetector } from '../../../lib/kernel/cluster/failure-detector.js';
 import type { Member } from '../../../lib/kernel/cluster/member.js';
 import { RecentFailures } from '../../../lib/kernel/durability/replicas/recent-failures.js';
-import { DroppedNodes } from '../../../lib/kernel/durability/store/dropped-nodes.js';
-import { Strangers } from '../../../lib/kernel/durability/store/strangers.js';
+import { DroppedNodes } from '../../../lib/kernel/durability/roster/dropped-nodes.js';
+import { Strangers } from '../../../lib/kernel/durability/roster/strangers.js';
 import { carrierBehindWitness, carrierInTurns, carrierOutage } from '../runs/carrier-outage.run.js';
 import { strangers } from '../runs/strangers.run.js';
 import { type Mutation, replaceGetter, replaceMethod } from './mutation.interface.js';

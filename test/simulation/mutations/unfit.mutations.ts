@@ -2,11 +2,11 @@
 import { ClockComparison } from '../../../lib/kernel/cluster/clock-comparison.js';
 import { Fitness } from '../../../lib/kernel/cluster/fitness.js';
 import { Placements } from '../../../lib/kernel/distribution/placements.js';
-import { PeerStores, type ProbeResult } from '../../../lib/kernel/durability/store/peer-stores.js';
-import { RosterSides } from '../../../lib/kernel/durability/store/roster-sides.js';
-import { StoreComparison } from '../../../lib/kernel/durability/store/store-comparison.js';
-import { StoreConnection } from '../../../lib/kernel/durability/store/store-connection.js';
-import { StoreRequests } from '../../../lib/kernel/durability/store/store-requests.js';
+import { PeerStores, type ProbeResult } from '../../../lib/kernel/durability/connection/peer-stores.js';
+import { RosterSides } from '../../../lib/kernel/durability/roster/roster-sides.js';
+import { StoreComparison } from '../../../lib/kernel/durability/connection/store-comparison.js';
+import { StoreConnection } from '../../../lib/kernel/durability/connection/store-connection.js';
+import { StoreRequests } from '../../../lib/kernel/durability/connection/store-requests.js';
 import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
 import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import type { NodeFault } from '../../../lib/protocol/node-info.js';

@@ -2,8 +2,8 @@
 // in the meantime, and exited with its tombstone. The worker would then serve deleted data until its next save.
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import { batched } from '../../../protocol/batches.js';
-import type { Roster } from './roster.js';
-import type { Strangers } from './strangers.js';
+import type { Roster } from '../roster/roster.js';
+import type { Strangers } from '../roster/strangers.js';
 
 /** The number of rows per statement. The statements run one after another, so that saves don't wait for the audit. */
 const BATCH = { bytes: Infinity, items: 500 };

@@ -20,8 +20,8 @@ import {
   type WorkerStore,
 } from '../../../stores/index.js';
 import type { Tombstones } from '../../tracker/tombstones.js';
-import type { StoreConnection } from './store-connection.js';
-import { StoreRequests } from './store-requests.js';
+import type { StoreConnection } from '../connection/store-connection.js';
+import { StoreRequests } from '../connection/store-requests.js';
 
 /** Nodes find each other's marks by their slot, so neither this number nor the hash may change. */
 const SLOTS = 16_384;

@@ -2,8 +2,8 @@
 import { RemoteError } from '../../../common/errors/index.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import { StoreError } from '../../../stores/index.js';
-import type { PeerRequest } from './peer-stores.js';
-import type { StoreConnection } from './store-connection.js';
+import type { PeerRequest } from '../connection/peer-stores.js';
+import type { StoreConnection } from '../connection/store-connection.js';
 import type { StoredNames } from './stored-names.js';
 
 export interface RunForPeerParts {

@@ -16,8 +16,8 @@ import type { SavedStateSource } from '../../workers/state/durable-state.js';
 import type { WorkerHost } from '../../workers/worker-host.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { FormerRow, MissingRows } from './missing-rows.js';
-import type { Roster } from './roster.js';
-import type { StoreConnection } from './store-connection.js';
+import type { Roster } from '../roster/roster.js';
+import type { StoreConnection } from '../connection/store-connection.js';
 
 type Granted = Extract<ClaimResult, { readonly isDone: true }>;
 

@@ -13,10 +13,10 @@ import {
   type StoredWorker,
 } from '../../../stores/index.js';
 import type { RegistryIndex } from '../../tracker/registry-index.js';
-import type { SharedRows } from './shared-rows.js';
-import type { StoreConnection } from './store-connection.js';
+import type { SharedRows } from '../roster/shared-rows.js';
+import type { StoreConnection } from '../connection/store-connection.js';
 import type { StoredWorkers } from './stored-workers.js';
-import type { Strangers } from './strangers.js';
+import type { Strangers } from '../roster/strangers.js';
 
 /** The shared row that lists the types whose rows need no scan. */
 const SCANNED = 'groups';

@@ -21,8 +21,8 @@ import type { Tombstones } from '../../tracker/tombstones.js';
 import type { EndingCommit } from '../../tracker/ending-commit.interface.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { DeletionMarks } from './deletion-marks.js';
-import type { StoreConnection } from './store-connection.js';
-import type { RequestOptions } from './store-requests.js';
+import type { StoreConnection } from '../connection/store-connection.js';
+import type { RequestOptions } from '../connection/store-requests.js';
 
 /** How long to cache that a name isn't in the store, so that unknown names don't overload the database. */
 const UNKNOWN_FOR_MS = 1_000;

@@ -27,8 +27,8 @@ import {
 import type { Members } from '../../cluster/members.js';
 import type { RegistryIndex } from '../../tracker/registry-index.js';
 import type { DeletionMarks } from './deletion-marks.js';
-import type { StoreStatus } from './store-connection.js';
-import { StoreRequests } from './store-requests.js';
+import type { StoreStatus } from '../connection/store-connection.js';
+import { StoreRequests } from '../connection/store-requests.js';
 
 /** How long monitoring waits for one statement. */
 const MONITORING_TIMEOUT_MS = 2_000;

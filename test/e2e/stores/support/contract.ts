@@ -12,7 +12,7 @@ import {
   type StoreBackend,
 } from '../../../../lib/stores/index.js';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
-import { SharedRows } from '../../../../lib/kernel/durability/store/shared-rows.js';
+import { SharedRows } from '../../../../lib/kernel/durability/roster/shared-rows.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 import { markHead } from '../../../../lib/common/entries/index.js';
 import { releasedModule } from '../../../released/released-build.js';

@@ -1,6 +1,6 @@
 // Checks that every acknowledged change survives a database crash.
 import { expect } from 'vitest';
-import { StoreRequests } from '../../../../lib/kernel/durability/store/store-requests.js';
+import { StoreRequests } from '../../../../lib/kernel/durability/connection/store-requests.js';
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import type { ClaimRequest, StateStore } from '../../../../lib/stores/index.js';
 import { waitUntil } from '../../../support/wait-until.js';

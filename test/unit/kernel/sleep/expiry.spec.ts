@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { VirtualRuntime, VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
 import { Members } from '../../../../lib/kernel/cluster/members.js';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
-import { SharedRows } from '../../../../lib/kernel/durability/store/shared-rows.js';
+import { SharedRows } from '../../../../lib/kernel/durability/roster/shared-rows.js';
 import { StoredWorkers } from '../../../../lib/kernel/durability/store/stored-workers.js';
 import { Expiry, type ExpiryParts } from '../../../../lib/kernel/sleep/expiry.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';

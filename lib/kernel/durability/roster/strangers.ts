@@ -17,7 +17,7 @@ import { UNREACHABLE_REMEDY } from '../../cluster/unreachable-remedy.js';
 import { byWriterOrder } from './roster-sides.js';
 import { namesOf, type Roster } from './roster.js';
 import type { Side, SideRow, SideRows } from './side-rows.js';
-import type { StoreConnection } from './store-connection.js';
+import type { StoreConnection } from '../connection/store-connection.js';
 
 /** For how many rounds a row may stay unchanged. Counting rounds instead of time allows for a slow database. */
 const SILENT_ROUNDS = 3;

@@ -22,7 +22,7 @@ import type { RegistryCompleteness } from '../../tracker/registry-completeness.j
 import { RosterInquiry } from './roster-inquiry.js';
 import type { RosterRow, RosterVersion } from './roster-row.js';
 import { RosterSides, type Standing } from './roster-sides.js';
-import type { StoreConnection } from './store-connection.js';
+import type { StoreConnection } from '../connection/store-connection.js';
 
 /** How many times per heartbeat a node reads the roster while it waits for a verdict. */
 const TICKS_PER_HEARTBEAT = 4;

@@ -1,6 +1,9 @@
 import { expect, it, vi } from 'vitest';
 import type { Members } from '../../../../../lib/kernel/cluster/members.js';
-import { PeerStores, type PeerStoresParts } from '../../../../../lib/kernel/durability/store/peer-stores.js';
+import {
+  PeerStores,
+  type PeerStoresParts,
+} from '../../../../../lib/kernel/durability/connection/peer-stores.js';
 import { entryOf, entrySave } from '../../../../e2e/stores/support/entry-contract.js';
 
 const REMOVAL = { name: 'room', registration: 'r', fence: 1, node: 'a', format: 2 };

@@ -3,7 +3,7 @@ import { VirtualRuntime, VirtualScheduler } from '../../../../../lib/common/runt
 import {
   type RequestKind,
   StoreRequests,
-} from '../../../../../lib/kernel/durability/store/store-requests.js';
+} from '../../../../../lib/kernel/durability/connection/store-requests.js';
 import { MAX_BATCH_BYTES, StoreError } from '../../../../../lib/stores/index.js';
 
 interface Request {

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { CreatedTables } from '../../../../lib/kernel/durability/store/created-tables.js';
-import type { NodeInfo } from '../../../../lib/protocol/node-info.js';
+import { CreatedTables } from '../../../../../lib/kernel/durability/connection/created-tables.js';
+import type { NodeInfo } from '../../../../../lib/protocol/node-info.js';
 
 const NOW = 1_000_000;
 const TABLE = { name: 'swarm.workers', wasInUse: false };
