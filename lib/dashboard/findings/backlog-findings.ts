@@ -1,5 +1,5 @@
 // Findings about outboxes and projections that have fallen behind.
-import { totalOf } from '../../kernel/workers/relays/backlogs.js';
+import { totalOf } from '../../kernel/workers/outbox/backlogs.js';
 import { sentenceOf, worker } from '../sentences.js';
 import type { Finding } from '../swarm-view.interface.js';
 import { counted, MINUTE, SECOND, span } from '../text/quantities.js';

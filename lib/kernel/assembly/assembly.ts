@@ -7,7 +7,7 @@ import type { Address } from '../../protocol/node-info.js';
 import { WorkerStore } from '../../stores/index.js';
 import { MemoryPressure } from '../cluster/memory-pressure.js';
 import type { QueryHandler } from '../monitoring/queries.js';
-import { PacedSender } from '../tracker/paced-sender.js';
+import { PacedSender } from '../registry/paced-sender.js';
 import type { Assembly, Basics, Environment, FinishedNode } from './assembly.interface.js';
 import { buildCluster, buildRegistry } from './build-registry.js';
 import { buildDurability } from './build-durability.js';

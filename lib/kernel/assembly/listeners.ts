@@ -1,7 +1,7 @@
 // Connects the sources of events, which can't import the layers above them, to the node's reactions.
 import type { TransportHandler } from '../../protocol/transport.interface.js';
 import type { MembershipListener } from '../cluster/membership-parts.js';
-import type { IndexListener } from '../tracker/registry-index.js';
+import type { IndexListener } from '../registry/registry-index.js';
 import type { Assembly, Basics, FinishedNode } from './assembly.interface.js';
 import { dispatch } from './frame-dispatch.js';
 import { membershipReports } from './membership-reports.js';

@@ -4,8 +4,8 @@ import type { RelayTransport } from '../../transport/relay/relay-transport.js';
 import type { Members } from '../cluster/members.js';
 import type { Membership } from '../cluster/membership.js';
 import type { Placements } from '../distribution/placements.js';
-import type { PeerRows } from '../tracker/peer-rows.js';
-import type { Row } from '../tracker/row.js';
+import type { PeerRows } from '../registry/peer-rows.js';
+import type { Row } from '../registry/row.js';
 
 interface RoutingParts {
   readonly members: Pick<Members, 'self' | 'get' | 'maxPayloadBytesOf'>;

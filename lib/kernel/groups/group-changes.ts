@@ -13,7 +13,7 @@ import type { GroupOutcome } from '../durability/store/stored-groups.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';

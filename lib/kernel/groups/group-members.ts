@@ -12,8 +12,8 @@ import type { Members } from '../cluster/members.js';
 import type { StoreStatus } from '../durability/connection/store-connection.js';
 import { type StoredMember, storedMemberOf, type StoredMembers } from '../durability/store/stored-members.js';
 import type { MemberSource } from '../messaging/group-messages.js';
-import { RegistryIndex } from '../tracker/registry-index.js';
-import { Row, RowStatus } from '../tracker/row.js';
+import { RegistryIndex } from '../registry/registry-index.js';
+import { Row, RowStatus } from '../registry/row.js';
 import type { DueReminders } from '../sleep/due-reminders.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 

@@ -1,7 +1,7 @@
 // Passes on the replicas of a leaving node, including the states of the workers that it had to stop (guarantee P9).
 import type { ReplicaSaver } from '../durability/replicas/replica-saver.js';
 import type { SpareReplicas } from '../durability/replicas/spare-replicas.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { HandoffParts } from './handoff-parts.js';
 
 /** The time that the spares of one small state take. It allows for a throttled CPU. */

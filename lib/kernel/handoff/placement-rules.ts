@@ -3,7 +3,7 @@
 // The order of the checks matters, because `ProcessCrashes.delaysStart` also schedules the worker's next check.
 import { hasJoined } from '../cluster/quorum/index.js';
 import type { QuorumSupervisor } from '../supervision/quorum-supervisor.js';
-import { RowStatus, type Row } from '../tracker/row.js';
+import { RowStatus, type Row } from '../registry/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { FailedMoves } from './failed-moves.js';
 import type { HandoffParts } from './handoff-parts.js';

@@ -3,7 +3,7 @@
 import { messageOf } from '../../common/errors/thrown.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { LastCallers } from './last-callers.js';
 import type { LastSteps } from './last-steps.js';

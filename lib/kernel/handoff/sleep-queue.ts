@@ -3,7 +3,7 @@
 import { FifoMap } from '../../common/collections/fifo-map.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { EarlySleep } from '../registration/early-sleep.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { HandoffParts } from './handoff-parts.js';
 
 /** How many workers fall asleep at once. Their rows are checked in one statement. */

@@ -9,7 +9,7 @@ import { MAILBOX_PROBE } from '../../protocol/mailbox-probe.js';
 import { PRESENCE } from '../../protocol/presence.js';
 import { isRelayCall } from '../../protocol/relay-messages.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
-import type { RegistryIndex } from '../tracker/registry-index.js';
+import type { RegistryIndex } from '../registry/registry-index.js';
 import type { CallObserver } from './call-observer.interface.js';
 import type { Body, Message, ReplyTarget } from '../workers/mailbox/message.js';
 import { type ReplyCodec, NO_BODY, unsentReplyError } from './reply-codec.js';

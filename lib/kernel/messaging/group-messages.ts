@@ -1,7 +1,7 @@
 // Decides who gets a group message. A node that has just started may not know all members yet. It then sends each message to
 // those that it knows, and keeps it for the others, which get the kept messages first.
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 
 const MAX_MESSAGES = 10_000;
 const MAX_BYTES = 64 * 1024 * 1024;

@@ -1,7 +1,7 @@
 // The outcomes of a call to a group's members. On each node, replies wait for the slowest member, so a reply
 // produced under a lease is dropped if the lease could expire before it reaches the caller (guarantee P2).
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { Body } from '../workers/mailbox/message.js';
 import { asSwarmError } from './wire-error.js';
 

@@ -2,7 +2,7 @@
 // large frames on a link don't wait for each other.
 import { CallTimeoutError, type SwarmError } from '../../common/errors/index.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { MultiAnswerFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { PayloadCodec, RefFactory } from '../../common/payload/payload.interface.js';

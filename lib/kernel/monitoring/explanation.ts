@@ -1,7 +1,7 @@
 // Implements `SwarmCluster.explain()`, which explains a worker's placement from this node's current view.
 import { newestVersionAt } from '../../protocol/node-info.js';
-import { blockedError, describeCrashes } from '../tracker/blocked-worker.js';
-import type { Row } from '../tracker/row.js';
+import { blockedError, describeCrashes } from '../registry/blocked-worker.js';
+import type { Row } from '../registry/row.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
 import type { PlacementExplanation } from './placement-explanation.interface.js';
 

@@ -1,6 +1,6 @@
 // Collects the data that monitoring polls every second. It relies on running totals and never scans all rows.
-import type { RowTable } from '../tracker/row-table.js';
-import { RowStatus } from '../tracker/row.js';
+import type { RowTable } from '../registry/row-table.js';
+import { RowStatus } from '../registry/row.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import { timeOfStamp } from '../../common/runtime/hybrid-logical-clock.js';
 import type { MonitoredNode } from './monitored-node.interface.js';

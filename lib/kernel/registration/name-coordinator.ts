@@ -4,7 +4,7 @@
 import type { ClaimFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
-import { Row, RowStatus } from '../tracker/row.js';
+import { Row, RowStatus } from '../registry/row.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { type RequestParts, type Reply, respondWith } from './requests.js';
 

@@ -1,7 +1,7 @@
 // Looks up names from any node (guarantee P4). The local registry may lag behind, so only a name's coordinator can
 // report it as absent.
 import { OperationTimeoutError } from '../../common/errors/index.js';
-import { Row, RowStatus } from '../tracker/row.js';
+import { Row, RowStatus } from '../registry/row.js';
 import { FrameKind, type LocateFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';

@@ -14,7 +14,7 @@ import { fromWireError } from '../messaging/wire-error.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import { appendItem, type LinkedItem, removeItem, LinkedList } from '../../common/collections/linked-list.js';
 import { hashString, finalizeHash } from '../../common/collections/string-hash.js';
-import { Row } from '../tracker/row.js';
+import { Row } from '../registry/row.js';
 import { FrameKind, type RegisterFrame, type RegistrationResponseFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { WorkerDefinition } from '../workers/api/worker-definition.interface.js';

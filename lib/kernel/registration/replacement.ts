@@ -3,7 +3,7 @@
 // wait. Concurrent replacements run one at a time, and the last one wins.
 import { OperationTimeoutError } from '../../common/errors/index.js';
 import { fromWireError } from '../messaging/wire-error.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import { FrameKind } from '../../protocol/frame.js';
 import type { RowAcks } from './row-acks.js';
 import type { Unregistrar } from './unregistrar.js';

@@ -13,7 +13,7 @@ import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { PendingRequest } from '../messaging/pending-requests.js';
 import { toWireError } from '../messaging/wire-error.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import {
   FrameKind,
   type ChangeGroupFrame,

@@ -2,7 +2,7 @@
 import { hasJoined } from '../cluster/quorum/index.js';
 import { NodeUnavailableError, OperationTimeoutError } from '../../common/errors/index.js';
 import { Deadlines, DeadlineTask } from '../../common/runtime/deadlines.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { RegistrationParts } from './registration-parts.js';
 

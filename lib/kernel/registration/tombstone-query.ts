@@ -5,7 +5,7 @@
 // have the tombstone.
 import type { Member } from '../cluster/member.js';
 import { hasJoined } from '../cluster/quorum/index.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import { FrameKind, type TombstoneQueryFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { WorkerStops } from './worker-stops.js';

@@ -9,7 +9,7 @@ import {
 } from '../../common/errors/index.js';
 import type { OutgoingCall } from '../messaging/outgoing-call.js';
 import { fromWireError } from '../messaging/wire-error.js';
-import { type Row, RowStatus } from '../tracker/row.js';
+import { type Row, RowStatus } from '../registry/row.js';
 import { FrameKind, type UnregisterFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';

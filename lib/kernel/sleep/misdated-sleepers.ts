@@ -5,7 +5,7 @@ import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interfa
 import { type DueRow, MAX_BATCH_NAMES, remindersOfColumn, type SavedReminder } from '../../stores/index.js';
 import type { StoreConnection } from '../durability/connection/store-connection.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
-import type { RegistryIndex } from '../tracker/registry-index.js';
+import type { RegistryIndex } from '../registry/registry-index.js';
 import { correctedReminder } from '../workers/reminders/misdated-reminder.js';
 import { LATEST_MS } from '../workers/reminders/reminder-time.js';
 import { isSavedTask } from '../workers/tasks/saved-task.js';

@@ -5,7 +5,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import type { SendResult } from '../../protocol/transport.interface.js';
 import type { CallObserver } from '../messaging/call-observer.interface.js';
 import type { OutgoingCall } from '../messaging/outgoing-call.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 
 /** The maximum number of streams and subscribers that read on one node, and of channels that one node sends on. */
 export const MAX_PER_NODE = 100_000;

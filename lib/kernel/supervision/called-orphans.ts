@@ -1,7 +1,7 @@
 // Tells a dead node's workers' new owners which of them messages are waiting for, so that `Failover` restarts those
 // first. The hint is a `Locate` frame.
 import { FrameKind } from '../../protocol/frame.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { Failover } from './failover.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { type RequestParts, sendRequest } from '../registration/requests.js';

@@ -9,7 +9,7 @@ import { FifoMap } from '../../common/collections/fifo-map.js';
 import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import { latestCrashes } from './process-crashes.js';
 import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';

@@ -16,7 +16,7 @@ import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { hasRelaysAt, REBUILD } from '../../protocol/relay-messages.js';
 import type { OutgoingCall } from '../messaging/outgoing-call.js';
-import { type Row, RowStatus } from '../tracker/row.js';
+import { type Row, RowStatus } from '../registry/row.js';
 import type { Message } from '../workers/mailbox/message.js';
 import type { CalledOrphans } from './called-orphans.js';
 import type { NameLookup } from '../registration/name-lookup.js';

@@ -3,7 +3,7 @@
 // rest of their backoff.
 import { FifoMap } from '../../common/collections/fifo-map.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 
 /** The maximum number of workers that can be starting ahead of their backoff (followers) at once. */
 const MAX_FOLLOWERS = 64;

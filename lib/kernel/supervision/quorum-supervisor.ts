@@ -5,7 +5,7 @@
 import type { NodeId } from '../../protocol/node-info.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { NoNodeAvailableError } from '../../common/errors/index.js';
-import { RowStatus, type Row, UntrackReason } from '../tracker/row.js';
+import { RowStatus, type Row, UntrackReason } from '../registry/row.js';
 import { rejectMessages } from '../registration/worker-stops.js';
 import { QuorumState } from './quorum-state.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';

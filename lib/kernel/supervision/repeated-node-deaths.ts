@@ -4,8 +4,8 @@
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { incarnationKey, type NodeInfo } from '../../protocol/node-info.js';
-import type { RowTable } from '../tracker/row-table.js';
-import { type Row, RowStatus } from '../tracker/row.js';
+import type { RowTable } from '../registry/row-table.js';
+import { type Row, RowStatus } from '../registry/row.js';
 
 /** The number of crashes within `WINDOW_MS` that triggers the report. */
 const DEATHS = 3;

@@ -5,14 +5,14 @@
 import { WorkerStartError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
-import type { EndRequest } from '../tracker/local-name.js';
-import { RowStatus, type Row } from '../tracker/row.js';
+import type { EndRequest } from '../registry/local-name.js';
+import { RowStatus, type Row } from '../registry/row.js';
 import {
   DEFAULT_SUPERVISION,
   type DieReason,
   type Supervision,
 } from '../workers/api/worker-definition.interface.js';
-import { reportCertainLoss } from '../workers/state/state-loss.js';
+import { reportCertainLoss } from '../workers/revisions/state-loss.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { CapableHosts } from '../registration/capable-hosts.js';
 import type { WorkerStops } from '../registration/worker-stops.js';

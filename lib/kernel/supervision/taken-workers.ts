@@ -3,7 +3,7 @@
 import { ShuttingDownError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
-import type { Row } from '../tracker/row.js';
+import type { Row } from '../registry/row.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 
 const CONCURRENCY = 32;

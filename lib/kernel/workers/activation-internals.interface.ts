@@ -1,4 +1,4 @@
-import type { ActivationFields } from './activation-fields.js';
+import type { WorkerState } from './state/worker-state.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { Pause } from './pause.js';
 import type { ActivationReaders } from './readers/activation-readers.js';
@@ -9,7 +9,7 @@ export interface ActivationInternals extends OwningActivation {
    * The worker's state. Set only if the worker has reminders or state fields, including fields saved by
    * another version of its class.
    */
-  readonly fields: ActivationFields | undefined;
+  readonly fields: WorkerState | undefined;
   /** The read-only calls, streams, and subscriptions. Set once the worker has a feed or gets one of them. */
   readonly readers: ActivationReaders | undefined;
   /** True if this activation started with an earlier activation's state. */
@@ -19,8 +19,8 @@ export interface ActivationInternals extends OwningActivation {
   /** True if nothing is running, queued, or unsaved, no move is in progress, and the worker has its lease. */
   readonly isIdle: boolean;
   /** The running handler, if it needs a checkpoint as soon as the worker has a state. */
-  statelessHandler: Parameters<ActivationFields['handlerStarts']> | undefined;
-  ensureFields(): ActivationFields;
+  statelessHandler: Parameters<WorkerState['handlerStarts']> | undefined;
+  ensureFields(): WorkerState;
   ensureReaders(): ActivationReaders;
   ensurePause(): Pause;
   /** Postpones the worker's sleep. */

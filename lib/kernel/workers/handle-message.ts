@@ -10,11 +10,11 @@ import { MessageContext } from './handlers/message-context.js';
 import { rollbackDependencyError } from './handlers/rollback-dependency.js';
 import type { Body, Message, RunHandler } from './mailbox/message.js';
 import { END_OF_ITEMS } from './readers/outgoing-stream.js';
-import { attemptRefusal } from './retries/attempt-refusal.js';
+import { attemptRefusal } from './deduplication/attempt-refusal.js';
 import { applyAction, TASK_ABORT, TASK_ACTION, type TaskAction } from './tasks/task-actions.js';
 import { audienceOf } from '../../protocol/audience.js';
 import { encodeItem } from './readers/item-codec.js';
-import { RolledBackHandler } from './rolled-back-handler.js';
+import { RolledBackHandler } from './state/rolled-back-handler.js';
 import { NotHandledError } from './api/not-handled.error.js';
 
 /** Implements `MailboxOwner.handle`. */

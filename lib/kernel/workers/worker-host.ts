@@ -19,7 +19,7 @@ import type { ErrorListener } from './handlers/error-listener.js';
 import { FailureLog } from './handlers/failure-log.js';
 import { LeaseGate } from './leases/lease-gate.js';
 import { LeasedReplies } from './leases/leased-replies.js';
-import type { SavedStateSource } from './state/durable-state.js';
+import type { SavedStateSource } from './revisions/durable-state.js';
 import type {
   ActivationParts,
   DispatchObserver,
@@ -38,20 +38,20 @@ import type {
   StoppedWorker,
   PackedDecision,
   PackedFields,
-} from './activation.interface.js';
+} from './state/activation.interface.js';
 import type { WorkerServices } from './handlers/worker-services.interface.js';
 import { NotHandledError } from './api/not-handled.error.js';
 import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import type { MovedState } from '../../protocol/moved-state.js';
-import { LastMessages } from './state/last-messages.js';
-import type { Lineage } from './state/lineage.js';
+import { LastMessages } from './revisions/last-messages.js';
+import type { Lineage } from './revisions/lineage.js';
 import { LargeStarts } from './handlers/large-starts.js';
 import type { CollectionSize } from './collections/worker-collections.js';
 import { type GatedStep, NodeSteps } from './handlers/step-gate.js';
 import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
-import type { DeferredEnding } from './relays/deferred-ending.js';
+import type { DeferredEnding } from './outbox/deferred-ending.js';
 import type { RelayBacklog } from './api/relay-definitions.interface.js';
-import { backlogsOf } from './relays/backlogs.js';
+import { backlogsOf } from './outbox/backlogs.js';
 import { hasStrandedMessages } from './stranded-messages.js';
 import type { Slot } from './collections/slots.js';
 

@@ -1,4 +1,7 @@
-import { DEFAULT_KEY_LIMITS, INCREMENTAL_KEY_LIMITS } from '../../kernel/workers/retries/key-records.js';
+import {
+  DEFAULT_KEY_LIMITS,
+  INCREMENTAL_KEY_LIMITS,
+} from '../../kernel/workers/deduplication/key-records.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import type { HandlerMethod } from './worker-methods.js';

@@ -7,7 +7,7 @@ import type {
   RelayDefinitions,
 } from '../../kernel/workers/api/relay-definitions.interface.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
-import { type Binding, outboxBindings, projectionBindings } from '../../kernel/workers/relays/bindings.js';
+import { type Binding, outboxBindings, projectionBindings } from '../../kernel/workers/outbox/bindings.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { type DecoratedField, OUTBOX_METADATA, PROJECTION_METADATA } from '../decorators/worker-metadata.js';
 import { placeOf, prototypesOf } from './state-fields.js';

@@ -11,8 +11,8 @@ import type { WorkerDefinition } from '../../kernel/workers/api/worker-definitio
 import { workerOptionsOf, workerTypeOf } from '../decorators/worker-metadata.js';
 import type { Advice } from '../../common/runtime/advice.js';
 import type { WorkerDefaults } from './retry-options.js';
-import { archiveOf } from '../../kernel/workers/relays/archive.js';
-import { courierOf } from '../../kernel/workers/relays/courier.js';
+import { archiveOf } from '../../kernel/workers/outbox/archive.js';
+import { courierOf } from '../../kernel/workers/outbox/courier.js';
 
 /** An application's worker definitions, along with their configuration errors and warnings. */
 export interface ExploredWorkers {

@@ -1,6 +1,6 @@
 import { assertName } from '../../kernel/workers/api/name-rules.js';
 import type { OutboxControl, SkippedMessage } from '../../kernel/workers/api/relay-definitions.interface.js';
-import { controlOf, outboxBindings } from '../../kernel/workers/relays/bindings.js';
+import { controlOf, outboxBindings } from '../../kernel/workers/outbox/bindings.js';
 import type { HandlerOf, MessageArgs } from './message-types.js';
 import type { WorkerRef } from './worker-ref.interface.js';
 import { receiverOf } from './worker-ref.js';

@@ -1,7 +1,7 @@
 // Implements `ref.as()`.
 import type { PayloadCodec, PayloadRules } from '../../common/payload/payload.interface.js';
 import type { GivenCaller } from '../../kernel/workers/api/swarm-caller.interface.js';
-import { savedKeysOf } from '../../kernel/workers/retries/idempotency-key.js';
+import { savedKeysOf } from '../../kernel/workers/deduplication/idempotency-key.js';
 import { ContextPropagator } from '../context/context-propagator.js';
 import type { KernelHolder } from './kernel-holder.js';
 import type { Sender } from './send-message.js';

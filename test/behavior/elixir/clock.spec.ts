@@ -3,16 +3,16 @@
 // timestamp.
 import { describe, expect, it } from 'vitest';
 import { HybridLogicalClock } from '../../../lib/common/runtime/hybrid-logical-clock.js';
-import { Tombstones } from '../../../lib/kernel/tracker/tombstones.js';
-import { RegistryIndex, winsConflict } from '../../../lib/kernel/tracker/registry-index.js';
-import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
-import { Row } from '../../../lib/kernel/tracker/row.js';
+import { Tombstones } from '../../../lib/kernel/registry/tombstones.js';
+import { RegistryIndex, winsConflict } from '../../../lib/kernel/registry/registry-index.js';
+import { PeerRows } from '../../../lib/kernel/registry/peer-rows.js';
+import { Row } from '../../../lib/kernel/registry/row.js';
 import { FrameDecoder, FrameEncoder } from '../../../lib/protocol/codec/frame-codec.js';
 import { FrameKind, type LogEntry } from '../../../lib/protocol/frame.js';
 import { rowContentOf, type RowContent } from '../../../lib/protocol/row-content.js';
 import { ManualRuntime } from '../../unit/common/runtime/support/manual-runtime.js';
-import { FakeTransport } from '../../unit/kernel/tracker/support/fake-transport.js';
-import { content, trackers } from '../../unit/kernel/tracker/support/tracker-node.js';
+import { FakeTransport } from '../../unit/kernel/registry/support/fake-transport.js';
+import { content, trackers } from '../../unit/kernel/registry/support/tracker-node.js';
 
 /** Creates two nodes' clocks that have seen the same timestamps. Time is frozen. */
 function forked(): { runtime: ManualRuntime; left: HybridLogicalClock; right: HybridLogicalClock } {

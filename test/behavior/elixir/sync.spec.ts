@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { FrameKind } from '../../../lib/protocol/frame.js';
 import { type SimulatedNode, SimulatedSwarm } from '../../simulation/harness/simulated-swarm.js';
-import { trackers } from '../../unit/kernel/tracker/support/tracker-node.js';
+import { trackers } from '../../unit/kernel/registry/support/tracker-node.js';
 import { Recorder } from '../support/recorded-workers.js';
 import { ScriptedPeer, track, untrack, update, wireRow } from '../support/scripted-peer.js';
 import { seeds } from '../../support/seeds.js';

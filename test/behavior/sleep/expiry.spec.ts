@@ -9,7 +9,7 @@ import {
   SwarmWorker,
   WorkerNotFoundError,
 } from '../../../lib/index.js';
-import { Tombstones } from '../../../lib/kernel/tracker/tombstones.js';
+import { Tombstones } from '../../../lib/kernel/registry/tombstones.js';
 import type { StoreBackend } from '../../../lib/stores/index.js';
 import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';

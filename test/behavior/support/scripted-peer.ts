@@ -1,5 +1,5 @@
 import { VirtualRuntime } from '../../../lib/common/runtime/virtual-runtime.js';
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { FrameKind, type Frame, type LogRequestFrame, type LogEntry } from '../../../lib/protocol/frame.js';
 import { nodeIdOf, type Hello, type NodeInfo } from '../../../lib/protocol/node-info.js';
 import type { RowContent } from '../../../lib/protocol/row-content.js';

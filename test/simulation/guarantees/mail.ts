@@ -4,7 +4,7 @@
 import { Inject, type Type } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
 import type { SwarmRegistry, WorkerContext } from '../../../lib/index.js';
-import { OutboxLimits } from '../../../lib/kernel/workers/relays/outbox-limits.js';
+import { OutboxLimits } from '../../../lib/kernel/workers/outbox/outbox-limits.js';
 import { type Desk, Visitors } from './visitors.js';
 import type { Node, World } from './world.js';
 

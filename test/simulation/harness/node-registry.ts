@@ -1,7 +1,7 @@
 // Gives the simulation access to a node's internal registry state.
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
 import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
-import type { Row } from '../../../lib/kernel/tracker/row.js';
+import type { Row } from '../../../lib/kernel/registry/row.js';
 
 export interface NodeRegistry {
   /** Returns the row that lookups on this node see for the name. */

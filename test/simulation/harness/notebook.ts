@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import { withRelays } from '../../../lib/kernel/workers/relays/relay-fields.js';
+import { withRelays } from '../../../lib/kernel/workers/outbox/relay-fields.js';
 import type { Frame } from '../../../lib/protocol/frame.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, type SimulatedNode, SimulatedSwarm } from './simulated-swarm.js';

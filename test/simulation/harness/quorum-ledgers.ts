@@ -2,7 +2,7 @@
 // keeps a ledger of the calls that it has handled, and replies with the whole ledger.
 import { SwarmError } from '../../../lib/common/errors/index.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { advanceUntil, haveRecovered } from './recovery.js';

@@ -1,7 +1,7 @@
 import type { SwarmError } from '../../../lib/common/errors/index.js';
 import type { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
 import type { RegistryRow } from '../../../lib/kernel/assembly/registry-row.interface.js';
-import { type Row, RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { type Row, RowStatus } from '../../../lib/kernel/registry/row.js';
 import { outcomeOf } from '../../support/linearizability/error-outcome.js';
 import type { SimulatedNode, SimulatedSwarm } from './simulated-swarm.js';
 import { registryOf } from './node-registry.js';

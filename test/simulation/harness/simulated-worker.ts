@@ -6,7 +6,7 @@ import {
 } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import { wasNotHandled } from '../../../lib/kernel/workers/api/not-handled.error.js';
 import type { Runtime } from '../../../lib/common/runtime/runtime.interface.js';
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import {
   DEFAULT_SUPERVISION,
   type DieReason,

@@ -1,4 +1,4 @@
-import type { Row } from '../../../lib/kernel/tracker/row.js';
+import type { Row } from '../../../lib/kernel/registry/row.js';
 import { isUp, type SimulatedNode, type SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 interface Shown {

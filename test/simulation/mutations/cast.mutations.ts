@@ -1,6 +1,6 @@
 // Mutations in the casts and publishes that wait for a save (guarantee P9).
-import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
-import { HeldCast, type SendCast } from '../../../lib/kernel/workers/state/held-cast.js';
+import { DurableState } from '../../../lib/kernel/workers/revisions/durable-state.js';
+import { HeldCast, type SendCast } from '../../../lib/kernel/workers/revisions/held-cast.js';
 import { announcedChanges, ENDINGS, type Interruption, SAVERS } from '../runs/announced-changes.run.js';
 import type { SimulatedHistory } from './histories.js';
 import { type Mutation, replaceMethod } from './mutation.interface.js';

@@ -2,7 +2,7 @@
 import { MisdatedSleepers } from '../../../lib/kernel/sleep/misdated-sleepers.js';
 import * as misdated from '../../../lib/kernel/workers/reminders/misdated-reminder.js';
 import { Reminders } from '../../../lib/kernel/workers/reminders/reminders.js';
-import { CallerRecords } from '../../../lib/kernel/workers/retries/caller-records.js';
+import { CallerRecords } from '../../../lib/kernel/workers/deduplication/caller-records.js';
 import * as savedTask from '../../../lib/kernel/workers/tasks/saved-task.js';
 import * as progress from '../../../lib/kernel/workers/tasks/task-progress.js';
 import type { TaskTurn } from '../../../lib/kernel/workers/tasks/task-turn.js';

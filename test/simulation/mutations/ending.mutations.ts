@@ -7,11 +7,11 @@ import { StoreSaver } from '../../../lib/kernel/durability/store/store-saver.js'
 import { type OwnClaim, StoredNames } from '../../../lib/kernel/durability/store/stored-names.js';
 import * as retries from '../../../lib/kernel/messaging/retried-call.js';
 import { EndingWitness } from '../../../lib/kernel/registration/ending-witness.js';
-import type { EndingCommit } from '../../../lib/kernel/tracker/ending-commit.interface.js';
-import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
-import type { Row } from '../../../lib/kernel/tracker/row.js';
+import type { EndingCommit } from '../../../lib/kernel/registry/ending-commit.interface.js';
+import { LogPublisher } from '../../../lib/kernel/registry/log-publisher.js';
+import type { Row } from '../../../lib/kernel/registry/row.js';
 import { scopeStorage } from '../../../lib/kernel/workers/handlers/call-scope.js';
-import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
+import { DurableState } from '../../../lib/kernel/workers/revisions/durable-state.js';
 import { type EndingRace, endingRace } from '../runs/ending-races.run.js';
 import { type EndingSetup, endings } from '../runs/endings.run.js';
 import type { SimulatedHistory } from './histories.js';

@@ -4,7 +4,7 @@ import { StoredMembers } from '../../../lib/kernel/durability/store/stored-membe
 import { PublishReceipt } from '../../../lib/kernel/messaging/publish-receipt.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { GroupMembers } from '../../../lib/kernel/groups/group-members.js';
-import type { Row } from '../../../lib/kernel/tracker/row.js';
+import type { Row } from '../../../lib/kernel/registry/row.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import type { SimulatedHistory } from './histories.js';
 import { historyOf } from './guarantee.mutations.js';

@@ -7,7 +7,7 @@ import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.
 import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
 import { HandoffHooks } from '../../../lib/kernel/workers/handoff-hooks.js';
-import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
+import { DurableState } from '../../../lib/kernel/workers/revisions/durable-state.js';
 import { StartedStep } from '../../../lib/kernel/workers/tasks/started-step.js';
 import { TaskField } from '../../../lib/kernel/workers/tasks/task-field.js';
 import { type Guarantee, PLAIN, type Plan, textOf } from '../guarantees/plan.js';
@@ -18,19 +18,19 @@ import { WorkerCollections } from '../../../lib/kernel/workers/collections/worke
 import { Checkpoint } from '../../../lib/kernel/workers/fields/checkpoint.js';
 import { Registrar } from '../../../lib/kernel/registration/registrar.js';
 import { Unregistrar } from '../../../lib/kernel/registration/unregistrar.js';
-import { Inbox } from '../../../lib/kernel/workers/relays/inbox.js';
-import { OutboxLimits } from '../../../lib/kernel/workers/relays/outbox-limits.js';
-import { OutboxRelay } from '../../../lib/kernel/workers/relays/outbox-relay.js';
-import { RelayTask } from '../../../lib/kernel/workers/relays/relay-task.js';
-import { Relays } from '../../../lib/kernel/workers/relays/relays.js';
+import { Inbox } from '../../../lib/kernel/workers/outbox/inbox.js';
+import { OutboxLimits } from '../../../lib/kernel/workers/outbox/outbox-limits.js';
+import { OutboxRelay } from '../../../lib/kernel/workers/outbox/outbox-relay.js';
+import { RelayTask } from '../../../lib/kernel/workers/outbox/relay-task.js';
+import { Relays } from '../../../lib/kernel/workers/outbox/relays.js';
 import type { Delivery } from '../../../lib/protocol/relay-messages.js';
 import { MemberLists } from '../../../lib/kernel/cluster/member-lists.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
-import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import { WorkerState } from '../../../lib/kernel/workers/state/worker-state.js';
 import * as retryOptions from '../../../lib/nest/pipeline/retry-options.js';
 import { WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
-import * as registryIndex from '../../../lib/kernel/tracker/registry-index.js';
+import * as registryIndex from '../../../lib/kernel/registry/registry-index.js';
 import { deletedReceiver } from '../runs/deleted-receiver.run.js';
 import { ignoreSlowDials } from './busy.mutations.js';
 import { keepRecordsInMemory } from './refusal.mutations.js';
@@ -109,14 +109,14 @@ export const guaranteeMutations: readonly Mutation[] = [
     promise: /^refused/,
     history: historyOf('one', { refusals: 'branches' }),
     withinSeeds: 2,
-    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype.revoke, () => undefined),
+    plant: () => replaceMethod(WorkerState, WorkerState.prototype.revoke, () => undefined),
   },
   {
     name: 'adds entries to a discarded array after a rollback',
     promise: /^lost/,
     history: historyOf('one', { refusals: 'throws', rollback: 'yes', index: 'yes' }),
     withinSeeds: 2,
-    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype.replaceInstance, () => undefined),
+    plant: () => replaceMethod(WorkerState, WorkerState.prototype.replaceInstance, () => undefined),
   },
   ...(['task', 'outbox'] as const).map((clerk) => ({
     name: `passes on a refused order through its only field, the ${clerk}`,

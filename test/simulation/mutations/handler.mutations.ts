@@ -1,6 +1,6 @@
 // Mutations that let a revision include half of a handler's changes, or those of a failed reminder attempt
 // (guarantee P9).
-import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import { WorkerState } from '../../../lib/kernel/workers/state/worker-state.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
 import { FieldSerializer } from '../../../lib/kernel/workers/fields/field-serializer.js';
 import type { Message } from '../../../lib/kernel/workers/mailbox/message.js';
@@ -15,7 +15,7 @@ export const handlerMutations: readonly Mutation[] = [
     withinSeeds: 20,
     plant() {
       replaceGetter(
-        ActivationFields,
+        WorkerState,
         (self) => self['isMidHandler'],
         () => false,
       );

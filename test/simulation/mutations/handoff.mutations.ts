@@ -8,12 +8,12 @@ import { LastCallers } from '../../../lib/kernel/handoff/last-callers.js';
 import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
 import { PlacementRules } from '../../../lib/kernel/handoff/placement-rules.js';
 import { Rebalancer } from '../../../lib/kernel/handoff/rebalancer.js';
-import * as registryIndex from '../../../lib/kernel/tracker/registry-index.js';
-import { Row } from '../../../lib/kernel/tracker/row.js';
+import * as registryIndex from '../../../lib/kernel/registry/registry-index.js';
+import { Row } from '../../../lib/kernel/registry/row.js';
 import { WorkerHost } from '../../../lib/kernel/workers/worker-host.js';
 import { StayHook } from '../../../lib/kernel/workers/stay-hook.js';
 import type { DieReason } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import type { StoppedWorker } from '../../../lib/kernel/workers/activation.interface.js';
+import type { StoppedWorker } from '../../../lib/kernel/workers/state/activation.interface.js';
 import {
   dependent,
   gentle,

@@ -1,7 +1,7 @@
 // The scenarios in which mutations are tested. Each depends only on its seed, and keeps all guarantees when
 // no mutation is applied.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
-import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
+import { PeerRows } from '../../../lib/kernel/registry/peer-rows.js';
 import { gentlePlansOf } from '../model/gentle-history.js';
 import * as models from '../model/models.js';
 import { planOf, type Model, withoutStateLoad } from '../model/promises.js';

@@ -3,7 +3,7 @@ import { ClaimChecks } from '../../../lib/kernel/durability/store/claim-checks.j
 import { Roster } from '../../../lib/kernel/durability/roster/roster.js';
 import { Expiry } from '../../../lib/kernel/sleep/expiry.js';
 import { EndedMessage } from '../../../lib/kernel/workers/fields/ended-message.js';
-import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
+import { DurableState } from '../../../lib/kernel/workers/revisions/durable-state.js';
 import { EXPIRE_AFTER_MS } from '../harness/stored-lists.js';
 import { linearizableCalls } from '../runs/linearizable-calls.run.js';
 import { longPartition } from '../runs/long-partition.run.js';

@@ -1,7 +1,7 @@
 // Mutations in the protection against workers that crash one process after another.
-import type { Row } from '../../../lib/kernel/tracker/row.js';
+import type { Row } from '../../../lib/kernel/registry/row.js';
 import { ProcessCrashes } from '../../../lib/kernel/supervision/process-crashes.js';
-import { OwnRows } from '../../../lib/kernel/tracker/own-rows.js';
+import { OwnRows } from '../../../lib/kernel/registry/own-rows.js';
 import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import { Rebalancer } from '../../../lib/kernel/handoff/rebalancer.js';
 import type { RowContent } from '../../../lib/protocol/row-content.js';

@@ -6,8 +6,8 @@ import { QuorumViews } from '../../../lib/kernel/cluster/quorum/quorum-views.js'
 import type { Member } from '../../../lib/kernel/cluster/member.js';
 import { Membership } from '../../../lib/kernel/cluster/membership.js';
 import * as quorum from '../../../lib/kernel/cluster/quorum/seats.js';
-import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
-import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
+import { LogPublisher } from '../../../lib/kernel/registry/log-publisher.js';
+import { PeerRows } from '../../../lib/kernel/registry/peer-rows.js';
 import type { Hello, Refusal } from '../../../lib/protocol/node-info.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
 import { LeaseGate } from '../../../lib/kernel/workers/leases/lease-gate.js';

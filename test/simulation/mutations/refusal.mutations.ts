@@ -1,8 +1,8 @@
 // Mutations that let a refused call have an effect, or lose the changes after its rollback.
 import { RetriedCall } from '../../../lib/kernel/messaging/retried-call.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
-import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
-import { CallRecords } from '../../../lib/kernel/workers/retries/call-records.js';
+import { WorkerState } from '../../../lib/kernel/workers/state/worker-state.js';
+import { CallRecords } from '../../../lib/kernel/workers/deduplication/call-records.js';
 import * as retryOptions from '../../../lib/nest/pipeline/retry-options.js';
 import { type Delay, lateAttempts } from '../runs/late-attempts.run.js';
 import { lateCallers } from '../runs/late-callers.run.js';
@@ -58,14 +58,14 @@ export const refusalMutations: readonly Mutation[] = [
     promise: /^a refused "branch" had an effect/,
     history: { name: 'late branches', run: lateBranches },
     withinSeeds: 1,
-    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype.revoke, () => undefined),
+    plant: () => replaceMethod(WorkerState, WorkerState.prototype.revoke, () => undefined),
   },
   {
     name: 'keeps an index of the objects that a refused call has discarded',
     promise: /^P9: the coins/,
     history: { name: 'an indexed state', run: indexedState },
     withinSeeds: 1,
-    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype.replaceInstance, () => undefined),
+    plant: () => replaceMethod(WorkerState, WorkerState.prototype.replaceInstance, () => undefined),
   },
   {
     name: "runs a refused call's task, because its class gets no defaults",

@@ -2,12 +2,12 @@
 // rows of crashed nodes (P4).
 import { RevivingCaller } from '../../../lib/kernel/messaging/callers.js';
 import { WorkerStops } from '../../../lib/kernel/registration/worker-stops.js';
-import { Tombstones } from '../../../lib/kernel/tracker/tombstones.js';
-import { OrphanRows } from '../../../lib/kernel/tracker/orphan-rows.js';
-import { Orphans } from '../../../lib/kernel/tracker/orphans.js';
-import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
-import { PeerRows } from '../../../lib/kernel/tracker/peer-rows.js';
-import { Row, RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { Tombstones } from '../../../lib/kernel/registry/tombstones.js';
+import { OrphanRows } from '../../../lib/kernel/registry/orphan-rows.js';
+import { Orphans } from '../../../lib/kernel/registry/orphans.js';
+import { LogPublisher } from '../../../lib/kernel/registry/log-publisher.js';
+import { PeerRows } from '../../../lib/kernel/registry/peer-rows.js';
+import { Row, RowStatus } from '../../../lib/kernel/registry/row.js';
 import {
   FrameKind,
   type LogBatchFrame,

@@ -10,14 +10,14 @@ import { ReplicaOffers } from '../../../lib/kernel/handoff/conflicts/replica-off
 import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.js';
 import { Rivals } from '../../../lib/kernel/handoff/conflicts/rivals.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
-import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
+import { WorkerState } from '../../../lib/kernel/workers/state/worker-state.js';
 import * as definitions from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { EndedMessage } from '../../../lib/kernel/workers/fields/ended-message.js';
-import { OwnLineage } from '../../../lib/kernel/workers/state/lineage.js';
+import { OwnLineage } from '../../../lib/kernel/workers/revisions/lineage.js';
 import type { SimulatedHistory } from './histories.js';
 import { replaceFunction, replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
 import { rivals, type RivalSchedule } from '../runs/rival-activations.run.js';
-import { RecordsPart } from '../../../lib/kernel/workers/parts/records-part.js';
+import { RecordsPart } from '../../../lib/kernel/workers/state/records-part.js';
 
 const SILENT_LOSS = /^P9: .* no state-lost event said so/;
 const LOSS = /^P9: .* was acknowledged at/;
@@ -149,7 +149,7 @@ export const rivalMutations: readonly Mutation[] = [
     withinSeeds: 100,
     plant: () =>
       replaceGetter(
-        ActivationFields,
+        WorkerState,
         (self) => self['blocksMessages'],
         () => false,
       ),

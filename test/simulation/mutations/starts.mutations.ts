@@ -14,11 +14,11 @@ import { Unregistrar } from '../../../lib/kernel/registration/unregistrar.js';
 import { Replacement } from '../../../lib/kernel/registration/replacement.js';
 import { WorkerStarts } from '../../../lib/kernel/registration/worker-starts.js';
 import { Supervisor } from '../../../lib/kernel/supervision/supervisor.js';
-import { OwnRows } from '../../../lib/kernel/tracker/own-rows.js';
-import { LogPublisher } from '../../../lib/kernel/tracker/log-publisher.js';
-import { RegistryCompleteness } from '../../../lib/kernel/tracker/registry-completeness.js';
-import { RowStatus, type Row } from '../../../lib/kernel/tracker/row.js';
-import type { LogSender } from '../../../lib/kernel/tracker/log-sender.js';
+import { OwnRows } from '../../../lib/kernel/registry/own-rows.js';
+import { LogPublisher } from '../../../lib/kernel/registry/log-publisher.js';
+import { RegistryCompleteness } from '../../../lib/kernel/registry/registry-completeness.js';
+import { RowStatus, type Row } from '../../../lib/kernel/registry/row.js';
+import type { LogSender } from '../../../lib/kernel/registry/log-sender.js';
 import {
   contended,
   crowded,

@@ -12,12 +12,12 @@ import { LastReplicas } from '../../../lib/kernel/handoff/last-replicas.js';
 import type { HandoffParts } from '../../../lib/kernel/handoff/handoff-parts.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import { Supervisor } from '../../../lib/kernel/supervision/supervisor.js';
-import { Row } from '../../../lib/kernel/tracker/row.js';
-import { ActivationFields } from '../../../lib/kernel/workers/activation-fields.js';
-import { DurableState } from '../../../lib/kernel/workers/state/durable-state.js';
-import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
+import { Row } from '../../../lib/kernel/registry/row.js';
+import { WorkerState } from '../../../lib/kernel/workers/state/worker-state.js';
+import { DurableState } from '../../../lib/kernel/workers/revisions/durable-state.js';
+import type { Outgoing } from '../../../lib/kernel/workers/revisions/outgoing.interface.js';
 import { WorkerHost } from '../../../lib/kernel/workers/worker-host.js';
-import type { ActivationSpec } from '../../../lib/kernel/workers/activation.interface.js';
+import type { ActivationSpec } from '../../../lib/kernel/workers/state/activation.interface.js';
 import {
   changingReplicas,
   dying,
@@ -191,7 +191,7 @@ export const stateMutations: readonly Mutation[] = [
     promise: /^P9: at/,
     history: replicasAfter('heal'),
     withinSeeds: 5,
-    plant: () => replaceMethod(ActivationFields, ActivationFields.prototype['saveChanges'], () => undefined),
+    plant: () => replaceMethod(WorkerState, WorkerState.prototype['saveChanges'], () => undefined),
   },
   {
     name: 'saves replicas with a higher fencing token than their row after a partition',

@@ -2,7 +2,7 @@
 import { ChannelReader } from '../../../lib/kernel/streams/channel-readers.js';
 import { OutputFollower } from '../../../lib/kernel/streams/output-follower.js';
 import { Subscriber } from '../../../lib/kernel/streams/subscriber.js';
-import type { Outgoing } from '../../../lib/kernel/workers/state/outgoing.interface.js';
+import type { Outgoing } from '../../../lib/kernel/workers/revisions/outgoing.interface.js';
 import { LiveTopic } from '../../../lib/kernel/workers/readers/live-topic.js';
 import type { OutputBatch } from '../../../lib/kernel/workers/collections/output-log.js';
 import { Topics } from '../../../lib/kernel/workers/readers/topics.js';

@@ -1,6 +1,6 @@
 // Workers can't start for as long as it takes to replace every node. Their replicated state must outlive the nodes that
 // had it (guarantee P9).
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import type { SimulatedNode } from '../harness/simulated-swarm.js';
 import type { Code } from '../harness/versioned-lists.js';
 import type { Outcome } from './outcome.js';

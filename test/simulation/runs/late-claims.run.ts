@@ -1,6 +1,6 @@
 // A start waits for its claim in the store, and is abandoned before the reply arrives. The reply must not start
 // the worker after all, because no row would lead to that activation and nothing would stop it (guarantee P3).
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { advanceUntil } from '../harness/recovery.js';

@@ -2,7 +2,7 @@
 // node, which cleans up late. No name may have two activations (guarantee P1), no call may fail (P5), and the
 // last registration must survive.
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { outcomeOf, type Outcome } from './outcome.js';
 

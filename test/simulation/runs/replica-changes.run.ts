@@ -2,7 +2,7 @@
 // are idle, so no later save can hide a missing replica, and there are more of them than fit in one
 // `ReplicaWindow`.
 import { SwarmError } from '../../../lib/common/errors/index.js';
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { areStatesReplicated } from '../harness/state-histories.js';

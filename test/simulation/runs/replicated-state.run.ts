@@ -1,7 +1,7 @@
 // Runs workers with replicated state under load while nodes crash one at a time, at the worst possible
 // moments. Acknowledged changes must survive (guarantees P9 and P10), and no replicas may be left over at the
 // end.
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { areStatesReplicated } from '../harness/state-histories.js';

@@ -1,7 +1,7 @@
 // During a partition, a stored worker runs on both sides, and the newer activation acknowledges a change. The stale
 // one then moves to a third node with a change of its own, which has the same revision number. The acknowledged
 // change must survive (guarantees P9 and P10).
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { changingOnMove } from '../harness/changing-on-move.js';
 import { durableWorkers } from '../harness/durable-worker.js';
 import { advanceUntil } from '../harness/recovery.js';

@@ -1,6 +1,6 @@
 // All nodes of one zone crash at once, and no worker may lose an acknowledged change (guarantee P9). The
 // workers are idle while the cluster changes, so no later save can hide a replica that stayed in their zone.
-import { RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../lib/kernel/registry/row.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 import { areStatesReplicated } from '../harness/state-histories.js';

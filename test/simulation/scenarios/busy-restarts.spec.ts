@@ -1,7 +1,7 @@
 // A node or a worker restarts while a process is busy or paused.
 import { expect, it, vi } from 'vitest';
 import { FoundReplicas } from '../../../lib/kernel/durability/replicas/found-replicas.js';
-import { Row, RowStatus } from '../../../lib/kernel/tracker/row.js';
+import { Row, RowStatus } from '../../../lib/kernel/registry/row.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';

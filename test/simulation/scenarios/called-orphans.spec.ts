@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import * as slices from '../../../lib/common/runtime/slices.js';
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
-import { Orphans } from '../../../lib/kernel/tracker/orphans.js';
+import { Orphans } from '../../../lib/kernel/registry/orphans.js';
 import { seeds } from '../../support/seeds.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, SimulatedSwarm } from '../harness/simulated-swarm.js';

@@ -1,5 +1,5 @@
 // Counts the work of a wake and of the sleep that follows it. That takes time, so it runs in the simulation.
-import { INCREMENTAL_KEY_LIMITS } from '../../../lib/kernel/workers/retries/key-records.js';
+import { INCREMENTAL_KEY_LIMITS } from '../../../lib/kernel/workers/deduplication/key-records.js';
 import { SimulatedSwarm } from '../../simulation/harness/simulated-swarm.js';
 import { type ListReply, storedLists } from '../../simulation/harness/stored-lists.js';
 import { count, type Counts, medianOf } from './meter.js';

@@ -48,7 +48,7 @@ const SLOW = [
   'test/unit/kernel/messaging/router-moves.spec.ts',
   'test/unit/kernel/supervision/failover.spec.ts',
   'test/unit/kernel/supervision/manual-restarts.spec.ts',
-  'test/unit/kernel/tracker/log-publisher.spec.ts',
+  'test/unit/kernel/registry/log-publisher.spec.ts',
   'test/unit/kernel/workers/mailbox/admission.spec.ts',
   'test/unit/kernel/workers/tasks/long-journals.spec.ts',
   'test/unit/kernel/workers/tasks/parallel-model.spec.ts',

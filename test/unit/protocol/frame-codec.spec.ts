@@ -12,11 +12,11 @@ import {
   type PrepareMoveFrame,
   type WireError,
 } from '../../../lib/protocol/frame.js';
-import { RowFlag, RowStatus, UntrackReason } from '../../../lib/kernel/tracker/row.js';
+import { RowFlag, RowStatus, UntrackReason } from '../../../lib/kernel/registry/row.js';
 import { maxFrameBytes } from '../../../lib/transport/tcp/wire.js';
 import { frames } from '../transport/support/random-frame.js';
 import { Random } from '../transport/support/random.js';
-import { content } from '../kernel/tracker/support/tracker-node.js';
+import { content } from '../kernel/registry/support/tracker-node.js';
 
 const encoder = new FrameEncoder();
 

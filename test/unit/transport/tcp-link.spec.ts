@@ -17,7 +17,7 @@ import { maxFrameBytes, PREAMBLE, UnitKind, unitOf } from '../../../lib/transpor
 import { startChildNode, type ChildNode } from './support/child-node.js';
 import { Random } from './support/random.js';
 import { call, linkedPair, TestNode, until } from './support/test-node.js';
-import { content } from '../kernel/tracker/support/tracker-node.js';
+import { content } from '../kernel/registry/support/tracker-node.js';
 
 const MiB = 1024 * 1024;
 const nodes: TestNode[] = [];

@@ -5,9 +5,9 @@ import { bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js
 import type { FailedNode } from '../../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../../protocol/node-info.js';
 import type { RowContent } from '../../../protocol/row-content.js';
-import { RowStatus } from '../../tracker/row.js';
-import { compareLineages, readLineage } from '../../workers/state/lineage.js';
-import { lineageTextOf } from '../../workers/state/record-format.js';
+import { RowStatus } from '../../registry/row.js';
+import { compareLineages, readLineage } from '../../workers/revisions/lineage.js';
+import { lineageTextOf } from '../../workers/revisions/record-format.js';
 
 export interface FoundReplica {
   readonly fence: number;

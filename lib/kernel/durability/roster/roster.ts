@@ -18,7 +18,7 @@ import { StoreError } from '../../../stores/index.js';
 import { isExpectedDown, isSilence } from '../../cluster/down-reasons.js';
 import type { Member } from '../../cluster/member.js';
 import type { Membership } from '../../cluster/membership.js';
-import type { RegistryCompleteness } from '../../tracker/registry-completeness.js';
+import type { RegistryCompleteness } from '../../registry/registry-completeness.js';
 import { RosterInquiry } from './roster-inquiry.js';
 import type { RosterRow, RosterVersion } from './roster-row.js';
 import { RosterSides, type Standing } from './roster-sides.js';

@@ -19,7 +19,7 @@ import {
   StoreError,
   type WorkerStore,
 } from '../../../stores/index.js';
-import type { Tombstones } from '../../tracker/tombstones.js';
+import type { Tombstones } from '../../registry/tombstones.js';
 import type { StoreConnection } from '../connection/store-connection.js';
 import { StoreRequests } from '../connection/store-requests.js';
 

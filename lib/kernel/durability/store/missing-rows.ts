@@ -4,8 +4,8 @@
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { NodeId, NodeInfo } from '../../../protocol/node-info.js';
 import type { RowContent } from '../../../protocol/row-content.js';
-import { type Row, RowStatus } from '../../tracker/row.js';
-import type { Tombstones } from '../../tracker/tombstones.js';
+import { type Row, RowStatus } from '../../registry/row.js';
+import type { Tombstones } from '../../registry/tombstones.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { DeletionMarks } from './deletion-marks.js';
 

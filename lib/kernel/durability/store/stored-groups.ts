@@ -8,11 +8,11 @@ import type { HybridLogicalClock } from '../../../common/runtime/hybrid-logical-
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import { type ClaimResult, RowFormat, type StoredWorker } from '../../../stores/index.js';
-import type { OwnRows } from '../../tracker/own-rows.js';
-import type { RegistryIndex } from '../../tracker/registry-index.js';
-import type { Row } from '../../tracker/row.js';
-import type { Tombstones } from '../../tracker/tombstones.js';
-import type { SavedStateSource } from '../../workers/state/durable-state.js';
+import type { OwnRows } from '../../registry/own-rows.js';
+import type { RegistryIndex } from '../../registry/registry-index.js';
+import type { Row } from '../../registry/row.js';
+import type { Tombstones } from '../../registry/tombstones.js';
+import type { SavedStateSource } from '../../workers/revisions/durable-state.js';
 import type { WorkerHost } from '../../workers/worker-host.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { FormerRow, MissingRows } from './missing-rows.js';

@@ -12,7 +12,7 @@ import {
   type ScannedRow,
   type StoredWorker,
 } from '../../../stores/index.js';
-import type { RegistryIndex } from '../../tracker/registry-index.js';
+import type { RegistryIndex } from '../../registry/registry-index.js';
 import type { SharedRows } from '../roster/shared-rows.js';
 import type { StoreConnection } from '../connection/store-connection.js';
 import type { StoredWorkers } from './stored-workers.js';

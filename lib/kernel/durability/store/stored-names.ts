@@ -16,9 +16,9 @@ import {
   type StoredWorker,
   type WriteResult,
 } from '../../../stores/index.js';
-import type { Row } from '../../tracker/row.js';
-import type { Tombstones } from '../../tracker/tombstones.js';
-import type { EndingCommit } from '../../tracker/ending-commit.interface.js';
+import type { Row } from '../../registry/row.js';
+import type { Tombstones } from '../../registry/tombstones.js';
+import type { EndingCommit } from '../../registry/ending-commit.interface.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { DeletionMarks } from './deletion-marks.js';
 import type { StoreConnection } from '../connection/store-connection.js';

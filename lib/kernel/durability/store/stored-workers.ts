@@ -25,7 +25,7 @@ import {
   type WorkerStore,
 } from '../../../stores/index.js';
 import type { Members } from '../../cluster/members.js';
-import type { RegistryIndex } from '../../tracker/registry-index.js';
+import type { RegistryIndex } from '../../registry/registry-index.js';
 import type { DeletionMarks } from './deletion-marks.js';
 import type { StoreStatus } from '../connection/store-connection.js';
 import { StoreRequests } from '../connection/store-requests.js';

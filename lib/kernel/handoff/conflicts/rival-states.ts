@@ -17,23 +17,23 @@ import { jitteredDelay } from '../../../common/runtime/backoff.js';
 import { bytesOf } from '../../../common/payload/state-bytes.js';
 import type { MovedState } from '../../../protocol/moved-state.js';
 import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
-import { type Row, RowStatus } from '../../tracker/row.js';
-import type { SavedStateSource } from '../../workers/state/durable-state.js';
+import { type Row, RowStatus } from '../../registry/row.js';
+import type { SavedStateSource } from '../../workers/revisions/durable-state.js';
 import {
   includes,
   lacksChange,
   type Lineage,
   readLineage,
   type Verdict,
-} from '../../workers/state/lineage.js';
-import { lineageTextOf } from '../../workers/state/record-format.js';
+} from '../../workers/revisions/lineage.js';
+import { lineageTextOf } from '../../workers/revisions/record-format.js';
 import { mergesEveryConflict } from '../../workers/api/worker-definition.interface.js';
 import { WorkerBusyError } from '../../workers/worker-busy.error.js';
 import { UnreadableStateError } from '../../workers/fields/unreadable-state.error.js';
 import type { LoserStates, PackedState } from './loser-states.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
-import { reportCertainLoss, reportPossibleLoss } from '../../workers/state/state-loss.js';
+import { reportCertainLoss, reportPossibleLoss } from '../../workers/revisions/state-loss.js';
 
 const REPLICAS_GONE = 'another activation is gone, and so are the replicas that are known to be current';
 const UNMERGED = "it lacks another activation's changes until it moves to a node that can read them";

@@ -4,11 +4,11 @@
 // Every rival is remembered until its state has been compared with the worker's. A live rival offers its state. If
 // a rival's row disappears without an offer, or becomes an orphan, its replicas are compared instead.
 import { runSliced } from '../../../common/runtime/slices.js';
-import type { Row } from '../../tracker/row.js';
+import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
 import type { RivalStates } from './rival-states.js';
-import { reportPossibleLoss, type StateLossParts } from '../../workers/state/state-loss.js';
+import { reportPossibleLoss, type StateLossParts } from '../../workers/revisions/state-loss.js';
 
 /** How long to wait before comparing replicas again, if the worker was busy. */
 const RETRY_MS = 50;

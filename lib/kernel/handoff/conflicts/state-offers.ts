@@ -5,8 +5,8 @@ import { jitteredDelay } from '../../../common/runtime/backoff.js';
 import { runSliced } from '../../../common/runtime/slices.js';
 import { FrameKind, type StateOfferResultFrame, type StateOfferFrame } from '../../../protocol/frame.js';
 import type { NodeId } from '../../../protocol/node-info.js';
-import { FrameBatches } from '../../tracker/frame-batches.js';
-import type { Row } from '../../tracker/row.js';
+import { FrameBatches } from '../../registry/frame-batches.js';
+import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 
 /** The delay before a rejected offer is retried, with ±50% jitter. */

@@ -14,7 +14,7 @@ import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { StateField } from '../api/worker-definition.interface.js';
 import { type CallScope, currentRollback, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import type { RevisionEntries } from '../state/revision-entries.interface.js';
+import type { RevisionEntries } from '../revisions/revision-entries.interface.js';
 import { ChangeSet } from './change-set.js';
 import type { EntryTable, TableOwner } from './entry-table.js';
 import { Loans } from './loans.js';

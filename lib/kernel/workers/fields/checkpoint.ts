@@ -10,9 +10,9 @@ import type { FieldSerializer, Snapshot } from './field-serializer.js';
 import type { StateField } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { ChangeSet } from '../collections/change-set.js';
-import type { SendCast } from '../state/held-cast.js';
+import type { SendCast } from '../revisions/held-cast.js';
 
-/** The state that a `Checkpoint` rolls back. Implemented by `ActivationFields`. */
+/** The state that a `Checkpoint` rolls back. Implemented by `WorkerState`. */
 export interface RevertibleState {
   readonly serializer: FieldSerializer;
   readonly ownReminders: { readonly hasChanges: boolean } | undefined;

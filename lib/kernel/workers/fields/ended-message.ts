@@ -6,9 +6,9 @@ import {
   UnserializableError,
 } from '../../../common/errors/index.js';
 import { isResent } from '../../../protocol/envelope.js';
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { handlerFailure } from '../handlers/handler-failure.js';
-import type { OwnLineage } from '../state/lineage.js';
+import type { OwnLineage } from '../revisions/lineage.js';
 import type { Body, Message } from '../mailbox/message.js';
 import { type ActivationParts, needsClaimCheck } from '../handlers/hosted-type.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';

@@ -3,7 +3,7 @@ import { messageOf } from '../../../common/errors/thrown.js';
 import type { Effect } from '../leases/stale-activation.js';
 import type { WorkerContext } from '../api/worker-context.js';
 import type { HandlerStream } from '../mailbox/handler-stream.interface.js';
-import type { SendCast } from '../state/held-cast.js';
+import type { SendCast } from '../revisions/held-cast.js';
 
 /**
  * Maximum length of the call chain sent with a call. We can't tell whether a caller awaits its reply, so

@@ -1,4 +1,4 @@
-import type { SendCast } from '../state/held-cast.js';
+import type { SendCast } from '../revisions/held-cast.js';
 import type { SwarmError } from '../../../common/errors/index.js';
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { WorkerContext } from '../api/worker-context.js';
@@ -7,7 +7,7 @@ import type { ActivationStatus } from '../leases/stale-activation.js';
 import type { Mailbox } from '../mailbox/mailbox.js';
 import type { Body, Message } from '../mailbox/message.js';
 import type { Overload } from '../mailbox/overload.js';
-import type { DurableState } from '../state/durable-state.js';
+import type { DurableState } from '../revisions/durable-state.js';
 import type { ActingWorker } from './call-scope.js';
 import type { HostedType } from './hosted-type.js';
 import type { StateField } from '../api/worker-definition.interface.js';
@@ -28,7 +28,7 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
   readonly liveInstance: object | undefined;
   /** The worker's durable state, or `undefined` if it's neither replicated nor persisted. */
   readonly durable: DurableState | undefined;
-  /** See `ActivationFields`. */
+  /** See `WorkerState`. */
   readonly fields:
     | {
         readonly records:

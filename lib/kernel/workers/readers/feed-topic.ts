@@ -2,7 +2,7 @@
 // snapshot gets its position when the handler's method returns.
 import { type SwarmError, SwarmConfigurationError } from '../../../common/errors/index.js';
 import { areSameBytes } from '../../../common/payload/state-bytes.js';
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import type { MessageContext } from '../handlers/message-context.js';
 import { NotHandledError } from '../api/not-handled.error.js';
 import { encodeItem } from './item-codec.js';

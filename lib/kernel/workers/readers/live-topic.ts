@@ -2,7 +2,7 @@
 // A result gets its position when its evaluation starts.
 import { CallTimeoutError, type SwarmError } from '../../../common/errors/index.js';
 import { areSameBytes } from '../../../common/payload/state-bytes.js';
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { Message } from '../mailbox/message.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { Channel } from '../handlers/channel.interface.js';

@@ -4,7 +4,7 @@
 import { MailboxFullError, NodeUnavailableError, type SwarmError } from '../../../common/errors/index.js';
 import type { StreamItem } from '../../../protocol/frame.js';
 import { Cancellation, type Body, Message, type ReplyTarget } from '../mailbox/message.js';
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { type Channel, type ChannelListener, MAX_BUFFER_BYTES } from '../handlers/channel.interface.js';
 import { HeldItems, type HeldItemsOwner } from './held-items.js';
 import { encodeItem } from './item-codec.js';

@@ -11,7 +11,7 @@ import type { WorkerContext } from '../api/worker-context.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import type { SendCast } from '../state/held-cast.js';
+import type { SendCast } from '../revisions/held-cast.js';
 
 /** What all readers of one activation share. */
 export interface ReadParts {

@@ -1,6 +1,6 @@
 // Delays read-only replies, stream items, and feed events until they're safe to expose: the changes of all
 // finished handlers are saved (guarantee P9), and under a quorum, the node has a lease (guarantee P2).
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { whyStale } from '../leases/stale-activation.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 

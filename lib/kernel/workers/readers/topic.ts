@@ -6,7 +6,7 @@
 // request new snapshots.
 import { MailboxFullError, type SwarmError } from '../../../common/errors/index.js';
 import type { StreamEnd, StreamItem } from '../../../protocol/frame.js';
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import type { MessageContext } from '../handlers/message-context.js';
 import { type Channel, type ChannelListener, MAX_BUFFER_BYTES } from '../handlers/channel.interface.js';
 import { HeldItems, type HeldItemsOwner } from './held-items.js';

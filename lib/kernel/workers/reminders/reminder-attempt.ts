@@ -15,7 +15,7 @@ import type { Effect } from '../leases/stale-activation.js';
 import type { WorkerContext } from '../api/worker-context.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { TurnState } from './turn-state.interface.js';
-import type { SendCast } from '../state/held-cast.js';
+import type { SendCast } from '../revisions/held-cast.js';
 
 /**
  * One attempt to run a reminder. It replaces the activation in the handler's scope, so that the handler's

@@ -2,7 +2,7 @@
 // either set there, or has run or been canceled in the other. Its origin, the change that set it, tells which: the
 // other state's lineage includes that change only if it once had the reminder.
 import type { SavedReminder } from '../../../stores/index.js';
-import { includesChange, type Lineage } from '../state/lineage.js';
+import { includesChange, type Lineage } from '../revisions/lineage.js';
 import { occurrenceOf } from './reminder-time.js';
 import { idOf } from './reminders.js';
 

@@ -5,8 +5,8 @@
 // revision for each of thousands of reminders would take quadratic time. A turn therefore runs a fixed
 // fraction of the reminders.
 import type { SavedReminder } from '../../../stores/index.js';
-import type { DurableState } from '../state/durable-state.js';
-import type { Outgoing } from '../state/outgoing.interface.js';
+import type { DurableState } from '../revisions/durable-state.js';
+import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { ReminderAttempt } from './reminder-attempt.js';
 import type { Reminders } from './reminders.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';

@@ -31,7 +31,7 @@ import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/rem
 import { uniqueIdOf } from '../handlers/message-id.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { TaskListener } from './task-listener.interface.js';
-import type { Change } from '../state/lineage.js';
+import type { Change } from '../revisions/lineage.js';
 
 /** Maximum timer duration, because the system clock can be adjusted while a timer is running. */
 const LONGEST_TIMER_MS = 60_000;

@@ -1,7 +1,7 @@
 // Merges the tasks of two states in a conflict. A task that only one state has was either started there, or has
 // finished in the other. Its origin, the change that started it, tells which: the other state's lineage includes that
 // change only if it once had the task.
-import { includesChange, type Lineage } from '../state/lineage.js';
+import { includesChange, type Lineage } from '../revisions/lineage.js';
 import { waitsIn } from './journal.js';
 import { ALWAYS_DUE, changed, journalOf, lengthOf, type SavedTask } from './saved-task.js';
 import { guarded, mayAbort } from './task-ending.js';

@@ -5,7 +5,7 @@ import { placeOf, type StateField } from '../api/worker-definition.interface.js'
 import { type ActingWorker, CallScope, currentRollback, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { Effect } from '../leases/stale-activation.js';
-import type { SendCast } from '../state/held-cast.js';
+import type { SendCast } from '../revisions/held-cast.js';
 import type { StartedOperation } from './started-operation.interface.js';
 import { asLasting } from './task-errors.js';
 import { tableOf } from '../collections/entry-table.js';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { SwarmView } from '../../../../lib/dashboard/swarm-view.interface.js';
 import { LiveSwarmView } from '../../../../lib/dashboard/swarm-view.js';
 import type { NodeId } from '../../../../lib/protocol/node-info.js';
-import { Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { monitorNode } from '../../harness/monitor-node.js';
 import { type SimulatedNode, SimulatedSwarm } from '../../harness/simulated-swarm.js';
 

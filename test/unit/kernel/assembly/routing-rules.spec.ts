@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { routingRules } from '../../../../lib/kernel/assembly/routing-rules.js';
 import { Members, newMember } from '../../../../lib/kernel/cluster/members.js';
 import { nodeInfo } from '../cluster/support/node-info.js';
-import { rowOn } from '../tracker/support/row.js';
+import { rowOn } from '../registry/support/row.js';
 
 /**
  * Builds rules in which each node coordinates the name equal to its ID, and frames to `relayed` go through

@@ -7,7 +7,7 @@ import { FrameKind, type MemberListFrame } from '../../../../lib/protocol/frame.
 import type { NodeInfo } from '../../../../lib/protocol/node-info.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
 import { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';
-import { FakeTransport } from '../tracker/support/fake-transport.js';
+import { FakeTransport } from '../registry/support/fake-transport.js';
 
 const POLL_MS = 500;
 

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { FrameBatches } from '../../../../lib/kernel/tracker/frame-batches.js';
+import { FrameBatches } from '../../../../lib/kernel/registry/frame-batches.js';
 import {
   seededRandom,
   VirtualRuntime,
   VirtualScheduler,
 } from '../../../../lib/common/runtime/virtual-runtime.js';
-import type { PacedSender } from '../../../../lib/kernel/tracker/paced-sender.js';
+import type { PacedSender } from '../../../../lib/kernel/registry/paced-sender.js';
 import { FrameKind, type Frame, type MoveDecisionRequestFrame } from '../../../../lib/protocol/frame.js';
 
 type Item = MoveDecisionRequestFrame['workers'][number];

@@ -7,10 +7,10 @@ import {
 import type { IncomingMovePhase } from '../../../../lib/kernel/handoff/incoming-move-phase.js';
 import { IncomingMoves } from '../../../../lib/kernel/handoff/incoming-moves.js';
 import type { PreparedWorker } from '../../../../lib/kernel/supervision/failover.js';
-import { OwnLog } from '../../../../lib/kernel/tracker/own-log.js';
-import { OwnRows } from '../../../../lib/kernel/tracker/own-rows.js';
-import { RegistryIndex } from '../../../../lib/kernel/tracker/registry-index.js';
-import { Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { OwnLog } from '../../../../lib/kernel/registry/own-log.js';
+import { OwnRows } from '../../../../lib/kernel/registry/own-rows.js';
+import { RegistryIndex } from '../../../../lib/kernel/registry/registry-index.js';
+import { Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { type Frame, FrameKind } from '../../../../lib/protocol/frame.js';
 
 const NAME = 'name';

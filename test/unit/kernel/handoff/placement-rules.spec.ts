@@ -4,7 +4,7 @@ import {
   PlacementRules,
   type PlacementRulesParts,
 } from '../../../../lib/kernel/handoff/placement-rules.js';
-import { type Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { type Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 
 /** A running worker on node `self`, whose owner is the healthy node `b`. */
 const USUAL = {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { CALL_TIMEOUT_MS, leftOf, stateOf, swarm, value } from './support/messaging-node.js';
 
 describe('a call that creates a call cycle', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { WorkerNotFoundError } from '../../../../lib/common/errors/index.js';
-import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { MailboxMemory } from '../../../../lib/kernel/workers/mailbox/mailbox-memory.js';
 import { WaitingBytes } from '../../../../lib/kernel/workers/mailbox/waiting-bytes.js';
 import { Envelope } from '../../../../lib/protocol/envelope.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { PayloadTooLargeError, RemoteError } from '../../../../lib/common/errors/index.js';
 import { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';
-import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { FrameEncoder } from '../../../../lib/protocol/codec/frame-codec.js';
 import { type Frame, FrameKind } from '../../../../lib/protocol/frame.js';
 import { wasNotHandled } from '../../../../lib/kernel/workers/api/not-handled.error.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { MailboxFullError, RemoteError } from '../../../../lib/common/errors/index.js';
-import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { type AnswerFrame, FrameKind } from '../../../../lib/protocol/frame.js';
 import { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';
 import { MAX_BYTES, MessagingNode, stateOf, value } from './support/messaging-node.js';

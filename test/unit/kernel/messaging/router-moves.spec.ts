@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RowStatus, type Row } from '../../../../lib/kernel/tracker/row.js';
+import { RowStatus, type Row } from '../../../../lib/kernel/registry/row.js';
 import { FrameKind, type AnswerFrame } from '../../../../lib/protocol/frame.js';
 import type { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';
 import { Random } from '../../transport/support/random.js';

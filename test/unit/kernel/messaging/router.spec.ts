@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CallTimeoutError } from '../../../../lib/common/errors/index.js';
-import { RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { CALL_TIMEOUT_MS, leftOf, MAX_BYTES, stateOf, swarm, value } from './support/messaging-node.js';
 
 /** The longest that one task may block the event loop. */

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { EndingWitness } from '../../../../lib/kernel/registration/ending-witness.js';
-import { Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { rowContentOf } from '../../../../lib/protocol/row-content.js';
 import { NAME, partsOf, startNotebook } from '../../../simulation/harness/notebook.js';
 

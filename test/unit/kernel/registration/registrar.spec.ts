@@ -8,8 +8,8 @@ import type { RegistrationParts } from '../../../../lib/kernel/registration/regi
 import type { WorkerStarts, StartSpec } from '../../../../lib/kernel/registration/worker-starts.js';
 import type { TombstoneQuery } from '../../../../lib/kernel/registration/tombstone-query.js';
 import { VirtualScheduler } from '../../../../lib/common/runtime/virtual-runtime.js';
-import { Tombstones } from '../../../../lib/kernel/tracker/tombstones.js';
-import type { Row } from '../../../../lib/kernel/tracker/row.js';
+import { Tombstones } from '../../../../lib/kernel/registry/tombstones.js';
+import type { Row } from '../../../../lib/kernel/registry/row.js';
 import { type Frame, FrameKind } from '../../../../lib/protocol/frame.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from '../assembly/support/kernel-swarm.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { sendResponse } from '../../../../lib/kernel/registration/requests.js';
-import { Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { FrameEncoder } from '../../../../lib/protocol/codec/frame-codec.js';
 import type { Frame } from '../../../../lib/protocol/frame.js';
 import { SMALL_REPLY_BYTES } from '../../../../lib/transport/tcp/tcp-limits.js';

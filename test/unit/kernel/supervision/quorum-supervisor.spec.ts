@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Row, RowStatus } from '../../../../lib/kernel/tracker/row.js';
+import { type Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 import type { QuorumPhase } from '../../../../lib/kernel/supervision/quorum-state.js';
 import {
   QuorumSupervisor,

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { WorkerNotFoundError } from '../../../../lib/common/errors/index.js';
 import { TakenWorkers } from '../../../../lib/kernel/supervision/taken-workers.js';
-import type { Row } from '../../../../lib/kernel/tracker/row.js';
+import type { Row } from '../../../../lib/kernel/registry/row.js';
 
 /** Returns the seconds at which a taken worker is woken, with one look for strangers per second. */
 async function wakesOf(errors: Error[], hasStrangers = (_second: number) => false): Promise<number[]> {

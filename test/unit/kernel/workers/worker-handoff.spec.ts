@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ignore, restart, resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { WorkerBusyError } from '../../../../lib/kernel/workers/worker-busy.error.js';
 import type { WorkerDefinition } from '../../../../lib/kernel/workers/api/worker-definition.interface.js';
-import type { PackedDecision } from '../../../../lib/kernel/workers/activation.interface.js';
+import type { PackedDecision } from '../../../../lib/kernel/workers/state/activation.interface.js';
 import { type Gate, gate, hostOf, never } from './support/host.js';
 
 /**

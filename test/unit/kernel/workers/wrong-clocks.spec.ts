@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { VirtualRuntime } from '../../../../lib/common/runtime/virtual-runtime.js';
 import { correctedReminder } from '../../../../lib/kernel/workers/reminders/misdated-reminder.js';
-import { DEFAULT_KEY_LIMITS } from '../../../../lib/kernel/workers/retries/key-records.js';
+import { DEFAULT_KEY_LIMITS } from '../../../../lib/kernel/workers/deduplication/key-records.js';
 import { changed, newTask } from '../../../../lib/kernel/workers/tasks/saved-task.js';
 import { correctedTask } from '../../../../lib/kernel/workers/tasks/task-progress.js';
 import { RECORDS } from '../../../../lib/stores/index.js';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { FoundReplicas } from '../../../../../lib/kernel/durability/replicas/found-replicas.js';
-import { OwnLineage } from '../../../../../lib/kernel/workers/state/lineage.js';
+import { OwnLineage } from '../../../../../lib/kernel/workers/revisions/lineage.js';
 import { LINEAGE } from '../../../../../lib/stores/index.js';
 import { decodeStored, encodeStored } from '../../../../../lib/stores/json/readable-payload.js';
 

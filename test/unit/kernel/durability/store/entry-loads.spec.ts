@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { KEYS } from '../../../../../lib/common/entries/index.js';
 import { NodeRuntime } from '../../../../../lib/common/runtime/node-runtime.js';
 import { EntryLoads } from '../../../../../lib/kernel/durability/store/entry-loads.js';
-import type { ActivationSpec } from '../../../../../lib/kernel/workers/activation.interface.js';
+import type { ActivationSpec } from '../../../../../lib/kernel/workers/state/activation.interface.js';
 import type { StoredWorker } from '../../../../../lib/stores/index.js';
 
 /** A head is one byte here: its number of full pages. */

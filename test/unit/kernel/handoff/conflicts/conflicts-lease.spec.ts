@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { VirtualRuntime, VirtualScheduler } from '../../../../../lib/common/runtime/virtual-runtime.js';
 import { DurabilityRouter } from '../../../../../lib/kernel/durability/durability-router.js';
 import { Conflicts } from '../../../../../lib/kernel/handoff/conflicts/conflicts.js';
-import { Row, RowStatus } from '../../../../../lib/kernel/tracker/row.js';
+import { Row, RowStatus } from '../../../../../lib/kernel/registry/row.js';
 import type { RowContent } from '../../../../../lib/protocol/row-content.js';
 
 const WORKER = { name: 'lamp', type: 'Lamp', registration: 'r', args: null, groups: [], flags: 0 };

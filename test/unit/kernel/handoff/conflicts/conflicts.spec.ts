@@ -3,7 +3,7 @@ import { Conflicts } from '../../../../../lib/kernel/handoff/conflicts/conflicts
 import type { HandoffParts } from '../../../../../lib/kernel/handoff/handoff-parts.js';
 import type { OutgoingMoves } from '../../../../../lib/kernel/handoff/outgoing-moves.js';
 import { NodeRuntime } from '../../../../../lib/common/runtime/node-runtime.js';
-import { Row, RowStatus } from '../../../../../lib/kernel/tracker/row.js';
+import { Row, RowStatus } from '../../../../../lib/kernel/registry/row.js';
 
 function rowOf(node: string, fence: number): Row {
   const content = { name: 'lamp', type: 'Device', args: null, registration: 'r', groups: [], flags: 0 };

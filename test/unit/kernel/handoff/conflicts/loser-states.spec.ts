@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { LoserStates } from '../../../../../lib/kernel/handoff/conflicts/loser-states.js';
-import type { Row } from '../../../../../lib/kernel/tracker/row.js';
+import type { Row } from '../../../../../lib/kernel/registry/row.js';
 import { resume } from '../../../../../lib/kernel/workers/api/handoff-decision.js';
 import { durableAccount } from '../../workers/support/durable-worker.js';
 

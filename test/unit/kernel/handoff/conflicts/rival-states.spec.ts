@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FoundReplicas } from '../../../../../lib/kernel/durability/replicas/found-replicas.js';
 import { RivalStates } from '../../../../../lib/kernel/handoff/conflicts/rival-states.js';
-import { type Row, RowStatus } from '../../../../../lib/kernel/tracker/row.js';
+import { type Row, RowStatus } from '../../../../../lib/kernel/registry/row.js';
 
 const own = { name: 'lamp', type: 'Lamp', registration: 'first', fence: 2 } as Row;
 

@@ -8,7 +8,7 @@ import { seededRandom } from '../../../../../lib/common/runtime/virtual-runtime.
 import { type SwarmContext, SwarmList, SwarmMap } from '../../../../../lib/index.js';
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { WorkerHostParts } from '../../../../../lib/kernel/workers/worker-host.js';
-import type { ActivationSpec } from '../../../../../lib/kernel/workers/activation.interface.js';
+import type { ActivationSpec } from '../../../../../lib/kernel/workers/state/activation.interface.js';
 import {
   applyChanges,
   contentsOf,

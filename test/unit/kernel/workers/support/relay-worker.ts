@@ -10,7 +10,7 @@ import type {
 } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { MessageContext } from '../../../../../lib/kernel/workers/handlers/message-context.js';
 import type { InternalCall } from '../../../../../lib/kernel/workers/handlers/worker-services.interface.js';
-import { STAMPS_PER_MS, withRelays } from '../../../../../lib/kernel/workers/relays/relay-fields.js';
+import { STAMPS_PER_MS, withRelays } from '../../../../../lib/kernel/workers/outbox/relay-fields.js';
 import { DELIVER, type Delivery, WITHDRAW } from '../../../../../lib/protocol/relay-messages.js';
 import { type Account, durableAccount } from './durable-worker.js';
 import { SETTLE_MS } from './task-worker.js';

@@ -1,0 +1,46 @@
+import { endingOf, OUTBOX, PROJECTION } from '../../../common/entries/index.js';
+import type { DecodedState } from '../fields/field-serializer.js';
+import { UnreadableStateError } from '../fields/unreadable-state.error.js';
+import type { Position } from '../outbox/projection-position.js';
+import type { FoundState, MergeStep, RivalState, StateHolders, StatePart } from './state-part.interface.js';
+
+/** The outbox, the inbox, and the projections. Their data is in hidden fields and tasks, which the other parts handle. */
+export class RelaysPart implements StatePart {
+  restore({ owner, relays }: StateHolders, { head }: FoundState): void {
+    const mark = endingOf(head.values);
+    if (mark && !relays)
+      throw new UnreadableStateError(
+        `it's ending, but ${owner.hosted.definition.type} has no outbox, inbox, or projection to finish that. Restore the field, or unregister the worker with force`,
+      );
+    relays?.ending.stateReplaced(mark);
+  }
+
+  rollBack({ relays }: StateHolders, { values }: DecodedState): void {
+    relays?.ending.stateReplaced(endingOf(values));
+  }
+
+  merge({ owner, relays, lineage }: StateHolders, rival: RivalState, step: MergeStep): void {
+    if (!relays) return;
+    const { saved } = rival;
+    if (step === 'after-hook') return relays.inbox?.merge(saved);
+    const verdict = rival.lineage && lineage?.compare(rival.lineage);
+    const isIncluded = verdict?.keeps === 'own' && !verdict.isLoss;
+    // The rival may have written rows that this state doesn't know, if only for the changes of `onWorkerStart`.
+    for (const projection of relays.projections) {
+      const version = (saved[PROJECTION + projection.name] as Position | undefined)?.version ?? 0;
+      if (!isIncluded || version > projection.position.version) projection.rebuildAbove(version);
+    }
+    // Without a hook, `state-lost` reports the whole state.
+    const unsent = saved[OUTBOX];
+    if (!isIncluded && unsent instanceof Map && unsent.size > 0)
+      owner.hosted.parts.logger.error(
+        `"${owner.name}" ran on both sides of a partition, and up to ${unsent.size} message(s) in the other side's outbox are lost. Use a store or a quorum`,
+      );
+  }
+
+  end({ owner, relays }: StateHolders): void {
+    if (!relays) return;
+    owner.hosted.laggingRelays?.delete(relays);
+    for (const stopped of relays.ending.waiters) stopped();
+  }
+}
