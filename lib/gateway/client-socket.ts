@@ -5,7 +5,7 @@ import { CLIENT_PROTOCOL, CloseCode } from '../client/protocol.js';
 import type { GatewayMeter } from '../nest/monitoring/gateway-meter.js';
 import { type ClientFrame, parseClientFrame } from './client-frames.js';
 import type { Limits } from './gateway-options.js';
-import { type Flusher, Outbox } from './outbox.js';
+import { type Flusher, SendQueue } from './send-queue.js';
 import { Pacer } from './pacer.js';
 import { RateLimit } from './rate-limit.js';
 
@@ -46,11 +46,11 @@ export interface SocketListener {
 type Incoming = ClientFrame | { readonly kind: 'socket'; readonly pingData?: Buffer };
 
 export class ClientSocket {
-  readonly outbox: Outbox;
+  readonly sendQueue: SendQueue;
   /** True once no more frames will be read. */
   isEnded = false;
-  private readonly inbox: Array<readonly [frame: Incoming, bytes: number]> = [];
-  private inboxBytes = 0;
+  private readonly received: Array<readonly [frame: Incoming, bytes: number]> = [];
+  private receivedBytes = 0;
   private readonly rate: RateLimit;
   /** Set once the page has said that its user is leaving. */
   private byeTimer: NodeJS.Timeout | undefined;
@@ -69,7 +69,7 @@ export class ClientSocket {
       socket.ping(payload);
       this.throttle();
     });
-    this.outbox = new Outbox(socket, parts.flusher, protocol, pacer, () => this.overflowed());
+    this.sendQueue = new SendQueue(socket, parts.flusher, protocol, pacer, () => this.overflowed());
     socket.on('message', (bytes: Buffer, isBinary) =>
       this.arrived(isBinary ? undefined : parseClientFrame(bytes.toString()), bytes.length),
     );
@@ -94,8 +94,8 @@ export class ClientSocket {
   heartbeat(): void {
     if (this.isEnded) return;
     if (++this.silentBeats >= MAX_SILENT_BEATS) return this.socket.terminate();
-    this.outbox.pacer.ping();
-    this.outbox.beat();
+    this.sendQueue.pacer.ping();
+    this.sendQueue.beat();
   }
 
   /** Closes the connection for good. A page in the back/forward cache would keep answering pings. */
@@ -105,7 +105,7 @@ export class ClientSocket {
 
   close(code: number, reason: string, graceMs = CLOSE_MS): void {
     if (this.socket.readyState === this.socket.CLOSED) return;
-    this.outbox.flush();
+    this.sendQueue.flush();
     this.socket.close(code, reason);
     this.end(true);
     clearTimeout(this.timer);
@@ -114,22 +114,22 @@ export class ClientSocket {
 
   /** Handles the frames that have arrived, as far as the limits allow. */
   readonly read = (): void => {
-    if (this.inbox.length === 0 || this.isReading) return;
+    if (this.received.length === 0 || this.isReading) return;
     this.isReading = true;
     clearTimeout(this.timer);
-    while (this.inbox[0] && this.admits(...this.inbox[0])) {
-      const [frame, bytes] = this.inbox.shift()!;
-      this.inboxBytes -= bytes;
+    while (this.received[0] && this.admits(...this.received[0])) {
+      const [frame, bytes] = this.received.shift()!;
+      this.receivedBytes -= bytes;
       this.silentBeats = 0;
       if (frame.kind !== 'socket') this.listener.received(frame);
-      else if (frame.pingData) this.outbox.pong(frame.pingData);
+      else if (frame.pingData) this.sendQueue.pong(frame.pingData);
     }
     this.isReading = false;
     this.throttle();
   };
 
   private throttle(): void {
-    if (this.inboxBytes > (this.outbox.pacer.awaitsPong ? READ_AHEAD_BYTES : 0)) this.socket.pause();
+    if (this.receivedBytes > (this.sendQueue.pacer.awaitsPong ? READ_AHEAD_BYTES : 0)) this.socket.pause();
     else if (this.socket.isPaused) this.socket.resume();
   }
 
@@ -141,14 +141,14 @@ export class ClientSocket {
       return this.close(CloseCode.refused, 'malformed frame');
     }
     const bytes = Math.max(length, MIN_FRAME_BYTES);
-    this.inboxBytes += bytes;
-    if (this.inbox.push([frame, bytes]) === 1) this.read();
+    this.receivedBytes += bytes;
+    if (this.received.push([frame, bytes]) === 1) this.read();
     else this.throttle();
   }
 
   /** True if the frame can be handled now. Otherwise, arranges for `read` to be called again. */
   private admits(frame: Incoming, bytes: number): boolean {
-    if (this.outbox.isBehind) this.outbox.whenCaughtUp(this.read);
+    if (this.sendQueue.isBehind) this.sendQueue.whenCaughtUp(this.read);
     else if (frame.kind !== 'socket' && !this.listener.isReadyFor(frame))
       this.timer = setTimeout(() => this.keepWaiting(), WAITING_BEAT_MS);
     else {
@@ -163,7 +163,7 @@ export class ClientSocket {
 
   private keepWaiting(): void {
     this.silentBeats = 0;
-    this.outbox.beat();
+    this.sendQueue.beat();
     this.read();
   }
 
@@ -176,9 +176,9 @@ export class ClientSocket {
   private end(isLost: boolean): void {
     if (this.isEnded) return;
     this.isEnded = true;
-    this.inbox.length = this.inboxBytes = 0;
+    this.received.length = this.receivedBytes = 0;
     clearTimeout(this.byeTimer);
-    this.outbox.pacer.close();
+    this.sendQueue.pacer.close();
     this.listener.ended(isLost && !this.byeTimer);
   }
 }

@@ -64,7 +64,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   greet(): void {
     const hello: Hello = { protocol: this.protocol, frameBytes: this.parts.limits.frameBytes };
-    this.socket.outbox.send(0, 'hello', JSON.stringify(hello));
+    this.socket.sendQueue.send(0, 'hello', JSON.stringify(hello));
     this.awaitTicket();
   }
 
@@ -96,7 +96,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
 
   heartbeat(): void {
     for (const [id, at] of this.lateReplies ?? [])
-      if (this.socket.outbox.time - at > MAX_CALL_MS) this.lateReplies?.delete(id);
+      if (this.socket.sendQueue.time - at > MAX_CALL_MS) this.lateReplies?.delete(id);
     this.socket.heartbeat();
     for (const session of this.sessions.values()) session.heartbeat();
   }
@@ -129,7 +129,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     if (error instanceof Refusal && error.reason) this.parts.meter.refused(error.reason);
     if (isUnexpected(error)) this.parts.logError(error);
     try {
-      this.socket.outbox.send(id, 'error', encodeFailure(error));
+      this.socket.sendQueue.send(id, 'error', encodeFailure(error));
     } catch (cause) {
       this.report(id, new Error("an exception's response cannot be serialized", { cause }));
     }
@@ -143,7 +143,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     (this.replies ??= new HeldReplies()).add(
       name,
       subscriptions,
-      call.frame.deadline - call.outbox.time,
+      call.frame.deadline - call.sendQueue.time,
       reply,
     );
     // The next call needs only this one's outcome.
@@ -155,7 +155,8 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     this.requests.delete(id);
     if (kind !== 'call') return;
     this.calls--;
-    if (wasStarted && request.session.isClosed) (this.lateReplies ??= new Map()).set(id, request.outbox.time);
+    if (wasStarted && request.session.isClosed)
+      (this.lateReplies ??= new Map()).set(id, request.sendQueue.time);
     this.startNextAfter(request);
     // The connection may be in the middle of closing a session.
     queueMicrotask(this.socket.read);
@@ -176,7 +177,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     if ('ticket' in frame && this.parts.isUnavailable()) return this.shutDown();
     switch (frame.kind) {
       case 'ping':
-        return this.socket.outbox.beat();
+        return this.socket.sendQueue.beat();
       case 'bye':
         return this.socket.pageLeft();
       case 'open':
@@ -205,7 +206,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     if (!session || this.requests.has(id) || this.lateReplies?.has(id)) return;
     this.parts.meter.requested(kind);
     const refusal = this.refusalOf(frame, session);
-    const request = new OpenRequest(frame, session, this.socket.outbox, this);
+    const request = new OpenRequest(frame, session, this.socket.sendQueue, this);
     this.requests.set(id, request);
     if (kind === 'call') this.calls++;
     if (refusal) request.refuse(refusal);
@@ -231,10 +232,10 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   private openSession(frame: OpenFrame): void {
     const { id, ticket: text, clientId } = frame;
     if (this.sessions.has(id)) return;
-    const { outbox } = this.socket;
+    const { sendQueue } = this.socket;
     const { limits, slots } = this.parts;
     const ticket = this.readTicket(text);
-    if (!ticket) return outbox.send(id, 'expired');
+    if (!ticket) return sendQueue.send(id, 'expired');
     if (this.sessions.size >= limits.requests) return this.report(id, tooMany('workers', limits.requests));
     const { callerId } = ticket.permit;
     if (!slots.take(callerId, clientId, { holder: this, session: id }))
@@ -243,10 +244,10 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     this.callerIds.add(callerId);
     const session: Session = new Session(this.parts, id, clientId, ticket, (notice, value) => {
       if (notice === 'expired') this.closeSession(session, true);
-      if (notice !== 'opened' || this.protocol === CLIENT_PROTOCOL) return outbox.send(id, notice, value);
+      if (notice !== 'opened' || this.protocol === CLIENT_PROTOCOL) return sendQueue.send(id, notice, value);
       // The page may have read the hello late.
-      outbox.beat();
-      outbox.send(id, notice, String(this.parts.access.newestStart()));
+      sendQueue.beat();
+      sendQueue.send(id, notice, String(this.parts.access.newestStart()));
     });
     this.sessions.set(id, session);
     if (this.parts.missed.areKnownFor(ticket)) this.admit(session, frame);
@@ -272,7 +273,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     }
     // The client opens a new session, in which every request is checked again.
     this.closeSession(session, true);
-    this.socket.outbox.send(id, ticket ? 'changed' : 'expired');
+    this.socket.sendQueue.send(id, ticket ? 'changed' : 'expired');
   }
 
   private readTicket(text: string): OpenedTicket | undefined {

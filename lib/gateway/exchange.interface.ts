@@ -1,13 +1,13 @@
 import type { CallerShare } from './caller-share.js';
 import type { RequestFrame } from './client-frames.js';
-import type { Outbox } from './outbox.js';
+import type { SendQueue } from './send-queue.js';
 import type { Session } from './session.js';
 
 /** A request in progress, as the code that serves it sees it. Its methods do nothing once it has ended. */
 export interface Exchange {
   readonly frame: RequestFrame;
   readonly session: Session;
-  readonly outbox: Outbox;
+  readonly sendQueue: SendQueue;
   /** What the caller has in progress on the worker. Don't keep it. */
   readonly share: CallerShare;
   /** Sends an item, and returns its size. If the item can't be serialized, the request fails. */

@@ -14,7 +14,7 @@ import { HEARTBEAT_MS } from './client-socket.js';
 import { Connection, type ConnectionParts } from './connection.js';
 import { originRefused } from './failures.js';
 import type { ResolvedGatewayOptions } from './gateway-options.js';
-import { Flusher } from './outbox.js';
+import { Flusher } from './send-queue.js';
 import { claimUpgrades, hasAllowedOrigin, refuseUpgrade } from './upgrades.js';
 
 /** The most characters of a client's text to log, or to remember for throttling. */

@@ -16,7 +16,7 @@ export class LiveSender {
   constructor(private readonly exchange: Exchange) {}
 
   offer(result: SharedValue): void {
-    const { pacer } = this.exchange.outbox;
+    const { pacer } = this.exchange.sendQueue;
     this.waiting = result;
     if (pacer.isFull) pacer.waiters.add(this.flush);
     else this.flush();
@@ -41,15 +41,15 @@ export class LiveSender {
 
   clear(): void {
     this.waiting = this.afterWaiting = undefined;
-    this.exchange.outbox.pacer.waiters.delete(this.flush);
+    this.exchange.sendQueue.pacer.waiters.delete(this.flush);
   }
 
   private send(result: LiveResult): void {
-    const { outbox, frame } = this.exchange;
-    const isPatch = outbox.protocol > CLIENT_PROTOCOL && result.text.length <= MAX_COMPARED_LENGTH;
+    const { sendQueue, frame } = this.exchange;
+    const isPatch = sendQueue.protocol > CLIENT_PROTOCOL && result.text.length <= MAX_COMPARED_LENGTH;
     const text = isPatch ? result.patchFrom(this.base) : result.text;
     this.base = isPatch ? result.text : '';
-    outbox.pacer.count(text.length);
-    outbox.send(frame.id, isPatch ? 'patch' : 'item', text);
+    sendQueue.pacer.count(text.length);
+    sendQueue.send(frame.id, isPatch ? 'patch' : 'item', text);
   }
 }

@@ -4,7 +4,7 @@ import type { CallerShare, CallerShares } from './caller-share.js';
 import type { RequestFrame } from './client-frames.js';
 import type { Controls, Exchange, Updates } from './exchange.interface.js';
 import { outcomeUnknown } from './failures.js';
-import type { Outbox } from './outbox.js';
+import type { SendQueue } from './send-queue.js';
 import { serveRequest } from './serve-request.js';
 import type { Session } from './session.js';
 
@@ -27,7 +27,7 @@ export class OpenRequest implements Exchange {
   constructor(
     readonly frame: RequestFrame,
     readonly session: Session,
-    readonly outbox: Outbox,
+    readonly sendQueue: SendQueue,
     private readonly owner: RequestOwner,
   ) {}
 
@@ -65,14 +65,14 @@ export class OpenRequest implements Exchange {
 
   item(value: unknown): number {
     const text = this.encoded(value);
-    if (text !== undefined) this.outbox.send(this.frame.id, 'item', text);
+    if (text !== undefined) this.sendQueue.send(this.frame.id, 'item', text);
     return text?.length ?? 0;
   }
 
   done(value?: unknown): void {
     const text = this.encoded(value);
     if (text === undefined) return;
-    this.outbox.send(this.frame.id, 'done', text);
+    this.sendQueue.send(this.frame.id, 'done', text);
     this.end(false);
   }
 

@@ -3,14 +3,14 @@ import type { Controls, Exchange } from './exchange.interface.js';
 
 /** Passes a stream to a client. It takes an item only if the client has credit and isn't behind, which pauses the handler. */
 export function relayStream(exchange: Exchange, stream: AsyncIterable<unknown>): Controls {
-  const { outbox } = exchange;
+  const { sendQueue } = exchange;
   const items = stream[Symbol.asyncIterator]();
   let credit = 2 * STREAM_CREDIT;
   let isPulling = false;
 
   function pull(): void {
     if (isPulling || credit <= 0) return;
-    if (outbox.isBehind) return outbox.whenCaughtUp(pull);
+    if (sendQueue.isBehind) return sendQueue.whenCaughtUp(pull);
     isPulling = true;
     items.next().then(pass, (error: unknown) => exchange.fail(error));
   }
@@ -31,7 +31,7 @@ export function relayStream(exchange: Exchange, stream: AsyncIterable<unknown>):
     },
     cancel() {
       credit = 0;
-      outbox.stopWaiting(pull);
+      sendQueue.stopWaiting(pull);
       void items.return?.();
     },
   };

@@ -44,7 +44,7 @@ export class SubscriptionRelay implements Controls, Updates {
 
   cancel(): void {
     this.unsubscribe();
-    this.exchange.outbox.stopWaiting(this.subscribe);
+    this.exchange.sendQueue.stopWaiting(this.subscribe);
     this.notify(this.listeners);
   }
 
@@ -77,12 +77,12 @@ export class SubscriptionRelay implements Controls, Updates {
 
   private pass(item: unknown): void {
     const { exchange, live } = this;
-    const { outbox } = exchange;
+    const { sendQueue } = exchange;
     this.hasStarted = true;
     if (live || (item as { type: string }).type === 'snapshot') exchange.session.checkIncarnation();
-    if (live ? outbox.isBehind : outbox.unsentBytes > FEED_BACKLOG_BYTES + this.largestBytes) {
+    if (live ? sendQueue.isBehind : sendQueue.unsentBytes > FEED_BACKLOG_BYTES + this.largestBytes) {
       this.unsubscribe();
-      outbox.whenCaughtUp(this.subscribe);
+      sendQueue.whenCaughtUp(this.subscribe);
     } else if (live) live.offer(item as SharedValue);
     else this.largestBytes = Math.max(this.largestBytes, exchange.item(item));
   }

@@ -4,7 +4,7 @@
 // A reply, cast, or publish goes through up to three steps:
 //
 //   1. It is staged until the next capture, which serializes the state and adds a revision if it changed.
-//   2. It waits in the outbox until that revision is saved. If it added no revision, it may also have to wait for
+//   2. It waits in the output gate until that revision is saved. If it added no revision, it may also have to wait for
 //      a claim check, which proves that no other activation has changed the state (guarantee P13).
 //   3. It is sent, in the order in which it was staged.
 //
@@ -23,7 +23,7 @@ import type { Outgoing } from './outgoing.interface.js';
 import { withLineage } from './record-format.js';
 import { asFullState, deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
 import type { RevisionEntries } from './revision-entries.interface.js';
-import { Outbox } from './outbox.js';
+import { OutputGate } from './output-gate.js';
 
 /** Data that is saved with each revision, but doesn't count as a state change. See `CallRecords`. */
 export interface RevisionRecords {
@@ -123,7 +123,7 @@ export interface SavedStateSource {
    * waiting for a claim check.
    */
   readonly isSaved: boolean;
-  /** The number of messages in the outbox. These count toward the mailbox limit; staged messages don't. */
+  /** The number of messages in the output gate. These count toward the mailbox limit; staged messages don't. */
   readonly waitingCount: number;
   /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
   readonly lastSavedAt: number | undefined;
@@ -151,7 +151,7 @@ export class DurableState implements SavedStateSource {
   /** Monotonic time when the wait for the next save began, or `Infinity` if every revision is saved. */
   private waitingSince = Infinity;
   /** Set while messages are waiting. */
-  private outbox: Outbox | undefined;
+  private outputGate: OutputGate | undefined;
   /**
    * Messages that may depend on changes that haven't been serialized yet, so they can't be assigned a
    * revision.
@@ -234,7 +234,7 @@ export class DurableState implements SavedStateSource {
 
   get isSaved(): boolean {
     if (!this.isLatestRevisionSaved || (this.isCapturePending && !this.isSealed)) return false;
-    return !this.outbox?.awaitsCheck || this.outbox.hasOnlyReads;
+    return !this.outputGate?.awaitsCheck || this.outputGate.hasOnlyReads;
   }
 
   /** Like `isSaved`, but ignores changes that haven't been serialized yet. */
@@ -243,7 +243,7 @@ export class DurableState implements SavedStateSource {
   }
 
   get waitingCount(): number {
-    return this.outbox?.size ?? 0;
+    return this.outputGate?.size ?? 0;
   }
 
   /**
@@ -318,7 +318,7 @@ export class DurableState implements SavedStateSource {
 
   /**
    * Serializes the state and adds a revision if it changed. If serialization fails, rolls back to the latest
-   * revision and rethrows. Either way, staged messages are sent or moved to the outbox.
+   * revision and rethrows. Either way, staged messages are sent or moved to the output gate.
    *
    * @param isExposed true if the state is about to become visible outside the worker. Even an unchanged
    * initial state must then be saved, because the next activation might initialize differently (for example,
@@ -441,33 +441,33 @@ export class DurableState implements SavedStateSource {
     this.lineage?.revisionSaved(revision, this.foundRevision);
     this.owner.collections?.revisionSaved(revision, this.isLatestRevisionSaved);
     this.lastSavedAt = this.owner.now();
-    this.flushOutbox(this.lastSavedAt);
+    this.flushOutputGate(this.lastSavedAt);
   }
 
   /** Sends the messages that no longer have to wait. Called after a save or a claim check has finished. */
-  private flushOutbox(now: number): void {
+  private flushOutputGate(now: number): void {
     // Revisions have no timestamps, so restart the clock. This can only underestimate the wait.
     this.waitingSince = this.isLatestRevisionSaved ? Infinity : now;
-    this.outbox?.flush(this.savedRevision);
-    if (this.outbox?.size === 0) this.outbox = undefined;
+    this.outputGate?.flush(this.savedRevision);
+    if (this.outputGate?.size === 0) this.outputGate = undefined;
     this.checkClaimIfDue();
     if (this.isSaved) this.owner.stateSaved();
   }
 
   /** Starts a claim check if messages are waiting, and no pending save will release them. */
   private checkClaimIfDue(): void {
-    if (!this.isLatestRevisionSaved || !this.outbox?.awaitsCheck) return;
+    if (!this.isLatestRevisionSaved || !this.outputGate?.awaitsCheck) return;
     this.waitingSince = Math.min(this.waitingSince, this.owner.now());
     if (this.checks !== 'idle') return;
     this.checks = 'running';
-    const covered = [...this.outbox.batches];
+    const covered = [...this.outputGate.batches];
     this.owner.checkClaim?.((isHeld) => {
       if (this.checks === 'closed') return undefined;
       this.checks = 'idle';
       // A save finds out whether the claim is lost, or the row has to be written again.
       if (!isHeld) return this.addRevision();
       for (const batch of covered) batch.needsCheck = false;
-      return this.flushOutbox(this.owner.now());
+      return this.flushOutputGate(this.owner.now());
     });
   }
 
@@ -518,7 +518,7 @@ export class DurableState implements SavedStateSource {
   }
 
   /**
-   * Drains the outbox when the activation stops.
+   * Drains the output gate when the activation stops.
    *
    * @param last takes over the queued messages if the registration ends too. Otherwise, each one's `fail` is called.
    * @param movedRevision the revision that a move's target has taken over. It survives like a saved one, because
@@ -533,13 +533,13 @@ export class DurableState implements SavedStateSource {
     for (const waiting of this.afterHandler?.splice(0) ?? []) waiting.fail();
     this.checks = 'closed';
     this.last = last;
-    const outbox = this.outbox?.batches.splice(0) ?? [];
+    const batches = this.outputGate?.batches.splice(0) ?? [];
     // These depend on changes that were never captured.
-    outbox.push({ revision: Infinity, messages: this.staged.splice(0) });
+    batches.push({ revision: Infinity, messages: this.staged.splice(0) });
     this.isCapturePending = false;
-    this.outbox = undefined;
+    this.outputGate = undefined;
     this.savedRevision = revision;
-    for (const batch of outbox)
+    for (const batch of batches)
       for (const message of batch.messages) {
         if (last) this.sendLast(message, last);
         else if (message instanceof HeldCast && batch.revision <= movedRevision) message.send();
@@ -573,13 +573,13 @@ export class DurableState implements SavedStateSource {
   /** @param mayBeStale true if the messages can expose the state, and no new revision will verify the claim for them */
   private sendOrEnqueue(messages: Outgoing[], mayBeStale: boolean, isRead = false): void {
     const needsCheck = mayBeStale && this.owner.needsClaimCheck === true && this.checks !== 'closed';
-    if (this.isLatestRevisionSaved && !needsCheck && !this.outbox?.awaitsCheck) {
+    if (this.isLatestRevisionSaved && !needsCheck && !this.outputGate?.awaitsCheck) {
       for (const message of messages) message.send();
       return;
     }
     const batch = { revision: this.revision, messages, needsCheck, isRead };
-    if (this.outbox) this.outbox.add(batch);
-    else this.outbox = new Outbox(batch);
+    if (this.outputGate) this.outputGate.add(batch);
+    else this.outputGate = new OutputGate(batch);
     this.checkClaimIfDue();
   }
 }

@@ -9,22 +9,22 @@ const BEHIND_BYTES = 256 * 1024;
 /** Above this many, it's disconnected. Only replies to calls that were already running can get it there. */
 const MAX_BYTES = 16 * 1024 * 1024;
 
-/** Flushes all outboxes at the end of a tick, with one `setImmediate`. */
+/** Flushes all send queues at the end of a tick, with one `setImmediate`. */
 export class Flusher {
-  private readonly due = new Set<Outbox>();
+  private readonly due = new Set<SendQueue>();
 
-  add(outbox: Outbox): void {
+  add(sendQueue: SendQueue): void {
     if (this.due.size === 0) setImmediate(() => this.flush());
-    this.due.add(outbox);
+    this.due.add(sendQueue);
   }
 
   private flush(): void {
-    for (const outbox of this.due) outbox.flush();
+    for (const sendQueue of this.due) sendQueue.flush();
     this.due.clear();
   }
 }
 
-export class Outbox {
+export class SendQueue {
   /** The next frame, without its closing bracket. */
   private text = '';
   private readonly startedAt = performance.now();

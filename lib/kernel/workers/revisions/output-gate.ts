@@ -1,7 +1,7 @@
 import type { Outgoing } from './outgoing.interface.js';
 
 /** Messages to send once `revision` is saved. */
-interface OutboxBatch {
+interface HeldBatch {
   readonly revision: number;
   readonly messages: Outgoing[];
   /** True until a claim check has succeeded that started after the messages were queued. */
@@ -11,13 +11,13 @@ interface OutboxBatch {
 }
 
 /** The replies, casts, and publishes that are waiting for a save or a claim check. */
-export class Outbox {
+export class OutputGate {
   /** Oldest revision first. */
-  readonly batches: OutboxBatch[];
+  readonly batches: HeldBatch[];
   /** The number of messages. */
   size: number;
 
-  constructor(first: OutboxBatch) {
+  constructor(first: HeldBatch) {
     this.batches = [first];
     this.size = first.messages.length;
   }
@@ -31,7 +31,7 @@ export class Outbox {
     return this.batches.every(({ isRead }) => isRead);
   }
 
-  add(batch: OutboxBatch): void {
+  add(batch: HeldBatch): void {
     this.batches.push(batch);
     this.size += batch.messages.length;
   }
