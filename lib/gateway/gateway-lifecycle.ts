@@ -85,7 +85,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     holder.kernel.onEvent((event) => event.type === 'node-up' && missed.fetch(event.node));
     // That node may have been the one to erase the expired caller IDs. Reading them hands that job to another.
     holder.kernel.onEvent((event) => event.type === 'node-down' && missed.fetch());
-    holder.kernel.watchStrangers((isAny) => missed.strangersChecked(isAny));
+    holder.kernel.watchUnlinkedClusters((isAny) => missed.unlinkedClustersChecked(isAny));
     missed.fetch();
     const httpServer = this.http.httpAdapter?.getHttpServer() as Server | undefined;
     if (!httpServer) return;

@@ -40,7 +40,7 @@ export class MissedRefreshes {
   private readonly storelessTypes = new Set<string>();
   private firstRound: 'pending' | 'running' | 'done' = 'pending';
   private syncTimer: NodeJS.Timeout | undefined;
-  private hadStrangers = false;
+  private hadUnlinkedClusters = false;
   private isClosed = false;
 
   constructor(private readonly parts: MissedRefreshesParts) {}
@@ -66,9 +66,9 @@ export class MissedRefreshes {
   }
 
   /** Unlinked nodes can pass on their refreshes only through the store, up to the moment when they stop. */
-  strangersChecked(isAny: boolean): void {
-    if (isAny || this.hadStrangers) this.fetch();
-    this.hadStrangers = isAny;
+  unlinkedClustersChecked(isAny: boolean): void {
+    if (isAny || this.hadUnlinkedClusters) this.fetch();
+    this.hadUnlinkedClusters = isAny;
   }
 
   close(): void {

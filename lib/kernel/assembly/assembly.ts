@@ -41,7 +41,7 @@ export function assemble(
   node.membership.fitness.setAwaitsStore(node.storeConnection !== undefined);
   void node.storeConnection?.probe();
   node.roster?.start();
-  node.strangers?.start();
+  node.unlinkedClusters?.start();
   node.droppedNodes?.start();
   return node;
 }
@@ -55,7 +55,7 @@ function buildBasics(environment: Environment, bound: Address, node: FinishedNod
   return {
     ...environment,
     ...{ self: info.id, info, clock, quorums, workerStore },
-    strangerListeners: new Set(),
+    unlinkedListeners: new Set(),
     limitedLogger: new LimitedLogger(runtime, logger),
     typeLogger: new LoggerPerType(runtime, logger),
     history: new PlacementHistory(() => runtime.wallClock()),

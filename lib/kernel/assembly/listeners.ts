@@ -61,7 +61,7 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
     selfUp: () => reactions.nodeStatusChanged(node(), node().members.self),
     membershipChanged: () => reactions.membershipChanged(node()),
     leasesChanged: (lost, regained) => reactions.leasesChanged(node(), lost, regained),
-    stallEnded: (hasWitness) => reactions.stallEnded(node(), hasWitness),
+    stallEnded: (hasFormerPeer) => reactions.stallEnded(node(), hasFormerPeer),
     nodeConfirmedStopped(info, types) {
       reports.nodeConfirmedStopped(info, types);
       node().incomingMoves.nodeConfirmedStopped(info.id, info.incarnation);

@@ -81,9 +81,9 @@ export interface MembershipListener {
   /**
    * Called when this node has caught up after a stall.
    *
-   * @param hasWitness false if all of its peers are gone, so that no node can tell what happened in the meantime
+   * @param hasFormerPeer false if all of its peers are gone, so that no node can tell what happened in the meantime
    */
-  stallEnded(hasWitness: boolean): void;
+  stallEnded(hasFormerPeer: boolean): void;
   /** Returns true if the stall that was detected at `since` lasts until the peer has the same members as this node. */
   mustAgreeWith(peer: Member, since: number): boolean;
   /** Called when no node can reach a member. It stays suspected until `declareDown` is called. */

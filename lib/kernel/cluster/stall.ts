@@ -25,7 +25,7 @@ export interface StallParts {
   /** See `MembershipListener.trustedUntil`. */
   trustedUntil(until: number): void;
   /** See `MembershipListener.stallEnded`. */
-  stallEnded(hasWitness: boolean): void;
+  stallEnded(hasFormerPeer: boolean): void;
 }
 
 /** The catching up that follows a stall. */
@@ -127,13 +127,13 @@ export class Stall {
     if (!resync || !this.hasCaughtUp(resync) || !this.doPeersAgree(resync)) return;
     const { formerPeers } = resync;
     const gone = formerPeers.filter((peer) => !this.isMember(peer));
-    const hasWitness = gone.length === 0 || gone.length < formerPeers.length;
-    if (!hasWitness && !this.hasSearched(resync)) return;
+    const hasFormerPeer = gone.length === 0 || gone.length < formerPeers.length;
+    if (!hasFormerPeer && !this.hasSearched(resync)) return;
     for (const { id, incarnation } of gone)
       keepLatest(this.unheard, incarnationKey(id, incarnation), true, MAX_UNHEARD);
     this.resync = undefined;
     parts.trustedUntil(this.safeUntil);
-    parts.stallEnded(hasWitness);
+    parts.stallEnded(hasFormerPeer);
   }
 
   private hasCaughtUp({ awaited }: Resync): boolean {

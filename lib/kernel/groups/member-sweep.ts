@@ -4,7 +4,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { type DueRow, MAX_BATCH_NAMES } from '../../stores/index.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
-import type { Strangers } from '../durability/roster/strangers.js';
+import type { UnlinkedClusters } from '../durability/roster/unlinked-clusters.js';
 import type { DueReminders } from '../sleep/due-reminders.js';
 
 const CHECK_MS = 1_000;
@@ -15,7 +15,7 @@ export interface MemberSweepParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
   readonly storedWorkers: Pick<StoredWorkers, 'memberPage'>;
-  readonly strangers: Pick<Strangers, 'isAnyListed' | 'writes'> | undefined;
+  readonly unlinkedClusters: Pick<UnlinkedClusters, 'isAnyListed' | 'writes'> | undefined;
   readonly dueReminders: Pick<DueReminders, 'isPoller' | 'wakePage' | 'hasQueuedMembers'>;
 }
 
@@ -54,9 +54,9 @@ export class MemberSweep {
   }
 
   private async check(): Promise<void> {
-    const { runtime, strangers, dueReminders } = this.parts;
+    const { runtime, unlinkedClusters, dueReminders } = this.parts;
     // Another side that has stopped leaves its members behind.
-    const writes = strangers?.isAnyListed === false ? strangers.writes : this.sideWrites;
+    const writes = unlinkedClusters?.isAnyListed === false ? unlinkedClusters.writes : this.sideWrites;
     if (writes !== this.sideWrites || !dueReminders.isPoller) this.sweepSoon();
     this.sideWrites = writes;
     if (runtime.now() >= this.dueAt && !dueReminders.hasQueuedMembers) await this.sweep();

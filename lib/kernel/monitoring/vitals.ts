@@ -47,7 +47,7 @@ export function vitalsOf(parts: MonitoredNode): SwarmVitals {
     lost: lostNodes.list(all),
     store: store && { hasReplied: store.hasReplied, outage: store.outage, unsaved: store.unsaved },
     standby: parts.roster?.standby,
-    strangers: parts.strangers?.problem,
+    strangers: parts.unlinkedClusters?.problem,
     carrier: carrierVitalsOf(parts),
     unfit: unfitVitalsOf(parts),
     memory: {

@@ -16,7 +16,7 @@ import { type DueRow, MAX_BATCH_NAMES, type ScannedRow } from '../../stores/inde
 import type { RegistryCompleteness } from '../registry/registry-completeness.js';
 import type { RegistryIndex } from '../registry/registry-index.js';
 import type { Roster } from '../durability/roster/roster.js';
-import type { Strangers } from '../durability/roster/strangers.js';
+import type { UnlinkedClusters } from '../durability/roster/unlinked-clusters.js';
 import type { Placements } from '../distribution/placements.js';
 import type { SwarmEventContent } from '../../common/events/index.js';
 import { isUnreadableState } from '../workers/fields/unreadable-state.error.js';
@@ -48,7 +48,7 @@ export interface DueRemindersParts {
   readonly placements: Pick<Placements, 'eligible'>;
   readonly storeConnection: Pick<StoreConnection, 'due'>;
   readonly roster: Pick<Roster, 'isActive'> | undefined;
-  readonly strangers: Pick<Strangers, 'isAny' | 'look' | 'have'> | undefined;
+  readonly unlinkedClusters: Pick<UnlinkedClusters, 'isAny' | 'look' | 'have'> | undefined;
   readonly logger: KernelLogger;
   readonly completeness: Pick<RegistryCompleteness, 'isComplete'>;
   /** Wakes a sleeping worker. Rejects if it fails to start. */
@@ -194,9 +194,9 @@ export class DueReminders {
     areMembers = false,
   ): Promise<{ rows: DueRow[]; hasWoken: boolean }> {
     const rows = await page;
-    const { strangers, index } = this.parts;
+    const { unlinkedClusters, index } = this.parts;
     // A worker that seems asleep may be running on a node that has only just started.
-    if (strangers && rows.some(({ name }) => !index.get(name))) await strangers.look();
+    if (unlinkedClusters && rows.some(({ name }) => !index.get(name))) await unlinkedClusters.look();
     let hasWoken = false;
     for (const row of rows) hasWoken = this.wakeIfAsleep(row, areMembers) || hasWoken;
     if (!areMembers) this.hadBacklog ||= this.queue.queued > 0;
@@ -211,9 +211,9 @@ export class DueReminders {
   }
 
   private async wake(name: string, memberType?: string): Promise<void> {
-    const { runtime, wake, strangers } = this.parts;
+    const { runtime, wake, unlinkedClusters } = this.parts;
     try {
-      const isTaken = strangers?.isAny && (await strangers.have(name, true));
+      const isTaken = unlinkedClusters?.isAny && (await unlinkedClusters.have(name, true));
       if (!isTaken) await wake(name);
       this.failures.delete(name);
     } catch (error) {

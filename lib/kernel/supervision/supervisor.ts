@@ -29,7 +29,7 @@ const LEASE_RETRY_MS = 100;
  * first backoff about a second.
  */
 const CLAIM_BACKOFF_FACTOR = 10;
-/** The time that a stranger gets to handle the calls for which it has claimed a worker. */
+/** The time that an unlinked node gets to handle the calls for which it has claimed a worker. */
 const TAKEN_PAUSE_MS = 100;
 
 type WorkerFailed = Extract<SwarmEventContent, { readonly type: 'worker-failed' }>;
@@ -43,7 +43,7 @@ type SupervisorParts = Pick<
   | 'host'
   | 'isStored'
   | 'roster'
-  | 'strangers'
+  | 'unlinkedClusters'
   | 'workerTaken'
   | 'logger'
   | 'typeLogger'
@@ -183,12 +183,12 @@ export class Supervisor {
     if (!this.parts.rows.can(row, 'suspend')) return;
     const { registration, name } = row;
     const reason = 'another node has claimed its state in the store';
-    const { strangers, host, workerTaken } = this.parts;
-    // The restart must know whether that node is a stranger.
-    void strangers?.look();
-    if (strangers?.isAny) workerTaken(row);
-    // Only a caller takes a worker from a stranger, and needn't wait. But a task's step needs time to finish there.
-    if (strangers?.isAny && host.tasksOf(name).length === 0)
+    const { unlinkedClusters, host, workerTaken } = this.parts;
+    // The restart must know whether that node is unlinked.
+    void unlinkedClusters?.look();
+    if (unlinkedClusters?.isAny) workerTaken(row);
+    // Only a caller takes a worker from an unlinked node, and needn't wait. But a task's step needs time to finish there.
+    if (unlinkedClusters?.isAny && host.tasksOf(name).length === 0)
       return this.suspend(row, { reason, pauseMs: TAKEN_PAUSE_MS }, 'conflict');
     const policy = { ...DEFAULT_SUPERVISION, restart: 'permanent' } as const;
     const backoffMs =

@@ -1,4 +1,4 @@
-// Brings back the workers that strangers have taken from this node, once the strangers are gone. A registered worker
+// Brings back the workers that unlinked nodes have taken from this node, once those are gone. A registered worker
 // keeps running unless it may sleep, and nothing else would wake one that has no callers or reminders.
 import { ShuttingDownError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
@@ -20,7 +20,7 @@ interface TakenWorker {
 
 export interface TakenWorkersParts extends Pick<
   RegistrationParts,
-  'runtime' | 'rows' | 'host' | 'logger' | 'strangers'
+  'runtime' | 'rows' | 'host' | 'logger' | 'unlinkedClusters'
 > {
   wake(name: string): Promise<void>;
   /** Restarts a suspended worker without waiting for its backoff. */
@@ -38,21 +38,21 @@ export class TakenWorkers {
     this.names.set(name, { maySleep, failures: 0, wakeAt: -Infinity });
   }
 
-  /** Called after every look for strangers. */
+  /** Called after every look for unlinked nodes. */
   check(): void {
-    const { runtime, rows, strangers } = this.parts;
+    const { runtime, rows, unlinkedClusters } = this.parts;
     const now = runtime.now();
     for (const [name, { maySleep }] of this.names) if (maySleep && !rows.get(name)) this.names.delete(name);
-    if (strangers?.isAny) return;
+    if (unlinkedClusters?.isAny) return;
     const due = [...this.names].filter(([, { wakeAt }]) => wakeAt <= now).toReversed();
     while (due.length > 0 && this.restoring < CONCURRENCY) void this.restore(due);
   }
 
   private async restore(due: Array<[string, TakenWorker]>): Promise<void> {
-    const { rows, strangers, wake, resume } = this.parts;
+    const { rows, unlinkedClusters, wake, resume } = this.parts;
     this.restoring++;
     for (let next = due.pop(); next; next = due.pop()) {
-      if (strangers?.isAny) break;
+      if (unlinkedClusters?.isAny) break;
       const [name, worker] = next;
       if (this.names.get(name) !== worker) continue;
       this.names.delete(name);

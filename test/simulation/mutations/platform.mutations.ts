@@ -3,13 +3,13 @@ import { FailureDetector } from '../../../lib/kernel/cluster/failure-detector.js
 import type { Member } from '../../../lib/kernel/cluster/member.js';
 import { RecentFailures } from '../../../lib/kernel/durability/replicas/recent-failures.js';
 import { DroppedNodes } from '../../../lib/kernel/durability/roster/dropped-nodes.js';
-import { Strangers } from '../../../lib/kernel/durability/roster/strangers.js';
-import { carrierBehindWitness, carrierInTurns, carrierOutage } from '../runs/carrier-outage.run.js';
-import { strangers } from '../runs/strangers.run.js';
+import { UnlinkedClusters } from '../../../lib/kernel/durability/roster/unlinked-clusters.js';
+import { carrierBehindPeer, carrierInTurns, carrierOutage } from '../runs/carrier-outage.run.js';
+import { unlinkedClusters } from '../runs/unlinked-clusters.run.js';
 import { type Mutation, replaceGetter, replaceMethod } from './mutation.interface.js';
 
 const outage = { name: 'an outage of the carrier', run: (seed: number) => carrierOutage(seed, 3) };
-const unlinked = { name: 'two clusters on one store', run: strangers };
+const unlinked = { name: 'two clusters on one store', run: unlinkedClusters };
 
 const withoutDrops = () =>
   replaceMethod<DroppedNodes, [Member, () => void], void>(
@@ -66,25 +66,25 @@ export const platformMutations: readonly Mutation[] = [
   {
     name: 'ends a stall while a peer still waits for other nodes',
     promise: /^P10: lost-write/,
-    history: { name: 'a return to a waiting peer', run: carrierBehindWitness },
+    history: { name: 'a return to a waiting peer', run: carrierBehindPeer },
     withinSeeds: 1,
     plant: () => replaceMethod(DroppedNodes, DroppedNodes.prototype.mustAgreeWith, () => false),
   },
   {
-    name: 'takes workers from a stranger without a call',
-    promise: /^strangers: .* instead of/,
+    name: 'takes workers from an unlinked node without a call',
+    promise: /^unlinked clusters: .* instead of/,
     history: unlinked,
     withinSeeds: 1,
-    plant: () => replaceMethod(Strangers, Strangers.prototype.have, async () => false),
+    plant: () => replaceMethod(UnlinkedClusters, UnlinkedClusters.prototype.have, async () => false),
   },
   {
-    name: 'trusts its claims beside a stranger',
+    name: 'trusts its claims beside an unlinked node',
     promise: /^P13: /,
     history: unlinked,
     withinSeeds: 1,
     plant: () =>
       replaceGetter(
-        Strangers,
+        UnlinkedClusters,
         ({ isAnyAlive }) => isAnyAlive,
         () => false,
       ),

@@ -8,7 +8,7 @@ import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-sa
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import { ReplicaOffers } from '../../../lib/kernel/handoff/conflicts/replica-offers.js';
 import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.js';
-import { Rivals } from '../../../lib/kernel/handoff/conflicts/rivals.js';
+import { DuplicateActivations } from '../../../lib/kernel/handoff/conflicts/duplicate-activations.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { WorkerState } from '../../../lib/kernel/workers/state/worker-state.js';
 import * as definitions from '../../../lib/kernel/workers/api/worker-definition.interface.js';
@@ -139,7 +139,8 @@ export const rivalMutations: readonly Mutation[] = [
     promise: SILENT_LOSS,
     history: under('crashDuringPause'),
     withinSeeds: 100,
-    plant: () => replaceMethod(Rivals, Rivals.prototype['reportUnwitnessed'], () => undefined),
+    plant: () =>
+      replaceMethod(DuplicateActivations, DuplicateActivations.prototype['reportPeersGone'], () => undefined),
   },
   {
     name: 'handles messages while its worker has a rival',

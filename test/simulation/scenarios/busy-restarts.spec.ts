@@ -32,7 +32,7 @@ it.each([
 ])('judges a restart whose replica node is down, and whose host has %s', (_, fence, mayLack) => {
   const found = new FoundReplicas(1, (node) => (node === 'host' ? 1 : undefined));
   found.add({ fence, revision: 3, state: new Uint8Array() });
-  found.witnesses.push('host');
+  found.trustedNodes.push('host');
   const row = { node: 'host', fence: 20, replicaNodes: ['paused'], lacksReplicas: true };
   expect(found.mayLackChangesOf(row)).toBe(mayLack);
 });

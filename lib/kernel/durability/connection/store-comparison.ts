@@ -30,7 +30,7 @@ export interface StoreComparisonParts {
 export class StoreComparison {
   private isRunning = false;
   /** The peer whose statement succeeded in the last round. It's asked again, because the others may share the fault. */
-  private witness: NodeId | undefined;
+  private workingPeer: NodeId | undefined;
   /** How many rounds in a row only the peers could use the store. */
   private behindRounds = 0;
   /** The last monotonic time at which no node could use the store, as far as this node knows. */
@@ -61,7 +61,7 @@ export class StoreComparison {
     const { runtime, peerStores, storeConnection, fitness } = this.parts;
     const { promise: hasEnded, resolve } = promiseWithResolvers<void>();
     runtime.after(ROUND_MS, resolve);
-    const peers = peerStores.pick(PEERS_PER_ROUND, this.witness);
+    const peers = peerStores.pick(PEERS_PER_ROUND, this.workingPeer);
     if (peers.length === 0 && !fitness.has('store')) {
       this.behindRounds = 0;
       return hasEnded;
@@ -71,8 +71,8 @@ export class StoreComparison {
       ...peers.map((peer) => peerStores.probe(peer, ROUND_MS)),
     ]);
     const workedMs = Math.max(...results.map((ms) => (typeof ms === 'number' ? ms : -1)));
-    this.witness = peers[results.indexOf(workedMs)];
-    if (this.witness !== undefined) this.sharedAt = Math.max(this.sharedAt, runtime.now() - workedMs);
+    this.workingPeer = peers[results.indexOf(workedMs)];
+    if (this.workingPeer !== undefined) this.sharedAt = Math.max(this.sharedAt, runtime.now() - workedMs);
     this.judge(works, results);
     return hasEnded;
   }
@@ -81,8 +81,8 @@ export class StoreComparison {
     const { runtime, storeConnection, fitness } = this.parts;
     const { outage, isLost } = storeConnection;
     const now = runtime.now();
-    this.behindRounds = !works && this.witness !== undefined ? this.behindRounds + 1 : 0;
-    const havePeersFailed = results.length > 0 && this.witness === undefined;
+    this.behindRounds = !works && this.workingPeer !== undefined ? this.behindRounds + 1 : 0;
+    const havePeersFailed = results.length > 0 && this.workingPeer === undefined;
     if (!works && havePeersFailed) this.sharedAt = now;
     // At the end of a shared outage, this node may only have been the first to notice.
     const hasSharedEnded = now - this.sharedAt >= LAG_MS;
@@ -91,7 +91,7 @@ export class StoreComparison {
     if (works && outage === undefined) return fitness.faultAbsent('store', isNeeded);
     if (fitness.has('store')) return fitness.faultPersists('store');
     if (this.behindRounds < MIN_ROUNDS || !isLost || !hasSharedEnded) return undefined;
-    fitness.faultFound('store', `${this.witness} can use the store, but on this node, ${outage}`);
+    fitness.faultFound('store', `${this.workingPeer} can use the store, but on this node, ${outage}`);
     return storeConnection.abandonRequests();
   }
 }

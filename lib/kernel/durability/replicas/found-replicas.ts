@@ -25,7 +25,7 @@ export class FoundReplicas {
   /** The highest revision for each fencing token, highest token first. */
   replicas: FoundReplica[] = [];
   /** The nodes that have a replica and don't doubt it. */
-  readonly witnesses: NodeId[] = [];
+  readonly trustedNodes: NodeId[] = [];
   /** The hosts of quorum types that went silent, according to any node that replied. */
   readonly silentNodes = new Set<NodeId>();
   /** The processes that failed recently, according to any node that replied. */
@@ -77,7 +77,7 @@ export class FoundReplicas {
   /** Returns true if a host without a quorum acknowledged changes that only it had, and no longer has them. */
   wasAlone({ replicaNodes = [], lacksReplicas, node }: PreviousRow): boolean {
     return (
-      node !== undefined && !lacksReplicas && replicaNodes.includes(node) && !this.witnesses.includes(node)
+      node !== undefined && !lacksReplicas && replicaNodes.includes(node) && !this.trustedNodes.includes(node)
     );
   }
 
@@ -101,11 +101,11 @@ export class FoundReplicas {
     const { replicaNodes = [], lacksReplicas = false, fence, node } = row;
     const hasOwnReplica = this.replicas.some((replica) => replica.fence === fence);
     // A worker that stopped without crashing its node has left its last state there, even if no other node had confirmed it.
-    if ((!lacksReplicas || hasOwnReplica) && node !== undefined && this.witnesses.includes(node))
+    if ((!lacksReplicas || hasOwnReplica) && node !== undefined && this.trustedNodes.includes(node))
       return false;
     if (this.haveReplicaNodesFailed(row)) return true;
     if (replicaNodes.length > 0 && !lacksReplicas)
-      return !replicaNodes.some((listed) => this.witnesses.includes(listed));
+      return !replicaNodes.some((listed) => this.trustedNodes.includes(listed));
     if (replicaNodes.length > 0 && !this.newest) return true;
     // The row doesn't say who had the state, so count the failures.
     return this.countFailuresAffecting(row) > this.acks && !hasOwnReplica;
@@ -126,7 +126,7 @@ export class FoundReplicas {
     report: readonly FailedNode[],
   ): number {
     // A move's target still lists the source's replica nodes. If one has the state, earlier failures took nothing.
-    if (status === RowStatus.prepared && replicaNodes.some((listed) => this.witnesses.includes(listed)))
+    if (status === RowStatus.prepared && replicaNodes.some((listed) => this.trustedNodes.includes(listed)))
       return fence;
     // The state is still that of an earlier activation.
     if (lacksReplicas) return 0;
@@ -156,7 +156,7 @@ export class FoundReplicas {
     };
     // A new activation inherits the list, which may name its own node. The previous host then had the state too.
     const listed = lacksReplicas ? replicaNodes.filter((node) => node !== host) : replicaNodes;
-    const gone = listed.filter((node) => !this.witnesses.includes(node) && hasFailed(node));
+    const gone = listed.filter((node) => !this.trustedNodes.includes(node) && hasFailed(node));
     return gone.length > 0 && gone.length >= Math.min(this.acks, listed.length);
   }
 }

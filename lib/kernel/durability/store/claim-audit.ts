@@ -3,7 +3,7 @@
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import { batched } from '../../../protocol/batches.js';
 import type { Roster } from '../roster/roster.js';
-import type { Strangers } from '../roster/strangers.js';
+import type { UnlinkedClusters } from '../roster/unlinked-clusters.js';
 
 /** The number of rows per statement. The statements run one after another, so that saves don't wait for the audit. */
 const BATCH = { bytes: Infinity, items: 500 };
@@ -12,7 +12,7 @@ export interface ClaimAuditParts {
   readonly runtime: Runtime;
   readonly options: { readonly heartbeatMs: number };
   readonly roster: Pick<Roster, 'isInDoubt'>;
-  readonly strangers: Pick<Strangers, 'isAnyAlive'> | undefined;
+  readonly unlinkedClusters: Pick<UnlinkedClusters, 'isAnyAlive'> | undefined;
   /** Returns the local workers that have a claim. */
   claimedNames(): string[];
   /** See `StoreSaver.verifyClaim`. */
@@ -48,9 +48,9 @@ export class ClaimAudit {
 
   private async run(): Promise<void> {
     const { doubts } = this;
-    const { roster, strangers } = this.parts;
-    // A stranger can stay for good, and subscribers must see its changes.
-    if (strangers?.isAnyAlive) {
+    const { roster, unlinkedClusters } = this.parts;
+    // An unlinked node can stay for good, and subscribers must see its changes.
+    if (unlinkedClusters?.isAnyAlive) {
       await this.checkAll(true);
       return this.runLater();
     }

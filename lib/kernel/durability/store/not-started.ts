@@ -17,7 +17,7 @@ export type NotStarted =
   | OtherRegistration
   /** The worker was unregistered before it could be woken or restarted. */
   | { readonly kind: 'unregistered' }
-  /** A stranger has claimed the worker, so only a caller may start it here. */
+  /** An unlinked node has claimed the worker, so only a caller may start it here. */
   | { readonly kind: 'taken' }
   /** `LoadSpec.staysAsleep` returned true. The name is claimed in the store. */
   | { readonly kind: 'stays-asleep' };

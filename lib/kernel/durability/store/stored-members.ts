@@ -16,7 +16,7 @@ import type { RegistryIndex } from '../../registry/registry-index.js';
 import type { SharedRows } from '../roster/shared-rows.js';
 import type { StoreConnection } from '../connection/store-connection.js';
 import type { StoredWorkers } from './stored-workers.js';
-import type { Strangers } from '../roster/strangers.js';
+import type { UnlinkedClusters } from '../roster/unlinked-clusters.js';
 
 /** The shared row that lists the types whose rows need no scan. */
 const SCANNED = 'groups';
@@ -35,7 +35,7 @@ export interface StoredMembersParts {
   readonly storeConnection: Pick<StoreConnection, 'acceptsWrites' | 'outage'>;
   readonly storedWorkers: Pick<StoredWorkers, 'memberPage' | 'scan' | 'find'>;
   readonly sharedRows: SharedRows;
-  readonly strangers: Pick<Strangers, 'followsEarlierRelease'> | undefined;
+  readonly unlinkedClusters: Pick<UnlinkedClusters, 'followsEarlierRelease'> | undefined;
 }
 
 /** Every method but `requireScan` rejects if the store fails. */
@@ -123,8 +123,8 @@ export class StoredMembers {
 
   /** Also empties the list if an earlier release may have removed marks. */
   private async areScanned(types: readonly string[]): Promise<boolean> {
-    const { sharedRows, strangers } = this.parts;
-    if (await strangers?.followsEarlierRelease())
+    const { sharedRows, unlinkedClusters } = this.parts;
+    if (await unlinkedClusters?.followsEarlierRelease())
       await sharedRows.update(SCANNED, (scanned) => (Object.keys(scanned).length > 0 ? {} : undefined));
     const scanned = await sharedRows.read(SCANNED);
     return types.every((type) => scanned[type] === true);

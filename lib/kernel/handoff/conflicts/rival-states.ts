@@ -82,7 +82,7 @@ interface Contests {
   renewFence(name: string): void;
   /** True while a local worker is offering its own state. */
   isYielding(name: string): boolean;
-  /** See `Rivals.isContested`. */
+  /** See `DuplicateActivations.isContested`. */
   isContested(name: string): boolean;
 }
 
@@ -163,7 +163,7 @@ export class RivalStates {
         // The replicas of an older activation are released in the normal course of events. If its host has returned,
         // the restart that replaced it has already reported what earlier failures lost.
         const wasReplaced = registration === row.registration && !rival.orphaned;
-        if (wasReplaced && found.witnesses.includes(rival.node)) return false;
+        if (wasReplaced && found.trustedNodes.includes(rival.node)) return false;
         return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
       };
       const lost = started.filter((rival) => rival.registration === registration && isLost(rival));

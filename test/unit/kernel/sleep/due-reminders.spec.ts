@@ -27,7 +27,7 @@ async function linesFor(errorOf: (index: number) => Error): Promise<string[]> {
   const logger = new QuietLogger();
   const rows = rowsOf('', 200);
   new DueReminders({
-    strangers: undefined,
+    unlinkedClusters: undefined,
     roster: undefined,
     emit: (event) => expect.unreachable(event.type),
     runtime: new VirtualRuntime(scheduler),
@@ -61,7 +61,7 @@ async function pollerBesideTasks() {
   const awake = new Set(due.map(({ name }) => name));
   const seen = { pages: 0, woken: [] as string[] };
   const poller = new DueReminders({
-    strangers: undefined,
+    unlinkedClusters: undefined,
     roster: undefined,
     emit: (event) => expect.unreachable(event.type),
     runtime: new VirtualRuntime(scheduler),
@@ -128,7 +128,7 @@ it('wakes each of more workers than its queue holds once, without reading the li
   const woken = new Set<string>();
   const seen = { pages: 0, wakes: 0 };
   new DueReminders({
-    strangers: undefined,
+    unlinkedClusters: undefined,
     roster: undefined,
     emit: (event) => expect.unreachable(event.type),
     runtime,

@@ -3,13 +3,13 @@ import { WorkerNotFoundError } from '../../../../lib/common/errors/index.js';
 import { TakenWorkers } from '../../../../lib/kernel/supervision/taken-workers.js';
 import type { Row } from '../../../../lib/kernel/registry/row.js';
 
-/** Returns the seconds at which a taken worker is woken, with one look for strangers per second. */
-async function wakesOf(errors: Error[], hasStrangers = (_second: number) => false): Promise<number[]> {
+/** Returns the seconds at which a taken worker is woken, with one look for unlinked nodes per second. */
+async function wakesOf(errors: Error[], hasUnlinkedClusters = (_second: number) => false): Promise<number[]> {
   const wakes: number[] = [];
   let second = 0;
-  const strangers = { isAny: false };
+  const unlinkedClusters = { isAny: false };
   const taken = new TakenWorkers({
-    strangers,
+    unlinkedClusters,
     runtime: { now: () => second * 1_000 },
     rows: new Map(),
     host: { definition: () => ({}) },
@@ -22,7 +22,7 @@ async function wakesOf(errors: Error[], hasStrangers = (_second: number) => fals
   } as never);
   taken.add({ name: 'lamp', type: 'Lamp' } as Row);
   for (; second < 100; second++) {
-    strangers.isAny = hasStrangers(second);
+    unlinkedClusters.isAny = hasUnlinkedClusters(second);
     taken.check();
     await new Promise(setImmediate);
   }
@@ -35,7 +35,7 @@ it('repeats a failed wake with exponential backoff until it succeeds', async () 
   expect(await wakesOf([outage, outage, outage])).toEqual([0, 1, 3, 7]);
 });
 
-it('delays the next wake while strangers are back', async () => {
+it('delays the next wake while unlinked nodes are back', async () => {
   expect(await wakesOf([outage], (second) => second > 0 && second < 20)).toEqual([0, 20]);
 });
 

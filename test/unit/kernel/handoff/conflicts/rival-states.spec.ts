@@ -11,9 +11,9 @@ it.each([
   ['a newer rival that was running', { fence: 3 }, [], 1],
   ['a newer rival that is still starting', { fence: 3, status: RowStatus.starting }, [], 0],
   ['a rival whose registration has ended', { fence: 1, registration: 'ended' }, [], 0],
-])('judges the missing replica node of %s', async (_, rival, witnesses, alarms) => {
+])('judges the missing replica node of %s', async (_, rival, trustedNodes, alarms) => {
   const found = new FoundReplicas(1, () => undefined);
-  found.witnesses.push(...witnesses);
+  found.trustedNodes.push(...trustedNodes);
   const events: unknown[] = [];
   const parts = {
     recovery: { find: async () => found, awaitsNodesOf: () => false },

@@ -1,8 +1,8 @@
-// Finds strangers: nodes that use the same store and cluster name, but were never linked to this node, as in a deploy
+// Finds unlinked clusters: nodes that use the same store and cluster name, but were never linked to this node, as in a deploy
 // on a platform whose instances can't connect. Only a caller may take a worker from them.
 //
 // Each side lists itself in a row, and every node reads those rows once per heartbeat. A side renews its row only
-// while it sees another one, and empties the other one if that stays unchanged. So a cluster without strangers writes
+// while it sees another one, and empties the other one if that stays unchanged. So a cluster without unlinked nodes writes
 // only when its members change. A wrong verdict delays or repeats work, but safety comes from the workers' claims.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import { isSameList } from '../../../common/collections/same-list.js';
@@ -25,7 +25,7 @@ const SILENT_ROUNDS = 3;
 const REPORTED_CHANGES = 3;
 const MAX_LINKED_NODES = 4_096;
 
-export interface StrangersParts {
+export interface UnlinkedClustersParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
   readonly members: Members;
@@ -44,7 +44,7 @@ interface WatchedRow extends SideRow {
 
 type TakenRow = WatchedRow & { readonly side: Side };
 
-export class Strangers {
+export class UnlinkedClusters {
   private rows: WatchedRow[] = [];
   /** The current and former members. If those are cut off, the roster decides which side continues. */
   private readonly linked = new Map<NodeId, true>();
@@ -56,7 +56,7 @@ export class Strangers {
   private isRoundDue = false;
 
   constructor(
-    private readonly parts: StrangersParts,
+    private readonly parts: UnlinkedClustersParts,
     private readonly store: SideRows,
   ) {}
 
@@ -106,26 +106,26 @@ export class Strangers {
     return this.rows.reduce((sum, { version }) => sum + (version?.revision ?? 0), 0);
   }
 
-  /** True if a stranger may be running workers. */
+  /** True if an unlinked node may be running workers. */
   get isAny(): boolean {
     return this.rivals().length > 0;
   }
 
-  /** True if such a stranger has shown a sign of life. */
+  /** True if such an unlinked node has shown a sign of life. */
   get isAnyAlive(): boolean {
     return this.rivals().some(({ changes }) => changes > 0);
   }
 
-  /** Names the strangers that have been running for a while, if there are any. */
+  /** Names the unlinked nodes that have been running for a while, if there are any. */
   get problem(): string | undefined {
-    const nodes = this.strangers().flatMap(({ side, changes }) =>
+    const nodes = this.unlinkedClusters().flatMap(({ side, changes }) =>
       changes < REPORTED_CHANGES ? [] : side.nodes,
     );
     if (nodes.length === 0) return undefined;
     return `a second cluster with the same name is using the store, because this node can't reach ${namesOf(nodes)}`;
   }
 
-  /** Returns true if work of this type that belongs to no side, such as a job, is left to a stranger that came first. */
+  /** Returns true if work of this type that belongs to no side, such as a job, is left to an unlinked node that came first. */
   precede(type: string): boolean {
     if (!this.hasLooked) return true;
     const own = this.parts.roster.standby === undefined ? this.ownRows()[0] : undefined;
@@ -133,7 +133,7 @@ export class Strangers {
   }
 
   /**
-   * Resolves to true if a stranger has a worker's claim.
+   * Resolves to true if an unlinked node has a worker's claim.
    *
    * @param isAsleep true if no node of this side has the worker. If no side has its claim either, the first one wakes it.
    * @throws StoreError
@@ -168,14 +168,14 @@ export class Strangers {
   }
 
   /** A silent row normally counts until it's emptied, but this side may have no node that can write. */
-  private strangers(): TakenRow[] {
+  private unlinkedClusters(): TakenRow[] {
     return this.takenRows().filter(
       (row) => !this.isOwn(row) && !this.wasLinked(row) && row.silentRounds < 2 * this.patienceWith(row),
     );
   }
 
   private rivals(): TakenRow[] {
-    return this.strangers().filter(({ side }) => !side.isStandingBy);
+    return this.unlinkedClusters().filter(({ side }) => !side.isStandingBy);
   }
 
   private patienceWith({ changes }: WatchedRow): number {

@@ -7,7 +7,7 @@ import { outcomeOf, type Outcome } from './outcome.js';
 const OVERLAP_MS = 6_000;
 
 /** The seed decides whether the nodes have discovery, and whether the second one crashes or leaves in the end. */
-export function strangers(seed: number): Promise<Outcome> {
+export function unlinkedClusters(seed: number): Promise<Outcome> {
   const swarm = new SimulatedSwarm({
     seed,
     seeds: 0,
@@ -19,14 +19,14 @@ export function strangers(seed: number): Promise<Outcome> {
   const violations: string[] = [];
   const send = async (...call: Parameters<ListCalls['send']>): Promise<void> => {
     const reply = await swarm.settle(calls.send(...call));
-    if (reply instanceof Error) violations.push(`strangers: a call failed: ${reply.message}`);
+    if (reply instanceof Error) violations.push(`unlinked clusters: a call failed: ${reply.message}`);
   };
   const expectOn = ({ key }: SimulatedNode, name: string): void => {
     const hosts = swarm
       .ownRows(name)
       .map(({ node }) => node)
       .join();
-    if (hosts !== key) violations.push(`strangers: "${name}" is on [${hosts}] instead of ${key}`);
+    if (hosts !== key) violations.push(`unlinked clusters: "${name}" is on [${hosts}] instead of ${key}`);
   };
   const run = async (): Promise<void> => {
     await swarm.form(1);
@@ -53,7 +53,7 @@ export function strangers(seed: number): Promise<Outcome> {
       [next, old],
     ] as const)
       if (!node.kernel.monitor.vitals().strangers?.includes(other.key))
-        violations.push(`strangers: ${node.key} doesn't report ${other.key}`);
+        violations.push(`unlinked clusters: ${node.key} doesn't report ${other.key}`);
     if (seed % 4 < 2) swarm.crash(next);
     else await swarm.settle(swarm.stop(next));
     await swarm.advance(seed % 4 < 2 ? OVERLAP_MS : 1_500);

@@ -20,18 +20,18 @@ interface Contest {
   isComparing: boolean;
 }
 
-type RivalsParts = Pick<
+type DuplicateActivationsParts = Pick<
   HandoffParts,
   'runtime' | 'membership' | 'index' | 'rows' | 'tombstones' | 'host' | 'durability'
 > &
   StateLossParts;
 
-export class Rivals {
+export class DuplicateActivations {
   private readonly contests = new Map<string, Contest>();
 
   /** @param check schedules a call to `review` */
   constructor(
-    private readonly parts: RivalsParts,
+    private readonly parts: DuplicateActivationsParts,
     private readonly moves: Pick<OutgoingMoves, 'has'>,
     private readonly rivalStates: Pick<RivalStates, 'compareReplicas'>,
     private readonly check: (name: string) => void,
@@ -85,7 +85,7 @@ export class Rivals {
    * Called after a stall that none of this node's peers outlived. They may have restarted its workers, and
    * acknowledged changes that no row tells of.
    */
-  reportUnwitnessed(): void {
+  reportPeersGone(): void {
     const { runtime, rows } = this.parts;
     runSliced(runtime, [...rows.values()], (row) => {
       const { name, registration } = row;
