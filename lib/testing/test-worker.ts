@@ -1,7 +1,15 @@
 // Runs one worker on a single-node cluster with an in-memory store. A simulated crash replaces the whole
 // application, like a process restart.
 import { setImmediate as nextTick } from 'node:timers/promises';
-import type { LoggerService, LogLevel, ModuleMetadata, Type } from '@nestjs/common';
+import type {
+  LoggerService,
+  LogLevel,
+  ModuleMetadata,
+  Type,
+  DynamicModule,
+  ForwardReference,
+  Provider,
+} from '@nestjs/common';
 import { AlreadyRegisteredError, ShuttingDownError } from '../common/errors/index.js';
 import { listOf } from '../kernel/monitoring/pending-reminders.js';
 import { ClientAccess } from '../nest/services/client-access.js';
@@ -16,7 +24,6 @@ import { SwarmModule } from '../swarm.module.js';
 import type { PendingReminder } from '../kernel/workers/api/reminder-time.interface.js';
 import type { GivenCaller, SwarmCaller } from '../kernel/workers/api/swarm-caller.interface.js';
 import type { WorkerDefinition } from '../kernel/workers/api/worker-definition.interface.js';
-import { isProvidedBy } from './is-provided-by.js';
 import { LastingHolder } from './lasting-holder.js';
 import { pendingPresenceIn, pendingWorkIn } from './pending-work.js';
 import { TestNode, type TestNodeSettings } from './test-node.js';
@@ -25,6 +32,41 @@ import { type AdvanceOptions, TimeTravel } from './time-travel.js';
 import type { PendingTask } from '../kernel/workers/api/pending-task.interface.js';
 import { pendingTaskOf, summariesOf } from '../kernel/workers/tasks/task-summary.js';
 import type { SavedReminder } from '../stores/index.js';
+
+type Imports = NonNullable<ModuleMetadata['imports']>;
+
+/**
+ * Resolves to true if any of the modules, or their transitive imports, lists the class in its `providers`.
+ */
+async function isProvidedBy(imports: Imports, cls: Type<unknown>): Promise<boolean> {
+  // Iterating a Set also visits entries added along the way, and visits circular imports only once.
+  const modules = new Set<Imports[number] | undefined>(imports);
+  for (const entry of modules) {
+    const module = await entry;
+    // Let Nest report an undefined import, since its error is clearer.
+    if (!module) continue;
+    if ('forwardRef' in module) {
+      modules.add((module as ForwardReference<() => Type<unknown>>).forwardRef());
+      continue;
+    }
+    const { imports: more = [], providers = [] } = typeof module === 'function' ? metadataOf(module) : module;
+    if (providers.some((provider) => tokenOf(provider) === cls)) return true;
+    if (typeof module !== 'function') modules.add((module as DynamicModule).module);
+    for (const other of more) modules.add(other);
+  }
+  return false;
+}
+
+function metadataOf(module: Type<unknown>): { imports?: Imports; providers?: Provider[] } {
+  return {
+    imports: Reflect.getMetadata('imports', module) as Imports,
+    providers: Reflect.getMetadata('providers', module) as Provider[],
+  };
+}
+
+function tokenOf(provider: Provider | undefined): unknown {
+  return typeof provider === 'object' ? provider.provide : provider;
+}
 
 /** A worker under test, as returned by `createTestWorker`. */
 export interface TestWorker<W> {

@@ -1,8 +1,24 @@
 import { baseOf, becomeHttpException, type HttpErrorResponse, httpResponseOf } from './http-exception.js';
 import { becomeRpcException, RPC_EXCEPTION } from './rpc-exception.js';
 import { isExposed, SwarmError } from './swarm.error.js';
-import { TRANSIENT_STATUSES } from './transient-statuses.js';
 import { errorNameOf } from './thrown.js';
+
+/**
+ * The HTTP statuses that `RemoteError` preserves when a handler throws a swarm error, by error code. The
+ * caller looks up the status by code, because nodes of every version send the code. Sending `statusCode`
+ * instead would turn the error into an `HttpException`.
+ */
+const TRANSIENT_STATUSES: ReadonlyMap<unknown, number> = new Map([
+  ['ERR_SWARM_CALL_TIMEOUT', 504],
+  ['ERR_SWARM_OPERATION_TIMEOUT', 504],
+  ['ERR_SWARM_LINK_OVERLOADED', 503],
+  ['ERR_SWARM_NODE_UNAVAILABLE', 503],
+  ['ERR_SWARM_NOT_STARTED', 503],
+  ['ERR_SWARM_NO_NODE_AVAILABLE', 503],
+  ['ERR_SWARM_SHUTTING_DOWN', 503],
+  ['ERR_SWARM_UNKNOWN_WORKER_TYPE', 503],
+  ['ERR_SWARM_WORKER_START', 503],
+]);
 
 /**
  * The serializable properties of an error thrown by a handler. For an `RpcException` or `HttpException`,

@@ -2,7 +2,7 @@
 import type { NameView, NodeView, OverviewView, UnknownNameView } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
 import { isUp } from '../text/node-problem.js';
-import { visibleText } from '../text/unseen.js';
+import { visibleText, joined, visiblePartsWithin } from '../text/unseen.js';
 import { worstOf } from '../text/words.js';
 import { placementLevelOf, troubleOf } from '../text/worker-trouble.js';
 import type { CommandLine, CommandName } from './command-line.js';
@@ -13,7 +13,6 @@ import { actOnTask, failingTasks, taskLines } from './task-commands.js';
 import { json } from './terminal-text.js';
 import type { Terminal } from './terminal.interface.js';
 import { top } from './top.js';
-import { skip } from './skip-command.js';
 import { whyLines } from './worker-report.js';
 
 export type Command = (client: DashboardClient, line: CommandLine, terminal: Terminal) => Promise<ExitCode>;
@@ -147,3 +146,24 @@ function nodeOf({ nodes }: OverviewView, wanted: string): NodeView {
 }
 
 const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
+
+/** Gives up a failing outbox message, and prints it. */
+async function skip(
+  client: DashboardClient,
+  { subject, receiver, isForced, isJson }: CommandLine,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const answer = await client.post<{ readonly message?: string }>('skip', {
+    name: subject,
+    to: receiver!,
+    ...(isForced && { force: 'true' }),
+  });
+  if (answer.message === undefined)
+    throw new CommandError(EXIT.unknown, 'No message to this receiver is failing.');
+  terminal.print(
+    isJson
+      ? json(answer)
+      : `Skipped:\n${answer.message.replaceAll(/[^\n]+/g, (line) => joined(visiblePartsWithin(line)))}\n`,
+  );
+  return EXIT.ok;
+}
