@@ -35,7 +35,8 @@ export class HiddenFields {
     if (!rulesOf) return hasToJson(value) ? value.toJSON() : value;
     const trace = hasToJson(value) && new JsonTrace(rulesOf);
     if (trace) return this.convert(trace.run(value), () => declared, trace, value);
-    const hasRules = kind === 'error' ? this.hiddenKeysOf(value).length > 0 : kind === 'plain' && declared;
+    const isHidden = (key: string) => rulesOf(value).ruleOf(key) === 'hidden';
+    const hasRules = kind === 'error' ? Object.keys(value).some(isHidden) : kind === 'plain' && declared;
     return hasRules || kind === 'instance' ? this.visibleFields(value, value, declared) : value;
   }
 
@@ -44,23 +45,19 @@ export class HiddenFields {
     const prototype = Object.getPrototypeOf(value) as object;
     if (!this.source || this.reported.has(prototype)) return;
     const json = hasToJson(value) && !this.tried.has(prototype) && this.tryToJson(value, prototype);
-    const keys = this.hiddenKeysOf(value, json).filter((key) => (value as Fields)[key] !== undefined);
+    const rules = this.source.rulesOf?.(value);
+    const hides = (key: string) => rules?.ruleOf(key) === 'hidden' || (json && json[key] === undefined);
+    const keys = Object.keys(value).filter((key) => hides(key) && (value as Fields)[key] !== undefined);
     if (keys.length === 0) return;
     this.reported.add(prototype);
     this.source.exposed(value.constructor?.name || 'anonymous', keys);
   }
 
-  private hiddenKeysOf(value: object, json?: unknown): string[] {
-    const rules = this.source?.rulesOf?.(value);
-    const isOmitted = (key: string) => hasFields(json) && json[key] === undefined;
-    return Object.keys(value).filter((key) => rules?.ruleOf(key) === 'hidden' || isOmitted(key));
-  }
-
   /** Calls `toJSON()` on a copy, because some implementations delete fields from their object. */
-  private tryToJson(value: object, prototype: object): unknown {
+  private tryToJson(value: object, prototype: object): Fields | undefined {
     this.tried.add(prototype);
     try {
-      return Object.setPrototypeOf(structuredClone(value), prototype).toJSON();
+      return [Object.setPrototypeOf(structuredClone(value), prototype).toJSON()].find(hasFields);
     } catch {
       // The method needs the original, for example for its private fields. A warning must not fail the message.
       return undefined;
@@ -70,13 +67,14 @@ export class HiddenFields {
   /** Applies to each field the rules of its source: `origin`, unless `toJSON()` has read it from another object. */
   private visibleFields(form: Fields, origin: Fields, declared?: ClassRules, trace?: JsonTrace): Fields {
     const own = this.source?.rulesOf?.(origin);
+    const foreign = declared === own ? undefined : declared;
     const visible = Object.keys(form).flatMap((key) => {
       const converted = trace?.converted.get(key);
       const differs = trace && !Object.is(form[key], origin[key]);
       const moved = differs && !converted?.has(form[key]) ? trace.sourceOf(key, form[key]) : undefined;
       // A `toJSON()` may add fields, even if its class hides all that it doesn't expose.
       const source = moved ?? (key in origin ? origin : form);
-      const rules = [this.source?.rulesOf?.(source), declared === own ? undefined : declared];
+      const rules = [this.source?.rulesOf?.(source), moved && trace?.declared.get(moved), foreign];
       const found = [...rules, own?.getters.includes(key) ? own : undefined].map((one) => one?.ruleOf(key));
       if (found.includes('hidden') && !(differs && converted?.has(origin))) return [];
       const mask = converted?.has(form[key]) ? undefined : found.find((rule) => typeof rule === 'function');
@@ -91,7 +89,7 @@ export class HiddenFields {
   /** @param origin the value at the same path in the object whose `toJSON()` has made `value` */
   private convert(value: unknown, typeOf: TypeOf, trace?: JsonTrace, origin?: unknown): unknown {
     if (!hasFields(value)) return value;
-    const declared = typeOf(value);
+    const declared = typeOf(value) ?? trace?.declared.get(value);
     if (!trace && (!declared || declared === this.source?.rulesOf?.(value))) return value;
     const kind = kindOf(value, this.refs);
     const toJSON = () => this.publicFormOf(value, kind, declared);
@@ -99,17 +97,13 @@ export class HiddenFields {
     if (trace && !trace.reached.has(value) && (kind === 'instance' || hasToJson(value)))
       return this.convert(trace.run({ toJSON }), () => undefined, trace);
     if (hasToJson(value)) return toJSON();
-    const from = fieldsOf(origin, kind);
+    if (origin instanceof Map && kind === 'plain') origin = Object.fromEntries(origin);
+    if (origin instanceof Map || origin instanceof Set) origin = [...origin];
+    // MikroORM's `Ref` has the JSON of its entity.
+    const from: Fields = Object(origin)['__helper']?.entity ?? Object(origin);
     if (trace && kind === 'plain') return this.visibleFields(value, from, declared, trace);
     return mapItems(value, (item, at) => this.convert(item, typeOf, trace, from[at])) ?? toJSON();
   }
-}
-
-/** Returns what a copy of this kind has copied, by key or position. MikroORM's `Ref` has the JSON of its entity. */
-function fieldsOf(origin: unknown, kind: PayloadKind): Fields {
-  if (origin instanceof Map && kind === 'plain') return Object.fromEntries(origin);
-  if (origin instanceof Map || origin instanceof Set) return Object([...origin]);
-  return Object(origin).__helper?.entity ?? Object(origin);
 }
 
 /** True if a value has only been cloned or turned into text. Any other change may be a redaction, which a mask could undo. */

@@ -31,8 +31,11 @@ export class JsonTrace {
   readonly reached = new Map<unknown, unknown>();
   /** What class-transformer has already masked or renamed, by key: the results, and their objects. */
   readonly converted = new Map<string, Set<unknown>>();
+  /** The rules that fields declare for the objects that were read from them. */
+  readonly declared = new Map<object, ClassRules>();
   private readonly reads = new Map<string, Map<Fields, number>>();
   private readonly sources = new Map<string, Map<unknown, Fields>>();
+  private readonly reach = (value: unknown) => replaceObjects(value, this.watch.bind(this), this.reached);
   private mayCopy = true;
 
   constructor(private readonly rulesOf: (object: object) => ClassRules) {}
@@ -66,17 +69,21 @@ export class JsonTrace {
   }
 
   /** A value that another object shows under the same key is no secret, unless that object may be backing a getter. */
-  private record(object: Fields, key: string, rule: unknown, isGetter: boolean): void {
-    this.reads.set(key, (this.reads.get(key) ?? new Map()).set(object, rule ? (isGetter ? 2 : 0) : 1));
-  }
-
-  private reach(value: unknown): unknown {
-    return replaceObjects(value, (object, inside) => this.watch(object, inside), this.reached);
+  private record(object: Fields, key: string, isGetter: boolean, item?: unknown): void {
+    if (this.reads.get(key)?.has(object)) return;
+    const [own, declared] = [this.rulesOf(object), this.declared.get(object)];
+    const rank = (own.ruleOf(key) ?? declared?.ruleOf(key)) ? (isGetter ? 2 : 0) : 1;
+    this.reads.set(key, (this.reads.get(key) ?? new Map()).set(object, rank));
+    replaceObjects(item, (one, inside) => {
+      const type = own.typeOf(key, object, one) ?? declared?.typeOf(key, object, one);
+      if (type) this.declared.set(one, type);
+      return type && Symbol.iterator in one ? inside() : one;
+    });
   }
 
   private watch(object: Fields, inside: () => object): object {
     const { getters, ruleOf } = this.rulesOf(object);
-    for (const key of getters) this.record(object, key, true, true);
+    for (const key of getters) this.record(object, key, true);
     if (Array.isArray(object)) return inside();
     if (watched.has(object)) return object;
     const all = Object.entries(Object.getOwnPropertyDescriptors(object));
@@ -84,24 +91,24 @@ export class JsonTrace {
     const isOpaque = Symbol.iterator in object || types.isProxy(object) || object === env;
     if (isOpaque || fields.some(([, { configurable }]) => !configurable)) {
       // Its reads can't be seen, so assume all of them.
-      for (const [key, field] of fields) this.record(object, key, ruleOf(key), 'get' in field);
+      for (const [key, field] of fields) this.record(object, key, 'get' in field, field.value);
       const form = inside();
       const hidden = Object.entries(form).filter(([key]) => ruleOf(key) === 'hidden');
       return this.mayCopy ? copyWith(form, hidden, false) : object;
     }
     const restores = fields.map(([key, field]) => {
-      const rule = ruleOf(key);
-      const enumerable = Boolean(field.enumerable) && rule !== 'hidden';
+      const isHidden = ruleOf(key) === 'hidden';
+      const enumerable = Boolean(field.enumerable) && !isHidden;
       function get(this: object): unknown {
         const item = field.get ? field.get.call(this) : field.value;
-        running.at(-1)?.record(object, key, rule, 'get' in field);
+        running.at(-1)?.record(object, key, 'get' in field, item);
         return running.at(-1)?.reach(item) ?? item;
       }
       function set(this: object, value: unknown): void {
         Object.defineProperty(this, key, { ...field, enumerable, value });
       }
       Object.defineProperty(object, key, { get, set: (field.writable ? set : field.set)!, enumerable });
-      const isChanged = () => rule !== 'hidden' && Object.getOwnPropertyDescriptor(object, key)?.get !== get;
+      const isChanged = () => !isHidden && Object.getOwnPropertyDescriptor(object, key)?.get !== get;
       return () => isChanged() || Reflect.defineProperty(object, key, field);
     });
     watched.set(object, restores);

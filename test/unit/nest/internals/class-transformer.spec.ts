@@ -439,3 +439,22 @@ it('transforms a field once if toJSON() moves it into a class with the same mask
   }
   expect(copy(new Basket())).toStrictEqual([{ price: 5 }, { price: 500 }]);
 });
+
+it.each([false, true])('applies @Type() to plain objects that toJSON() moves (frozen: %s)', (isFrozen) => {
+  const plain = <T>(value: T) => (isFrozen ? Object.freeze({ ...value }) : { ...value });
+  const account = plain(new Account());
+  class Team {
+    @Type(() => Account) members = [account];
+  }
+  class View {
+    @Type(() => Team) team = plain(new Team());
+    toJSON() {
+      const { members } = this.team;
+      return { ...members[0], first: members[0], all: members, copies: members.map((one) => ({ ...one })) };
+    }
+  }
+  expect(copy({ view: new View(), own: account })).toStrictEqual({
+    view: { ...ACCOUNT, first: ACCOUNT, all: [ACCOUNT], copies: [ACCOUNT] },
+    own: { ...new Account() },
+  });
+});
