@@ -88,17 +88,16 @@ export class JsonTrace {
     if (watched.has(object)) return object;
     const all = Object.entries(Object.getOwnPropertyDescriptors(object));
     const fields = all.filter(([key, { enumerable }]) => (enumerable && key[0] !== '$') || ruleOf(key));
+    const isHidden = ([key]: [string, unknown]) => ruleOf(key) === 'hidden';
     const isOpaque = Symbol.iterator in object || types.isProxy(object) || object === env;
     if (isOpaque || fields.some(([, { configurable }]) => !configurable)) {
       // Its reads can't be seen, so assume all of them.
       for (const [key, field] of fields) this.record(object, key, 'get' in field, field.value);
       const form = inside();
-      const hidden = Object.entries(form).filter(([key]) => ruleOf(key) === 'hidden');
-      return this.mayCopy ? copyWith(form, hidden, false) : object;
+      return this.mayCopy ? copyWith(form, Object.entries(form).filter(isHidden), false) : object;
     }
     const restores = fields.map(([key, field]) => {
-      const isHidden = ruleOf(key) === 'hidden';
-      const enumerable = Boolean(field.enumerable) && !isHidden;
+      const enumerable = Boolean(field.enumerable) && ruleOf(key) !== 'hidden';
       function get(this: object): unknown {
         const item = field.get ? field.get.call(this) : field.value;
         running.at(-1)?.record(object, key, 'get' in field, item);
@@ -108,8 +107,9 @@ export class JsonTrace {
         Object.defineProperty(this, key, { ...field, enumerable, value });
       }
       Object.defineProperty(object, key, { get, set: (field.writable ? set : field.set)!, enumerable });
-      const isChanged = () => !isHidden && Object.getOwnPropertyDescriptor(object, key)?.get !== get;
-      return () => isChanged() || Reflect.defineProperty(object, key, field);
+      const isChanged = () => Object.getOwnPropertyDescriptor(object, key)?.get !== get;
+      // A method that redacts an entity in place must not destroy its data.
+      return () => (isChanged() && !fields.some(isHidden)) || Reflect.defineProperty(object, key, field);
     });
     watched.set(object, restores);
     return object;

@@ -409,11 +409,12 @@ it('calls toJSON() once, on the original, which can compare any object', () => {
   expect(copy(new Post())).toStrictEqual({ calls: 1, isOfficial: true, keys: ['name', 'author'] });
 });
 
-it('restores the fields of all objects, even if toJSON() overwrites a hidden one and throws', () => {
+it('restores the fields of all objects, even if toJSON() overwrites them and throws', () => {
   class Failing extends User {
     friend = new User();
     toJSON() {
       this.hash = undefined;
+      this.friend.name = 'Ada L.';
       throw new Error(this.friend.name);
     }
   }
@@ -450,7 +451,7 @@ it.each([false, true])('applies @Type() to plain objects that toJSON() moves (fr
     @Type(() => Team) team = plain(new Team());
     toJSON() {
       const { members } = this.team;
-      return { ...members[0], first: members[0], all: members, copies: members.map((one) => ({ ...one })) };
+      return { ...members[0], first: members[0], all: members, copies: [{ ...members[0] }] };
     }
   }
   expect(copy({ view: new View(), own: account })).toStrictEqual({
