@@ -17,6 +17,10 @@ import type { Row } from '../registry/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
+import { ActivationContext } from '../workers/activation-context.js';
+import type { WorkerContext } from '../workers/api/worker-context.js';
+import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
+import { assertNotReplaced, type AuthorParts, checkClaim, hasSuccessor } from './change-author.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */
 const RETRY_MS = 25;
@@ -27,6 +31,7 @@ const RETRY_MS = 25;
 const RECHECK_MS = 200;
 
 type GroupChangesParts = RequestParts &
+  AuthorParts &
   Pick<
     RegistrationParts,
     | 'self'
@@ -54,18 +59,22 @@ export interface IncomingRow {
 }
 
 export class GroupChanges {
-  /** The types that `warnIfSleepy` has warned about. */
+  /** Limits each warning to once per type. */
   private readonly warnings = new WarningThrottle();
 
   constructor(
     private readonly parts: GroupChangesParts,
     /** See `IncomingMoves.changeableBy`. */
     private readonly incoming: (name: string, asker: NodeId) => IncomingRow | undefined,
+    /** See `Registrar.awaitRow`. */
+    private readonly wake: (name: string, timeoutMs: number) => Promise<void>,
   ) {}
 
   /**
    * Adds a worker to a group or removes it. Resolves once the change is visible in this node's registry.
    *
+   * @param context belongs to the activation that makes the change
+   * @throws NodeUnavailableError if that activation has been replaced
    * @throws WorkerNotFoundError, OperationTimeoutError
    * @throws NoNodeAvailableError if the worker's host is down and no other node is eligible
    */
@@ -74,16 +83,32 @@ export class GroupChanges {
     name: string,
     joins: boolean,
     registration: string | null = null,
+    context?: WorkerContext,
   ): Promise<void> {
     const change = { group, name, joins, registration };
     const { runtime, registerTimeoutMs, index, waiters, membership, placements, refs, self } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
+    const author = ActivationContext.activationOf(context);
+    const isOwn = author?.name === name;
+    if (isOwn && registration === null && hasSuccessor(this.parts, author))
+      return this.warnOfLeftover(author, group);
+    // A `die` hook that woke its own worker would keep it from ever sleeping.
+    const mayWake = !(isOwn && author.isEnded);
+    // Saving the author's own groups verifies its claim.
+    const checking = author && !isOwn && checkClaim(this.parts, author, deadline);
+    if (checking) await checking;
     while (runtime.now() < deadline) {
+      assertNotReplaced(author);
       const changing = this.changeHere(change, self, deadline);
       if (changing && (await changing)) return undefined;
+      assertNotReplaced(author);
       const row = index.get(name);
       const { isComplete } = this.parts.completeness;
-      if (!row && isComplete) throw new WorkerNotFoundError(name);
+      if (!row && isComplete) {
+        if (!mayWake) throw new WorkerNotFoundError(name);
+        await this.wake(name, deadline - runtime.now());
+        continue;
+      }
       if (row?.orphaned && isComplete && placements.ownerOf(name, row.type) === undefined) {
         const why = `No node can host "${name}" right now. Call SwarmCluster.explain() to find out why`;
         throw new NoNodeAvailableError(why);
@@ -137,6 +162,13 @@ export class GroupChanges {
       if (saving !== true) return this.whenSaved(saving, row, change, deadline);
     }
     return this.whenSent();
+  }
+
+  private warnOfLeftover({ name, hosted }: OwningActivation, group: string): void {
+    if (!this.warnings.allowsOnce(`leftover ${hosted.definition.type}`)) return;
+    this.parts.logger.warn(
+      `Ignored a change of the group "${group}" by a stopped activation of "${name}". Use worker.signal to stop its timers and listeners`,
+    );
   }
 
   private warnIfSleepy({ name, type, isPinned }: Row, group: string): void {

@@ -27,6 +27,10 @@ export class ActivationContext extends WorkerContext {
     super();
   }
 
+  static activationOf(context: WorkerContext | undefined): ActivationInternals | undefined {
+    return context instanceof ActivationContext ? context.source : undefined;
+  }
+
   get name(): string {
     return this.source.name;
   }
@@ -158,7 +162,7 @@ export class ActivationContext extends WorkerContext {
   private async changeGroup(group: string, how: 'joinGroup' | 'leaveGroup'): Promise<void> {
     this.source.assertMayAct('change', false);
     assertName('the group', group);
-    return this.parts.services[how](group, this.name);
+    return this.parts.services[how](group, this);
   }
 
   private requestEnd(request: () => void, checkpoint?: Checkpoint): void {

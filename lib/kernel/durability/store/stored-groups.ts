@@ -110,7 +110,8 @@ export class StoredGroups {
     if (status || (host.has(name) && !row.isPrepared)) {
       rows.changeGroup(row, group, joins);
       if (!status || (await this.saveClaimed(row, status, deadline))) return true;
-      if (this.statuses.has(name)) return false;
+      // After a lost claim, the caller must first check whether the change came from the replaced activation.
+      if (this.statuses.has(name) || row.isSuspended) return false;
     }
     const outcome = await this.inTurn(name, deadline, () => this.changeUnclaimed(row, group, joins));
     return outcome || tombstones.has(row.registration);

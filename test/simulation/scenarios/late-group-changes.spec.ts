@@ -1,0 +1,79 @@
+// A group change arrives after its author has been replaced, or while its worker is falling asleep.
+import { expect, it } from 'vitest';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+
+it.each([
+  ['itself through its context', NAME, true],
+  ['itself by name', NAME, false],
+  ['another worker', 'other', false],
+])("doesn't let a resumed activation remove %s", async (_, member, usesContext) => {
+  let proceed: (() => void) | undefined;
+  let left: Promise<unknown> | undefined;
+  const { swarm, host, successor, third, send, until } = await startNotebook({
+    isStored: true,
+    handler: (pattern) => ({
+      accepts: 'message',
+      async invoke(_instance, _data, { worker }): Promise<void> {
+        if (pattern !== 'leave') return;
+        await new Promise<void>((resolve) => (proceed = resolve));
+        left = outcomeOf(usesContext ? worker.leave('g') : host.kernel.leaveGroup('g', member));
+        await left;
+      },
+    }),
+  });
+  await swarm.settle(third.kernel.registerLocal('other', workerType('Session'), {}));
+  await swarm.settle(third.kernel.joinGroup('g', member));
+  void send('leave');
+  await until(() => proceed !== undefined);
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  swarm.resume(host);
+  proceed!();
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, member)!.groups).toEqual(['g']);
+  expect(await left).toBe('ERR_SWARM_NODE_UNAVAILABLE');
+});
+
+it.each([true, false])("ignores a restarted worker's leftover listener (stored: %s)", async (isStored) => {
+  const contexts: WorkerContext[] = [];
+  const { swarm, third, until } = await startNotebook({
+    isStored,
+    start: (_instance, worker) => worker.join('g').then(() => void contexts.push(worker)),
+  });
+  contexts[0]!.fail(new Error('on request'));
+  await until(() => contexts.length === 2);
+  await swarm.settle(contexts[0]!.leave('g'));
+  await swarm.advance(1_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
+
+it("doesn't let a replaced local object change its successor's groups", async () => {
+  const { swarm, host, third } = await startNotebook({});
+  let context: WorkerContext | undefined;
+  const session = workerType('Session', {
+    handler: () => ({
+      accepts: 'message',
+      invoke: (_instance, _data, { worker }) => void (context = worker),
+    }),
+  });
+  await swarm.settle(host.kernel.registerLocal('session', session, {}));
+  await swarm.settle(host.kernel.call('session', { pattern: 'open', data: 0, timeoutMs: 1_000, chain: [] }));
+  await swarm.settle(third.kernel.registerLocal('session', session, {}, true));
+  await swarm.settle(host.kernel.joinGroup('g', 'session'));
+  await swarm.settle(Promise.all([context!.leave('g'), context!.join('old')]));
+  expect(swarm.visibleRow(third, 'session')!.groups).toEqual(['g']);
+});
+
+it.each(['joinGroup', 'leaveGroup'] as const)('%s wakes a worker that is falling asleep', async (change) => {
+  const { swarm, host, third, call } = await startNotebook({ isStored: true, idleMs: 600_000 });
+  if (change === 'leaveGroup') await swarm.settle(third.kernel.joinGroup('g', NAME));
+  await swarm.settle(
+    partsOf(host)
+      .host.sleepEarly(NAME)
+      .then(() => third.kernel[change]('g', NAME)),
+  );
+  await call('read');
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(change === 'joinGroup' ? ['g'] : []);
+});
