@@ -6,7 +6,7 @@ import { type ListReply, storedLists } from '../harness/stored-lists.js';
 
 const LATENCY_MS = 20;
 
-async function withSleepers(idleMs: number, count = 1) {
+async function withSleepers(idleMs: number, count = 1, retryCalls = false) {
   const frames: Frame[] = [];
   const seen = { starts: 0, sleptAt: [] as number[] };
   const swarm: SimulatedSwarm = new SimulatedSwarm({
@@ -15,7 +15,7 @@ async function withSleepers(idleMs: number, count = 1) {
     latencyMs: () => LATENCY_MS,
     loses: (_random, _from, _to, frame) => (frames.push(frame), false),
     definitions(app) {
-      const list = storedLists(app, { isLinearizable: false }).get('List')!;
+      const list = storedLists(app, { isLinearizable: false, retryCalls }).get('List')!;
       const hooks = { start: () => void seen.starts++, sleep: () => void seen.sleptAt.push(swarm.now) };
       return new Map([['List', { ...list, ...hooks, idleMs }]]);
     },
@@ -61,6 +61,26 @@ it("delivers calls that can't be retried in order if the host crashes during the
   swarm.crash(host);
   expect((await swarm.settle(replies))[1]).toEqual([1, 2, 3]);
 });
+
+it.each([20, 30, 50])(
+  'keeps retried calls in order as their worker falls asleep, with a store delay of %i ms',
+  async (delayMs) => {
+    const { swarm, kernel, host, name, append } = await withSleepers(100, 1, true);
+    await swarm.settle(append(name, 2));
+    await swarm.scheduler.runUntil(() => !host.kernel.lookup(name), 1_000);
+    swarm.database.delayMs = () => delayMs;
+    // The first calls wait on the host. A later one starts a new registration there, which then finds the stored one.
+    const items = Array.from({ length: 60 }, (_, index) => 3 + index);
+    const replies: Array<Promise<unknown>> = [];
+    for (const item of items) {
+      if (item % 4 === 0) kernel.cast(name, { pattern: 'append', data: item });
+      else replies.push(append(name, item));
+      await swarm.advance(1);
+    }
+    await swarm.settle(Promise.all(replies));
+    expect(await swarm.settle(append(name, 0))).toEqual([1, 2, ...items, 0]);
+  },
+);
 
 it('reports the stored registration without an error', async () => {
   const { swarm, name, append, frames } = await withSleepers(100);
