@@ -5,9 +5,9 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { Agent, createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
+import { json, text } from 'node:stream/consumers';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { getHeapStatistics } from 'node:v8';
+import { getHeapSnapshot } from 'node:v8';
 import { SwarmRegistry } from '../../../lib/index.js';
 import type { StoreBackend } from '../../../lib/stores/index.js';
 import { memoryStore } from '../../../lib/stores/memory-store.js';
@@ -49,10 +49,24 @@ async function bytesPerKey(caller: SwarmRegistry): Promise<number> {
     for (let key = 0; key < KEYS_PER_WORKER; key++) await Promise.all(NAMES.map((name) => add(caller, name)));
     // Native objects, such as a link's ciphers, are only freed after a collection.
     for (let times = 0; times < 3; times++) await nextTick(gc!());
-    return getHeapStatistics().used_heap_size;
+    return liveBytes();
   };
   const before = await heapAfterKeys();
   return Math.round(((await heapAfterKeys()) - before) / KEYS_PER_WORKER / NAMES.length);
+}
+
+/** Adds up a heap snapshot, because the heap's statistics vary by 100 KB between runs. */
+async function liveBytes(): Promise<number> {
+  const { snapshot, nodes } = (await json(getHeapSnapshot())) as {
+    snapshot: { meta: { node_fields: string[]; node_types: [string[]] } };
+    nodes: number[];
+  };
+  const { node_fields: fields, node_types: types } = snapshot.meta;
+  const size = fields.indexOf('self_size');
+  let bytes = 0;
+  for (let at = 0; at < nodes.length; at += fields.length)
+    if (!['native', 'code'].includes(types[0][nodes[at]!]!)) bytes += nodes[at + size]!;
+  return bytes;
 }
 
 /** The requests of a wave arrive in one tick, each on its own connection. The median leaves out the waves that connect. */
