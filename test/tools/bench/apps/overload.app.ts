@@ -1,17 +1,14 @@
-// One node of the overload benchmark. LIBRARY selects the build, so the library is imported dynamically.
+// One node of the overload benchmark.
 import 'reflect-metadata';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import type * as Library from 'nestjs-swarm';
+import { SwarmCluster, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from 'nestjs-swarm';
 import { burn, offer } from '../../../e2e/apps/support/offer.js';
 import { serve } from './serve.js';
 
-const { LIBRARY = 'nestjs-swarm', CLUSTER = '', HOSTING } = process.env;
-const { SwarmCluster, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } = (await import(
-  LIBRARY
-)) as typeof Library;
+const { CLUSTER = '', HOSTING } = process.env;
 
 @SwarmWorker()
 class Stock {

@@ -11,7 +11,6 @@ const LOAD_MS = 6_000;
 const SETTLED_MS = 3_000;
 const LOADS = [1, 2, 10];
 
-const BUILDS = { '0.4.0': 'nestjs-swarm-0.4', current: 'nestjs-swarm' };
 const TARGETS = [
   { title: 'one worker', workers: 1, pattern: 'wait' },
   { title: 'one node', workers: 200, pattern: 'compute' },
@@ -25,11 +24,7 @@ export const overloadCase: BenchCase = {
   isLong: true,
   run: (bench) =>
     bench.measure(
-      TARGETS.flatMap((target) =>
-        LOADS.flatMap((load) =>
-          Object.entries(BUILDS).map((build) => planOf(target, load, build, bench.execArgv)),
-        ),
-      ),
+      TARGETS.flatMap((target) => LOADS.map((load) => planOf(target, load, bench.execArgv))),
       0,
     ),
 };
@@ -37,19 +32,18 @@ export const overloadCase: BenchCase = {
 function planOf(
   { title, workers, pattern }: (typeof TARGETS)[number],
   load: number,
-  [build, library]: readonly [string, string],
   execArgv: readonly string[],
 ): Plan {
-  const name = `${title}, ${load} times its capacity, ${build}`;
-  const hasRefusals = build === 'current' && load > 1;
+  const name = `${title}, ${load} times its capacity`;
+  const hasRefusals = load > 1;
   return {
     rows: [
       { title: name, unit: '/s' },
       ...(hasRefusals ? [{ title: `${name}: median refusal`, unit: 'ms' } as const] : []),
     ],
-    // Each sample has new processes, because 0.4.0 takes a long time to work off its backlog.
+    // Each sample has new processes, so that it starts without a backlog.
     async sample() {
-      const env = { LIBRARY: library, CLUSTER: `overload-${process.pid}-${++lastCluster}` };
+      const env = { CLUSTER: `overload-${process.pid}-${++lastCluster}` };
       const host = await BenchProcess.start('overload', env, execArgv);
       let caller: BenchProcess | undefined;
       try {
