@@ -68,6 +68,8 @@ export class GroupChanges {
     private readonly incoming: (name: string, asker: NodeId) => IncomingRow | undefined,
     /** See `Registrar.awaitRow`. */
     private readonly wake: (name: string, timeoutMs: number) => Promise<void>,
+    /** See `Conflicts.holdsGroups`. */
+    private readonly mustWait: (row: Row, isOwn: boolean) => boolean,
   ) {}
 
   /**
@@ -99,7 +101,7 @@ export class GroupChanges {
     if (checking) await checking;
     while (runtime.now() < deadline) {
       assertNotReplaced(author);
-      const changing = this.changeHere(change, self, deadline);
+      const changing = this.changeHere(change, self, deadline, isOwn);
       if (changing && (await changing)) return undefined;
       assertNotReplaced(author);
       const row = index.get(name);
@@ -144,13 +146,18 @@ export class GroupChanges {
   }
 
   /** Applies a group change locally. The result is false if this node doesn't host the worker, or the change has to wait. */
-  private changeHere(change: GroupChange, asker: NodeId, deadline: number): Promise<boolean> | false {
+  private changeHere(
+    change: GroupChange,
+    asker: NodeId,
+    deadline: number,
+    isOwn = false,
+  ): Promise<boolean> | false {
     const { group, name, joins, registration } = change;
     const { rows, durability } = this.parts;
     const own = rows.get(name);
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker);
     const row = own?.occupiesName ? own : incoming?.row;
-    if (!row) return false;
+    if (!row || this.mustWait(row, isOwn)) return false;
     if (row.isPinned && (registration ?? row.registration) !== row.registration) {
       // The ref's object has been replaced, so it's in no group.
       if (joins) throw new WorkerNotFoundError(name);

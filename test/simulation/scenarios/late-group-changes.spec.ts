@@ -77,3 +77,34 @@ it.each(['joinGroup', 'leaveGroup'] as const)('%s wakes a worker that is falling
   await call('read');
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(change === 'joinGroup' ? ['g'] : []);
 });
+
+it.each([
+  ['replicated', 'yields'],
+  ['replicated', 'has crashed'],
+  ['stateless', 'yields'],
+  ['stateless', 'has crashed'],
+])("keeps a paused %s worker's group changes if its successor %s", async (kind, fate) => {
+  const { swarm, host, successor, third, until } = await startNotebook(
+    kind === 'stateless' ? { fields: undefined as never } : {},
+  );
+  for (const group of ['kept', 'left']) await swarm.settle(third.kernel.joinGroup(group, NAME));
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(
+    Promise.all([third.kernel.leaveGroup('left', NAME), third.kernel.joinGroup('joined', NAME)]),
+  );
+  if (fate === 'has crashed') swarm.crash(successor);
+  swarm.resume(host);
+  const expected = ['kept', 'joined'];
+  const joins = [];
+  for (let step = 0; step < 15; step++) {
+    for (const { kernel, key } of [host, third]) {
+      expected.push(`${key}-${step}`);
+      joins.push(kernel.joinGroup(`${key}-${step}`, NAME));
+    }
+    await swarm.advance(1.6 ** step);
+  }
+  await swarm.settle(Promise.all(joins));
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual(expected.toSorted());
+});

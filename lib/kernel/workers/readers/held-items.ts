@@ -1,5 +1,5 @@
 // Holds the items of a stream or a topic until the `ReleaseBarrier` lets them through. Only one batch waits at the
-// barrier at a time, because entries in the outbox count toward the mailbox limit.
+// barrier at a time, because entries in the output gate count toward the mailbox limit.
 import type { StreamItem } from '../../../protocol/frame.js';
 import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { bytesOfItem, MAX_BUFFER_BYTES } from '../handlers/channel.interface.js';

@@ -1,5 +1,5 @@
 // Passes the results of an activation's live queries through the `ReleaseBarrier`. Results of the same state wait
-// there together, because each entry in the outbox counts toward the mailbox limit.
+// there together, because each entry in the output gate counts toward the mailbox limit.
 import { runSliced } from '../../../common/runtime/slices.js';
 import type { Outgoing } from '../revisions/outgoing.interface.js';
 import type { ReadParts } from './read-only-run.js';

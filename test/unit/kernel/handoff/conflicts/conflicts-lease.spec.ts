@@ -26,7 +26,8 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
   const parts = {
     runtime: new VirtualRuntime(scheduler),
     clock: { next: () => 3 },
-    membership: { members: { isSynced: () => true } },
+    isStored: () => false,
+    membership: { stall: { isStalled: false }, members: { isSynced: () => true } },
     index: { rowsOf: () => [own, ...orphans] },
     rows: { get: () => own, replace: (_: Row, content: RowContent) => (own = new Row(content, 'a')) },
     peerRows: { rowContested: ignore, isReleased: () => false },

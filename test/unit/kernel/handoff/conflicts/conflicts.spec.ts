@@ -24,7 +24,11 @@ describe('a worker that lost a conflict', () => {
         rows: { get: () => own, has: () => true },
         peerRows: { rowContested: nothing, isReleased: () => false },
         tombstones: { has: () => false },
-        membership: { members: { isSynced: () => true }, leases: { isHeld: () => true } },
+        membership: {
+          stall: { isStalled: false },
+          members: { isSynced: () => true },
+          leases: { isHeld: () => true },
+        },
         handoff: { timeoutMs: 5_000, concurrency: 1 },
         host: {
           async pause() {

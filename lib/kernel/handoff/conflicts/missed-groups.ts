@@ -1,0 +1,48 @@
+// Gives a worker the group changes that its successor acknowledged while this node was stalled. The older activation can win
+// their conflict, and without a store, only the loser's row has those changes.
+import type { Row } from '../../registry/row.js';
+import type { HandoffParts } from '../handoff-parts.js';
+import type { OutgoingMoves } from '../outgoing-moves.js';
+
+export class MissedGroups {
+  /** The groups that each worker last had in common with its successor. */
+  private readonly common = new WeakMap<Row, readonly string[]>();
+
+  constructor(
+    private readonly parts: Pick<HandoffParts, 'membership' | 'index' | 'rows' | 'isStored'>,
+    private readonly moves: Pick<OutgoingMoves, 'has'>,
+  ) {}
+
+  /** True while a worker may have a successor whose row hasn't arrived. */
+  areUnknown(row: Row): boolean {
+    const { membership, isStored } = this.parts;
+    return row.isRunning && !row.isPinned && !isStored(row.type) && membership.stall.isStalled;
+  }
+
+  /** Called immediately when a name has another row, because the stall may end before the conflict is checked. */
+  note(name: string): void {
+    const own = this.parts.rows.get(name);
+    if (own && !this.common.has(own) && this.areUnknown(own) && this.successorOf(own))
+      this.common.set(own, own.groups);
+  }
+
+  apply(name: string): void {
+    const { rows } = this.parts;
+    const own = rows.get(name);
+    const before = own && this.common.get(own);
+    const after = before && this.successorOf(own)?.groups;
+    if (!own || !before || !after) return;
+    this.common.set(own, after);
+    for (const group of [...before, ...after])
+      if (before.includes(group) !== after.includes(group))
+        rows.changeGroup(own, group, after.includes(group));
+  }
+
+  private successorOf({ name, registration, fence }: Row): Row | undefined {
+    const isOwnMove = (row: Row): boolean => row.isPrepared && this.moves.has(name);
+    return this.parts.index
+      .rowsOf(name)
+      .filter((row) => row.registration === registration && row.fence > fence && !isOwnMove(row))
+      .toSorted((one, other) => other.fence - one.fence)[0];
+  }
+}
