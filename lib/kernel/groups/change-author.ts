@@ -1,6 +1,7 @@
 // Keeps a replaced activation from changing groups, which would undo its successor's acknowledged changes.
 import { NodeUnavailableError, WorkerNotFoundError } from '../../common/errors/index.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
+import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
 import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
@@ -10,10 +11,14 @@ export type AuthorParts = Pick<
   'self' | 'runtime' | 'index' | 'durability' | 'claimChecks'
 >;
 
-/** Returns the worker whose code is running. A leftover listener has none, because its socket may serve the whole process. */
+/**
+ * Returns the worker whose code is running. A leftover listener has none, because its socket may serve the whole process. Nor has a
+ * local object, which may have registered its own successor.
+ */
 export function runningAuthor(): WorkerContext | undefined {
   const scope = scopeStorage.getStore();
-  return scope && (scope.isRunning || !scope.isLeftover) ? scope.actor.context : undefined;
+  const context = scope && (scope.isRunning || !scope.isLeftover) ? scope.actor.context : undefined;
+  return ActivationContext.activationOf(context)?.hosted.isPinned ? undefined : context;
 }
 
 /**
@@ -28,7 +33,7 @@ export function hasSuccessor({ self, index }: AuthorParts, author: OwningActivat
   // Unlike a worker's successor, a local object's doesn't wait for the `die` hook.
   if (!(hosted.isPinned ? author.isEnded : author.hasDied)) return false;
   if (!index.get(name)) throw new WorkerNotFoundError(name);
-  if (!hosted.isPinned && runningAuthor() === author.context) throw replacedError(self, name);
+  if (runningAuthor() === author.context) throw replacedError(self, name);
   return true;
 }
 

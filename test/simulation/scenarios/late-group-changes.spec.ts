@@ -66,6 +66,27 @@ it("doesn't let a replaced local object change its successor's groups", async ()
   expect(swarm.visibleRow(third, 'session')!.groups).toEqual(['g']);
 });
 
+it("lets a replaced local object's handler add its successor by name", async () => {
+  const { swarm, host, third, until } = await startNotebook({});
+  let proceed: (() => void) | undefined;
+  const session = workerType('Session', {
+    handler: () => ({
+      accepts: 'message',
+      async invoke(): Promise<void> {
+        await new Promise<void>((resolve) => (proceed = resolve));
+        await host.kernel.joinGroup('g', 'session');
+      },
+    }),
+  });
+  await swarm.settle(host.kernel.registerLocal('session', session, {}));
+  void outcomeOf(host.kernel.call('session', { pattern: 'reopen', data: 0, timeoutMs: 30_000, chain: [] }));
+  await until(() => proceed !== undefined);
+  await swarm.settle(host.kernel.registerLocal('session', session, {}, true));
+  proceed!();
+  await swarm.advance(1_000);
+  expect(swarm.visibleRow(third, 'session')!.groups).toEqual(['g']);
+});
+
 it.each(['joinGroup', 'leaveGroup'] as const)('%s wakes a worker that is falling asleep', async (change) => {
   const { swarm, host, third, call } = await startNotebook({ isStored: true, idleMs: 600_000 });
   if (change === 'leaveGroup') await swarm.settle(third.kernel.joinGroup('g', NAME));
