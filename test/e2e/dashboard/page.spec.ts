@@ -112,6 +112,8 @@ describe.skipIf(!hasBrowser())('the dashboard in a browser', () => {
     await show('');
     await page.press('/');
     await page.type('charger/DE');
+    // The recently viewed workers can be three, too.
+    await says('#hits', 'Matching workers');
     await page.until("document.querySelectorAll('.hit').length === 3");
     await page.press('ArrowDown');
     await says('.hit[aria-selected=true]', 'charger/DE-4417/2');
