@@ -148,10 +148,10 @@ export const stateMutations: readonly Mutation[] = [
     history: replicasAfter('leaveUnderLoad'),
     withinSeeds: 5,
     plant: () =>
-      replaceMethod<ReplicaSaver, [Array<{ backup: { state: DurableState } }>, number], boolean>(
+      replaceMethod<ReplicaSaver, [Array<{ replication: { state: DurableState } }>, number], boolean>(
         ReplicaSaver,
         ReplicaSaver.prototype['mayReplace'],
-        (_, mayReplace, chosen) => mayReplace(chosen, chosen[0]?.backup.state.revision ?? 0),
+        (_, mayReplace, chosen) => mayReplace(chosen, chosen[0]?.replication.state.revision ?? 0),
       ),
   },
   {
