@@ -40,14 +40,14 @@ export function writeSection(page, paragraphs) {
 function methodOf({ node, machine, method, groups }) {
   const versions = new Set(groups.flatMap(({ rows }) => rows.map(({ version }) => version)));
   const rising = groups.flatMap(({ title, rows }) =>
-    rows.filter(({ warmUp }) => warmUp?.isLevel === false).map((row) => `${row.title} (${title})`),
+    rows.filter(({ warmUp }) => !warmUp.isLevel).map((row) => `${row.title} (${title})`),
   );
   return [
     `Measured with \`npm run bench:peers\` on ${machine.cpu} with ${machine.cores} cores and Node.js ${node}.`,
     `Each call adds 1 to one of ${method.keys} counters, and every reply is checked.`,
     'nestjs-swarm has a `secret` in every row, and with a store, the worker options and the pool of the [production module](../start/production.md).',
     `Each figure is the median of ${method.repeats} samples of ${method.seconds} s.`,
-    `Each system was warmed up${groups[0].rows[0].warmUp ? ' until its rate was level,' : ''} for at most ${method.warmUpSeconds} s.`,
+    `Each system was warmed up until its rate was level, for at most ${method.warmUpSeconds} s.`,
     ...(rising.length > 0 ? [`These rates weren't level by then: ${rising.join('; ')}.`] : []),
     'The caller, the servers, and the database share the cores and connect over loopback.',
     `Versions: ${[...versions].join(', ')}.`,
