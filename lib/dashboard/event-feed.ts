@@ -16,6 +16,11 @@ const SAME_CHANGE_MS = 5_000;
 /** The time window in which similar worker events count as one burst. */
 const SAME_BURST_MS = 2_000;
 
+interface Report {
+  readonly node: string;
+  readonly summary: EventSummary;
+}
+
 /** A line in the feed: one event or a burst of similar events, as reported by one or more nodes. */
 interface Line {
   readonly id: number;
@@ -23,7 +28,7 @@ interface Line {
   readonly key: string;
   readonly event: SwarmEventContent;
   /** The reports merged into this line, by report key. */
-  readonly reports: Map<string, { readonly node: string; readonly summary: EventSummary }>;
+  readonly reports: Map<string, Report>;
 }
 
 export class EventFeed {
@@ -56,9 +61,9 @@ export class EventFeed {
   /** Returns the matching lines, newest first. */
   list({ kind, limit, about }: { kind?: EventKind | undefined; limit: number; about?: string }): EventView[] {
     const views: EventView[] = [];
-    for (const line of this.newestFirst()) {
+    for (const line of withoutArrivals(this.newestFirst())) {
       if (views.length === limit) break;
-      const view = this.viewOf(line);
+      const view = viewOf(line);
       if (!view || (kind !== undefined && view.kind !== kind)) continue;
       if (about === undefined || concerns(line, view, about)) views.push(view);
     }
@@ -105,29 +110,68 @@ export class EventFeed {
     const isKept = new Set(kept);
     for (const [report, line] of this.byReport) if (!isKept.has(line)) this.byReport.delete(report);
   }
+}
 
-  private viewOf(line: Line): EventView | undefined {
-    const { id, at, event } = line;
-    const count = event.type === 'worker-started' ? countOf(line) - this.arrivals(line) : countOf(line);
-    if (count <= 0) return undefined;
-    const view = describeHappening({ event, count, isOneName: isOneName(line), nodes: nodesOf(line) });
-    return view && { id, at, kind: view.kind, ...(view.level && { level: view.level }), text: view.text };
-  }
+function viewOf(line: Line): EventView | undefined {
+  const { id, at, event } = line;
+  const view = describeHappening({
+    event,
+    count: countOf(line),
+    isOneName: isOneName(line),
+    nodes: nodesOf(line),
+  });
+  return view && { id, at, kind: view.kind, ...(view.level && { level: view.level }), text: view.text };
+}
 
-  /**
-   * Counts the worker starts in this line that resulted from moves. Those moves already have their own line.
-   */
-  private arrivals(started: Line): number {
-    const targets = new Set(nodesOf(started));
-    const type = started.event.type === 'worker-started' && started.event.workerType;
-    let moved = 0;
-    for (const line of this.lines) {
-      const { event, at } = line;
-      if (event.type !== 'worker-moved' || event.workerType !== type || !targets.has(event.to)) continue;
-      if (Math.abs(at - started.at) < SAME_BURST_MS) moved += countOf(line);
+/** Removes the worker starts that resulted from moves, because those moves have their own lines. */
+function withoutArrivals(lines: readonly Line[]): Line[] {
+  const arrivals = countArrivals(lines.flatMap(({ reports }) => [...reports.values()]));
+  return lines.flatMap((line) => {
+    if (line.event.type !== 'worker-started') return line;
+    const reports = new Map<string, Report>();
+    for (const [key, report] of line.reports) {
+      const count = report.summary.count - (arrivals.get(report) ?? 0);
+      if (count > 0) reports.set(key, { ...report, summary: { ...report.summary, count } });
     }
-    return moved;
+    const [first] = reports.values();
+    return first ? { ...line, event: first.summary.event, reports } : [];
+  });
+}
+
+/** Matches each move with one start on its target node, oldest first. Returns the matched starts per report. */
+function countArrivals(reports: Report[]): Map<Report, number> {
+  reports.sort((a, b) => a.summary.at - b.summary.at);
+  const starts = new Map<string, Report[]>();
+  for (const report of reports) {
+    const { event } = report.summary;
+    if (event.type !== 'worker-started') continue;
+    const key = `${event.workerType} ${report.node}`;
+    if (!starts.has(key)) starts.set(key, []);
+    starts.get(key)!.push(report);
   }
+  const arrivals = new Map<Report, number>();
+  for (const { summary: move } of reports) {
+    if (move.event.type !== 'worker-moved') continue;
+    let unmatched = move.count;
+    for (const start of starts.get(`${move.event.workerType} ${move.event.to}`) ?? []) {
+      if (!mayOverlap(move, start.summary)) continue;
+      const matched = arrivals.get(start) ?? 0;
+      const count = Math.min(unmatched, start.summary.count - matched);
+      arrivals.set(start, matched + count);
+      unmatched -= count;
+    }
+  }
+  return arrivals;
+}
+
+/** True if both summaries can be about the same worker at the same time. */
+function mayOverlap(one: EventSummary, other: EventSummary): boolean {
+  if (Math.abs(one.at - other.at) >= SAME_BURST_MS) return false;
+  return !one.isOneName || !other.isOneName || nameOf(one.event) === nameOf(other.event);
+}
+
+function nameOf(event: SwarmEventContent): string | undefined {
+  return 'name' in event ? event.name : undefined;
 }
 
 function countOf({ event, reports }: Line): number {
@@ -137,9 +181,8 @@ function countOf({ event, reports }: Line): number {
 }
 
 function isOneName({ event, reports }: Line): boolean {
-  const name = 'name' in event && event.name;
   return [...reports.values()].every(
-    ({ summary }) => summary.isOneName && ('name' in summary.event && summary.event.name) === name,
+    ({ summary }) => summary.isOneName && nameOf(summary.event) === nameOf(event),
   );
 }
 

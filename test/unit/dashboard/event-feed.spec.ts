@@ -57,6 +57,43 @@ describe('EventFeed', () => {
     expect(texts(feed)).toHaveLength(1);
   });
 
+  describe('with starts beside moves', () => {
+    const started = (name: string) =>
+      ({ type: 'worker-started', name, workerType: 'Lamp', fence: 1 }) as const;
+    const moved = (name: string) => ({ ...started(name), type: 'worker-moved', from: A, to: B }) as const;
+    const startTexts = (feed: EventFeed) => feed.list({ kind: 'worker', limit: 50 }).map(({ text }) => text);
+
+    it('subtracts a move from only one line', () => {
+      const feed = new EventFeed();
+      feed.add(B, [summary(1, 0, started('x'), 10), summary(2, 2_100, started('y'), 9)], startOf);
+      feed.add(A, [summary(1, 500, moved('x'), 7)], startOf);
+      expect(startTexts(feed)).toEqual([
+        ['9 Lamp workers', ' started on ', { node: B }],
+        ['3 Lamp workers', ' started on ', { node: B }],
+      ]);
+    });
+
+    it('omits a node on which workers only arrived', () => {
+      const feed = new EventFeed();
+      // The source's report is more recent than the target's.
+      feed.add(B, [summary(1, 0, started('x'), 5)], startOf);
+      feed.add(C, [summary(1, 0, started('y'), 4)], startOf);
+      feed.add(A, [summary(1, 0, moved('x'), 7)], startOf);
+      expect(startTexts(feed)).toEqual([['4 Lamp workers', ' started on ', { node: C }]]);
+      expect(feed.list({ kind: 'worker', limit: 50, about: B })).toEqual([]);
+    });
+
+    it.each([
+      ['before', 'new', 'old'],
+      ['after', 'old', 'new'],
+    ])('names a worker that started %s another arrived', (_, first, second) => {
+      const feed = new EventFeed();
+      feed.add(B, [summary(1, 0, started(first)), summary(2, 1_200, started(second))], startOf);
+      feed.add(A, [summary(1, 600, moved('old'))], startOf);
+      expect(startTexts(feed)).toEqual([[{ name: 'new' }, ' started on ', { node: B }]]);
+    });
+  });
+
   it('lists unknown event types and limits the number of lines', () => {
     const feed = new EventFeed();
     const unknown = { type: 'constructor' } as unknown as SwarmEventContent;
