@@ -16,6 +16,7 @@ import {
   VERSION_NEUTRAL,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
+import { WarningThrottle } from '../../common/runtime/warning-throttle.js';
 import { type ActionResult, withLog } from './action-log.js';
 import { ANSWERS, needed, taskActionOf } from './answers.js';
 import type { HttpRequest, HttpResponse } from './http.interface.js';
@@ -68,6 +69,7 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
   @ExcludeFromOpenApi()
   class SwarmDashboardController {
     private readonly logger = new Logger('SwarmDashboard');
+    private readonly streamErrors = new WarningThrottle();
 
     constructor(
       @Inject(SWARM_VIEW) private readonly view: SwarmView,
@@ -100,8 +102,7 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
     live(@Req() request: HttpRequest, @Res() response: HttpResponse): void {
       const query = queryOf(request);
       const what = needed(query, 'of');
-      const logged = new Set<string>();
-      this.streams.serve(request, response, () => this.message(what, query, logged));
+      this.streams.serve(request, response, () => this.message(what, query));
     }
 
     @Get('api/:what')
@@ -169,7 +170,7 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
       this.sendJson(response, await withLog(this.logger, action, () => run(query)));
     }
 
-    private async message(what: string, query: URLSearchParams, logged: Set<string>): Promise<LiveMessage> {
+    private async message(what: string, query: URLSearchParams): Promise<LiveMessage> {
       // Query both at once, so that their timeouts don't add up.
       const [overview, body] = await Promise.all([
         this.overview(),
@@ -177,7 +178,7 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
           ? undefined
           : this.answerTo(what, query).then(
               (answer) => ({ answer }),
-              (error: unknown) => ({ fault: this.errorTextOf(error, logged) }),
+              (error: unknown) => ({ fault: this.errorTextOf(error) }),
             ),
       ]);
       const { at, cluster, self, library, findings } = overview;
@@ -197,14 +198,13 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
 
     /**
      * Returns the error text to show on the page. Like Nest, it exposes client errors and logs the rest, but
-     * only once per stream.
+     * only once a minute, because every stream repeats its query each second.
      */
-    private errorTextOf(error: unknown, logged: Set<string>): string {
+    private errorTextOf(error: unknown): string {
       if (error instanceof HttpException) return error.message;
       const { message, expose } = error as { readonly message?: string; readonly expose?: boolean };
       if (expose && message) return message;
-      if (!logged.has(String(message))) this.logger.error(error);
-      logged.add(String(message));
+      if (this.streamErrors.allows(String(message), performance.now())) this.logger.error(error);
       return 'The request failed. See the application log for details.';
     }
 

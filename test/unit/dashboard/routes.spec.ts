@@ -4,6 +4,7 @@ import {
   type ExecutionContext,
   Inject,
   Injectable,
+  Logger,
   Module,
   UnauthorizedException,
   VersioningType,
@@ -11,7 +12,7 @@ import {
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { map } from 'rxjs';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { messagesOf } from '../../../lib/dashboard/text/event-stream.js';
 import type { LiveMessage } from '../../../lib/dashboard/http/live-message.interface.js';
 import type { SwarmDashboardOptions } from '../../../lib/dashboard/index.js';
@@ -227,6 +228,32 @@ describe('the dashboard', () => {
     } finally {
       await closeApp(app);
     }
+  });
+
+  it("logs each of the streams' errors once a minute, and at most 100 of them", async () => {
+    const { app, url, view } = await startDashboard(new ExpressAdapter());
+    const logged = vi.spyOn(Logger.prototype, 'error').mockReturnValue();
+    const now = vi.spyOn(performance, 'now').mockReturnValue(0);
+    onTestFinished(() => {
+      logged.mockRestore();
+      now.mockRestore();
+      return closeApp(app);
+    });
+    const failWith = async (message: string) => {
+      view.types = () => Promise.reject(new Error(message));
+      const page = new AbortController();
+      const { body } = await fetch(`${url}/swarm/api/live?of=types`, { signal: page.signal });
+      await messagesOf(body!).next();
+      page.abort();
+    };
+    await failWith('same');
+    await failWith('same');
+    expect(logged).toHaveBeenCalledTimes(1);
+    for (let index = 0; index < 110; index++) await failWith(`error ${index}`);
+    expect(logged).toHaveBeenCalledTimes(100);
+    now.mockReturnValue(60_000);
+    await failWith('same');
+    expect(logged).toHaveBeenLastCalledWith(new Error('same'));
   });
 
   it('rejects actions unless they are enabled', async () => {
