@@ -10,6 +10,14 @@ function virtual(): { scheduler: VirtualScheduler; runtime: VirtualRuntime; ran:
   return { scheduler, runtime: new VirtualRuntime(scheduler), ran: [] };
 }
 
+it('rejects a delay of NaN, and keeps the other tasks in order', async () => {
+  const { scheduler, runtime, ran } = virtual();
+  expect(() => runtime.after(NaN, () => ran.push('never'))).toThrow(RangeError);
+  for (const ms of [20, Infinity, 10]) runtime.after(ms, () => ran.push(`at ${ms}`));
+  await scheduler.advance(100);
+  expect(ran).toEqual(['at 10', 'at 20']);
+});
+
 describe('a paused VirtualRuntime', () => {
   it('runs overdue tasks in their original order after resume()', async () => {
     const { scheduler, runtime, ran } = virtual();
