@@ -124,19 +124,29 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('PostgreSQL', () => {
     expect(await definitionOf('swarm')).toEqual(await definitionOf(made.schema));
   });
 
-  it.each([
-    ['with lz4', 'lz4', 'l'],
-    ['with the default compression if the server lacks lz4', 'unknown', ''],
-  ])('creates the state column %s', async (_, method, expected) => {
+  /** Saves a first state with `method` in place of lz4, and returns the column's method, or '' for the default. */
+  async function compressionWith(method: string): Promise<string> {
     const table = `compressed_${method}.workers`;
     const query = (text: string, values: unknown[]) =>
       operator.query(text.replace('compression lz4', `compression ${method}`), values);
     await firstSave(nodeStore(postgresStore({ query }, { table })), 'cart', {});
-    const { rows } = await operator.query(
-      `select attcompression from pg_attribute where attrelid = $1::regclass and attname = 'state'`,
+    // The catalog has `attcompression` only from PostgreSQL 14.
+    const { rows } = await operator.query<{ attcompression?: string }>(
+      `select * from pg_attribute where attrelid = $1::regclass and attname = 'state'`,
       [table],
     );
-    expect(rows).toEqual([{ attcompression: expected }]);
+    return rows[0]!.attcompression ?? '';
+  }
+
+  it('creates the state column with lz4 if the server supports it', async () => {
+    const { rowCount } = await operator.query(
+      `select from pg_settings where name = 'default_toast_compression' and 'lz4' = any(enumvals)`,
+    );
+    expect(await compressionWith('lz4')).toBe(rowCount === 1 ? 'l' : '');
+  });
+
+  it('creates the state column with the default compression if the server lacks lz4', async () => {
+    expect(await compressionWith('unknown')).toBe('');
   });
 
   it('reports the tables that it creates, unless createTables is false', () => {

@@ -3,6 +3,7 @@ import postgres from 'postgres';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgresStatements } from '../../../lib/stores/postgres/postgres-statements.js';
 import { postgresStore, type PostgresClient } from '../../../lib/stores/postgres/postgres-store.js';
+import { WITH_LZ4 } from '../../../lib/stores/postgres/postgres-table.js';
 import { countThroughCrashes } from './support/crashes.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { codeBelow } from '../../package/support/pages.js';
@@ -101,8 +102,10 @@ describe.skipIf(skipReason !== undefined)('PostgreSQL', () => {
     const step = makeTable.findIndex((statement) => statement.startsWith(`create ${thing}`));
     const other = await pool.connect();
     try {
-      for (const statement of makeTable.slice(0, step)) await other.query(statement);
-      await other.query(`begin; ${makeTable[step]}`);
+      // Not every server supports lz4.
+      const portable = makeTable.map((statement) => statement.replace(WITH_LZ4, ''));
+      for (const statement of portable.slice(0, step)) await other.query(statement);
+      await other.query(`begin; ${portable[step]}`);
       const claims = [];
       // The second node finds the first one waiting for the lock.
       for (const name of ['cart-1', 'cart-2']) {
