@@ -73,6 +73,15 @@ describe('EventFeed', () => {
       ]);
     });
 
+    it('shows no starts if the two nodes split a long rebalancing differently', () => {
+      const feed = new EventFeed();
+      const bursts = (event: SwarmEventContent, counts: number[]) =>
+        counts.map((count, index) => summary(index, index * 1_100, event, count));
+      feed.add(A, bursts(moved('x'), [100, 203, 583]), startOf);
+      feed.add(B, bursts(started('x'), [100, 219, 567]), startOf);
+      expect(startTexts(feed)).toEqual([]);
+    });
+
     it('omits a node on which workers only arrived', () => {
       const feed = new EventFeed();
       // The source's report is more recent than the target's.
