@@ -6,7 +6,7 @@ import { WORKER_OPTIONS_METADATA } from './worker-metadata.js';
  * Marks a class as a worker: an actor with one instance per registered name. List the class in the
  * `providers` of the module whose services it injects.
  *
- * Handle calls with Nest's `@MessagePattern`, and messages that need no reply with `@EventPattern`. Mark
+ * Handle calls, casts, publishes, and reminders with Nest's `@MessagePattern`. Mark
  * fields with `@SwarmState()` to preserve them across moves and restarts. Unmarked fields are reset to their
  * initial values.
  *
