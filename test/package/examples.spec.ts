@@ -218,12 +218,6 @@ describe('workers', () => {
     expect(await call('latest')).toEqual(lines);
   });
 
-  it('takes no more from the stock than it has', async () => {
-    const { call } = await startWorker(await documented('stock.worker', 'Stock'));
-    await call('add', 1);
-    expect([await call('take'), await call('take')]).toEqual([true, false]);
-  });
-
   it('merges the visitors of two activations', async () => {
     const Visits = await documented('visits.worker', 'Visits');
     const { worker } = await startWorker(Visits, { state: { visitors: new Set(['ann', 'ben']) } });

@@ -1,4 +1,4 @@
-// Runs the recipe that wakes workers after a full cluster restart, and workers that expire.
+// Runs a singleton that wakes workers after a full cluster restart, and workers that expire.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

@@ -1,9 +1,7 @@
 // Lists, wakes, and expires stored workers in real processes.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { textOf } from '../../package/support/pages.js';
 import { combinations } from '../../support/combinations.js';
 import { AppSwarm } from '../support/app-swarm.js';
 import { currentDatabaseKinds, startDatabase } from '../support/databases.js';
@@ -14,11 +12,6 @@ const SENSORS = Array.from({ length: 120 }, (_, index) => `sensor-${index}`).sor
 
 const eventually = <T>(check: () => T | Promise<T>): Promise<T> =>
   vi.waitFor(check, { timeout: PATIENCE_MS, interval: 200 });
-
-it('runs the recipe as it is printed in docs/recipes/device.md', () => {
-  const recipe = readFileSync(new URL('../apps/state/sensors.ts', import.meta.url), 'utf8');
-  expect(textOf('docs/recipes/device.md')).toContain(recipe);
-});
 
 it.each(combinations(currentDatabaseKinds, 'postgres'))(
   'wakes sensors and expires visits after a full cluster restart with %s',

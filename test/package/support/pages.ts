@@ -70,12 +70,6 @@ declare module 'typeorm' {
     readonly driver: { obtainMasterConnection(): Promise<unknown> };
   }
 }
-declare module '@nestjs/typeorm' {
-  export function getDataSourceToken(name: string): string;
-  export class TypeOrmModule {
-    static forRoot(options: { name: string; type: 'mysql'; url?: string; poolSize: number }): import('@nestjs/common').DynamicModule;
-  }
-}
 declare module '@nestjs/mongoose' {
   export function getConnectionToken(name?: string): string;
 }

@@ -1,4 +1,4 @@
-// src/sensors.ts
+// Workers that only listen to a connection, and a singleton that lists and wakes them.
 import { createConnection, type Socket } from 'node:net';
 import { Injectable, Logger } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
