@@ -1,5 +1,5 @@
 // Keeps a replaced activation from changing groups, which would undo its successor's acknowledged changes.
-import { NodeUnavailableError, WorkerNotFoundError } from '../../common/errors/index.js';
+import { withTimeout } from '../../common/runtime/with-timeout.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
@@ -21,47 +21,32 @@ export function runningAuthor(): WorkerContext | undefined {
   return ActivationContext.activationOf(context)?.hosted.isPinned ? undefined : context;
 }
 
-/**
- * Returns true if the author's name has passed to a successor, so a change of its own groups must be ignored. An error
- * in a leftover timer would end the process.
- *
- * @throws NodeUnavailableError in a worker's handler, whose reply would acknowledge the change
- * @throws WorkerNotFoundError if there is no successor
- */
-export function hasSuccessor({ self, index }: AuthorParts, author: OwningActivation): boolean {
-  const { name, hosted } = author;
-  // Unlike a worker's successor, a local object's doesn't wait for the `die` hook.
-  if (!(hosted.isPinned ? author.isEnded : author.hasDied)) return false;
-  if (!index.get(name)) throw new WorkerNotFoundError(name);
-  if (runningAuthor() === author.context) throw replacedError(self, name);
-  return true;
+/** Returns true if the author has lost its name. After a move, a restart, or sleep, its changes apply by name. */
+export function isReplaced({ index }: AuthorParts, author: OwningActivation): boolean {
+  const { name, fence, hosted, isEnded, endReason } = author;
+  if (hosted.isPinned) return isEnded && (index.get(name)?.fence ?? fence) !== fence;
+  return endReason === 'conflict' || endReason === 'no-quorum';
 }
 
-/** Stops a change in progress if its author has lost the name. A move or a lapsed lease only delays the change. */
-export function assertNotReplaced(author: OwningActivation | undefined): void {
-  if (author?.endReason === 'conflict' || author?.endReason === 'no-quorum')
-    author.assertMayAct('change', false);
-}
-
-/** Rejects if another node has claimed the author. Returns `undefined` if this node has no reason to ask the store. */
+/** Verifies the author's claim while this node is in doubt. Unlike a stale read, a stale change lasts, so no outage skips that. */
 export function checkClaim(
   { self, runtime, durability, claimChecks }: AuthorParts,
-  { name, hosted }: OwningActivation,
+  author: OwningActivation,
   deadline: number,
-): Promise<void> | undefined {
+): Promise<'held' | 'lost' | 'unknown'> | undefined {
+  const { name, hosted, durable } = author;
   const claim = claimChecks?.isInDoubt && durability.claimOf(name);
   if (!claim) return undefined;
-  return claimChecks
-    .find(name, hosted.definition.type, () => runtime.now() < deadline)
-    .then((found) => {
-      if (found !== 'skipped' && found && found.node !== self && found.fence > claim.fence)
-        throw replacedError(self, name);
-    });
-}
-
-function replacedError(node: string, name: string): NodeUnavailableError {
-  return new NodeUnavailableError(
-    node,
-    `"${name}" can't change groups, because a newer activation has replaced this one`,
-  );
+  return withTimeout(runtime, deadline - runtime.now(), 'no reply', async () => {
+    const found = await claimChecks.find(name, hosted.definition.type, () => runtime.now() < deadline, true);
+    if (found === 'skipped') return 'unknown';
+    if (author.endReason === 'moved' || author.endReason === 'drained') return 'held';
+    if (found) return found.node !== self && found.fence > claim.fence ? 'lost' : 'held';
+    // A save finds out whether the worker was deleted, which stops it, or its row has to be written again.
+    if (durable && !author.isEnded) {
+      durable.renew();
+      await new Promise<void>((resolve) => durable.whenSaved(resolve));
+    }
+    return author.isEnded && !author.isLastActivation ? 'lost' : 'held';
+  }).catch(() => 'unknown');
 }

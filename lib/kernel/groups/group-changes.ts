@@ -19,8 +19,9 @@ import type { RegistrationParts } from '../registration/registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
-import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
-import { assertNotReplaced, type AuthorParts, checkClaim, hasSuccessor } from './change-author.js';
+import type { ActivationInternals } from '../workers/activation-internals.interface.js';
+import { scopeStorage } from '../workers/handlers/call-scope.js';
+import { type AuthorParts, checkClaim, isReplaced } from './change-author.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */
 const RETRY_MS = 25;
@@ -34,15 +35,12 @@ type GroupChangesParts = RequestParts &
   AuthorParts &
   Pick<
     RegistrationParts,
-    | 'self'
     | 'membership'
     | 'placements'
-    | 'index'
     | 'rows'
     | 'peerRows'
     | 'completeness'
     | 'waiters'
-    | 'durability'
     | 'host'
     | 'logger'
     | 'isStored'
@@ -76,7 +74,7 @@ export class GroupChanges {
    * Adds a worker to a group or removes it. Resolves once the change is visible in this node's registry.
    *
    * @param context belongs to the activation that makes the change
-   * @throws NodeUnavailableError if that activation has been replaced
+   * @throws NodeUnavailableError if that activation has been replaced (see `refuse`)
    * @throws WorkerNotFoundError, OperationTimeoutError
    * @throws NoNodeAvailableError if the worker's host is down and no other node is eligible
    */
@@ -92,18 +90,17 @@ export class GroupChanges {
     const deadline = runtime.now() + registerTimeoutMs;
     const author = ActivationContext.activationOf(context);
     const isOwn = author?.name === name;
-    if (isOwn && registration === null && hasSuccessor(this.parts, author))
-      return this.warnOfLeftover(author, group);
     // A `die` hook that woke its own worker would keep it from ever sleeping.
-    const mayWake = !(isOwn && author.isEnded);
+    const mayWake = !(isOwn && author.isEnded && !author.hasDied);
     // Saving the author's own groups verifies its claim.
     const checking = author && !isOwn && checkClaim(this.parts, author, deadline);
-    if (checking) await checking;
-    while (runtime.now() < deadline) {
-      assertNotReplaced(author);
+    const claim = checking && (await checking);
+    if (author && (claim === 'lost' || isReplaced(this.parts, author))) return this.refuse(author, group);
+    while (claim !== 'unknown' && runtime.now() < deadline) {
+      if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
       const changing = this.changeHere(change, self, deadline, isOwn);
       if (changing && (await changing)) return undefined;
-      assertNotReplaced(author);
+      if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
       const row = index.get(name);
       const { isComplete } = this.parts.completeness;
       if (!row && isComplete) {
@@ -171,11 +168,16 @@ export class GroupChanges {
     return this.whenSent();
   }
 
-  private warnOfLeftover({ name, hosted }: OwningActivation, group: string): void {
-    if (!this.warnings.allowsOnce(`leftover ${hosted.definition.type}`)) return;
-    this.parts.logger.warn(
-      `Ignored a change of the group "${group}" by a stopped activation of "${name}". Use worker.signal to stop its timers and listeners`,
-    );
+  /** Only a worker's running method gets the error, because it would end the process in a timer or a socket's listener. */
+  private refuse({ name, hosted, mailbox, readers }: ActivationInternals, group: string): void {
+    const why = `this activation of "${name}" has been replaced`;
+    const error = new NodeUnavailableError(this.parts.self, `${why}, so it can't change groups`);
+    if (!hosted.isPinned && scopeStorage.getStore()?.isRunning) throw error;
+    // Their replies could acknowledge the change.
+    for (const call of mailbox.runningCalls.concat(readers?.reads.mailbox.runningCalls ?? []))
+      call.reply(error);
+    if (this.warnings.allowsOnce(`replaced ${hosted.definition.type}`))
+      this.parts.logger.warn(`Ignored a change of the group "${group}", because ${why}`);
   }
 
   private warnIfSleepy({ name, type, isPinned }: Row, group: string): void {

@@ -36,17 +36,140 @@ it.each([
   expect(await left).toBe('ERR_SWARM_NODE_UNAVAILABLE');
 });
 
-it.each([true, false])("ignores a restarted worker's leftover listener (stored: %s)", async (isStored) => {
-  const contexts: WorkerContext[] = [];
-  const { swarm, third, until } = await startNotebook({
-    isStored,
-    start: (_instance, worker) => worker.join('g').then(() => void contexts.push(worker)),
+/** Starts a stored worker, and a local object "other". Both are in the group "g". */
+async function startAuthor() {
+  let proceed: ((change: () => Promise<void>) => void) | undefined;
+  let outcome: Promise<unknown>;
+  const notebook = await startNotebook({
+    isStored: true,
+    handler: (pattern) => ({
+      accepts: 'message',
+      async invoke(): Promise<void> {
+        if (pattern === 'add') return;
+        const given = new Promise<() => Promise<void>>((resolve) => (proceed = resolve));
+        outcome = outcomeOf(given.then((change) => change()));
+        if (pattern === 'handler') await outcome;
+      },
+    }),
   });
-  contexts[0]!.fail(new Error('on request'));
-  await until(() => contexts.length === 2);
-  await swarm.settle(contexts[0]!.leave('g'));
+  const { swarm, host, successor, third, send, until } = notebook;
+  await swarm.settle(third.kernel.registerLocal('other', workerType('Session'), {}));
+  for (const member of [NAME, 'other']) await swarm.settle(third.kernel.joinGroup('g', member));
+  return {
+    ...notebook,
+    async waitIn(place: 'handler' | 'listener'): Promise<void> {
+      void send(place);
+      await until(() => proceed !== undefined);
+    },
+    async failOver(): Promise<void> {
+      swarm.pause(host);
+      await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    },
+    /** Lets the waiting code remove a member. Resolves to its outcome and the member's groups. */
+    async remove(member: string): Promise<unknown[]> {
+      swarm.resume(host);
+      proceed!(() => host.kernel.leaveGroup('g', member));
+      await swarm.advance(20_000);
+      return [await swarm.settle(outcome), swarm.visibleRow(third, member)!.groups];
+    },
+  };
+}
+
+it.each([NAME, 'other'])("warns of a resumed listener's change of %s, without an error", async (member) => {
+  const { swarm, waitIn, failOver, remove } = await startAuthor();
+  await waitIn('listener');
+  await failOver();
+  expect(await remove(member)).toEqual([undefined, ['g']]);
+  expect(swarm.story.join()).toContain('Ignored a change of the group "g"');
+});
+
+it.each(['down', 'silent'])("rejects a resumed activation's change if the store is %s", async (fault) => {
+  const { swarm, host, waitIn, failOver, remove } = await startAuthor();
+  await waitIn('handler');
+  await failOver();
+  if (fault === 'down') swarm.database.unreachable.add(host.key);
+  else swarm.database.stall(host.key);
+  expect(await remove('other')).toEqual([expect.stringMatching(/TIMEOUT|NODE_UNAVAILABLE/), ['g']]);
+});
+
+it('rejects the change of an activation that was unregistered during a pause', async () => {
+  const { swarm, third, waitIn, failOver, remove } = await startAuthor();
+  await waitIn('handler');
+  await failOver();
+  await swarm.settle(third.kernel.unregister(NAME));
+  expect(await remove('other')).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', ['g']]);
+});
+
+it("applies a healthy worker's change during a store outage", async () => {
+  const { swarm, waitIn, remove } = await startAuthor();
+  await swarm.advance(10_000);
+  for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
+  await swarm.advance(30_000);
+  await waitIn('handler');
+  expect(await remove('other')).toEqual([undefined, []]);
+});
+
+it('applies the change of a worker in doubt whose row the store has lost', async () => {
+  const { swarm, host, waitIn, remove } = await startAuthor();
+  await waitIn('handler');
+  swarm.database.table.delete(NAME);
+  partsOf(host).claimAudit!.doubted();
+  expect(await remove('other')).toEqual([undefined, []]);
+});
+
+it.each([
+  ['restart', true],
+  ['restart', false],
+  ['move', true],
+  ['move', false],
+  ['sleep', true],
+])('applies the changes of a listener that has outlived a %s (stored: %s)', async (event, isStored) => {
+  const contexts: WorkerContext[] = [];
+  const { swarm, host, third, until } = await startNotebook({
+    isStored,
+    ...(event === 'sleep' && { idleMs: 600_000 }),
+    start: (_instance, worker) => void contexts.push(worker),
+  });
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  const first = contexts[0]!;
+  if (event === 'restart') first.fail(new Error('on request'));
+  if (event === 'move') await swarm.settle(swarm.boot(7003, { weight: 100 }).started);
+  if (event === 'sleep') await swarm.settle(partsOf(host).host.sleepEarly(NAME));
+  await until(() => first.signal.aborted);
   await swarm.advance(1_000);
-  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+  await swarm.settle(Promise.all([first.leave('g'), first.join('late')]));
+  await swarm.advance(1_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['late']);
+});
+
+it.each([
+  ['replaced', 'ERR_SWARM_NODE_UNAVAILABLE'],
+  ['unregistered', 'left'],
+])("answers a call that changes a %s local object's groups with %s", async (fate, expected) => {
+  const { swarm, host, until } = await startNotebook({});
+  let proceed: (() => void) | undefined;
+  const session = workerType('Session', {
+    handler: () => ({
+      accepts: 'message',
+      async invoke(_instance, _data, { worker }): Promise<string> {
+        await new Promise<void>((resolve) => (proceed = resolve));
+        void worker.leave('g');
+        return 'left';
+      },
+    }),
+  });
+  const { kernel } = host;
+  await swarm.settle(kernel.registerLocal('session', session, {}));
+  const reply = outcomeOf(
+    kernel.call('session', { pattern: 'leave', data: 0, timeoutMs: 30_000, chain: [] }),
+  );
+  await until(() => proceed !== undefined);
+  void (fate === 'replaced'
+    ? kernel.registerLocal('session', session, {}, true)
+    : kernel.unregister('session'));
+  await swarm.advance(1_000);
+  proceed!();
+  expect(await swarm.settle(reply)).toBe(expected);
 });
 
 it("doesn't let a replaced local object change its successor's groups", async () => {
