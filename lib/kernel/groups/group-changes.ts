@@ -96,7 +96,9 @@ export class GroupChanges {
     const checking = author && !isOwn && checkClaim(this.parts, author, deadline);
     const claim = checking && (await checking);
     if (author && (claim === 'lost' || isReplaced(this.parts, author))) return this.refuse(author, group);
-    while (claim !== 'unknown' && runtime.now() < deadline) {
+    if (claim === 'unknown')
+      throw new OperationTimeoutError(`checking the claim of "${author!.name}"`, registerTimeoutMs);
+    while (runtime.now() < deadline) {
       if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
       const changing = this.changeHere(change, self, deadline, isOwn);
       if (changing && (await changing)) return undefined;
