@@ -20,6 +20,10 @@ export class FifoMap<K, V> {
     return this.entriesByKey.has(key);
   }
 
+  get(key: K): V | undefined {
+    return this.entriesByKey.get(key);
+  }
+
   /** Iterates in insertion order, including entries added during iteration. */
   entries(): IterableIterator<[K, V]> {
     return this.entriesByKey.entries();

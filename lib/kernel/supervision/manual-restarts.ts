@@ -84,7 +84,11 @@ export interface ManualRestartsParts extends Pick<
   readonly starts: Pick<WorkerStarts, 'handoffStates'>;
   readonly crashes: Pick<ProcessCrashes, 'forgive'>;
   readonly notRunningReasons: Pick<NotRunningReasons, 'reasonFor'>;
-  readonly rebalancer: { isArriving(name: string): boolean; checkPlacement(row: Row): void };
+  readonly rebalancer: {
+    isArriving(name: string): boolean;
+    expedite(name: string): void;
+    checkPlacement(row: Row): void;
+  };
   isContested(name: string): boolean;
   isMoving(row: Row): boolean;
   call(name: string, call: OutgoingCall): Promise<unknown>;
@@ -171,6 +175,8 @@ export class ManualRestarts {
     let wasIdle = false;
     if (rows.phaseOf(row) === 'running') {
       const objection = this.objectionTo(row);
+      // A leaving node restarts nothing, and its drain can take longer than the request waits.
+      if (objection === CHANGING) this.parts.rebalancer.expedite(name);
       if (objection) return objection;
       await this.finishSteps(name, isOwn);
       wasIdle = await this.finishHandlers(row);

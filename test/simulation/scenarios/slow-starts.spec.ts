@@ -119,3 +119,15 @@ it('hands off a worker first if its restart fails during a long drain', async ()
   const [reply] = await swarm.settle(Promise.all([call(NAME), restarted, swarm.stop(host)]));
   expect(reply).toBe(1);
 });
+
+it('hands off a worker first if its restart is requested during a long drain', async () => {
+  const { swarm, host, caller, register } = await threeNodes();
+  const names = onFirstNode(1_000);
+  await swarm.settle(Promise.all(names.map(register)));
+  await swarm.advance(1_000);
+  const drained = host.kernel.drain({ timeoutMs: 120_000 });
+  await swarm.advance(100);
+  expect(await swarm.settle(caller.kernel.restart(names.at(-1)!))).toBe(true);
+  expect(swarm.ownRows(names.at(-2)!)).toMatchObject([{ node: host.key }]);
+  await swarm.settle(drained);
+});
