@@ -18,6 +18,7 @@ async function load(pageCounts: number[], announced = pageCounts) {
     {
       async entries({ name, cursor = '0' }) {
         const page = Number(cursor) + 1;
+        if (pageCounts[Number(name)] === 0) throw new Error('connection lost');
         pagesRead++;
         const entries = Array.from({ length: 10 }, (_, at) => ({
           id: 10 * page + at,
@@ -35,17 +36,25 @@ async function load(pageCounts: number[], announced = pageCounts) {
         .load({ name: String(at) } as StoredWorker, {} as ActivationSpec, {
           state: Uint8Array.of(announced[at]! - 1),
         })
-        .then(() => pagesRead),
+        .then(
+          () => pagesRead,
+          ({ message }) => message,
+        ),
     ),
   );
   return { readyAfter, extraMs };
 }
 
-it('finishes large workers one after another, and a small one before them', async () => {
+it('finishes large workers two at a time, and a small one before them', async () => {
   const { readyAfter } = await load([...Array<number>(16).fill(20), 1]);
-  for (let at = 0; at < 16; at++) expect(readyAfter[at]).toBeLessThanOrEqual(20 * (at + 1) + 2);
+  for (let at = 0; at < 16; at++) expect(readyAfter[at]).toBeLessThanOrEqual(20 * (at + 2) + 2);
+  expect(readyAfter[0]).toBeGreaterThan(30);
   expect(readyAfter[16]).toBeLessThan(readyAfter[0]!);
   expect(readyAfter[15]).toBe(321);
+});
+
+it('passes the turn on after a failed load', async () => {
+  expect((await load([0, 0, 3], [3, 3, 3])).readyAfter).toEqual(['connection lost', 'connection lost', 3]);
 });
 
 it('loads every page even if the head announces fewer', async () => {
