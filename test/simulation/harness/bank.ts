@@ -79,6 +79,7 @@ function accountOf(bank: Bank, node: Node, type: 'Account' | 'Payer'): Type {
   @library.SwarmWorker({ type, inbox: type === 'Account' || bank.payerHasInbox })
   class Account {
     @library.SwarmState() private readonly credits: number[] = [];
+    @library.SwarmState() padding: string | undefined;
     @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
     @library.SwarmTask() private readonly job = new library.DurableTask((task, ms: number) =>
       task.step('work', () => node.sleep(ms)),
@@ -122,6 +123,11 @@ function accountOf(bank: Bank, node: Node, type: 'Account' | 'Payer'): Type {
     pass(message: [string, ...string[]]): void {
       if (bank.isClosed) throw new Error('closed');
       this.post(message);
+    }
+
+    @MessagePattern('pad')
+    pad(bytes: number): void {
+      this.padding = 'x'.repeat(bytes);
     }
 
     @MessagePattern('work')

@@ -60,6 +60,36 @@ describe('an outbox', () => {
     ),
   );
 
+  it.each([
+    ['has failed', 0],
+    ['is nearly full', (1 << 18) - 1_000],
+  ])('counts every crash if a sender that %s moves', (_, bytes) =>
+    withBank(
+      async (bank, world) => {
+        const names = upTo(9).map(String);
+        await Promise.all(names.map((name) => bank.call(name, 'read')));
+        await world.sleep(1_000);
+        const host = bank.hostOf('1');
+        const receiver = names.find((name) => bank.hostOf(name) !== host)!;
+        let crashes = 0;
+        bank.onCredit = (cents, node, { worker }) => {
+          if (cents === 3) return worker.fail(new Error('broken'));
+          return cents === 2 && node.sleep(1_600).then(() => (crashes++, bank.replace(node)));
+        };
+        bank.onStart = (node) =>
+          node === host ? Promise.reject(new Error('broken')) : crashes === 0 && node.sleep(1_500);
+        await bank.call('1', 'pay', [receiver, [1, 2]]);
+        await world.sleep(100);
+        await (bytes ? bank.call('1', 'pad', bytes) : bank.swarm.cast('1', 'credit', 3));
+        await world.sleep(400);
+        await world.stop(host);
+        await world.sleep(60_000);
+        expect([crashes, await bank.failing()]).toEqual([3, ['1 quarantined']]);
+      },
+      { nodes: 5, options: { maxPayloadBytes: 1 << 18 } },
+    ),
+  );
+
   it('lets a receiver unregister all of its senders', () =>
     withBank(async (bank, world) => {
       const players = ['ada', 'bob'];

@@ -57,8 +57,6 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
 
   /** True from a successful start until the activation stops. */
   readonly hasStarted: boolean;
-  /** True while the worker is starting after a move. */
-  readonly isArriving: boolean;
   readonly isEnded: boolean;
   /** True if the activation has stopped, and no node will restart the worker. */
   readonly endsRegistration: boolean;

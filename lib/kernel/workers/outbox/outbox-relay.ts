@@ -138,12 +138,20 @@ export class OutboxRelay implements OutboxControl {
   /** Called before each revision. */
   track(): void {
     const { owner, fields } = this.parts;
-    if (!owner.hasStarted) this.adopt();
+    if (!owner.hasStarted) this.adopt(this.hadNoDoubts());
     this.trackDoubts();
     // A courier takes one parcel, and `die` can still send.
     if (this.handover !== 'due' || !fields[END]?.isRetired) return;
     this.handover = 'begun';
     this.task.restartAll();
+  }
+
+  /** True if the previous activation would have saved its doubts, and saved none. */
+  private hadNoDoubts(): boolean {
+    const { state, fields, wasPaused } = this.parts;
+    // Until the first revision, `freeBytes` doesn't count the plain fields.
+    const freeBytes = state.serializer.collections!.freeBytes - state.durable!.fields.length;
+    return wasPaused && freeBytes > 2 * TASK_BYTES && !fields[SENDER]?.hasDoubts;
   }
 
   /** Lets the doubts survive a move, including those about a round that the move interrupts. */
@@ -240,14 +248,16 @@ export class OutboxRelay implements OutboxControl {
     if (fields[SENDER]) return;
     for (const [stamp, message] of messages) fields[QUEUE].set(stamp, message);
     fields[SENDER] = { id: from, stamp: messages.at(-1)![0] };
-    this.adopt();
+    this.adopt(false);
   }
 
   /**
    * Takes over the messages of another activation, which may have sent a batch to each receiver. Replaces the tasks that
    * were lost in a conflict, or canceled while the class had no outbox.
+   *
+   * @param isCertain true if that activation had no doubts
    */
-  private adopt(): void {
+  private adopt(isCertain: boolean): void {
     const { owner, state, fields } = this.parts;
     const batches = new Map<string, { count: number; last: number; at: number }>();
     for (const [stamp, { to, at }] of fields[QUEUE]) {
@@ -257,7 +267,7 @@ export class OutboxRelay implements OutboxControl {
     }
     for (const [to, { last, at }] of batches) {
       // Nodes of protocol 9 don't save their doubts, so a failed attempt counts too.
-      if (!owner.isArriving || fields[SENDER]?.hasDoubts || this.task.hasFailed(to))
+      if (!isCertain || this.task.hasFailed(to))
         this.doubts.add(to, last, state.now() - Math.max(owner.context.now() - at, 0));
       this.task.ensure(to);
     }

@@ -41,6 +41,8 @@ export interface RelayParts {
   readonly instance: object;
   /** The instance's state fields, without the checks for a task's code. */
   readonly fields: RelayFields;
+  /** See `ActivationSpec.wasPaused`. */
+  readonly wasPaused: boolean;
 }
 
 export function positionKeyOf(projection: string): symbol {

@@ -35,6 +35,8 @@ export interface ActivationSpec {
    * messages until `WorkerHost.resume` is called.
    */
   readonly isMove?: boolean;
+  /** True if `fields` comes from a paused activation, so that nothing has happened since. */
+  readonly wasPaused?: boolean;
   /**
    * An object passed to `registerLocal`, along with its handlers. Used instead of a new instance of `type`.
    */

@@ -83,7 +83,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   constructor(
     readonly owner: OwningActivation,
     instance: object,
-    spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'isMove'>,
+    spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'isMove' | 'wasPaused'>,
     loaded?: LoadedState,
   ) {
     const { revision = 0, isSaved = false } = spec;
@@ -95,7 +95,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     this.serializer = new FieldSerializer(owner, values, loaded?.collections);
     if (definition.relays)
       this.relays = new Relays(
-        { owner, state: this, instance, fields: values as RelayFields },
+        { owner, state: this, instance, fields: values as RelayFields, wasPaused: spec.wasPaused === true },
         definition.relays,
       );
     if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.isMove === true);
