@@ -114,6 +114,5 @@ function isCopy(item: unknown, original: unknown): boolean {
   return isDeepStrictEqual(item, original) || isDeepStrictEqual(item, textOf(Object(original)));
 }
 
-export function hasToJson(value: object): value is { toJSON(): unknown } {
-  return typeof (value as Fields)['toJSON'] === 'function';
-}
+export const hasToJson = (value: object): value is { toJSON(): unknown } =>
+  typeof (value as Fields)['toJSON'] === 'function';

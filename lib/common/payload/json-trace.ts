@@ -26,6 +26,14 @@ export function restoreFields(): void {
   watched.clear();
 }
 
+/** Spares watched objects, whose hidden fields would stay unlisted for good. Returns the function that undoes this. */
+function suspendFreezing(spared = new Set(), { freeze, seal, isFrozen } = Object): () => unknown {
+  const spare = (lock: typeof seal) => (one: {}) => (watched.has(one) && spared.add(one) ? one : lock(one));
+  const seemsFrozen = (one: unknown) => spared.has(one) || isFrozen(one);
+  Object.assign(Object, { freeze: spare(freeze), seal: spare(seal), isFrozen: seemsFrozen });
+  return () => Object.assign(Object, { freeze, seal, isFrozen });
+}
+
 export class JsonTrace {
   /** Each object that was reached, and what the method got in its place. */
   readonly reached = new Map<unknown, unknown>();
@@ -42,6 +50,7 @@ export class JsonTrace {
 
   /** Calls `toJSON()` so that it can read hidden fields, but doesn't find them by listing keys. */
   run(value: { toJSON(): unknown }): unknown {
+    if (!watched.has(Object)) watched.set(Object, [suspendFreezing()]);
     running.push(this);
     try {
       const subject = this.reach(value) as typeof value;
@@ -61,10 +70,8 @@ export class JsonTrace {
   /** Returns the object from which the method has read this field. A number may have become text. */
   sourceOf(key: string, item: unknown): Fields | undefined {
     const idOf = (one: unknown) => this.reached.get(one) ?? (typeof one === 'number' ? String(one) : one);
-    if (!this.sources.has(key)) {
-      const read = [...(this.reads.get(key) ?? [])].toSorted(([, a], [, b]) => a - b);
-      this.sources.set(key, new Map(read.map(([one]) => [idOf(one[key]), one])));
-    }
+    const ranked = () => [...(this.reads.get(key) ?? [])].toSorted(([, a], [, b]) => a - b);
+    if (!this.sources.has(key)) this.sources.set(key, new Map(ranked().map(([at]) => [idOf(at[key]), at])));
     return this.sources.get(key)?.get(idOf(item));
   }
 

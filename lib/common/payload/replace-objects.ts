@@ -1,12 +1,12 @@
-import { types } from 'node:util';
+import { isArrayBuffer, isDate, isMap, isSet } from 'node:util/types';
 
 export type Fields = Readonly<Record<string, unknown>>;
+/** Returns an object's replacement. `inside` returns the object with its own values replaced. */
+type Replace = (value: Fields, inside: () => object) => unknown;
 
 /** False for primitives, dates, and binary data. */
-export function hasFields(value: unknown): value is Fields {
-  if (typeof value !== 'object' || value === null) return false;
-  return !ArrayBuffer.isView(value) && !types.isDate(value) && !types.isArrayBuffer(value);
-}
+export const hasFields = (one: unknown): one is Fields =>
+  typeof one === 'object' && one !== null && !ArrayBuffer.isView(one) && !isDate(one) && !isArrayBuffer(one);
 
 /** Returns a shallow copy with the same class and these changes, or the object itself if there are none. */
 export function copyWith(object: object, changes: Array<[string, unknown]>, enumerable = true): object {
@@ -18,16 +18,12 @@ export function copyWith(object: object, changes: Array<[string, unknown]>, enum
 
 /** Maps the items of an array, a Set, or a Map, and copies it only if one changes. Returns `undefined` for other objects. */
 export function mapItems(value: object, map: (item: unknown, at: number) => unknown): object | undefined {
-  if (!Array.isArray(value) && !types.isSet(value) && !types.isMap(value)) return undefined;
+  if (!Array.isArray(value) && !isSet(value) && !isMap(value)) return undefined;
   const before: unknown[] = [...value];
   const after = before.map(map);
   if (after.every((item, at) => Object.is(item, before[at]))) return value;
-  if (types.isMap(value)) return new Map(after as Array<[unknown, unknown]>);
-  return types.isSet(value) ? new Set(after) : after;
+  return isMap(value) ? new Map(after as Array<[unknown, unknown]>) : isSet(value) ? new Set(after) : after;
 }
-
-/** Returns an object's replacement. `inside` returns the object with its own values replaced. */
-type Replace = (value: Fields, inside: () => object) => unknown;
 
 /** Replaces objects inside a value without changing the original. Only their containers are copied. */
 export function replaceObjects(value: unknown, replace: Replace, known = new Map()): unknown {

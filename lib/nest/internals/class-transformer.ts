@@ -6,12 +6,10 @@ import { type ClassRules, running } from '../../common/payload/json-trace.js';
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
 import { messageOf } from '../../common/errors/thrown.js';
 
-/** `TransformationType.CLASS_TO_PLAIN` */
-const TO_PLAIN = 1;
+const TO_PLAIN = 1; // TransformationType.CLASS_TO_PLAIN
 const PACKAGES = ['class-transformer', '@nestjs/class-transformer'];
 const NO_RULES: ClassRules = { getters: [], ruleOf: () => undefined, typeOf: () => undefined };
 const observed = new WeakSet<MetadataStorage>();
-
 /** The package has a storage for each module format. The one in use is the one that sees this class's decorator. */
 class Probe {}
 

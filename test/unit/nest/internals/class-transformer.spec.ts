@@ -459,3 +459,25 @@ it.each([false, true])('applies @Type() to plain objects that toJSON() moves (fr
     own: { ...new Account() },
   });
 });
+
+it.each(['freeze', 'seal'] as const)('leaves entities whole if toJSON() calls %s() on them', (lock) => {
+  const original = Object[lock];
+  function lockAll<T>(value: T): T {
+    if (!Object.isFrozen(value)) Object.values(Object[lock as 'seal'](value) as object).forEach(lockAll);
+    return value;
+  }
+  class Member {
+    @Exclude() hash = 'secret';
+    account = new Account();
+    sponsor: unknown = lock === 'freeze' ? this : null;
+    toJSON() {
+      return Object.freeze({ ...lockAll(this), sponsor: 1 });
+    }
+  }
+  const member = new Member();
+  const fields = () => [member, member.account].map((one) => Object.getOwnPropertyDescriptors(one));
+  const before = fields();
+  expect(copy(member)).toStrictEqual({ account: ACCOUNT, sponsor: 1 });
+  expect(fields()).toStrictEqual(before);
+  expect(Object[lock]).toBe(original);
+});
