@@ -60,6 +60,8 @@ export class StoredGroups {
     private readonly parts: StoredGroupsParts,
     private readonly storeConnection: StoreConnection,
     private readonly statuses: ReadonlyMap<string, GroupStatus>,
+    /** See `StoreSaver.saveGroups`. */
+    private readonly saveGroups: (row: Row, state: SavedStateSource) => Promise<boolean>,
   ) {}
 
   /** True if the worker's row needs the mark that wakes it. See `StoredMembers`. */
@@ -159,6 +161,8 @@ export class StoredGroups {
     }
     const state = isCurrent() && stateOf();
     if (!state) return false;
+    // A new revision would outdate the move, which would have to start over.
+    if (state.isHandedOver && state.revision > 0) return this.saveGroups(row, state);
     state.renew();
     return new Promise((resolve) =>
       state.whenSaved(

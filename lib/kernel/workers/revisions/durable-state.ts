@@ -127,6 +127,8 @@ export interface SavedStateSource {
   readonly waitingCount: number;
   /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
   readonly lastSavedAt: number | undefined;
+  /** See `DurableStateOwner.isHandedOver`. */
+  readonly isHandedOver?: boolean;
   /** Marks every revision up to and including `revision` as saved, and sends the messages waiting on them. */
   markSaved(revision: number): void;
   /** Forces a new revision, even if the state is unchanged, so that it supersedes all existing replicas. */
@@ -417,6 +419,10 @@ export class DurableState implements SavedStateSource {
     } catch (error) {
       rolledBack(error);
     }
+  }
+
+  get isHandedOver(): boolean {
+    return this.owner.isHandedOver === true;
   }
 
   renew(): void {
