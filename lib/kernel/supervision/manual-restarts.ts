@@ -101,6 +101,10 @@ export class ManualRestarts {
 
   constructor(private readonly parts: ManualRestartsParts) {}
 
+  private get isLeaving(): boolean {
+    return this.parts.membership.members.self.status === 'leaving';
+  }
+
   /** True if an operator has paused this local worker. */
   isPaused(row: Row): boolean {
     return this.pauses.has(row);
@@ -176,7 +180,10 @@ export class ManualRestarts {
     if (rows.phaseOf(row) === 'running') {
       const objection = this.objectionTo(row);
       // A leaving node restarts nothing, and its drain can take longer than the request waits.
-      if (objection === CHANGING) this.parts.rebalancer.expedite(name);
+      if (objection === CHANGING && this.isLeaving) {
+        await this.finishSteps(name, isOwn);
+        this.parts.rebalancer.expedite(name);
+      }
       if (objection) return objection;
       await this.finishSteps(name, isOwn);
       wasIdle = await this.finishHandlers(row);
@@ -287,8 +294,7 @@ export class ManualRestarts {
         outcome: 'refused',
         reason: 'its state is neither replicated nor stored, so it would be lost',
       };
-    if (membership.members.self.status === 'leaving' || this.parts.rebalancer.isArriving(name))
-      return CHANGING;
+    if (this.isLeaving || this.parts.rebalancer.isArriving(name)) return CHANGING;
     if (membership.stall.isStalled || isContested(name))
       return { outcome: 'later', reason: 'it may be running on two nodes' };
     if (memory.isCritical())
@@ -344,8 +350,9 @@ export class ManualRestarts {
 
   /** Undoes `finishSteps` and `finishHandlers`, unless a move or a drain now relies on the pause. */
   private resume(row: Row): void {
-    const { host, membership, rebalancer, isMoving } = this.parts;
-    if (isMoving(row) || membership.members.self.status === 'leaving') return;
+    const { host, rebalancer, isMoving } = this.parts;
+    if (this.isLeaving) rebalancer.expedite(row.name);
+    if (isMoving(row) || this.isLeaving) return;
     host.resume(row.name);
     // This releases the steps, unless a move is waiting for them too.
     rebalancer.checkPlacement(row);
