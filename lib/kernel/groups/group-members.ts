@@ -16,6 +16,7 @@ import { RegistryIndex } from '../registry/registry-index.js';
 import { Row, RowStatus } from '../registry/row.js';
 import type { DueReminders } from '../sleep/due-reminders.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
+import type { OutdatedGroups } from './outdated-groups.js';
 
 export const MEMBERS_TOPIC = 'sleeping-members';
 
@@ -62,7 +63,10 @@ export class GroupMembers implements MemberSource {
   private hasRegistry = false;
   private isReviewing = false;
 
-  constructor(private readonly parts: GroupMembersParts) {}
+  constructor(
+    private readonly parts: GroupMembersParts,
+    readonly outdated: OutdatedGroups,
+  ) {}
 
   /** True if group messages are waiting for a search that hasn't failed. */
   get isSearching(): boolean {
@@ -80,6 +84,10 @@ export class GroupMembers implements MemberSource {
     for (const row of this.sleepers.membersOf(group))
       if (this.isAsleep(row) && !index.get(row.name)?.groups.includes(group)) members.push(row);
     return members;
+  }
+
+  inDoubt(group: string, members: readonly Row[]): ReadonlySet<string> | undefined {
+    return this.outdated.inDoubt(group, members);
   }
 
   hasSleeper(name: string): boolean {
@@ -169,7 +177,7 @@ export class GroupMembers implements MemberSource {
   }
 
   /** True if some node, even a leaving one, saves the type's members without the mark. */
-  private maySleep(type: string): boolean {
+  maySleep(type: string): boolean {
     const { members } = this.parts;
     return [members.self, ...members.peers()].some(
       ({ info: { store } }) => store?.types.includes(type) && !store.resident?.includes(type),

@@ -89,6 +89,12 @@ export class RegistryIndex {
     return this.byGroup.get(group) ?? [];
   }
 
+  /** Like `membersOf`, for the lower-ranking rows. It scans all of them. */
+  *shadowedMembersOf(group: string): IterableIterator<Row> {
+    for (const rows of this.shadowed.values())
+      for (const row of rows) if (row.groups.includes(group)) yield row;
+  }
+
   groupNames(): string[] {
     return [...this.byGroup.keys()];
   }

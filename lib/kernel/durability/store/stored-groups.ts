@@ -100,6 +100,27 @@ export class StoredGroups {
   }
 
   /**
+   * Takes the store's groups if another node has claimed the worker. Resolves to false if the row's groups changed during the read.
+   *
+   * @throws StoreError
+   */
+  async adoptIfTaken({ name, groups }: Row): Promise<boolean> {
+    const { self, rows, missingRows } = this.parts;
+    const found = await this.storeConnection.searches.add({ name });
+    const row = rows.get(name);
+    if (!row || !found?.revision || found.registration !== row.registration || found.node === self)
+      return true;
+    const claim = this.statuses.get(name)?.claim;
+    // A restart has a newer token, but hasn't read the store yet.
+    const willLoad =
+      claim === undefined && !row.isRunningOrPrepared && !missingRows.earlierRelease.has(found.node);
+    if (!willLoad && found.fence <= (claim ?? row.fence)) return true;
+    if (row.groups !== groups) return false;
+    this.adopt(row, found.groups);
+    return true;
+  }
+
+  /**
    * Adds a local worker to a group or removes it.
    *
    * @throws StoreError

@@ -1,5 +1,5 @@
 // Gives a worker the group changes that its successor acknowledged while this node was stalled. The older activation can win
-// their conflict, and without a store, only the loser's row has those changes.
+// their conflict, and unless the worker has been stored, only the loser's row has those changes.
 import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
@@ -9,14 +9,14 @@ export class MissedGroups {
   private readonly common = new WeakMap<Row, readonly string[]>();
 
   constructor(
-    private readonly parts: Pick<HandoffParts, 'membership' | 'index' | 'rows' | 'isStored'>,
+    private readonly parts: Pick<HandoffParts, 'membership' | 'index' | 'rows' | 'durability'>,
     private readonly moves: Pick<OutgoingMoves, 'has'>,
   ) {}
 
   /** True while a worker may have a successor whose row hasn't arrived. */
   areUnknown(row: Row): boolean {
-    const { membership, isStored } = this.parts;
-    return row.isRunning && !row.isPinned && !isStored(row.type) && membership.stall.isStalled;
+    const { membership, durability } = this.parts;
+    return row.isRunning && !row.isPinned && membership.stall.isStalled && !durability.loadsGroups(row);
   }
 
   /** Called immediately when a name has another row, because the stall may end before the conflict is checked. */

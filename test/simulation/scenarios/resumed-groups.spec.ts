@@ -1,0 +1,114 @@
+// Workers change their groups while their former host is paused. Every node sends to those groups while it resumes (guarantee P18).
+import { describe, expect, it } from 'vitest';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { outcomeOf, partsOf } from '../harness/notebook.js';
+import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+const NAMES = Array.from({ length: 9 }, (_, at) => `w${at}`);
+const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 2) }, (_, at) => at + 1);
+const EVENTS = ['nothing', 'a new node', 'a deploy'] as const;
+const fields = [{ key: 'count', name: 'count' }];
+const KINDS = {
+  stored: { fields, isStored: true },
+  sleeping: { fields, isStored: true, idleMs: 600_000 },
+  replicated: { fields },
+  stateless: {},
+  'never saved': { isStored: true },
+} satisfies Record<string, Partial<WorkerDefinition>>;
+type Kind = keyof typeof KINDS;
+
+/** Pauses a node, and moves every worker from the group "left" to "joined". */
+async function changeDuringPause(kind: Kind, seed: number, meanwhile?: (typeof EVENTS)[number]) {
+  const handled: Array<{ name: string; pattern: string; data: unknown }> = [];
+  const member = workerType('Member', {
+    ...KINDS[kind],
+    create: () => ({ count: 0 }),
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke(instance, data, { worker: { name } }) {
+        handled.push({ name, pattern, data });
+        return ++(instance as { count: number }).count;
+      },
+    }),
+  });
+  const swarm = new SimulatedSwarm({
+    seed,
+    hasDatabase: member.isStored === true,
+    definitions: () => new Map([['Member', member]]),
+  });
+  await swarm.form(3);
+  const [paused, peer] = swarm.nodes as [SimulatedNode, SimulatedNode];
+  const forAll = (work: (name: string) => Promise<unknown>) => swarm.settle(Promise.all(NAMES.map(work)));
+  const callOf = (pattern: string, data = '') => ({ pattern, data, timeoutMs: 15_000, chain: [] });
+  await forAll((name) => peer.kernel.register(name, 'Member', undefined, {}));
+  await forAll((name) => peer.kernel.call(name, callOf('first')));
+  await forAll((name) => peer.kernel.joinGroup('left', name));
+  await swarm.advance(1_000);
+  expect(NAMES.some((name) => partsOf(paused).rows.get(name))).toBe(true);
+  swarm.pause(paused);
+  await swarm.advance(10_000);
+  if (meanwhile === 'a new node') await swarm.settle(swarm.boot().started);
+  await swarm.advance(5_000);
+  await forAll((name) => peer.kernel.joinGroup('joined', name));
+  await forAll((name) => peer.kernel.leaveGroup('left', name));
+  if (kind === 'sleeping')
+    for (const { host, rows } of swarm.nodes.slice(1).map(partsOf))
+      await forAll(async (name) => rows.get(name) && host.sleepEarly(name));
+  const replaced = meanwhile === 'a deploy' ? swarm.nodes.slice(1) : [];
+  for (const node of replaced) {
+    await swarm.settle(swarm.boot().started);
+    await swarm.settle(swarm.stop(node));
+  }
+  const senders = swarm.nodes.filter((node) => !replaced.includes(node));
+  await swarm.advance(5_000);
+  /** Resolves to the names that have an outcome, or to the error's code. */
+  const callGroup = ({ kernel }: SimulatedNode, group: string, data?: string) =>
+    outcomeOf(
+      kernel.multiCall(group, callOf(group, data)).then((all) => all.map(({ row }) => row.name).toSorted()),
+    );
+  return { swarm, senders, paused, peer, handled, callGroup };
+}
+
+describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
+  it.each(SEEDS.flatMap((seed) => EVENTS.map((event) => [seed, event] as const)))(
+    'get the messages of their current groups only (seed %i, %s during the pause)',
+    async (seed, meanwhile) => {
+      const { swarm, senders, paused, handled, callGroup } = await changeDuringPause(kind, seed, meanwhile);
+      const wrong: string[] = [];
+      const calls: Array<Promise<void>> = [];
+      const poll = async (node: SimulatedNode, group: string, id: string, expected: string[]) => {
+        const names = String(await callGroup(node, group, id));
+        if (names !== String(expected)) wrong.push(`${id}: "${group}" has ${names}`);
+      };
+      swarm.resume(paused);
+      for (let ms = 0, stepMs = 1; ms < 4_000; ms += stepMs, stepMs = Math.ceil(ms / 25)) {
+        for (const node of senders) {
+          const id = `${node.key} at ${ms} ms`;
+          node.kernel.publish('left', 'left', id);
+          calls.push(poll(node, 'left', id, []));
+          if (kind !== 'sleeping') calls.push(poll(node, 'joined', id, NAMES));
+        }
+        await swarm.advance(stepMs);
+      }
+      await swarm.settle(Promise.all(calls));
+      expect(wrong.slice(0, 5)).toEqual([]);
+      expect(handled.filter(({ pattern }) => pattern === 'left')).toEqual([]);
+      expect(new Set(handled.map((one) => JSON.stringify(one))).size).toBe(handled.length);
+    },
+  );
+});
+
+it("fails only the affected groups' calls while the resumed node can't read the store", async () => {
+  const { swarm, paused, peer, handled, callGroup } = await changeDuringPause('sleeping', 1);
+  for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
+  swarm.resume(paused);
+  await swarm.advance(3_000);
+  for (const node of [paused, peer]) {
+    expect(await swarm.settle(callGroup(node, 'left'))).toMatch(/TIMEOUT/);
+    expect(await swarm.settle(callGroup(node, 'other'))).toEqual([]);
+  }
+  swarm.database.unreachable.clear();
+  expect(await swarm.settle(callGroup(peer, 'left'))).toEqual([]);
+  expect(handled.filter(({ pattern }) => pattern === 'left')).toEqual([]);
+});
