@@ -1,5 +1,5 @@
 // A group whose members get messages only through it, so nothing else wakes them. In each round, one node publishes to the
-// group and then calls it.
+// group and then calls it. Meanwhile, the members join and leave a second group.
 import { Inject, Injectable, type Type } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
 import type { SwarmCluster, SwarmWorkerOptions, WorkerContext } from '../../../lib/index.js';
@@ -7,6 +7,7 @@ import type { Plan } from './plan.js';
 import type { Node } from './world.js';
 
 export const GROUP = 'site';
+const SHIFT = 'shift';
 const MEMBERS = Array.from({ length: 6 }, (_, index) => `member-${index}`);
 /** Each round has its own pattern, because that's all that a `message-dropped` event says about a message. */
 const PATTERNS = Array.from({ length: 128 }, (_, index) => `note-${index}`);
@@ -29,6 +30,9 @@ export class Groups {
   /** The messages in each member's state, when it last handled one. */
   readonly kept = new Map<string, readonly number[]>();
   private readonly rounds: Round[] = [];
+  /** Whether each member is in the second group. It's missing while a change is unacknowledged, which can be for good. */
+  private readonly shifts = new Map(MEMBERS.map((name) => [name, false]));
+  private readonly failedChanges: string[] = [];
 
   constructor(
     private readonly plan: Pick<Plan, 'groups' | 'start' | 'build'>,
@@ -109,6 +113,29 @@ export class Groups {
       (error: unknown) => new Map(MEMBERS.map((name) => [name, error])),
     );
     return [...round.errors.values()].filter(Boolean);
+  }
+
+  /** Adds each member to the second group, or removes it. */
+  changeShifts({ app, library }: Node): void {
+    const groups = app!.get(library.SwarmGroups);
+    for (const [name, isOn] of [...this.shifts]) {
+      this.shifts.delete(name);
+      groups[isOn ? 'leave' : 'join'](SHIFT, name).then(
+        () => this.shifts.set(name, !isOn),
+        (error: unknown) => this.failedChanges.push(`failed: a group change of "${name}": ${String(error)}`),
+      );
+    }
+  }
+
+  /** Call it once the faults have ended. */
+  shiftViolations({ app, library }: Node, noFailures: boolean): string[] {
+    const members = app!.get(library.SwarmGroups).members(SHIFT);
+    const found = new Set(members.map(({ name }) => name));
+    const undone = [...this.shifts].filter(([name, isOn]) => found.has(name) !== isOn);
+    return [
+      ...undone.map(([name, isOn]) => `undone: "${name}" ${isOn ? 'joined' : 'left'} a group`),
+      ...(noFailures ? this.failedChanges : []),
+    ];
   }
 
   /** @param isGraceful true if no node or link has failed, so even reported messages must stay in order */

@@ -90,6 +90,7 @@ class GuaranteeRun {
   private sagaViolations: string[] = [];
   private bookViolations: string[] = [];
   private deviceViolations: string[] = [];
+  private shiftViolations: string[] = [];
   private orphanViolations: string[] = [];
 
   constructor(
@@ -182,6 +183,7 @@ class GuaranteeRun {
       ...this.bookViolations,
       ...this.deviceViolations,
       ...(this.groups?.violations(this.guarantee === 'deploy') ?? []),
+      ...this.shiftViolations,
       ...this.orphanViolations,
       ...alarms.map((name) => `alarm: state-lost for "${name}"`),
     ];
@@ -235,6 +237,8 @@ class GuaranteeRun {
     await this.finishBacklog();
     await this.forEachName((name) => this.readFinal(name));
     await this.groups?.send(world.alive[0]!);
+    const isSmooth = this.guarantee === 'deploy' && this.checks().noFailures && plan.slow === 'none';
+    if (this.groups) this.shiftViolations = this.groups.shiftViolations(world.alive[0]!, isSmooth);
     if (plan.build === 'current') this.orphanViolations = world.alive.flatMap(orphansOn);
     if (this.devices) this.deviceViolations = await this.devices.violations();
     if (this.outside.books) this.bookViolations = await this.outside.books.violations();
@@ -264,6 +268,8 @@ class GuaranteeRun {
       const rounds = this.guarantee === 'deploy' && this.plan.slow === 'none' ? 30 : 2;
       for (let sent = 0; sent < rounds && !node.isStopping && !node.isGone; sent++) {
         void groups.send(node);
+        // The latest release can undo a change, or fail calls because of it.
+        if (this.plan.build === 'current') groups.changeShifts(node);
         await world.sleep(20 * random());
       }
     }
