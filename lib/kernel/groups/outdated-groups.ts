@@ -1,6 +1,6 @@
-// Keeps group messages from following the groups that a node's rows had before it stalled (guarantee P18). Successors may have
-// changed them, and may be asleep by now, so only that node can find out. Until it has, it warns each peer that links to it,
-// ahead of its rows. Every node then holds the group messages for those names.
+// Keeps group messages from following the groups that a node's rows had before a stall or a partition (guarantee P18). Successors
+// may have changed them, and may be asleep by now, so only that node can find out. Until it has, it warns each peer that links
+// to it, ahead of its rows. Every node then holds the group messages for those names.
 import { messageOf } from '../../common/errors/thrown.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
 import { runSliced } from '../../common/runtime/slices.js';
@@ -23,7 +23,16 @@ export type OutdatedGroupsQuery = NodeId | null;
 
 export interface OutdatedGroupsParts extends Pick<
   RegistrationParts,
-  'self' | 'runtime' | 'logger' | 'transport' | 'membership' | 'index' | 'rows' | 'peerRows' | 'logPublisher'
+  | 'self'
+  | 'runtime'
+  | 'logger'
+  | 'transport'
+  | 'membership'
+  | 'index'
+  | 'rows'
+  | 'peerRows'
+  | 'logPublisher'
+  | 'roster'
 > {
   ask(node: NodeId, topic: string, query: OutdatedGroupsQuery, timeoutMs: number): Promise<unknown>;
   /** Gives a local worker its successor's groups. Resolves to false if it must be called again. */
@@ -37,16 +46,21 @@ export interface OutdatedGroupsParts extends Pick<
 export class OutdatedGroups {
   /** The peers whose rows are in doubt, each with a token for its latest warning. */
   private readonly peers = new Map<NodeId, object>();
-  /** The last `Stall.count` after which the local rows were updated. */
+  /** The number of links that opened while this node was on the inactive side of a partition. */
+  private reunions = 0;
+  /** The last value of `absences` after which the local rows were updated. */
   private updatedAfter = 0;
   /** The names that were between hosts when a doubt ended, and still are. */
   private readonly leftovers = new Set<string>();
 
   constructor(private readonly parts: OutdatedGroupsParts) {}
 
+  private get absences(): number {
+    return this.parts.membership.stall.count + this.reunions;
+  }
+
   private get areOwnInDoubt(): boolean {
-    const { stall } = this.parts.membership;
-    return stall.count !== this.updatedAfter || stall.isStalled;
+    return this.absences !== this.updatedAfter || this.parts.membership.stall.isStalled;
   }
 
   /** See `MemberSource.inDoubt`. */
@@ -67,7 +81,11 @@ export class OutdatedGroups {
 
   /** The warning shares a lane with the log, which the peer has yet to request. */
   nodeLinked(peer: NodeId): void {
-    const { self, transport } = this.parts;
+    const { self, transport, roster, logPublisher } = this.parts;
+    if (roster?.isActive === false && logPublisher.log.table.size > 0 && !this.areOwnInDoubt) {
+      this.reunions++;
+      void this.updateOwn();
+    }
     if (this.areOwnInDoubt && protocolHas(transport.protocolOf(peer) ?? 0, 'outdatedGroups'))
       void this.ask(peer, self);
   }
@@ -77,9 +95,10 @@ export class OutdatedGroups {
     return this.areOwnInDoubt ? null : this.parts.logPublisher.log.seq;
   }
 
-  async stallEnded(): Promise<void> {
-    const { runtime, membership, rows, index, resolved } = this.parts;
-    const { count } = membership.stall;
+  /** Called when a stall or a partition has ended. */
+  async updateOwn(): Promise<void> {
+    const { runtime, rows, index, resolved } = this.parts;
+    const count = this.absences;
     resolved();
     const names: string[] = [];
     const visit = ({ name, groups, isPinned }: Row): void => {
@@ -87,12 +106,12 @@ export class OutdatedGroups {
     };
     await new Promise<void>((done) => runSliced(runtime, [...rows.values()], visit, done));
     for (let batch of batched(names, () => 0, BATCH))
-      for (let attempt = 0; batch.length > 0 && count === membership.stall.count; attempt++) {
+      for (let attempt = 0; batch.length > 0 && count === this.absences; attempt++) {
         await (attempt > 0 ? this.backOff(attempt) : new Promise<void>((done) => runtime.deferSlice(done)));
         const areDone = await Promise.all(batch.map((name) => this.update(name)));
         batch = batch.filter((_, at) => !areDone[at]);
       }
-    if (count !== membership.stall.count) return;
+    if (count !== this.absences) return;
     this.updatedAfter = count;
     await this.doubtEnded();
   }

@@ -19,7 +19,12 @@ const KINDS = {
 type Kind = keyof typeof KINDS;
 
 /** Pauses a node, and moves every worker from the group "left" to "joined". */
-async function changeDuringPause(kind: Kind, seed: number, meanwhile?: (typeof EVENTS)[number]) {
+async function changeDuringPause(
+  kind: Kind,
+  seed: number,
+  meanwhile?: (typeof EVENTS)[number],
+  separate = (swarm: SimulatedSwarm, node: SimulatedNode) => swarm.pause(node),
+) {
   const handled: Array<{ name: string; pattern: string; data: unknown }> = [];
   const member = workerType('Member', {
     ...KINDS[kind],
@@ -46,7 +51,7 @@ async function changeDuringPause(kind: Kind, seed: number, meanwhile?: (typeof E
   await forAll((name) => peer.kernel.joinGroup('left', name));
   await swarm.advance(1_000);
   expect(NAMES.some((name) => partsOf(paused).rows.get(name))).toBe(true);
-  swarm.pause(paused);
+  separate(swarm, paused);
   await swarm.advance(10_000);
   if (meanwhile === 'a new node') await swarm.settle(swarm.boot().started);
   await swarm.advance(5_000);
@@ -112,3 +117,20 @@ it("fails only the affected groups' calls while the resumed node can't read the 
   expect(await swarm.settle(callGroup(peer, 'left'))).toEqual([]);
   expect(handled.filter(({ pattern }) => pattern === 'left')).toEqual([]);
 });
+
+it.each(SEEDS.flatMap((seed) => [true, false].map((hasStore) => [seed, hasStore] as const)))(
+  'wakes no former member when a partition heals (seed %i, store on both sides: %s)',
+  async (seed, hasStore) => {
+    const { swarm, handled } = await changeDuringPause('sleeping', seed, 'nothing', (all, { key }) => {
+      for (const other of all.nodes.slice(1)) all.network.cut(key, other.key);
+      if (!hasStore) all.database.unreachable.add(key);
+    });
+    swarm.network.heal();
+    swarm.database.unreachable.clear();
+    for (let ms = 0; ms < 12_000; ms += 2) {
+      for (const { kernel } of swarm.nodes.slice(1)) kernel.publish('left', 'left', ms);
+      await swarm.advance(2);
+    }
+    expect(handled.filter(({ pattern }) => pattern === 'left').length).toBe(0);
+  },
+);
