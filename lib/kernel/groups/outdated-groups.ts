@@ -68,8 +68,9 @@ export class OutdatedGroups {
     const { areOwnInDoubt, peers, leftovers } = this;
     if (!areOwnInDoubt && peers.size === 0 && leftovers.size === 0) return undefined;
     const { self, index, membership } = this.parts;
-    // This node's copies of its peers' rows are outdated too.
-    if (membership.stall.isStalled) return new Set(members.map(({ name }) => name));
+    // This node's copies of its peers' rows are outdated too. Only it can change the groups of its local objects.
+    if (membership.stall.isStalled)
+      return new Set(members.flatMap(({ name, node, isPinned }) => (isPinned && node === self ? [] : name)));
     const mayBeOutdated = (row: Row): boolean =>
       this.isBetweenHosts(row) ||
       (!row.isPinned && (row.node === self ? areOwnInDoubt : peers.has(row.node)));

@@ -23,7 +23,7 @@ async function changeDuringPause(
   kind: Kind,
   seed: number,
   meanwhile?: (typeof EVENTS)[number],
-  separate = (swarm: SimulatedSwarm, node: SimulatedNode) => swarm.pause(node),
+  separate = (swarm: SimulatedSwarm, node: SimulatedNode): unknown => swarm.pause(node),
 ) {
   const handled: Array<{ name: string; pattern: string; data: unknown }> = [];
   const member = workerType('Member', {
@@ -51,7 +51,7 @@ async function changeDuringPause(
   await forAll((name) => peer.kernel.joinGroup('left', name));
   await swarm.advance(1_000);
   expect(NAMES.some((name) => partsOf(paused).rows.get(name))).toBe(true);
-  separate(swarm, paused);
+  await separate(swarm, paused);
   await swarm.advance(10_000);
   if (meanwhile === 'a new node') await swarm.settle(swarm.boot().started);
   await swarm.advance(5_000);
@@ -134,3 +134,16 @@ it.each(SEEDS.flatMap((seed) => [true, false].map((hasStore) => [seed, hasStore]
     expect(handled.filter(({ pattern }) => pattern === 'left').length).toBe(0);
   },
 );
+
+it('reports on a local object that disconnects while its resumed node catches up', async () => {
+  const { swarm, paused, callGroup } = await changeDuringPause('stored', 1, 'nothing', async (all, node) => {
+    await all.settle(node.kernel.registerLocal('device', workerType('Session'), {}));
+    await all.settle(node.kernel.joinGroup('fleet', 'device'));
+    all.pause(node);
+  });
+  swarm.resume(paused);
+  const [names] = await swarm.settle(
+    Promise.all([callGroup(paused, 'fleet'), paused.kernel.unregister('device')]),
+  );
+  expect(names).toEqual(['device']);
+});
