@@ -16,6 +16,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import type { Row } from '../registry/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
+import type { RowAcks } from '../registration/row-acks.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
@@ -62,6 +63,7 @@ export class GroupChanges {
 
   constructor(
     private readonly parts: GroupChangesParts,
+    private readonly rowAcks: RowAcks,
     /** See `IncomingMoves.changeableBy`. */
     private readonly incoming: (name: string, asker: NodeId) => IncomingRow | undefined,
     /** See `Registrar.awaitRow`. */
@@ -166,6 +168,8 @@ export class GroupChanges {
       if (joins) this.warnIfSleepy(row, group);
       const saving = durability.changeGroup(row, group, joins, deadline);
       if (saving !== true) return this.whenSaved(saving, row, change, deadline);
+      // A local object's groups end with its node, and the next start repeats a start's changes.
+      if (!row.isPinned && (row.isRunning || !isOwn)) return this.whenReplicated(row, asker, deadline, isOwn);
     }
     return this.whenSent();
   }
@@ -246,6 +250,20 @@ export class GroupChanges {
       return false;
     rows.changeGroup(row, group, joins);
     return this.whenSent();
+  }
+
+  /**
+   * Resolves to true once peers have the change of a worker without a store, or to false if a successor may need it instead.
+   *
+   * @throws OperationTimeoutError
+   */
+  private async whenReplicated(row: Row, asker: NodeId, deadline: number, isOwn: boolean): Promise<boolean> {
+    const { self, index, membership, completeness } = this.parts;
+    await this.rowAcks.acknowledged(row, deadline, asker === self ? undefined : asker);
+    // A conflict may be waiting for the worker's own change.
+    if (isOwn) return true;
+    const isInformed = !row.isSuspended || (completeness.isComplete && !membership.stall.isStalled);
+    return isInformed && (index.get(row.name) ?? row).node === self;
   }
 
   private whenSent(): Promise<boolean> {

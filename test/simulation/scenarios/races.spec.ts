@@ -125,7 +125,10 @@ it('restarts an orphan whose row was replaced during a failed attempt', async ()
   let isAttempting = false;
   swarm.losesFrames = true;
   loses = (to, frame) => (to === B || to === C) && carriesRows(frame);
-  await swarm.settle(client.kernel.joinGroup('group', name));
+  void Promise.allSettled([a.kernel.joinGroup('group', name)]);
+  expect(await swarm.scheduler.runUntil(() => client.kernel.lookup(name)?.groups.length === 1, 100)).toBe(
+    true,
+  );
   swarm.crash(a);
   loses = (_to, { kind }) => {
     // The attempt waits for a reply to this query until it times out.

@@ -1,0 +1,35 @@
+// Without a store, only the registry has a worker's groups. Its host changes them while it's out of touch.
+import { expect, it } from 'vitest';
+import { staticQuorumRing } from '../../../lib/index.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+
+it('acknowledges no change that only a failing host has', async () => {
+  const { swarm, host, successor, third } = await startNotebook({});
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  let isAcknowledged = false;
+  void outcomeOf(host.kernel.joinGroup('g', NAME).then(() => (isAcknowledged = true)));
+  await swarm.advance(500);
+  expect(isAcknowledged).toBe(false);
+  swarm.network.heal();
+  await swarm.advance(8_000);
+  expect([isAcknowledged, swarm.visibleRow(third, NAME)!.groups]).toEqual([true, ['g']]);
+});
+
+it.each(['pause', 'partition'])(
+  "passes a change on to a quorum worker's successor after a %s",
+  async (fault) => {
+    const { swarm, host, successor, third, until } = await startNotebook({
+      strategy: staticQuorumRing({ size: 2 }),
+    });
+    if (fault === 'pause') swarm.pause(host);
+    else for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    if (fault === 'pause') swarm.resume(host);
+    await until(() => partsOf(host).rows.get(NAME)?.isSuspended === true);
+    const joined = host.kernel.joinGroup('g', NAME);
+    swarm.network.heal();
+    await swarm.settle(joined);
+    await swarm.advance(20_000);
+    expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+  },
+);
