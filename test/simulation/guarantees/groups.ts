@@ -116,13 +116,15 @@ export class Groups {
   }
 
   /** Adds each member to the second group, or removes it. */
-  changeShifts({ app, library }: Node): void {
-    const groups = app!.get(library.SwarmGroups);
+  changeShifts(node: Node): void {
+    const groups = node.app!.get(node.library.SwarmGroups);
     for (const [name, isOn] of [...this.shifts]) {
       this.shifts.delete(name);
       groups[isOn ? 'leave' : 'join'](SHIFT, name).then(
         () => this.shifts.set(name, !isOn),
-        (error: unknown) => this.failedChanges.push(`failed: a group change of "${name}": ${String(error)}`),
+        // As for calls, nothing is promised to a caller whose own node shuts down.
+        (error: unknown) =>
+          node.isStopping || this.failedChanges.push(`failed: a group change of "${name}": ${String(error)}`),
       );
     }
   }
