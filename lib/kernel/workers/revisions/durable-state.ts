@@ -325,7 +325,7 @@ export class DurableState implements SavedStateSource {
    * @param isExposed true if the state is about to become visible outside the worker. Even an unchanged
    * initial state must then be saved, because the next activation might initialize differently (for example,
    * with a random ID).
-   * @param isStart true during and right after `onWorkerStart`. Its changes don't count in the lineage, because every activation
+   * @param isStart true after `onWorkerStart`. Its changes don't count in the lineage, because every activation
    * makes its own.
    * @throws any error from `encodeFields`
    */

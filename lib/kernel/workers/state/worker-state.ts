@@ -456,7 +456,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     if (!isDeferred) {
       // A capture that throws would also roll back.
       if (owner.isEnding) this.encodeFields();
-      durable.capture(true, !owner.hasStarted && !owner.isEnded);
+      durable.capture(true);
       this.setCheckpoint();
     }
     const queriesUpdated = isDeferred ? undefined : owner.readers?.saved();
