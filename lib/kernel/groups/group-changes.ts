@@ -259,10 +259,14 @@ export class GroupChanges {
    */
   private async whenReplicated(row: Row, asker: NodeId, deadline: number, isOwn: boolean): Promise<boolean> {
     const { self, index, membership, completeness } = this.parts;
+    const { stall } = membership;
+    const stalls = stall.count;
     await this.rowAcks.acknowledged(row, deadline, asker === self ? undefined : asker);
+    // Peers also acknowledge the log of a node whose workers they have restarted.
+    if (stall.isStalled || stall.count !== stalls) return false;
     // A conflict may be waiting for the worker's own change.
     if (isOwn) return true;
-    const isInformed = !row.isSuspended || (completeness.isComplete && !membership.stall.isStalled);
+    const isInformed = !row.isSuspended || completeness.isComplete;
     return isInformed && (index.get(row.name) ?? row).node === self;
   }
 

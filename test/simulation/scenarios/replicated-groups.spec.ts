@@ -33,3 +33,15 @@ it.each(['pause', 'partition'])(
     expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
   },
 );
+
+it('repeats a change that a pause has kept from the successor', async () => {
+  const { swarm, host, third, call } = await startNotebook({});
+  const joined = host.kernel.joinGroup('g', NAME);
+  swarm.pause(host);
+  await swarm.advance(5_000);
+  await call('add', 'second');
+  swarm.resume(host);
+  await swarm.settle(joined);
+  await swarm.advance(10_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
