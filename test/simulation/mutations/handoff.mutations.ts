@@ -61,10 +61,10 @@ export const handoffMutations: readonly Mutation[] = [
     history: unwilling,
     withinSeeds: 5,
     plant: () =>
-      replaceMethod<Drain, [number], Promise<void>>(
+      replaceMethod<Drain, [unknown, number], Promise<void>>(
         Drain,
         Drain.prototype['stopRemaining'],
-        (_, endRest, end) => endRest(end + 1_000),
+        (_, endRest, replicas, end) => endRest(replicas, end + 1_000),
       ),
   },
   {
