@@ -37,6 +37,8 @@ export interface Member {
   takesWorkers: boolean;
   /** The faults that the node has announced. It's fit if it has none. See `Fitness`. */
   faults: readonly NodeFault[];
+  /** See `StatusChangeFrame.isStalled`. */
+  isStalled: boolean;
   linked: boolean;
   /** Monotonic time when the node's latest link opened. */
   linkedAt: number;

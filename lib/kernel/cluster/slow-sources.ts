@@ -17,9 +17,10 @@ export class SlowSources {
     private readonly limitMs: number,
   ) {}
 
-  /** The addresses and providers that are worth waiting for. */
-  get awaited(): string[] {
-    return [...this.deadlines.keys()].filter((source) => this.has(source));
+  /** Returns the addresses and providers that are worth waiting for. `limitMs` can only shorten the wait. */
+  awaited(limitMs = Infinity): string[] {
+    const from = this.runtime.now() + Math.max(0, this.limitMs - limitMs);
+    return [...this.deadlines].flatMap(([source, deadline]) => (from < deadline ? source : []));
   }
 
   has(source: string): boolean {

@@ -18,6 +18,10 @@ export interface StallParts {
   readonly dialer: Pick<Dialer, 'startRoundNow' | 'isIdle' | 'lastRoundStartedAt'>;
   /** Returns true if the rows of every member and dead node that the peers know have arrived. */
   hasAllRows(): boolean;
+  /** See `Membership.hasCurrentPeer`. */
+  hasCurrentPeer(): boolean;
+  /** Tells the peers whether this node is stalled. */
+  announce(): void;
   /** See `MembershipListener.mustAgreeWith`. */
   mustAgreeWith(peer: Member, since: number): boolean;
   /** Asks a peer for the digest of its member list. */
@@ -40,7 +44,7 @@ interface Resync {
   readonly awaited: Set<NodeId>;
   /** Each peer's last digest of its member list, and how often in a row it has replied with it. */
   readonly digests: Map<NodeId, { readonly digest: number; readonly replies: number }>;
-  /** Monotonic time since which no former peer is left. */
+  /** Monotonic time since which no former peer is left, or only stalled ones. */
   aloneSince?: number;
 }
 
@@ -80,6 +84,7 @@ export class Stall {
 
   detected(now: number): void {
     this.count++;
+    const isNew = !this.resync;
     const peers = Array.from(this.parts.members.peers(), ({ info }) => info);
     const formerPeers = this.resync?.formerPeers ?? peers;
     this.resync = {
@@ -89,6 +94,7 @@ export class Stall {
       awaited: new Set(peers.map(({ id }) => id)),
     };
     this.parts.trustedUntil(-Infinity);
+    if (isNew) this.parts.announce();
   }
 
   /** Called after a round of pings. No peer suspects this node before `until`. */
@@ -128,10 +134,12 @@ export class Stall {
     const { formerPeers } = resync;
     const gone = formerPeers.filter((peer) => !this.isMember(peer));
     const hasFormerPeer = gone.length === 0 || gone.length < formerPeers.length;
-    if (!hasFormerPeer && !this.hasSearched(resync)) return;
+    const mustSearch = !hasFormerPeer || (gone.length > 0 && !parts.hasCurrentPeer());
+    if (mustSearch && !this.hasSearched(resync)) return;
     for (const { id, incarnation } of gone)
       keepLatest(this.unheard, incarnationKey(id, incarnation), true, MAX_UNHEARD);
     this.resync = undefined;
+    parts.announce();
     parts.trustedUntil(this.safeUntil);
     parts.stallEnded(hasFormerPeer);
   }

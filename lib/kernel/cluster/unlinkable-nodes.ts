@@ -50,7 +50,7 @@ export class UnlinkableNodes {
 
   /**
    * True if this node must stay `joining` because it can't link to a node that is up. False once any linked
-   * member is up, because this node then joins that member's cluster.
+   * member is up and not stalled, because this node then joins that member's cluster.
    */
   get isAny(): boolean {
     if (this.responses.size === 0 || this.parts.members.isAnyUp) return false;

@@ -58,6 +58,30 @@ export class BusyCluster {
     scheduler.schedule(scheduler.now + TICK_MS, block);
   }
 
+  /** Pauses all nodes but one, and replaces that one with a busy node. Returns the paused nodes. */
+  async replacePeerOfPaused(count: number): Promise<SimulatedNode[]> {
+    const { swarm } = this;
+    const paused = await this.form(count + 1);
+    const replaced = paused.pop()!;
+    for (const node of paused) {
+      swarm.pause(node);
+      await swarm.advance(10_000);
+    }
+    const busy = this.boot();
+    for (const { key } of paused) swarm.network.cut(key, busy.key);
+    await this.write(busy);
+    await swarm.settle(swarm.stop(replaced));
+    this.keepBusy(busy);
+    await swarm.advance(10);
+    swarm.network.heal();
+    return paused;
+  }
+
+  async resume(...nodes: SimulatedNode[]): Promise<void> {
+    for (const node of nodes) this.swarm.resume(node);
+    await this.swarm.advance(1);
+  }
+
   /** From now on, no node may declare another one down. */
   forbidVerdicts(nodes = this.swarm.alive): void {
     for (const { kernel, key } of nodes)
@@ -123,20 +147,22 @@ const SITUATIONS = {
   },
 
   async "another node resumes from a pause, and finds it in its peer's place"(cluster: BusyCluster) {
-    const { swarm } = cluster;
-    const [paused, replaced] = await cluster.form(2);
-    swarm.pause(paused!);
-    await swarm.advance(10_000);
-    const busy = cluster.boot();
-    swarm.network.cut(paused!.key, busy.key);
-    await cluster.write(busy);
-    await swarm.settle(swarm.stop(replaced!));
-    cluster.keepBusy(busy);
-    await swarm.advance(10);
-    swarm.network.heal();
-    swarm.resume(paused!);
-    await swarm.advance(1);
+    const [paused] = await cluster.replacePeerOfPaused(1);
+    await cluster.resume(paused!);
     await cluster.write(paused!);
+  },
+
+  async 'a node joins beside it and a node that resumes from a pause'(cluster: BusyCluster) {
+    const [paused] = await cluster.replacePeerOfPaused(1);
+    const fresh = cluster.boot();
+    await cluster.resume(paused!);
+    await cluster.write(fresh);
+  },
+
+  async "two nodes resume from a pause, and find it in their peer's place"(cluster: BusyCluster) {
+    const paused = await cluster.replacePeerOfPaused(2);
+    await cluster.resume(...paused);
+    await cluster.write(paused[0]!);
   },
 
   async 'its link is reset'(cluster: BusyCluster) {

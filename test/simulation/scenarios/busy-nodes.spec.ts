@@ -47,6 +47,34 @@ it("doesn't wait for a frozen process that its peers have declared down", async 
   expect(kernel.self.status).toBe('up');
 });
 
+/** Pauses all nodes, and resumes all but the first. Returns the resumed nodes. */
+async function stallBesideFrozen(cluster: BusyCluster, count: number) {
+  const { swarm } = cluster;
+  const [, ...others] = await cluster.form(count + 1);
+  for (const node of swarm.nodes) swarm.pause(node);
+  await swarm.advance(4_000);
+  await cluster.resume(...others);
+  return others;
+}
+
+it("doesn't let two stalled nodes and a new one wait for each other", async () => {
+  const cluster = new BusyCluster({ seed: 0 });
+  await stallBesideFrozen(cluster, 2);
+  await cluster.write(cluster.boot());
+  expect(cluster.violations).toEqual([]);
+});
+
+it('takes over from a stalled node that leaves while a frozen process is awaited', async () => {
+  const cluster = new BusyCluster({ seed: 0 });
+  const { swarm } = cluster;
+  const [stalled] = await stallBesideFrozen(cluster, 1);
+  const fresh = cluster.boot();
+  await swarm.advance(2_000);
+  await swarm.settle(swarm.stop(stalled!));
+  await cluster.write(fresh);
+  expect(cluster.violations, swarm.story.join('\n')).toEqual([]);
+});
+
 it("waits beyond pollMs for a busy survivor's position in a crashed node's log", async () => {
   const cluster = new BusyCluster({ seed: 0 });
   const { swarm } = cluster;

@@ -98,9 +98,9 @@ describe('Dialer', () => {
     dialer.start();
     await scheduler.advance(8_000);
     expect(dials.map(({ key }) => key)).toEqual(['h:1']);
-    expect(slow.awaited).toEqual(['test']);
+    expect(slow.awaited()).toEqual(['test']);
     dialer.dialEnded(PEER, REFUSED);
-    expect(slow.awaited).toEqual([]);
+    expect(slow.awaited()).toEqual([]);
   });
 
   it('waits only once for an address that accepts connections but never replies', async () => {
@@ -108,12 +108,12 @@ describe('Dialer', () => {
     const report = (hasReplied: boolean) => dialer.dialEnded(PEER, { kind: 'slow', message: '', hasReplied });
     report(false);
     await scheduler.advance(29_000);
-    expect(slow.awaited).toEqual(['h:1']);
+    expect(slow.awaited()).toEqual(['h:1']);
     dialer.dialEnded(PEER, { kind: 'unreachable', message: '' });
     report(false);
-    expect(slow.awaited).toEqual([]);
+    expect(slow.awaited()).toEqual([]);
     report(true);
-    expect(slow.awaited).toEqual(['h:1']);
+    expect(slow.awaited()).toEqual(['h:1']);
   });
 
   it("dials every discovered address that isn't linked, in each round", async () => {

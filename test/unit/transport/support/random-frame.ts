@@ -99,6 +99,7 @@ export function frames(random: Random): Frame[] {
       kind: FrameKind.StatusChange,
       status: random.pick(['joining', 'up', 'leaving', 'left'] as const),
       memberDigest: whole(),
+      isStalled: random.bool(),
       awaitsStore: random.pick([false, true]),
       faults: random.pick([[], ['store'], ['store', 'clock']] as const),
     },
