@@ -1,4 +1,6 @@
 // Keeps a replaced activation from changing groups, which would undo its successor's acknowledged changes.
+import { OperationTimeoutError } from '../../common/errors/index.js';
+import { messageOf } from '../../common/errors/thrown.js';
 import { withTimeout } from '../../common/runtime/with-timeout.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { ActivationContext } from '../workers/activation-context.js';
@@ -33,13 +35,16 @@ export function checkClaim(
   { self, runtime, durability, claimChecks }: AuthorParts,
   author: OwningActivation,
   deadline: number,
-): Promise<'held' | 'lost' | 'unknown'> | undefined {
+): Promise<'held' | 'lost' | OperationTimeoutError> | undefined {
   const { name, hosted, durable } = author;
   const claim = claimChecks?.isInDoubt && durability.claimOf(name);
   if (!claim) return undefined;
-  return withTimeout(runtime, deadline - runtime.now(), 'no reply', async () => {
+  const timeoutMs = deadline - runtime.now();
+  const failed = (why: string) =>
+    new OperationTimeoutError(`checking the claim of "${name}"`, timeoutMs, why);
+  return withTimeout(runtime, timeoutMs, 'no reply from the store', async () => {
     const found = await claimChecks.find(name, hosted.definition.type, () => runtime.now() < deadline, true);
-    if (found === 'skipped') return 'unknown';
+    if (found === 'skipped') return failed('the store is unavailable');
     if (author.endReason === 'moved' || author.endReason === 'drained') return 'held';
     if (found) return found.node !== self && found.fence > claim.fence ? 'lost' : 'held';
     // A save finds out whether the worker was deleted, which stops it, or its row has to be written again.
@@ -48,5 +53,5 @@ export function checkClaim(
       await new Promise<void>((resolve) => durable.whenSaved(resolve));
     }
     return author.isEnded && !author.isLastActivation ? 'lost' : 'held';
-  }).catch(() => 'unknown');
+  }).catch((error: unknown) => failed(messageOf(error)));
 }

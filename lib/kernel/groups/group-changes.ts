@@ -98,8 +98,7 @@ export class GroupChanges {
     const checking = author && !isOwn && checkClaim(this.parts, author, deadline);
     const claim = checking && (await checking);
     if (author && (claim === 'lost' || isReplaced(this.parts, author))) return this.refuse(author, group);
-    if (claim === 'unknown')
-      throw new OperationTimeoutError(`checking the claim of "${author!.name}"`, registerTimeoutMs);
+    if (claim instanceof Error) throw claim;
     while (runtime.now() < deadline) {
       if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
       const changing = this.changeHere(change, self, deadline, isOwn);

@@ -1,5 +1,6 @@
 import { NodeUnavailableError } from '../../common/errors/index.js';
 import { messageOf, inspectableError } from '../../common/errors/thrown.js';
+import { logIfUnawaited } from '../../common/runtime/log-if-unawaited.js';
 import { assertName } from './api/name-rules.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from './api/reminder-time.interface.js';
 import { WorkerContext } from './api/worker-context.js';
@@ -55,11 +56,11 @@ export class ActivationContext extends WorkerContext {
   }
 
   join(group: string): Promise<void> {
-    return this.parts.eventLoopYielder.yieldIfDue(this.changeGroup(group, 'joinGroup'));
+    return this.changeGroup(group, 'join');
   }
 
   leave(group: string): Promise<void> {
-    return this.parts.eventLoopYielder.yieldIfDue(this.changeGroup(group, 'leaveGroup'));
+    return this.changeGroup(group, 'leave');
   }
 
   async save(): Promise<void> {
@@ -159,10 +160,14 @@ export class ActivationContext extends WorkerContext {
     if (this.source.readers) ReadOnlyRun.assertWritable(this.source, method);
   }
 
-  private async changeGroup(group: string, how: 'joinGroup' | 'leaveGroup'): Promise<void> {
-    this.source.assertMayAct('change', false);
-    assertName('the group', group);
-    return this.parts.services[how](group, this);
+  private changeGroup(group: string, how: 'join' | 'leave'): Promise<void> {
+    const { services, logger, eventLoopYielder } = this.parts;
+    const change = async (): Promise<void> => {
+      this.source.assertMayAct('change', false);
+      assertName('the group', group);
+      return services[`${how}Group`](group, this);
+    };
+    return logIfUnawaited(`worker.${how}() in "${this.name}"`, logger, eventLoopYielder.yieldIfDue(change()));
   }
 
   private requestEnd(request: () => void, checkpoint?: Checkpoint): void {

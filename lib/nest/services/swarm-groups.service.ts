@@ -1,4 +1,5 @@
 import { Injectable } from '@nestjs/common';
+import { logIfUnawaited } from '../../common/runtime/log-if-unawaited.js';
 import { assertMayAct, whyUnsent } from '../../kernel/workers/handlers/call-scope.js';
 import { assertName } from '../../kernel/workers/api/name-rules.js';
 import type { GroupRef, MemberOutcome } from './group-ref.interface.js';
@@ -51,11 +52,7 @@ export class SwarmGroups {
    * @throws OperationTimeoutError after the module's `registerTimeoutMs`; the worker may have joined anyway
    */
   join(group: string, member: string | WorkerRef | OwnRef): Promise<void> {
-    return this.holder.run(async (kernel) => {
-      assertMayAct('change');
-      assertName('the group', group);
-      await kernel.joinGroup(group, nameOfTarget(member), this.refs.registrationOf(member));
-    });
+    return this.change('join', group, member);
   }
 
   /**
@@ -67,11 +64,7 @@ export class SwarmGroups {
    * @throws OperationTimeoutError after the module's `registerTimeoutMs`; the worker may have left anyway
    */
   leave(group: string, member: string | WorkerRef | OwnRef): Promise<void> {
-    return this.holder.run(async (kernel) => {
-      assertMayAct('change');
-      assertName('the group', group);
-      await kernel.leaveGroup(group, nameOfTarget(member), this.refs.registrationOf(member));
-    });
+    return this.change('leave', group, member);
   }
 
   /** Returns the members that this node knows, including those that are starting or moving, in no particular order. */
@@ -164,5 +157,14 @@ export class SwarmGroups {
         return 'error' in outcome ? { member, error: outcome.error } : { member, value: outcome.value as R };
       });
     });
+  }
+
+  private change(how: 'join' | 'leave', group: string, member: string | WorkerRef | OwnRef): Promise<void> {
+    const changed = this.holder.run(async (kernel) => {
+      assertMayAct('change');
+      assertName('the group', group);
+      await kernel[`${how}Group`](group, nameOfTarget(member), this.refs.registrationOf(member));
+    });
+    return logIfUnawaited(`SwarmGroups.${how}()`, this.holder.logger, changed);
   }
 }

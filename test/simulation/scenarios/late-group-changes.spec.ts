@@ -36,6 +36,35 @@ it.each([
   expect(await left).toBe('ERR_SWARM_NODE_UNAVAILABLE');
 });
 
+it.each(['is replaced', "can't reach the store"])(
+  'logs an unawaited change if its worker %s',
+  async (fate) => {
+    let proceed: (() => void) | undefined;
+    const { swarm, host, successor, third, send, until } = await startNotebook({
+      isStored: true,
+      handler: (pattern) => ({
+        accepts: 'message',
+        async invoke(_instance, _data, { worker }): Promise<void> {
+          if (pattern !== 'join') return;
+          await new Promise<void>((resolve) => (proceed = resolve));
+          void worker.join('g');
+          await new Promise(() => undefined);
+        },
+      }),
+    });
+    void send('join');
+    await until(() => proceed !== undefined);
+    if (fate === 'is replaced') {
+      swarm.pause(host);
+      await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+      swarm.resume(host);
+    } else for (const { key } of [host, successor, third]) swarm.database.unreachable.add(key);
+    proceed!();
+    await swarm.advance(20_000);
+    expect(swarm.story.join()).toContain(`worker.join() in "${NAME}" failed, and nothing awaited it`);
+  },
+);
+
 /** Starts a stored worker, and a local object "other". Both are in the group "g". */
 async function startAuthor() {
   let proceed: ((change: () => Promise<void>) => void) | undefined;

@@ -11,6 +11,18 @@ describe('SwarmGroups', () => {
     expect(kernel.leaveGroup).toHaveBeenCalledWith('g', 'b', undefined);
   });
 
+  it.each(['join', 'leave'] as const)('logs a failed %s() only if nothing awaits it', async (change) => {
+    const fail = () => Promise.reject(new Error('no quorum'));
+    const { groups, holder } = servicesOver([], { joinGroup: fail, leaveGroup: fail }).start();
+    const logged = vi.spyOn(holder.logger, 'error').mockReturnValue();
+    void groups[change]('g', 'a');
+    await expect(async () => await groups[change]('', 'a')).rejects.toThrow(InvalidNameError);
+    await expect(groups[change]('g', 'a')).rejects.toThrow('no quorum');
+    expect(logged.mock.calls).toEqual([
+      [`SwarmGroups.${change}() failed, and nothing awaited it: no quorum`],
+    ]);
+  });
+
   it('lists groups and members, and publishes messages', () => {
     const { groups, kernel } = servicesOver([row('a')]).start();
     expect(groups.members('g').map(({ name }) => name)).toEqual(['a']);
