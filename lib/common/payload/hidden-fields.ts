@@ -17,9 +17,8 @@ export interface HiddenFieldsSource {
 type TypeOf = (item: Fields) => ClassRules | undefined;
 
 export class HiddenFields {
-  private readonly reported = new WeakSet<object>();
-  /** The prototypes whose `toJSON()` has been tried. */
-  private readonly tried = new WeakSet<object>();
+  /** The prototypes that have been checked, each with whether it was reported. */
+  private readonly reported = new WeakMap<object, boolean>();
 
   constructor(
     private readonly refs: RefFactory,
@@ -43,19 +42,17 @@ export class HiddenFields {
   /** Called for an instance that is serialized with all of its fields. Reports those that its class hides. */
   flattened(value: object): void {
     const prototype = Object.getPrototypeOf(value) as object;
-    if (!this.source || this.reported.has(prototype)) return;
-    const json = hasToJson(value) && !this.tried.has(prototype) && this.tryToJson(value, prototype);
+    if (!this.source || this.reported.get(prototype)) return;
+    const json = hasToJson(value) && !this.reported.has(prototype) && this.tryToJson(value, prototype);
     const rules = this.source.rulesOf?.(value);
     const hides = (key: string) => rules?.ruleOf(key) === 'hidden' || (json && json[key] === undefined);
     const keys = Object.keys(value).filter((key) => hides(key) && (value as Fields)[key] !== undefined);
-    if (keys.length === 0) return;
-    this.reported.add(prototype);
-    this.source.exposed(value.constructor?.name || 'anonymous', keys);
+    this.reported.set(prototype, keys.length > 0);
+    if (keys.length > 0) this.source.exposed(value.constructor?.name || 'anonymous', keys);
   }
 
   /** Calls `toJSON()` on a copy, because some implementations delete fields from their object. */
   private tryToJson(value: object, prototype: object): Fields | undefined {
-    this.tried.add(prototype);
     try {
       return [Object.setPrototypeOf(structuredClone(value), prototype).toJSON()].find(hasFields);
     } catch {
@@ -68,7 +65,7 @@ export class HiddenFields {
   private visibleFields(form: Fields, origin: Fields, declared?: ClassRules, trace?: JsonTrace): Fields {
     const own = this.source?.rulesOf?.(origin);
     const foreign = declared === own ? undefined : declared;
-    const visible = Object.keys(form).flatMap((key) => {
+    const visible = Object.keys(form).map((key) => {
       const converted = trace?.converted.get(key);
       const differs = trace && !Object.is(form[key], origin[key]);
       const moved = differs && !converted?.has(form[key]) ? trace.sourceOf(key, form[key]) : undefined;
@@ -76,14 +73,14 @@ export class HiddenFields {
       const source = moved ?? (key in origin ? origin : form);
       const rules = [this.source?.rulesOf?.(source), moved && trace?.declared.get(moved), foreign];
       const found = [...rules, own?.getters.includes(key) ? own : undefined].map((one) => one?.ruleOf(key));
-      if (found.includes('hidden') && !(differs && converted?.has(origin))) return [];
+      if (found.includes('hidden') && !(differs && converted?.has(origin))) return undefined;
       const mask = converted?.has(form[key]) ? undefined : found.find((rule) => typeof rule === 'function');
       const typeOf = (item: Fields) => rules.map((one) => one?.typeOf(key, source, item)).find(Boolean);
       const isSame = () => (mask ? moved || isCopy(form[key], source[key]) : moved && hasFields(form[key]));
-      if (differs && !isSame()) return [[key, this.convert(form[key], typeOf, trace, origin[key])]];
-      return [[key, this.convert(mask ? mask(source) : source[key], typeOf)]];
+      if (differs && !isSame()) return [key, this.convert(form[key], typeOf, trace, origin[key])];
+      return [key, this.convert(mask ? mask(source) : source[key], typeOf)];
     });
-    return Object.fromEntries(visible);
+    return Object.fromEntries(visible.filter((entry) => entry !== undefined));
   }
 
   /** @param origin the value at the same path in the object whose `toJSON()` has made `value` */

@@ -18,11 +18,13 @@ export interface ClassRules {
 export const running: JsonTrace[] = [];
 /** The objects whose fields are getters for now, with the functions that restore them. */
 const watched = new Map<object, Array<() => unknown>>();
+/** The true keys of the objects that were locked while watched, through a saved reference to `Object.freeze`. */
+export const lockedKeys = new WeakMap<object, string[]>();
 
 /** Gives all objects their fields back, unless a `toJSON()` is still running. */
 export function restoreFields(): void {
   if (running.length > 0) return;
-  for (const restore of [...watched.values()].flat()) restore();
+  for (const restores of watched.values()) for (const restore of restores) restore();
   watched.clear();
 }
 
@@ -93,30 +95,32 @@ export class JsonTrace {
     for (const key of getters) this.record(object, key, true);
     if (Array.isArray(object)) return inside();
     if (watched.has(object)) return object;
-    const all = Object.entries(Object.getOwnPropertyDescriptors(object));
-    const fields = all.filter(([key, { enumerable }]) => (enumerable && key[0] !== '$') || ruleOf(key));
-    const isHidden = ([key]: [string, unknown]) => ruleOf(key) === 'hidden';
+    const fields = Object.getOwnPropertyNames(object)
+      .map((key) => ({ key, field: Object.getOwnPropertyDescriptor(object, key) ?? {}, rule: ruleOf(key) }))
+      .filter(({ key, field, rule }) => (field.enumerable && key[0] !== '$') || rule);
     const isOpaque = Symbol.iterator in object || types.isProxy(object) || object === env;
-    if (isOpaque || fields.some(([, { configurable }]) => !configurable)) {
+    if (isOpaque || fields.some(({ field }) => !field.configurable)) {
       // Its reads can't be seen, so assume all of them.
-      for (const [key, field] of fields) this.record(object, key, 'get' in field, field.value);
-      const form = inside();
+      for (const { key, field } of fields) this.record(object, key, 'get' in field, field.value);
+      const [form, isHidden] = [inside(), ([key]: [string, unknown]) => ruleOf(key) === 'hidden'];
       return this.mayCopy ? copyWith(form, Object.entries(form).filter(isHidden), false) : object;
     }
-    const restores = fields.map(([key, field]) => {
-      const enumerable = Boolean(field.enumerable) && ruleOf(key) !== 'hidden';
+    const keys = fields.some(({ rule }) => rule === 'hidden') && Object.keys(object);
+    const restores = fields.map(({ key, field, rule }) => {
+      const enumerable = Boolean(field.enumerable) && rule !== 'hidden';
       function get(this: object): unknown {
         const item = field.get ? field.get.call(this) : field.value;
         running.at(-1)?.record(object, key, 'get' in field, item);
         return running.at(-1)?.reach(item) ?? item;
       }
       function set(this: object, value: unknown): void {
-        Object.defineProperty(this, key, { ...field, enumerable, value });
+        if (!Reflect.defineProperty(this, key, { ...field, enumerable, value })) field.value = value;
       }
       Object.defineProperty(object, key, { get, set: (field.writable ? set : field.set)!, enumerable });
-      const isChanged = () => Object.getOwnPropertyDescriptor(object, key)?.get !== get;
+      const restore = () => Reflect.defineProperty(object, key, field);
       // A method that redacts an entity in place must not destroy its data.
-      return () => (isChanged() && !fields.some(isHidden)) || Reflect.defineProperty(object, key, field);
+      if (keys) return () => restore() || (Object.isSealed(object) && lockedKeys.set(object, keys));
+      return () => Object.getOwnPropertyDescriptor(object, key)?.get === get && restore();
     });
     watched.set(object, restores);
     return object;

@@ -8,6 +8,7 @@ import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
 import type { HiddenFields } from './hidden-fields.js';
+import { lockedKeys } from './json-trace.js';
 
 /** The number of bytes copied that triggers an estimate of the value's total size. Most values never get that far. */
 const MEASURE_FROM_BYTES = 512 * 1024;
@@ -58,8 +59,7 @@ export class PayloadCopier {
     return this.otherObject(value, depth + 1);
   }
 
-  private fields(value: Record<string, unknown>, depth: number): Record<string, unknown> {
-    const keys = Object.keys(value);
+  private fields(value: Record<string, unknown>, depth: number, keys = Object.keys(value)): object {
     this.countBytes(keys.length);
     const copied: Record<string, unknown> = {};
     for (const key of keys) {
@@ -84,7 +84,7 @@ export class PayloadCopier {
     switch (kind) {
       case 'plain':
       case 'instance':
-        return this.fields(value as Record<string, unknown>, depth);
+        return this.fields(value as Record<string, unknown>, depth, lockedKeys.get(value));
       case 'array':
         return this.array(value as readonly unknown[], depth);
       case 'date':

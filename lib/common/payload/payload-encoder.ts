@@ -11,6 +11,7 @@ import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
 import { hasToJson, type HiddenFields } from './hidden-fields.js';
+import { lockedKeys } from './json-trace.js';
 
 /** The longest string whose length fits in its tag. */
 const SHORT_STRING = 31;
@@ -223,7 +224,7 @@ export class PayloadEncoder {
     switch (kind) {
       case 'plain':
       case 'instance':
-        return this.fields(value, depth);
+        return this.fields(value, depth, lockedKeys.get(value));
       case 'array':
         return this.array(value as readonly unknown[], depth);
       case 'date':

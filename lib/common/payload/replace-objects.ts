@@ -26,7 +26,7 @@ export function mapItems(value: object, map: (item: unknown, at: number) => unkn
 }
 
 /** Replaces objects inside a value without changing the original. Only their containers are copied. */
-export function replaceObjects(value: unknown, replace: Replace, known = new Map()): unknown {
+export function replaceObjects(value: unknown, replace: Replace, known?: Map<unknown, unknown>): unknown {
   if (!hasFields(value)) return value;
   const visit = (item: unknown): unknown => replaceObjects(item, replace, known);
   // Keys with "$" lead to an ORM's internals, such as a Mongoose document's connection.
@@ -34,6 +34,6 @@ export function replaceObjects(value: unknown, replace: Replace, known = new Map
     key.startsWith('$') || Object.is(visit(item), item) ? [] : [[key, visit(item)]];
   const inside = () => mapItems(value, visit) ?? copyWith(value, Object.entries(value).flatMap(changeOf));
   // The first entry ends a cycle.
-  if (!known.has(value)) known.set(value, value).set(value, replace(value, inside));
+  if (!(known ??= new Map()).has(value)) known.set(value, value).set(value, replace(value, inside));
   return known.get(value);
 }

@@ -4,7 +4,6 @@ import type { MetadataStorage } from 'class-transformer/types/MetadataStorage.js
 import type { HiddenFieldsSource } from '../../common/payload/hidden-fields.js';
 import { type ClassRules, running } from '../../common/payload/json-trace.js';
 import type { KernelLogger } from '../../common/runtime/runtime.interface.js';
-import { messageOf } from '../../common/errors/thrown.js';
 
 const TO_PLAIN = 1; // TransformationType.CLASS_TO_PLAIN
 const PACKAGES = ['class-transformer', '@nestjs/class-transformer'];
@@ -57,8 +56,8 @@ function rulesIn(all: MetadataStorage[], cls: Function, rulesOf: (cls: unknown) 
   const ruleOf: ClassRules['ruleOf'] = (key) => {
     const hasGroups = all.some((storage) => storage.findExposeMetadata(cls, key)?.options?.groups?.length);
     if (excluded.has(key) || (hidesOthers && !exposed.has(key)) || hasGroups) return 'hidden';
-    const found = all.flatMap((storage) => storage.findTransformMetadatas(cls, key, TO_PLAIN));
-    const masks = found.filter(({ options }) => !options?.groups?.length);
+    const found = all.map((storage) => storage.findTransformMetadatas(cls, key, TO_PLAIN));
+    const masks = found.reduce((a, b) => a.concat(b)).filter(({ options }) => !options?.groups?.length);
     if (masks.length === 0) return undefined;
     const field = { key, type: TO_PLAIN, options: {} };
     return (obj) => masks.reduce((value, mask) => mask.transformFn({ ...field, obj, value }), obj[key]);
@@ -111,7 +110,7 @@ async function load(name: string, format?: string) {
       if (isFork) return require('@nestjs/class-transformer/cjs/storage.js');
       return require('class-transformer/cjs/storage.js');
     } catch {
-      return /Cannot find module '[^']+\.[cm]?js'/.test(messageOf(error)) ? {} : undefined;
+      return /Cannot find module '[^']+\.[cm]?js'/.test(String(error)) ? {} : undefined;
     }
   }
 }

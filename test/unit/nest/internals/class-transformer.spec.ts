@@ -481,3 +481,17 @@ it.each(['freeze', 'seal'] as const)('leaves entities whole if toJSON() calls %s
   expect(fields()).toStrictEqual(before);
   expect(Object[lock]).toBe(original);
 });
+
+it.each([Object.freeze, Object.seal])('sends workers a whole entity that a saved %o has locked', (lock) => {
+  class Member extends User {
+    toJSON() {
+      return { ...(lock(this) as object) };
+    }
+  }
+  const member = new Member();
+  expect([copy(member), copy(member)]).toStrictEqual([ADA, ADA]);
+  if (lock === Object.seal) member.hash = 'changed';
+  const whole = { ...ADA, hash: lock === Object.seal ? 'changed' : 'secret' };
+  const bytes = codec.encode(member, { root: 'data', instances: 'flatten', maxBytes: 1000 });
+  expect([copy(member, 'flatten'), codec.decode(bytes)]).toStrictEqual([whole, whole]);
+});
