@@ -163,7 +163,9 @@ export class RivalStates {
         // The replicas of an older activation are released in the normal course of events. If its host has returned,
         // the restart that replaced it has already reported what earlier failures lost.
         const wasReplaced = registration === row.registration && !rival.orphaned;
-        if (wasReplaced && found.trustedNodes.includes(rival.node)) return false;
+        // A host that has left has passed its suspended worker's state on as a spare.
+        if ((wasReplaced || rival.status === RowStatus.suspended) && found.trustedNodes.includes(rival.node))
+          return false;
         return found.haveReplicaNodesFailed(rival, wasReplaced ? row.fence : 0);
       };
       const lost = started.filter((rival) => rival.registration === registration && isLost(rival));
