@@ -10,7 +10,7 @@ import type { Stall } from '../cluster/stall.js';
 export interface RegistryCompletenessParts {
   readonly members: Pick<Members, 'self' | 'peers'>;
   readonly membership: Pick<Membership, 'isSyncing' | 'isExpectingMembers'> & {
-    readonly stall: Pick<Stall, 'isCatchingUp'>;
+    readonly stall: Pick<Stall, 'isStalled'>;
   };
   readonly orphans: Pick<Orphans, 'isSettled' | 'areAllKnown'>;
   /** The quorum size of each worker type that has one. */
@@ -52,7 +52,7 @@ export class RegistryCompleteness {
   private whyMissingPeerRows(except?: NodeId): string | undefined {
     const { members, membership } = this.parts;
     if (members.self.status === 'joining') return 'it is joining';
-    if (membership.stall.isCatchingUp) return 'it is catching up after a stall';
+    if (membership.stall.isStalled) return 'it is catching up after a stall';
     if (membership.isSyncing(except)) return "it is reading another node's registry";
     if (membership.isExpectingMembers) return "it hasn't connected to a member that other nodes know";
     return undefined;

@@ -13,7 +13,7 @@ function scene(status: Member['status'] = 'up', peer: Partial<NodeInfo> = {}) {
   const membership = {
     isSyncing: (except?: string) => syncing.some((id) => id !== except),
     isExpectingMembers: false,
-    stall: { isCatchingUp: false },
+    stall: { isStalled: false },
   };
   const orphans = { isSettled: true, areAllKnown: true };
   const quorums = new Map([['Lock', 2]]);
