@@ -6,7 +6,7 @@ import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simul
 const START_MS = 3_000;
 
 async function threeNodes() {
-  const world = { failsOnce: '', failsAfterMs: 500, handlerMs: 0 };
+  const world = { failsOnce: '', failsAfterMs: 500, handlerMs: 0, stateBytes: 0 };
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed: 1,
     latencyMs: () => 1,
@@ -16,8 +16,11 @@ async function threeNodes() {
     new Promise<void>((resolve) => void swarm.scheduler.schedule(swarm.now + ms, resolve));
   const type = workerType('Slow', {
     isReplicated: true,
-    fields: [{ key: 'count', name: 'count' }],
-    create: () => ({ count: 0 }),
+    fields: [
+      { key: 'count', name: 'count' },
+      { key: 'text', name: 'text' },
+    ],
+    create: () => ({ count: 0, text: 'x'.repeat(world.stateBytes) }),
     async start(_, { name }) {
       if (world.failsOnce !== name) return sleep(START_MS);
       world.failsOnce = '';
@@ -129,5 +132,25 @@ it('hands off a worker first if its restart is requested during a long drain', a
   await swarm.advance(100);
   expect(await swarm.settle(caller.kernel.restart(names.at(-1)!))).toBe(true);
   expect(swarm.ownRows(names.at(-2)!)).toMatchObject([{ node: host.key }]);
+  await swarm.settle(drained);
+});
+
+it.each([
+  ['small', 1_000, 0],
+  ['large', 30, 300_000],
+])('hands off a large worker before other %s ones if its restart is requested', async (_, count, bytes) => {
+  const { swarm, world, host, caller, register } = await threeNodes();
+  const [large, last, ...others] = onFirstNode(count) as [string, string, ...string[]];
+  world.stateBytes = bytes;
+  await swarm.settle(Promise.all(others.map(register)));
+  world.stateBytes = 300_000;
+  await swarm.settle(register(large));
+  // The last worker finds the queue empty, so it doesn't wait even if it's large.
+  await swarm.settle(register(last));
+  await swarm.advance(1_000);
+  const drained = host.kernel.drain({ timeoutMs: 120_000 });
+  await swarm.advance(100);
+  expect(await swarm.settle(caller.kernel.restart(large))).toBe(true);
+  expect(swarm.ownRows(others.at(-1)!)).toMatchObject([{ node: host.key }]);
   await swarm.settle(drained);
 });
