@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { partsOf } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const NAME = 'export';
@@ -13,12 +14,13 @@ interface Setup {
   readonly kind?: 'task' | 'reminder';
   readonly hasDatabase?: boolean;
   readonly nodes?: number;
+  readonly start?: () => void;
   /** Called at the start of each attempt. */
   readonly attempt?: (node: SimulatedNode, worker: WorkerContext) => void;
 }
 
 /** Starts a worker whose task or reminder never finishes. */
-async function endless({ kind = 'task', hasDatabase = false, nodes = 3, attempt }: Setup = {}) {
+async function endless({ kind = 'task', hasDatabase = false, nodes = 3, start, attempt }: Setup = {}) {
   const running = new Set<SimulatedNode>();
   const swarm: SimulatedSwarm = new SimulatedSwarm({
     seed: 1,
@@ -39,6 +41,7 @@ async function endless({ kind = 'task', hasDatabase = false, nodes = 3, attempt 
       });
       const type = workerType('Export', {
         ...{ create, isReplicated: true, isStored: hasDatabase, tasks: [{ key: 'job', name: 'job' }] },
+        ...(start && { start }),
         handler: (pattern) => ({
           accepts: 'message',
           invoke(instance, _, { worker }) {
@@ -135,6 +138,26 @@ describe('a task', () => {
       await swarm.advance(3_000);
     }
     expect(quarantines()).toEqual([expect.stringContaining('10 crashes')]);
+  });
+
+  it('counts a crash if its worker moves before it has restarted', async () => {
+    let canStart = true;
+    const start = (): void => {
+      if (!canStart) throw new Error('a dependency is down');
+    };
+    const { swarm, runner } = await endless({ hasDatabase: true, nodes: 5, start });
+    for (let crashes = 0; crashes < 2; crashes++) {
+      swarm.crash(runner());
+      await swarm.advance(RECOVERY_MS);
+    }
+    canStart = false;
+    swarm.crash(runner());
+    await swarm.advance(2_000);
+    canStart = true;
+    await swarm.settle(swarm.stop(swarm.alive.find(({ key }) => key === swarm.ownRows(NAME)[0]!.node)!));
+    await swarm.advance(RECOVERY_MS);
+    expect(partsOf(swarm.alive[0]!).host.runningTasks().size).toBe(0);
+    expect(partsOf(swarm.alive[0]!).rows.get(NAME)?.isRunning).toBe(true);
   });
 
   it("is quarantined before its calls to fail() use up the worker's restarts", async () => {

@@ -83,7 +83,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   constructor(
     readonly owner: OwningActivation,
     instance: object,
-    spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'isMove' | 'wasPaused'>,
+    spec: Pick<ActivationSpec, 'fields' | 'revision' | 'isSaved' | 'wasPaused'>,
     loaded?: LoadedState,
   ) {
     const { revision = 0, isSaved = false } = spec;
@@ -98,7 +98,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
         { owner, state: this, instance, fields: values as RelayFields, wasPaused: spec.wasPaused === true },
         definition.relays,
       );
-    if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.isMove === true);
+    if (definition.tasks) this.tasks = new Tasks(owner, this, instance, spec.wasPaused === true);
     if (isDurable && !isStored)
       this.lineage = new OwnLineage(
         owner.fence,

@@ -30,7 +30,7 @@ it.each(['move', 'shutdown'])("keeps a write's crashes if a %s holds back its ne
     const packed = worker.host.packFields('lamp');
     worker.host.stop('lamp', 'moved');
     await worker.advance(0);
-    await worker.start('lamp', undefined, { ...packed, isMove: true });
+    await worker.start('lamp', undefined, { ...packed, isMove: true, wasPaused: true });
   } else worker.host.interruptReminders();
   await worker.advance(100);
   expect(write).toHaveBeenCalledTimes(2);

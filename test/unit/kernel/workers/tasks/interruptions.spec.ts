@@ -143,7 +143,7 @@ describe('moves and shutdowns', () => {
       void worker.steps.at(-1)!.withState(() => expect.unreachable());
       expect(worker.host.stop('lamp', 'moved').waiting).toEqual([]);
       await worker.advance(0);
-      await worker.start('lamp', undefined, { ...packed, isMove: true });
+      await worker.start('lamp', undefined, { ...packed, isMove: true, wasPaused: true });
       await worker.advance(SETTLE_MS);
       expect(worker.steps.map(({ signal }) => signal.aborted)).toEqual(Array(moves).fill(true));
       worker.host.resume('lamp');
