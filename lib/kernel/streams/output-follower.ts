@@ -1,6 +1,6 @@
 // Implements `ref.follow()` on top of a subscription to an output's batches. After a gap, the subscription delivers a
 // new snapshot, from which the follower skips what it has already read.
-import { OutputReplacedError, UnknownPatternError, WorkerNotFoundError } from '../../common/errors/index.js';
+import { OutputReplacedError, WorkerNotFoundError } from '../../common/errors/index.js';
 import type { FeedItem } from '../../common/errors/stream.interface.js';
 import { feedOfOutput } from '../../protocol/stream-request.js';
 import type { WorkerStarter } from '../messaging/outgoing-call.js';
@@ -41,11 +41,7 @@ export class OutputFollower implements StreamObserver {
   }
 
   error(error: Error): void {
-    // A release without outputs reports an unknown feed.
-    if (!(error instanceof UnknownPatternError) || error.pattern === this.output)
-      return this.observer.error(error);
-    const hint = 'its node runs a release of nestjs-swarm that has no outputs';
-    return this.observer.error(new UnknownPatternError(error.workerType, this.output, hint));
+    this.observer.error(error);
   }
 
   /** The worker has ended before `close()`, which must not look like the end of its output. */

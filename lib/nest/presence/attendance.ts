@@ -1,6 +1,6 @@
 // This node's seats and watchers of one worker. They share one subscription, which follows the worker through moves and
 // crashes. protocol/presence.ts describes the flow.
-import { UnknownPatternError, WorkerNotFoundError } from '../../common/errors/index.js';
+import { WorkerNotFoundError } from '../../common/errors/index.js';
 import type { FeedItem } from '../../common/errors/stream.interface.js';
 import type { Member } from '../../common/presence/member-list.js';
 import { emptyAsyncContext } from '../../common/runtime/node-async-context.js';
@@ -63,11 +63,6 @@ export class Attendance implements StreamObserver, SeatsOwner {
   }
 
   error(error: Error): void {
-    // A release without presence reports an unknown feed.
-    if (error instanceof UnknownPatternError && error.pattern === PRESENCE) {
-      const hint = 'its node runs a release of nestjs-swarm that has no presence';
-      return this.ended(new UnknownPatternError(error.workerType, 'presence', hint), () => false);
-    }
     const isMissing = error instanceof WorkerNotFoundError && !this.mayCreate;
     return this.ended(error, ({ starter }) => isMissing && starter?.missing !== undefined);
   }
