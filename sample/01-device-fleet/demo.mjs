@@ -128,7 +128,7 @@ function untilConnected(devices, nodes) {
   }, "some devices haven't connected");
 }
 
-/** @throws Error unless a command to the group reaches each device exactly once */
+/** @throws Error unless a command to the group reaches each device exactly once, and the connections confirm that */
 async function command(devices, nodes) {
   await untilConnected(devices, nodes);
   // Commands arrive in order, so a duplicate of the first would precede the second.
@@ -138,6 +138,10 @@ async function command(devices, nodes) {
   const wrong = devices.find(({ commands }) => commands.join() !== actions.join());
   if (wrong) throw new Error(`${wrong.id} received ${wrong.commands.join(', ')}`);
   say('command', `one publish() reached all ${devices.length} connected devices exactly once after the kill`);
+  const sent = await demand('GET', `${nodes[1].url}/connections/commands`);
+  if (sent.connections !== devices.length || sent.commands !== devices.length * actions.length)
+    throw new Error(`${sent.connections} connections reported ${sent.commands} commands`);
+  say('query', `one multiCall() collected a reply from all ${sent.connections} connections`);
 }
 
 /** Returns the devices that each process is actually running, independently of the registry. */

@@ -16,4 +16,11 @@ export class ConnectionsController {
   command(@Body('action') action: string): { count: number } {
     return { count: this.groups.ref(CONNECTED, DeviceConnection).publish('command', action) };
   }
+
+  /** Adds up the commands of all connections. One that fails to reply is left out. */
+  @Get('commands')
+  async sent(): Promise<{ connections: number; commands: number }> {
+    const counts = await this.groups.ref(CONNECTED, DeviceConnection).multiCall('sent');
+    return { connections: counts.length, commands: counts.reduce((sum, count) => sum + count, 0) };
+  }
 }
