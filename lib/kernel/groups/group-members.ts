@@ -27,7 +27,9 @@ const RETRY_MAX_MS = 500;
 const REVIEW_MS = 1_000;
 
 /** Asks for a node's sleepers of some types, or for the stored members among some names. */
-export type MembersQuery = { readonly types: readonly string[] } | { readonly names: readonly string[] };
+export type MembersQuery =
+  | { readonly types: readonly string[] }
+  | { readonly names: readonly string[]; readonly ifCurrent: boolean };
 
 /** The members, or the peer's `isUpgrading` if it doesn't know them yet. */
 type MembersReply = StoredMember[] | boolean;
@@ -84,10 +86,6 @@ export class GroupMembers implements MemberSource {
     for (const row of this.sleepers.membersOf(group))
       if (this.isAsleep(row) && !index.get(row.name)?.groups.includes(group)) members.push(row);
     return members;
-  }
-
-  inDoubt(group: string, members: readonly Row[]): ReadonlySet<string> | undefined {
-    return this.outdated.inDoubt(group, members);
   }
 
   hasSleeper(name: string): boolean {
@@ -158,7 +156,7 @@ export class GroupMembers implements MemberSource {
   }
 
   async answer(query: MembersQuery): Promise<MembersReply> {
-    if ('names' in query) return this.parts.storedMembers?.among(query.names) ?? false;
+    if ('names' in query) return this.parts.storedMembers?.among(query.names, query.ifCurrent) ?? false;
     if (query.types.every((type) => this.known.has(type)))
       return [...this.sleepers.visibleRows()]
         .filter(({ type }) => query.types.includes(type))
@@ -258,8 +256,7 @@ export class GroupMembers implements MemberSource {
       const previous = this.sleepers.get(member.name);
       if (previous) this.sleepers.remove(previous);
       if (!this.isAsleep(member)) continue;
-      const content = { ...storedMemberOf(member), args: null, flags: 0, status: RowStatus.suspended };
-      this.sleepers.add(new Row(content, member.node));
+      this.sleepers.add(sleeperOf(member));
       if (!this.isReviewing) void this.review();
     }
   }
@@ -294,11 +291,19 @@ export class GroupMembers implements MemberSource {
     this.add(stored.filter(({ type }) => this.isWanted(type)));
   }
 
-  /** Resolves to the rows themselves if no node can check them. */
-  private async storedAmong(rows: readonly Row[]): Promise<readonly StoredMember[]> {
+  /** See `StoredMembers.among`. Resolves to the rows themselves if no node can check them. */
+  async storedAmong(rows: readonly Row[], ifCurrent = false): Promise<readonly StoredMember[]> {
     const source = this.nodesWithStore().find(({ store }) => store?.resident);
     if (!source || rows.length === 0) return rows;
-    const stored = await this.ask(source.id, { names: rows.map(({ name }) => name) });
+    const stored = await this.ask(source.id, { names: rows.map(({ name }) => name), ifCurrent });
     return Array.isArray(stored) ? stored : rows;
   }
+}
+
+/** Returns a row for a worker that has none in the registry. Its messages are routed by name. */
+export function sleeperOf(member: StoredMember): Row {
+  return new Row(
+    { ...storedMemberOf(member), args: null, flags: 0, status: RowStatus.suspended },
+    member.node,
+  );
 }

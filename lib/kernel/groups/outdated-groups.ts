@@ -1,6 +1,6 @@
 // Keeps group messages from following the groups that a node's rows had before a stall or a partition (guarantee P18). Successors
 // may have changed them, and may be asleep by now, so only that node can find out. Until it has, it warns each peer that links
-// to it, ahead of its rows. Every node then holds the group messages for those names.
+// to it, ahead of its rows. Every node then holds the group messages for those names. If a worker has no host to ask, the store decides.
 import { messageOf } from '../../common/errors/thrown.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
 import { runSliced } from '../../common/runtime/slices.js';
@@ -8,6 +8,7 @@ import { batched } from '../../protocol/batches.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
 import { STATEMENT_TIMEOUT_MS } from '../../stores/index.js';
+import type { Standing } from '../messaging/group-messages.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { type Row, RowStatus } from '../registry/row.js';
 
@@ -33,12 +34,16 @@ export interface OutdatedGroupsParts extends Pick<
   | 'peerRows'
   | 'logPublisher'
   | 'roster'
+  | 'tombstones'
+  | 'completeness'
 > {
   ask(node: NodeId, topic: string, query: OutdatedGroupsQuery, timeoutMs: number): Promise<unknown>;
   /** Gives a local worker its successor's groups. Resolves to false if it must be called again. */
   update(row: Row): Promise<boolean>;
   /** See `GroupMembers.maySleep`. */
   maySleep(type: string): boolean;
+  /** Resolves to the store's rows for those of the workers whose groups it knows. */
+  read(rows: readonly Row[]): Promise<Row[]>;
   /** Called when fewer names are in doubt. */
   resolved(): void;
 }
@@ -52,6 +57,9 @@ export class OutdatedGroups {
   private updatedAfter = 0;
   /** The names that were between hosts when a doubt ended, and still are. */
   private readonly leftovers = new Set<string>();
+  /** The store's recent replies, keyed by what the registry had before the read. */
+  private readonly stored = new Map<string, Row | 'unknown' | undefined>();
+  private readonly unread: Array<{ readonly key: string; readonly row: Row }> = [];
 
   constructor(private readonly parts: OutdatedGroupsParts) {}
 
@@ -63,21 +71,57 @@ export class OutdatedGroups {
     return this.absences !== this.updatedAfter || this.parts.membership.stall.isStalled;
   }
 
-  /** See `MemberSource.inDoubt`. */
-  inDoubt(group: string, members: readonly Row[]): ReadonlySet<string> | undefined {
-    const { areOwnInDoubt, peers, leftovers } = this;
-    if (!areOwnInDoubt && peers.size === 0 && leftovers.size === 0) return undefined;
-    const { self, index, membership } = this.parts;
-    // This node's copies of its peers' rows are outdated too. Only it can change the groups of its local objects.
-    if (membership.stall.isStalled)
-      return new Set(members.flatMap(({ name, node, isPinned }) => (isPinned && node === self ? [] : name)));
-    const mayBeOutdated = (row: Row): boolean =>
-      this.isBetweenHosts(row) ||
-      (!row.isPinned && (row.node === self ? areOwnInDoubt : peers.has(row.node)));
-    const names = new Set<string>();
-    for (const { name } of [...members, ...index.shadowedMembersOf(group)])
-      if (index.rowsOf(name).some(mayBeOutdated)) names.add(name);
-    return names.size > 0 ? names : undefined;
+  suspectsIn(group: string): Iterable<Row> | undefined {
+    const isInDoubt = this.areOwnInDoubt || this.peers.size + this.leftovers.size > 0;
+    return isInDoubt
+      ? this.parts.index.shadowedRows().filter(({ groups }) => groups.includes(group))
+      : undefined;
+  }
+
+  /** A stalled node's copies of its peers' rows are outdated too. Only it can change the groups of its local objects. */
+  hidesGroups(name?: string): boolean {
+    const { membership, rows } = this.parts;
+    return membership.stall.isStalled && (name === undefined || !rows.get(name)?.isPinned);
+  }
+
+  standingOf(group: string, row: Row, isMember: boolean): Standing {
+    const { self, index, maySleep, tombstones } = this.parts;
+    const rows = index.rowsOf(row.name);
+    const visible = rows[0]?.registration === row.registration ? rows[0] : undefined;
+    const isUnchecked = ({ isPinned, node }: Row): boolean =>
+      !isPinned && (node === self ? this.areOwnInDoubt : this.peers.has(node));
+    if (this.hidesGroups(row.name) || rows.some(isUnchecked)) return 'unknown';
+    const mayHaveSlept = !isMember && !rows[0]?.isRunning && !row.isPinned && maySleep(row.type);
+    const needsStore = mayHaveSlept || rows.some((one) => this.isBetweenHosts(one));
+    const stored = needsStore && !tombstones.has(row.registration) ? this.storedRowOf(row, rows) : undefined;
+    if (stored === 'unknown') return stored;
+    if (stored?.registration !== row.registration)
+      return isMember ? row : visible && !mayHaveSlept ? 'left' : 'ended';
+    if (stored.groups.includes(group)) return visible ?? stored;
+    // A host that disagrees is about to load the store's groups, or to save a join.
+    return rows.some((one) => this.hasHost(one) && one.groups.includes(group)) ? 'unknown' : 'left';
+  }
+
+  private storedRowOf(row: Row, rows: readonly Row[]): Row | 'unknown' | undefined {
+    const key = JSON.stringify([row.name, row.fence, rows.map(({ fence, groups }) => [fence, groups])]);
+    if (this.stored.has(key)) return this.stored.get(key);
+    this.stored.set(key, 'unknown');
+    if (this.unread.push({ key, row }) === 1) this.parts.runtime.defer(() => void this.readStore());
+    return 'unknown';
+  }
+
+  private async readStore(): Promise<void> {
+    const { runtime, read, logger, resolved } = this.parts;
+    for (const batch of batched(this.unread.splice(0), () => 0, BATCH)) {
+      try {
+        const found = new Map((await read(batch.map(({ row }) => row))).map((row) => [row.name, row]));
+        for (const { key, row } of batch) this.stored.set(key, found.get(row.name));
+      } catch (error) {
+        logger.debug(`Failed to read the groups of workers without a host: ${messageOf(error)}`);
+      }
+      runtime.after(RETRY_MAX_MS, () => batch.forEach(({ key }) => this.stored.delete(key)));
+      resolved();
+    }
   }
 
   /** The warning shares a lane with the log, which the peer has yet to request. */
@@ -128,23 +172,35 @@ export class OutdatedGroups {
    * row corrects it. It expires, or its restart loads the groups.
    */
   private isBetweenHosts(row: Row): boolean {
-    const { membership, peerRows, maySleep } = this.parts;
-    const isRestarting =
-      row.orphaned || row.status === RowStatus.starting || !membership.members.get(row.node);
-    return (isRestarting || peerRows.isReleased(row)) && !row.isPinned && maySleep(row.type);
+    const isRestarting = row.status === RowStatus.starting || !this.hasHost(row);
+    return isRestarting && !row.isPinned && this.parts.maySleep(row.type);
+  }
+
+  private hasHost(row: Row): boolean {
+    const { membership, peerRows } = this.parts;
+    return !row.orphaned && membership.members.get(row.node) !== undefined && !peerRows.isReleased(row);
   }
 
   private async doubtEnded(): Promise<void> {
-    const { index, resolved } = this.parts;
+    const { index, resolved, runtime, peerRows, membership, completeness } = this.parts;
     const { leftovers } = this;
-    for (const group of index.groupNames())
-      for (const row of index.membersOf(group)) if (this.isBetweenHosts(row)) leftovers.add(row.name);
+    const members = index.groupNames().flatMap((group) => Array.from(index.membersOf(group)));
+    const rows = [...members, ...index.shadowedRows()].filter(
+      (row) => row.groups.length > 0 && this.isBetweenHosts(row),
+    );
+    for (const { name } of rows) leftovers.add(name);
+    const released = rows.filter((row) => peerRows.isReleased(row));
+    const since = runtime.now();
     resolved();
     for (let attempt = 0; leftovers.size > 0; attempt++) {
       await this.backOff(attempt);
+      // A successor is logged before the release. If no log has it anymore, it has fallen asleep.
+      const areRead = [...membership.members.peers()].every(({ info }) =>
+        peerRows.wasReadSince(info.id, since),
+      );
+      if (areRead && completeness.rulesOutMove()) for (const row of released.splice(0)) peerRows.expire(row);
       for (const name of leftovers)
         if (!index.rowsOf(name).some((row) => this.isBetweenHosts(row))) leftovers.delete(name);
-      resolved();
     }
   }
 

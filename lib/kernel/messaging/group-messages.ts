@@ -1,11 +1,20 @@
-// Decides who gets a group message. A node may not know all members after its start, or after any node's stall. It then sends each
-// message to those that it knows, and keeps it for the others, which get the kept messages first.
+// Decides who gets a group message. A node may not know all members after its start, or after any node's stall or partition. It then
+// sends each message to those that it knows, and keeps it for the others. Its later messages to a name in doubt wait behind it.
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import type { Row } from '../registry/row.js';
+import type { Message } from '../workers/mailbox/message.js';
+import { ParkedMessages } from './parked-messages.js';
 
 const MAX_MESSAGES = 10_000;
 const MAX_BYTES = 64 * 1024 * 1024;
-const IN_DOUBT = "a node that has stalled is still checking its workers' groups";
+/** How often the names in doubt are rechecked, because their rows may have changed. */
+const RECHECK_MS = 100;
+/** The share of its timeout for which a call by name waits behind kept messages. */
+const FOLLOW_PART = 4 / 5;
+const IN_DOUBT = "a node is still checking its workers' groups after a pause or a partition";
+
+/** A member's current row, or why a worker doesn't get its group's messages now. */
+export type Standing = Row | 'unknown' | 'left' | 'ended';
 
 /** Implemented by `GroupMembers`. */
 export interface MemberSource {
@@ -15,8 +24,14 @@ export interface MemberSource {
   readonly isUpgrading?: boolean;
   /** Returns a group's members, including those that are starting, moving, or waiting for a restart. */
   of(group: string): Row[];
-  /** Returns the names that may or may not be in the group, or `undefined` if `members` is certain. An empty set means that others may be missing. */
-  inDoubt?(group: string, members: readonly Row[]): ReadonlySet<string> | undefined;
+  readonly outdated?: {
+    /** Returns the other rows that may be in the group, or `undefined` if no row is in doubt. */
+    suspectsIn(group: string): Iterable<Row> | undefined;
+    /** True if the name, or without one, any name, may be in groups that none of its rows lists. */
+    hidesGroups(name?: string): boolean;
+    /** @param row lists the group, or did when a message was kept for it */
+    standingOf(group: string, row: Row, isMember: boolean): Standing;
+  };
 }
 
 export interface GroupMessage {
@@ -25,111 +40,198 @@ export interface GroupMessage {
   readonly timeoutMs: number;
   /** Called once or more, and never twice with the same member. */
   sendTo(members: readonly Row[]): void;
+  /** Called for a member that has ended while the message was kept for it. */
+  missed(member: Row): void;
+  /** Called for a member that gets the message after a later one. */
+  overtaken(member: Row): void;
   /** Called once, after the last `sendTo`. If members may have missed the message, `whyIncomplete` says why. */
   done(whyIncomplete: string | undefined): void;
 }
 
 interface Backlog {
-  /** The kept messages, numbered in the order in which they were sent. */
-  readonly messages: Map<GroupMessage, { readonly number: number; readonly timer: Timer }>;
-  /** The number of the last message that was sent to each member. */
+  /** The kept messages, numbered across all groups in the order in which they were sent. */
+  readonly kept: Array<{ readonly message: GroupMessage; readonly number: number; readonly timer: Timer }>;
+  /** The number of the last message that is settled for each name. */
   readonly reached: Map<string, number>;
-  last: number;
-  /** The latest reason to keep a message. */
-  why: string;
+  /** The workers that messages are kept for. Their rows may have left the registry. */
+  readonly awaited: Map<string, Row>;
 }
 
-interface Recipients {
-  readonly members: readonly Row[];
-  /** The number of members that are left out, because they're in doubt. */
-  readonly held: number;
-  /** Why members may be missing. */
-  readonly why: string | undefined;
-}
+/** Sends the message with that number, or reports on it. */
+type Step = readonly [number: number, run: () => void];
 
 export class GroupMessages {
   /** The number of messages that are waiting for unknown members. */
   size = 0;
+  /** True while messages by name must go through `follow`. */
+  isHolding = false;
+  /** The messages by name that wait behind kept ones. */
+  readonly followers: ParkedMessages;
   private bytes = 0;
+  private last = 0;
+  private recheck: Timer | undefined;
   private readonly backlogs = new Map<string, Backlog>();
+  /** The names whose messages, through any group or by name, wait for `flush`. */
+  private readonly held = new Set<string>();
+  /** The number of the last message by name that has stopped waiting, for each name. */
+  private readonly overtakers = new Map<string, number>();
+  private readonly stepOf = new WeakMap<Message, Step>();
+  private readonly steps: Step[] = [];
 
   constructor(
     private readonly runtime: Runtime,
     private readonly source: MemberSource,
-  ) {}
+  ) {
+    this.followers = new ParkedMessages(runtime, (message) => this.run([this.stepOf.get(message)!]));
+  }
 
   /** Returns the number of members in doubt for which the message is kept. */
   send(group: string, message: GroupMessage): number {
-    const { members, held, why } = this.catchUp(group);
-    const mayWait = why !== undefined && this.size < MAX_MESSAGES && this.bytes + message.bytes <= MAX_BYTES;
-    if (mayWait) this.keep(group, message, members, why);
-    message.sendTo(members);
-    if (!mayWait) message.done(why);
-    return mayWait ? held : 0;
+    const { source, backlogs } = this;
+    if (!this.isHolding && source.whyIncomplete === undefined && !source.outdated?.suspectsIn(group)) {
+      message.sendTo(source.of(group));
+      message.done(undefined);
+      return 0;
+    }
+    const backlog: Backlog = backlogs.get(group) ?? { kept: [], reached: new Map(), awaited: new Map() };
+    backlogs.set(group, backlog);
+    const giveUp = (): void => this.run(this.release(group, message, source.whyIncomplete ?? IN_DOUBT));
+    backlog.kept.push({ message, number: ++this.last, timer: this.runtime.after(message.timeoutMs, giveUp) });
+    this.bytes += message.bytes;
+    const mayWait = ++this.size <= MAX_MESSAGES && this.bytes <= MAX_BYTES;
+    this.run(this.catchUp(group, this.review(group)));
+    if (!mayWait) giveUp();
+    return mayWait ? backlog.awaited.size : 0;
   }
 
-  /** Sends the kept messages to the members that are known now. */
+  /**
+   * Calls `route` once a message by name can't overtake a kept one. A store outage can prolong a doubt indefinitely, so a
+   * name's messages stop waiting when one is about to time out.
+   */
+  follow(message: Message, route: () => void): void {
+    const { name, kind, timeoutMs } = message;
+    const step: Step = [++this.last, () => message.isAnswered || route()];
+    if (!this.mustWait(name)) return this.run([step]);
+    this.held.add(name);
+    this.stepOf.set(message, step);
+    // Nobody awaits a cast, so it can outlast the publishes before it.
+    if (kind === 'cast') message.deadline += timeoutMs;
+    const waitMs = kind === 'cast' ? timeoutMs : timeoutMs * FOLLOW_PART;
+    this.followers.park(message);
+    const overtake = (): void => {
+      if (message.keeper !== this.followers) return;
+      this.overtakers.set(name, this.last);
+      this.run(this.takeFollowers(name));
+    };
+    return this.overtakers.has(name) ? overtake() : void this.runtime.after(waitMs, overtake);
+  }
+
+  /** Notes a successor that a stalled node has found. Its row may be gone before the next review. */
+  keepFor(row: Row): void {
+    if (!row.isPinned) for (const group of row.groups) this.backlogs.get(group)?.awaited.set(row.name, row);
+  }
+
+  /** Sends the kept messages and their followers to the names that are no longer in doubt. */
   flush(): void {
-    for (const group of [...this.backlogs.keys()]) this.catchUp(group);
+    const names = [...this.held];
+    this.held.clear();
+    const reviews = [...this.backlogs.keys()].map((group) => [group, this.review(group)] as const);
+    const steps = reviews.flatMap((review) => this.catchUp(...review));
+    for (const name of names) if (this.mustWait(name)) this.held.add(name);
+    for (const name of this.overtakers.keys()) if (!this.held.has(name)) this.overtakers.delete(name);
+    this.run(steps.concat(names.flatMap((name) => (this.held.has(name) ? [] : this.takeFollowers(name)))));
   }
 
   /** Stops waiting for unknown members. */
   close(): void {
-    for (const [group, { messages, why }] of [...this.backlogs])
-      for (const message of [...messages.keys()]) this.release(group, message, why);
+    const why = this.source.whyIncomplete ?? IN_DOUBT;
+    for (const [group, { kept }] of [...this.backlogs])
+      this.run([...kept].flatMap(({ message }) => this.release(group, message, why)));
   }
 
-  /** Sends the kept messages to the members that lack them, and releases them if no member is missing. */
-  private catchUp(group: string): Recipients {
-    const all = this.source.of(group);
-    const inDoubt = this.source.inDoubt?.(group, all);
-    const members = inDoubt ? all.filter(({ name }) => !inDoubt.has(name)) : all;
-    const why = this.source.whyIncomplete ?? (inDoubt && IN_DOUBT);
-    const backlog = this.backlogs.get(group);
-    if (backlog) {
-      this.sendKept(backlog, members);
-      if (why === undefined)
-        for (const message of [...backlog.messages.keys()]) this.release(group, message, why);
-    }
-    return { members, held: all.length - members.length, why };
+  private mustWait(name: string): boolean {
+    return this.held.has(name) || (this.size > 0 && this.source.outdated?.hidesGroups(name) === true);
   }
 
-  private sendKept({ messages, reached, last }: Backlog, members: readonly Row[]): void {
-    const late = members
-      .filter(({ name }) => reached.get(name) !== last)
-      .map((row) => ({ row, has: reached.get(row.name) ?? 0 }));
-    if (late.length === 0) return;
-    for (const { row } of late) reached.set(row.name, last);
-    for (const [message, { number }] of [...messages])
-      message.sendTo(late.filter(({ has }) => has < number).map(({ row }) => row));
+  private takeFollowers(name: string): Step[] {
+    return this.followers.take(name, () => true).map((message) => this.stepOf.get(message)!);
   }
 
-  private keep(group: string, message: GroupMessage, members: readonly Row[], why: string): void {
-    const backlog: Backlog = this.backlogs.get(group) ?? {
-      messages: new Map(),
-      reached: new Map(),
-      last: 0,
-      why,
-    };
-    this.backlogs.set(group, backlog);
-    backlog.why = why;
-    const number = ++backlog.last;
-    for (const { name } of members) backlog.reached.set(name, number);
-    const timer = this.runtime.after(message.timeoutMs, () =>
-      this.release(group, message, this.source.whyIncomplete ?? backlog.why),
+  /** Returns the workers that lack some of a group's kept messages, and holds the names of those in doubt. */
+  private review(group: string): Array<{ row: Row; has: number; standing: Standing }> {
+    const { kept, reached, awaited } = this.backlogs.get(group)!;
+    const { outdated } = this.source;
+    const suspects = outdated?.suspectsIn(group);
+    const members = new Set(this.source.of(group));
+    const rows = new Map(
+      [...(suspects ?? []), ...awaited.values(), ...members].map((row) => [row.name, row]),
     );
-    backlog.messages.set(message, { number, timer });
-    this.size++;
-    this.bytes += message.bytes;
+    return [...rows].flatMap(([name, row]) => {
+      const has = reached.get(name) ?? 0;
+      if (has >= kept.at(-1)!.number) return [];
+      const isMember = members.has(row);
+      const standing = outdated && (suspects || !isMember) ? outdated.standingOf(group, row, isMember) : row;
+      if (standing === 'unknown') this.held.add(name);
+      return standing === 'ended' && !awaited.has(name) ? [] : { row, has, standing };
+    });
   }
 
-  private release(group: string, message: GroupMessage, why: string | undefined): void {
-    const { messages } = this.backlogs.get(group)!;
-    messages.get(message)!.timer.cancel();
-    messages.delete(message);
-    if (messages.size === 0) this.backlogs.delete(group);
+  /** Settles the kept messages for the names that aren't held, and releases those that no member lacks. */
+  private catchUp(group: string, late: ReturnType<GroupMessages['review']>): Step[] {
+    const { kept, reached, awaited } = this.backlogs.get(group)!;
+    const last = kept.at(-1)!.number;
+    const ready = late.filter(({ row }) => !this.held.has(row.name));
+    const waiting = late.filter(({ row }) => this.held.has(row.name));
+    awaited.clear();
+    for (const { row } of waiting) awaited.set(row.name, row);
+    for (const { row } of ready) reached.set(row.name, last);
+    const steps: Step[] = [];
+    const sent = ready.reduce((least, { has }) => Math.min(least, has), last - 1);
+    for (const { message, number } of kept.slice(kept.findLastIndex((one) => one.number <= sent) + 1)) {
+      const members: Row[] = [];
+      steps.push([number, () => message.sendTo(members)]);
+      for (const { row, has, standing } of ready) {
+        if (has < number && standing === 'ended') steps.push([number, () => message.missed(row)]);
+        if (has >= number || typeof standing === 'string') continue;
+        members.push(standing);
+        if (number <= (this.overtakers.get(row.name) ?? 0))
+          steps.push([number, () => message.overtaken(row)]);
+      }
+    }
+    if (this.source.whyIncomplete !== undefined || this.source.outdated?.hidesGroups()) return steps;
+    const settled = waiting.reduce((least, { has }) => Math.min(least, has), last);
+    while (kept[0] && kept[0].number <= settled) steps.push(...this.release(group, kept[0].message));
+    return steps;
+  }
+
+  private release(group: string, message: GroupMessage, why?: string): Step[] {
+    const kept = this.backlogs.get(group)?.kept ?? [];
+    const at = kept.findIndex((one) => one.message === message);
+    if (at < 0) return [];
+    const { number, timer } = kept.splice(at, 1)[0]!;
+    timer.cancel();
+    if (kept.length === 0) this.backlogs.delete(group);
     this.size--;
     this.bytes -= message.bytes;
-    message.done(why);
+    return [[number, () => message.done(why)]];
+  }
+
+  /** Runs steps in their messages' order. A step can call a listener that sends more messages, whose steps come last. */
+  private run(steps: Step[]): void {
+    const isRunning = this.steps.length > 0;
+    for (const step of steps.toSorted(([one], [other]) => one - other)) this.steps.push(step);
+    if (isRunning) return;
+    this.isHolding = true;
+    try {
+      for (const [, run] of this.steps) run();
+    } finally {
+      this.steps.length = 0;
+    }
+    this.isHolding = this.size + this.held.size > 0;
+    if (this.held.size === 0 && (this.size === 0 || this.source.whyIncomplete !== undefined)) return;
+    this.recheck ??= this.runtime.after(RECHECK_MS, () => {
+      this.recheck = undefined;
+      this.flush();
+    });
   }
 }

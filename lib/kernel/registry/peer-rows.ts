@@ -454,6 +454,11 @@ export class PeerRows {
     return undefined;
   }
 
+  /** Removes a released row whose successor has come and gone. */
+  expire(row: Row): void {
+    if (this.isReleased(row)) this.hide(this.releasedRows.get(row.name)!);
+  }
+
   private hide({ row, timer }: ReleasedRow): void {
     timer.cancel();
     this.releasedRows.delete(row.name);

@@ -89,10 +89,9 @@ export class RegistryIndex {
     return this.byGroup.get(group) ?? [];
   }
 
-  /** Like `membersOf`, for the lower-ranking rows. It scans all of them. */
-  *shadowedMembersOf(group: string): IterableIterator<Row> {
-    for (const rows of this.shadowed.values())
-      for (const row of rows) if (row.groups.includes(group)) yield row;
+  /** Returns the lower-ranking rows of all names. */
+  shadowedRows(): Row[] {
+    return [...this.shadowed.values()].flat();
   }
 
   groupNames(): string[] {

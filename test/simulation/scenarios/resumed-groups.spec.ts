@@ -6,7 +6,7 @@ import { outcomeOf, partsOf } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 9 }, (_, at) => `w${at}`);
-const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 2) }, (_, at) => at + 1);
+const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 3) }, (_, at) => at + 1);
 const EVENTS = ['nothing', 'a new node', 'a deploy'] as const;
 const fields = [{ key: 'count', name: 'count' }];
 const KINDS = {
@@ -18,6 +18,8 @@ const KINDS = {
 } satisfies Record<string, Partial<WorkerDefinition>>;
 type Kind = keyof typeof KINDS;
 
+const callOf = (pattern: string, data = '') => ({ pattern, data, timeoutMs: 15_000, chain: [] });
+
 /** Pauses a node, and moves every worker from the group "left" to "joined". */
 async function changeDuringPause(
   kind: Kind,
@@ -26,9 +28,11 @@ async function changeDuringPause(
   separate = (swarm: SimulatedSwarm, node: SimulatedNode): unknown => swarm.pause(node),
 ) {
   const handled: Array<{ name: string; pattern: string; data: unknown }> = [];
+  const hooks: { start?: () => unknown } = {};
   const member = workerType('Member', {
     ...KINDS[kind],
     create: () => ({ count: 0 }),
+    start: () => hooks.start?.(),
     handler: (pattern) => ({
       accepts: 'message',
       invoke(instance, data, { worker: { name } }) {
@@ -45,10 +49,10 @@ async function changeDuringPause(
   await swarm.form(3);
   const [paused, peer] = swarm.nodes as [SimulatedNode, SimulatedNode];
   const forAll = (work: (name: string) => Promise<unknown>) => swarm.settle(Promise.all(NAMES.map(work)));
-  const callOf = (pattern: string, data = '') => ({ pattern, data, timeoutMs: 15_000, chain: [] });
   await forAll((name) => peer.kernel.register(name, 'Member', undefined, {}));
   await forAll((name) => peer.kernel.call(name, callOf('first')));
   await forAll((name) => peer.kernel.joinGroup('left', name));
+  await forAll((name) => peer.kernel.joinGroup('stayed', name));
   await swarm.advance(1_000);
   expect(NAMES.some((name) => partsOf(paused).rows.get(name))).toBe(true);
   await separate(swarm, paused);
@@ -72,7 +76,12 @@ async function changeDuringPause(
     outcomeOf(
       kernel.multiCall(group, callOf(group, data)).then((all) => all.map(({ row }) => row.name).toSorted()),
     );
-  return { swarm, senders, paused, peer, handled, callGroup };
+  const dropped: string[] = [];
+  for (const { kernel } of senders)
+    kernel.onEvent(
+      (event) => event.type === 'message-dropped' && dropped.push(`${event.name} ${event.pattern}`),
+    );
+  return { swarm, senders, paused, peer, handled, dropped, hooks, callGroup };
 }
 
 describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
@@ -100,6 +109,30 @@ describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
       expect(wrong.slice(0, 5)).toEqual([]);
       expect(handled.filter(({ pattern }) => pattern === 'left')).toEqual([]);
       expect(new Set(handled.map((one) => JSON.stringify(one))).size).toBe(handled.length);
+    },
+  );
+
+  it.each(SEEDS.flatMap((seed) => EVENTS.map((event) => [seed, event] as const)))(
+    'get group messages and messages by name in order (seed %i, %s during the pause)',
+    async (seed, meanwhile) => {
+      const { swarm, senders, paused, handled, dropped } = await changeDuringPause(kind, seed, meanwhile);
+      await swarm.settle(Promise.all(NAMES.map((name) => senders[1]!.kernel.call(name, callOf('wake')))));
+      const { key, kernel } = paused;
+      swarm.resume(paused);
+      kernel.publish('joined', key, '1');
+      for (const name of NAMES) kernel.cast(name, callOf(key, '2'));
+      kernel.publish('stayed', key, '3');
+      void kernel.multiCall('joined', callOf(key, '4'));
+      const calls = NAMES.map((name) => outcomeOf(kernel.call(name, callOf(key, '5'))));
+      const replies = await swarm.settle(Promise.all(calls));
+      // A replaced activation fails the messages that it handles just before it finds out.
+      const names = NAMES.filter((_, at) => !/NODE_UNAVAILABLE/.test(String(replies[at])));
+      expect(names.length).toBeGreaterThanOrEqual(6);
+      for (const name of names) {
+        const received = handled.filter((one) => one.name === name && one.pattern === key);
+        expect(received.map(({ data }) => data).join()).toBe('1,2,3,4,5');
+        expect(dropped).not.toContain(`${name} ${key}`);
+      }
     },
   );
 });
@@ -146,4 +179,81 @@ it('reports on a local object that disconnects while its resumed node catches up
     Promise.all([callGroup(paused, 'fleet'), paused.kernel.unregister('device')]),
   );
   expect(names).toEqual(['device']);
+});
+
+/** Resumes a node that needs `delayMs` to check its groups, and wakes a member on it meanwhile. */
+async function memberInDoubt(delayMs: number) {
+  const scene = await changeDuringPause('sleeping', 1);
+  const { swarm, paused, peer, handled } = scene;
+  const { durability, rows } = partsOf(paused);
+  const adopt = durability.adoptGroupsIfTaken.bind(durability);
+  durability.adoptGroupsIfTaken = async (row) => {
+    await new Promise<void>((resolve) => void partsOf(paused).runtime.after(delayMs, resolve));
+    return adopt(row);
+  };
+  const name = NAMES.find((one) => rows.get(one))!;
+  swarm.resume(paused);
+  await swarm.advance(2_000);
+  await swarm.settle(peer.kernel.call(name, callOf('wake')));
+  await swarm.settle(peer.kernel.joinGroup('solo', name));
+  expect(rows.get(name)?.isRunning).toBe(true);
+  handled.length = 0;
+  return { ...scene, name, patterns: () => handled.map(({ pattern }) => pattern) };
+}
+
+describe('a member in doubt', () => {
+  it("gets a peer's messages in order", async () => {
+    const { swarm, peer, name, patterns, dropped } = await memberInDoubt(4_000);
+    peer.kernel.publish('solo', 'published', '');
+    await swarm.settle(peer.kernel.call(name, callOf('called')));
+    expect([patterns(), dropped]).toEqual([['published', 'called'], []]);
+  });
+
+  it('replies to calls by name while the doubt lasts, and the sender reports what they overtake', async () => {
+    const { swarm, peer, name, patterns, dropped } = await memberInDoubt(5_000);
+    peer.kernel.publish('solo', 'published', '');
+    await swarm.settle(peer.kernel.call(name, { ...callOf('urgent'), timeoutMs: 500 }));
+    await swarm.settle(peer.kernel.call(name, callOf('next')));
+    await swarm.advance(6_000);
+    expect([patterns(), dropped]).toEqual([['urgent', 'next', 'published'], [`${name} published`]]);
+  });
+
+  it('wakes for the messages that were sent before it fell asleep', async () => {
+    const { swarm, paused, peer, name, patterns, dropped, callGroup } = await memberInDoubt(4_000);
+    peer.kernel.publish('solo', 'published', '');
+    const called = callGroup(peer, 'solo');
+    await swarm.settle(partsOf(paused).host.sleepEarly(name));
+    expect(await swarm.settle(called)).toEqual([name]);
+    expect([patterns(), dropped]).toEqual([['published', 'solo'], []]);
+  });
+
+  it.each([false, true])('is reported if it ends (name reused: %s)', async (isReused) => {
+    const { swarm, paused, peer, name, patterns, dropped } = await memberInDoubt(4_000);
+    peer.kernel.publish('solo', 'published', '');
+    const called = peer.kernel.multiCall('solo', callOf('called'));
+    await swarm.settle(paused.kernel.unregister(name));
+    if (isReused) await swarm.settle(paused.kernel.register(name, 'Member', undefined, {}));
+    expect(await swarm.settle(called)).toMatchObject([{ error: { name: 'WorkerNotFoundError' } }]);
+    expect([patterns(), dropped]).toEqual([[], [`${name} published`]]);
+  });
+
+  it('calls its own group while it starts', async () => {
+    const { swarm, paused, peer, name, hooks } = await memberInDoubt(4_000);
+    await swarm.settle(partsOf(paused).host.sleepEarly(name));
+    let called: Promise<unknown> | undefined;
+    const call = { ...callOf('hello'), timeoutMs: 4_000, chain: [name] };
+    hooks.start = () => (called ??= outcomeOf(paused.kernel.multiCall('solo', call)));
+    await swarm.settle(peer.kernel.call(name, callOf('wake')));
+    expect(await called).toEqual([]);
+  });
+});
+
+it.each(SEEDS)("doesn't wait for the old row of a sleeper that had moved (seed %i)", async (seed) => {
+  const { swarm, paused } = await changeDuringPause('sleeping', seed, 'a new node');
+  const call = (group: string, timeoutMs: number) =>
+    paused.kernel.multiCall(group, { ...callOf(group), timeoutMs });
+  swarm.resume(paused);
+  const [left, stayed] = await swarm.settle(Promise.all([call('left', 500), call('stayed', 4_500)]));
+  expect(left).toEqual([]);
+  expect(stayed.filter((one) => 'error' in one && one.error.name === 'CallTimeoutError')).toEqual([]);
 });
