@@ -57,6 +57,8 @@ export class OutdatedGroups {
   private updatedAfter = 0;
   /** The names that were between hosts when a doubt ended, and still are. */
   private readonly leftovers = new Set<string>();
+  /** The rivals of unchecked rows. One may be gone before the check, and have the only sign of a join. */
+  private readonly rivals = new Set<Row>();
   /** The store's recent replies, keyed by what the registry had before the read. */
   private readonly stored = new Map<string, Row | 'unknown' | undefined>();
   private readonly unread: Array<{ readonly key: string; readonly row: Row }> = [];
@@ -72,10 +74,25 @@ export class OutdatedGroups {
   }
 
   suspectsIn(group: string): Iterable<Row> | undefined {
-    const isInDoubt = this.areOwnInDoubt || this.peers.size + this.leftovers.size > 0;
-    return isInDoubt
-      ? this.parts.index.shadowedRows().filter(({ groups }) => groups.includes(group))
-      : undefined;
+    if (!this.areOwnInDoubt && this.peers.size + this.leftovers.size === 0) return undefined;
+    const rivals = [...this.rivals].filter(({ name }) => this.isUnchecked(name));
+    return [...rivals, ...this.parts.index.shadowedRows()].filter(({ groups }) => groups.includes(group));
+  }
+
+  rowContested(row: Row): void {
+    if (this.absences === this.updatedAfter && this.peers.size === 0) return;
+    // Deferred because the index is still being updated.
+    this.parts.runtime.defer(() => {
+      if (this.isUnchecked(row.name))
+        for (const one of [row, ...this.parts.index.rowsOf(row.name)]) this.rivals.add(one);
+    });
+  }
+
+  /** True if one of the name's hosts has yet to check its groups. */
+  private isUnchecked(name: string): boolean {
+    const { self, index } = this.parts;
+    const isInDoubt = (node: NodeId): boolean => (node === self ? this.areOwnInDoubt : this.peers.has(node));
+    return index.rowsOf(name).some(({ isPinned, node }) => !isPinned && isInDoubt(node));
   }
 
   /** A stalled node's copies of its peers' rows are outdated too. Only it can change the groups of its local objects. */
@@ -85,12 +102,14 @@ export class OutdatedGroups {
   }
 
   standingOf(group: string, row: Row, isMember: boolean): Standing {
-    const { self, index, maySleep, tombstones } = this.parts;
+    const { index, maySleep, tombstones } = this.parts;
     const rows = index.rowsOf(row.name);
     const visible = rows[0]?.registration === row.registration ? rows[0] : undefined;
-    const isUnchecked = ({ isPinned, node }: Row): boolean =>
-      !isPinned && (node === self ? this.areOwnInDoubt : this.peers.has(node));
-    if (this.hidesGroups(row.name) || rows.some(isUnchecked)) return 'unknown';
+    if (this.hidesGroups(row.name) || this.isUnchecked(row.name)) return 'unknown';
+    // A former host's row hides its successor's for a tick.
+    const successor = rows.find((one) => one.isRunningOrPrepared && this.hasHost(one));
+    if (successor && !this.hasHost(rows[0]!) && successor.groups.includes(group) !== isMember)
+      return 'unknown';
     const mayHaveSlept = !isMember && !rows[0]?.isRunning && !row.isPinned && maySleep(row.type);
     const needsStore = mayHaveSlept || rows.some((one) => this.isBetweenHosts(one));
     const stored = needsStore && !tombstones.has(row.registration) ? this.storedRowOf(row, rows) : undefined;
@@ -183,7 +202,8 @@ export class OutdatedGroups {
 
   private async doubtEnded(): Promise<void> {
     const { index, resolved, runtime, peerRows, membership, completeness } = this.parts;
-    const { leftovers } = this;
+    const { leftovers, rivals } = this;
+    for (const row of rivals) if (!this.isUnchecked(row.name)) rivals.delete(row);
     const members = index.groupNames().flatMap((group) => Array.from(index.membersOf(group)));
     const rows = [...members, ...index.shadowedRows()].filter(
       (row) => row.groups.length > 0 && this.isBetweenHosts(row),

@@ -126,11 +126,6 @@ export class GroupMessages {
     return this.overtakers.has(name) ? overtake() : void this.runtime.after(waitMs, overtake);
   }
 
-  /** Notes a successor that a stalled node has found. Its row may be gone before the next review. */
-  keepFor(row: Row): void {
-    if (!row.isPinned) for (const group of row.groups) this.backlogs.get(group)?.awaited.set(row.name, row);
-  }
-
   /** Sends the kept messages and their followers to the names that are no longer in doubt. */
   flush(): void {
     const names = [...this.held];

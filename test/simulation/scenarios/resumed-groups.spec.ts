@@ -6,7 +6,7 @@ import { outcomeOf, partsOf } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 9 }, (_, at) => `w${at}`);
-const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 3) }, (_, at) => at + 1);
+const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 2) }, (_, at) => at + 1);
 const EVENTS = ['nothing', 'a new node', 'a deploy'] as const;
 const fields = [{ key: 'count', name: 'count' }];
 const KINDS = {
@@ -112,7 +112,8 @@ describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
     },
   );
 
-  it.each(SEEDS.flatMap((seed) => EVENTS.map((event) => [seed, event] as const)))(
+  // With seed 3, a successor falls asleep during the stall. With seed 7, its row arrives as the stall ends.
+  it.each([...new Set([...SEEDS, 3, 7])].flatMap((seed) => EVENTS.map((event) => [seed, event] as const)))(
     'get group messages and messages by name in order (seed %i, %s during the pause)',
     async (seed, meanwhile) => {
       const { swarm, senders, paused, handled, dropped } = await changeDuringPause(kind, seed, meanwhile);
@@ -123,15 +124,11 @@ describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
       for (const name of NAMES) kernel.cast(name, callOf(key, '2'));
       kernel.publish('stayed', key, '3');
       void kernel.multiCall('joined', callOf(key, '4'));
-      const calls = NAMES.map((name) => outcomeOf(kernel.call(name, callOf(key, '5'))));
-      const replies = await swarm.settle(Promise.all(calls));
-      // A replaced activation fails the messages that it handles just before it finds out.
-      const names = NAMES.filter((_, at) => !/NODE_UNAVAILABLE/.test(String(replies[at])));
-      expect(names.length).toBeGreaterThanOrEqual(6);
-      for (const name of names) {
+      await swarm.settle(Promise.all(NAMES.map((name) => kernel.call(name, callOf(key, '5')))));
+      expect(dropped).toEqual([]);
+      for (const name of NAMES) {
         const received = handled.filter((one) => one.name === name && one.pattern === key);
         expect(received.map(({ data }) => data).join()).toBe('1,2,3,4,5');
-        expect(dropped).not.toContain(`${name} ${key}`);
       }
     },
   );
@@ -255,5 +252,23 @@ it.each(SEEDS)("doesn't wait for the old row of a sleeper that had moved (seed %
   swarm.resume(paused);
   const [left, stayed] = await swarm.settle(Promise.all([call('left', 500), call('stayed', 4_500)]));
   expect(left).toEqual([]);
-  expect(stayed.filter((one) => 'error' in one && one.error.name === 'CallTimeoutError')).toEqual([]);
+  expect(stayed.filter((one) => 'error' in one)).toEqual([]);
 });
+
+it.each(SEEDS)(
+  "reaches a new member whose successor's row is gone before the check ends (seed %i)",
+  async (seed) => {
+    const { swarm, paused, peer, callGroup } = await changeDuringPause('stored', seed, 'a new node');
+    const name = NAMES.find((one) => partsOf(paused).rows.get(one))!;
+    await swarm.settle(peer.kernel.joinGroup('solo', name));
+    const isListed = (): boolean =>
+      partsOf(peer)
+        .index.rowsOf(name)
+        .some(({ groups }) => groups.includes('solo'));
+    swarm.database.delayMs = (key) => (key === paused.key ? 500 : 0);
+    swarm.resume(paused);
+    for (let ms = 0; ms < 3_000 && isListed(); ms++) await swarm.advance(1);
+    expect(isListed()).toBe(false);
+    expect(await swarm.settle(callGroup(peer, 'solo'))).toEqual([name]);
+  },
+);

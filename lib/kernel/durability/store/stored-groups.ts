@@ -21,6 +21,8 @@ import type { StoreConnection } from '../connection/store-connection.js';
 
 type Granted = Extract<ClaimResult, { readonly isDone: true }>;
 
+/** How long `adoptIfTaken` waits for a replaced activation to stop. A running handler can delay that. */
+const STOP_WAIT_MS = 1_000;
 const SAME_ENTRIES = { format: RowFormat.entries, replacesAll: false, written: [], deleted: [] };
 
 /** The part of an activation's persistence status that concerns its groups. */
@@ -105,7 +107,7 @@ export class StoredGroups {
    * @throws StoreError
    */
   async adoptIfTaken({ name, groups }: Row): Promise<boolean> {
-    const { self, rows, missingRows } = this.parts;
+    const { self, rows, missingRows, host, runtime } = this.parts;
     const found = await this.storeConnection.searches.add({ name });
     const row = rows.get(name);
     if (!row || !found?.revision || found.registration !== row.registration || found.node === self)
@@ -117,6 +119,14 @@ export class StoredGroups {
     if (!willLoad && found.fence <= (claim ?? row.fence)) return true;
     if (row.groups !== groups) return false;
     this.adopt(row, found.groups);
+    // The activation's next save stops it. Until then, it would handle the held messages, and lose them.
+    const state = row.isRunning && host.stateOf(name);
+    if (!state || state.isHandedOver || claim === undefined) return true;
+    state.renew();
+    await new Promise<void>((done) => {
+      runtime.after(STOP_WAIT_MS, done);
+      state.whenSaved(done, () => done());
+    });
     return true;
   }
 
