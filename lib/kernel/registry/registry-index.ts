@@ -13,7 +13,7 @@ export interface IndexListener {
    * removed
    */
   rowChanged(name: string, row: Row | undefined, isVisibleChange: boolean): void;
-  /** Called when a name's highest-ranking row is on a different node than before. */
+  /** Called when a name's highest-ranking row is on a different node than before, or a shadowed activation has stopped. */
   rowMoved?(from: Row, to: Row): void;
   /** Called when a name's last row has been removed. */
   rowRemoved?(row: Row): void;
@@ -109,8 +109,13 @@ export class RegistryIndex {
   remove(row: Row): void {
     const before = this.get(row.name);
     this.takeOut(row);
+    // A resumed node's row can hide an activation that has taken messages, and its whole move.
+    if (before && before.node !== row.node && row.isRunning && !row.isPinned) {
+      const isTarget = (next: Row): boolean => next.isRunningOrPrepared && next.fence > row.fence;
+      return this.listener.rowMoved?.(row, this.rowsOf(row.name).find(isTarget) ?? before);
+    }
     // A restart's row can hide an aborted move's target, which has taken messages, before its removal arrives.
-    this.reportMove(row.isPrepared && !before?.isRunningOrPrepared ? row : before);
+    return this.reportMove(row.isPrepared && !before?.isRunningOrPrepared ? row : before);
   }
 
   private reportMove(before: Row | undefined): void {

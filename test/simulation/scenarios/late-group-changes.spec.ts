@@ -258,7 +258,7 @@ it.each([
   ['stateless', 'has crashed'],
 ])("keeps a paused %s worker's group changes if its successor %s", async (kind, fate) => {
   const { swarm, host, successor, third, until } = await startNotebook(
-    kind === 'stateless' ? { fields: undefined as never } : {},
+    kind === 'stateless' ? { fields: undefined as never } : { isReplicated: true },
   );
   for (const group of ['kept', 'left']) await swarm.settle(third.kernel.joinGroup(group, NAME));
   swarm.pause(host);

@@ -1,0 +1,53 @@
+// A member moves just as its paused first host resumes. That host's row outranks both rows of the move.
+import { expect, it } from 'vitest';
+import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+
+const START_MS = 200;
+const CASES = ['stateless', 'replicated', 'stored'].flatMap((kind) =>
+  ['idle', 'busy'].flatMap((load) => [7, 10, 14, 21, 60].map((leadMs) => [kind, load, leadMs] as const)),
+);
+
+it.each(CASES)(
+  "keeps a %s member's order if its source is %s, and the host resumes %i ms before the move ends",
+  async (kind, load, leadMs) => {
+    let slowStart: (() => Promise<void>) | undefined;
+    const handled: Array<[sender: string, number: number]> = [];
+    const { swarm, host, successor, third, until } = await startNotebook({
+      isStored: kind === 'stored',
+      isReplicated: kind === 'replicated',
+      start: () => slowStart?.(),
+      handler: () => ({
+        accepts: 'message',
+        invoke(instance, note) {
+          (instance as { notes: unknown[] }).notes = [note];
+          handled.push(note as [string, number]);
+        },
+      }),
+    });
+    await swarm.settle(third.kernel.joinGroup('g', NAME));
+    swarm.pause(host);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    const others = [successor, third, swarm.boot().node];
+    await swarm.advance(5_000);
+    const source = others.find((node) => partsOf(node).rows.get(NAME)?.isRunning)!;
+    const senders = others.filter((node) => node !== source);
+    slowStart = () => {
+      slowStart = undefined;
+      swarm.scheduler.schedule(swarm.now + START_MS - leadMs, () => swarm.resume(host));
+      if (load === 'busy') {
+        swarm.pause(source);
+        swarm.scheduler.schedule(swarm.now + START_MS + 10, () => swarm.resume(source));
+      }
+      return new Promise((resolve) => void swarm.scheduler.schedule(swarm.now + START_MS, resolve));
+    };
+    void swarm.stop(source);
+    const numbers = Array.from({ length: 150 }, (_, number) => number);
+    for (const number of numbers) {
+      for (const { kernel, key } of senders) kernel.publish('g', 'add', [key, number]);
+      await swarm.advance(2);
+    }
+    await swarm.advance(7_000);
+    for (const { key } of senders)
+      expect(handled.filter(([from]) => from === key).map(([, number]) => number)).toEqual(numbers);
+  },
+);
