@@ -51,3 +51,24 @@ it.each(CASES)(
       expect(handled.filter(([from]) => from === key).map(([, number]) => number)).toEqual(numbers);
   },
 );
+
+it.each([false, true])(
+  'makes a call wait for a slow loser only behind an earlier message (%s)',
+  async (hasSent) => {
+    const { swarm, host, successor, third, until, call } = await startNotebook({
+      fields: [],
+      begin: () => new Promise<void>(() => undefined),
+      conflict: () => undefined,
+    });
+    await swarm.settle(third.kernel.joinGroup('g', NAME));
+    swarm.pause(host);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    await swarm.advance(1_000);
+    if (hasSent) third.kernel.publish('g', 'add', 'earlier');
+    swarm.resume(host);
+    const isContested = (): boolean => partsOf(third).index.hasSeveralRows(NAME);
+    await until(isContested);
+    expect(await call('add', 'later')).toContain('later');
+    expect(isContested()).toBe(!hasSent);
+  },
+);
