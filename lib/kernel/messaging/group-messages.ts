@@ -11,6 +11,10 @@ const MAX_BYTES = 64 * 1024 * 1024;
 const RECHECK_MS = 100;
 /** The share of its timeout for which a call by name waits behind kept messages. */
 const FOLLOW_PART = 4 / 5;
+/** The deliveries per flush. A whole backlog could block the event loop long enough to cause another stall. */
+const MAX_DELIVERIES = 250_000;
+const OVERTAKEN = "it arrives after a later message, which couldn't wait for a check of the worker's groups";
+const LEFT = 'the worker has left the group, perhaps before the message was sent';
 const IN_DOUBT = "a node is still checking its workers' groups after a pause or a partition";
 
 /** A member's current row, or why a worker doesn't get its group's messages now. */
@@ -42,8 +46,8 @@ export interface GroupMessage {
   sendTo(members: readonly Row[]): void;
   /** Called for a member that has ended while the message was kept for it. */
   missed(member: Row): void;
-  /** Called for a member that gets the message after a later one. */
-  overtaken(member: Row): void;
+  /** Called for a member that gets the message after a later one, or that may have left while the message was kept for it. */
+  report(member: Row, reason: string): void;
   /** Called once, after the last `sendTo`. If members may have missed the message, `whyIncomplete` says why. */
   done(whyIncomplete: string | undefined): void;
 }
@@ -69,6 +73,8 @@ export class GroupMessages {
   readonly followers: ParkedMessages;
   private bytes = 0;
   private last = 0;
+  /** True while names wait only because of `MAX_DELIVERIES`, which must not make their messages expire. */
+  private isPacing = false;
   private recheck: Timer | undefined;
   private readonly backlogs = new Map<string, Backlog>();
   /** The names whose messages, through any group or by name, wait for `flush`. */
@@ -96,7 +102,8 @@ export class GroupMessages {
     const backlog: Backlog = backlogs.get(group) ?? { kept: [], reached: new Map(), awaited: new Map() };
     backlogs.set(group, backlog);
     const giveUp = (): void => this.run(this.release(group, message, source.whyIncomplete ?? IN_DOUBT));
-    backlog.kept.push({ message, number: ++this.last, timer: this.runtime.after(message.timeoutMs, giveUp) });
+    const expire = (): void => (this.isPacing ? void this.runtime.after(RECHECK_MS, expire) : giveUp());
+    backlog.kept.push({ message, number: ++this.last, timer: this.runtime.after(message.timeoutMs, expire) });
     this.bytes += message.bytes;
     const mayWait = ++this.size <= MAX_MESSAGES && this.bytes <= MAX_BYTES;
     this.run(this.catchUp(group, this.review(group)));
@@ -113,24 +120,33 @@ export class GroupMessages {
     const step: Step = [++this.last, () => message.isAnswered || route()];
     if (!this.mustWait(name)) return this.run([step]);
     this.held.add(name);
+    if (this.overtakers.has(name) || this.followers.fullFor(message)) return this.overtake([name], step);
     this.stepOf.set(message, step);
     // Nobody awaits a cast, so it can outlast the publishes before it.
     if (kind === 'cast') message.deadline += timeoutMs;
     const waitMs = kind === 'cast' ? timeoutMs : timeoutMs * FOLLOW_PART;
     this.followers.park(message);
-    const overtake = (): void => {
-      if (message.keeper !== this.followers) return;
-      this.overtakers.set(name, this.last);
-      this.run(this.takeFollowers(name));
-    };
-    return this.overtakers.has(name) ? overtake() : void this.runtime.after(waitMs, overtake);
+    return void this.runtime.after(waitMs, () => message.keeper === this.followers && this.overtake([name]));
+  }
+
+  /** Lets the messages by name go ahead of the kept ones. */
+  overtake(names = [...this.held].filter((name) => this.followers.has(name)), ...more: Step[]): void {
+    for (const name of names) this.overtakers.set(name, this.last);
+    this.run([...names.flatMap((name) => this.takeFollowers(name)), ...more]);
   }
 
   /** Sends the kept messages and their followers to the names that are no longer in doubt. */
   flush(): void {
     const names = [...this.held];
     this.held.clear();
-    const reviews = [...this.backlogs.keys()].map((group) => [group, this.review(group)] as const);
+    const reviews = [...this.backlogs.keys()].map((group) => [group, this.review(group, true)] as const);
+    const costs = new Map<string, number>();
+    for (const [group, late] of reviews)
+      for (const { row } of late.filter((one) => !this.held.has(one.row.name)))
+        costs.set(row.name, (costs.get(row.name) ?? 0) + this.backlogs.get(group)!.kept.length);
+    let total = 0;
+    for (const [name, cost] of costs) if ((total += cost) > MAX_DELIVERIES) this.held.add(name);
+    this.isPacing = total > MAX_DELIVERIES;
     const steps = reviews.flatMap((review) => this.catchUp(...review));
     for (const name of names) if (this.mustWait(name)) this.held.add(name);
     for (const name of this.overtakers.keys()) if (!this.held.has(name)) this.overtakers.delete(name);
@@ -152,22 +168,23 @@ export class GroupMessages {
     return this.followers.take(name, () => true).map((message) => this.stepOf.get(message)!);
   }
 
-  /** Returns the workers that lack some of a group's kept messages, and holds the names of those in doubt. */
-  private review(group: string): Array<{ row: Row; has: number; standing: Standing }> {
+  /** Returns the workers that lack some of a group's kept messages, and holds the names of those in doubt. Only a flush rechecks them. */
+  private review(group: string, isFlush = false) {
     const { kept, reached, awaited } = this.backlogs.get(group)!;
     const { outdated } = this.source;
     const suspects = outdated?.suspectsIn(group);
-    const members = new Set(this.source.of(group));
-    const rows = new Map(
-      [...(suspects ?? []), ...awaited.values(), ...members].map((row) => [row.name, row]),
-    );
+    const before = new Map(isFlush ? awaited : []);
+    if (isFlush) awaited.clear();
+    const members = new Set(this.source.of(group).filter(({ name }) => !awaited.has(name)));
+    const rows = new Map([...(suspects ?? []), ...before.values(), ...members].map((row) => [row.name, row]));
     return [...rows].flatMap(([name, row]) => {
       const has = reached.get(name) ?? 0;
-      if (has >= kept.at(-1)!.number) return [];
+      if (has >= kept.at(-1)!.number || awaited.has(name)) return [];
       const isMember = members.has(row);
       const standing = outdated && (suspects || !isMember) ? outdated.standingOf(group, row, isMember) : row;
       if (standing === 'unknown') this.held.add(name);
-      return standing === 'ended' && !awaited.has(name) ? [] : { row, has, standing };
+      const wasAwaited = before.has(name);
+      return standing === 'ended' && !wasAwaited ? [] : { row, has, standing, wasAwaited };
     });
   }
 
@@ -177,7 +194,6 @@ export class GroupMessages {
     const last = kept.at(-1)!.number;
     const ready = late.filter(({ row }) => !this.held.has(row.name));
     const waiting = late.filter(({ row }) => this.held.has(row.name));
-    awaited.clear();
     for (const { row } of waiting) awaited.set(row.name, row);
     for (const { row } of ready) reached.set(row.name, last);
     const steps: Step[] = [];
@@ -185,15 +201,18 @@ export class GroupMessages {
     for (const { message, number } of kept.slice(kept.findLastIndex((one) => one.number <= sent) + 1)) {
       const members: Row[] = [];
       steps.push([number, () => message.sendTo(members)]);
-      for (const { row, has, standing } of ready) {
-        if (has < number && standing === 'ended') steps.push([number, () => message.missed(row)]);
-        if (has >= number || typeof standing === 'string') continue;
+      for (const { row, has, standing, wasAwaited } of ready) {
+        if (has >= number) continue;
+        if (standing === 'left' && wasAwaited) steps.push([number, () => message.report(row, LEFT)]);
+        if (standing === 'ended') steps.push([number, () => message.missed(row)]);
+        if (typeof standing === 'string') continue;
         members.push(standing);
         if (number <= (this.overtakers.get(row.name) ?? 0))
-          steps.push([number, () => message.overtaken(row)]);
+          steps.push([number, () => message.report(row, OVERTAKEN)]);
       }
     }
     if (this.source.whyIncomplete !== undefined || this.source.outdated?.hidesGroups()) return steps;
+    if (awaited.size > waiting.length) return steps;
     const settled = waiting.reduce((least, { has }) => Math.min(least, has), last);
     while (kept[0] && kept[0].number <= settled) steps.push(...this.release(group, kept[0].message));
     return steps;

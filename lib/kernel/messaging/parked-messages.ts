@@ -148,7 +148,7 @@ export class ParkedMessages implements MessageKeeper {
       for (const message of [...(this.byName.get(name) ?? [])]) message.reply(error());
   }
 
-  private fullFor(message: Message): MailboxFullError | undefined {
+  fullFor(message: Message): MailboxFullError | undefined {
     const { name } = message;
     const waiting = `no room for a message to "${name}", which is currently unreachable`;
     if (this.count - this.reroutedCount >= MAX_MESSAGES) {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
-import { outcomeOf, partsOf } from '../harness/notebook.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 9 }, (_, at) => `w${at}`);
@@ -272,3 +272,38 @@ it.each(SEEDS)(
     expect(await swarm.settle(callGroup(peer, 'solo'))).toEqual([name]);
   },
 );
+
+it.each(['sender', 'host'])(
+  'reports a member that its %s removes from the group during a hold',
+  async (who) => {
+    const { swarm, paused, peer, name, patterns, dropped, callGroup } = await memberInDoubt(4_000);
+    peer.kernel.publish('solo', 'published', '');
+    const called = callGroup(peer, 'solo');
+    await swarm.settle((who === 'host' ? paused : peer).kernel.leaveGroup('solo', name));
+    expect(await swarm.settle(called)).toEqual([]);
+    expect([patterns(), dropped]).toEqual([[], [`${name} published`, `${name} solo`]]);
+  },
+);
+
+it('sends a waiting cast before its node shuts down', async () => {
+  const { swarm, peer, name, patterns, dropped } = await memberInDoubt(20_000);
+  peer.kernel.publish('solo', 'published', '');
+  peer.kernel.cast(name, callOf('cast'));
+  await swarm.settle(peer.kernel.drain({ timeoutMs: 3_000 }));
+  expect([patterns(), dropped]).toEqual([['cast'], ['solo published']]);
+});
+
+it('delivers a held publish before the only node stops its workers', async () => {
+  const { swarm, host, successor, third } = await startNotebook({ isStored: true });
+  await swarm.settle(host.kernel.joinGroup('g', NAME));
+  for (const node of [successor, third]) await swarm.settle(swarm.stop(node));
+  swarm.pause(host);
+  await swarm.advance(10_000);
+  swarm.database.delayMs = () => 20;
+  swarm.resume(host);
+  host.kernel.publish('g', 'add', 'last');
+  await swarm.settle(swarm.stop(host));
+  const { node, started } = swarm.boot();
+  await swarm.settle(started);
+  expect(await swarm.settle(node.kernel.call(NAME, callOf('read')))).toEqual(['first', 'last']);
+});

@@ -2,6 +2,8 @@ import { expect, it } from 'vitest';
 import type { Runtime } from '../../../../lib/common/runtime/runtime.interface.js';
 import { GroupMessages } from '../../../../lib/kernel/messaging/group-messages.js';
 import type { Row } from '../../../../lib/kernel/registry/row.js';
+import { Message } from '../../../../lib/kernel/workers/mailbox/message.js';
+import { swarm } from './support/messaging-node.js';
 
 it('sends each message once and in order to members that are in doubt by turns', () => {
   const received: Record<string, number[]> = { a: [], b: [] };
@@ -25,7 +27,7 @@ it('sends each message once and in order to members that are in doubt by turns',
       timeoutMs: 1_000,
       sendTo: (members) => members.forEach(({ name }) => received[name]!.push(number)),
       missed: () => reasons.push('missed'),
-      overtaken: () => reasons.push('overtaken'),
+      report: () => reasons.push('overtaken'),
       done: (why) => reasons.push(why),
     });
   });
@@ -50,7 +52,7 @@ it('sends a message from a listener after all kept ones', () => {
         if (members.length > 0 && received.push(text) === 1) send('g', 'fourth');
       },
       missed: () => received.push('missed'),
-      overtaken: () => received.push('overtaken'),
+      report: () => received.push('overtaken'),
       done: () => undefined,
     });
   send('g', 'first');
@@ -60,4 +62,60 @@ it('sends a message from a listener after all kept ones', () => {
   source.of = () => [{ name: 'a' }] as Row[];
   messages.flush();
   expect([received, messages.isHolding]).toEqual([['first', 'second', 'third', 'fourth'], false]);
+});
+
+/** Keeps `count` messages for a group whose members are all in doubt. */
+function hold(size: number, count: number) {
+  const { runtime } = swarm(1);
+  const rows = Array.from({ length: size }, (_, at) => ({ name: `w${at}` }) as Row);
+  const state = { isInDoubt: true, checks: 0, sent: 0, reports: [] as string[] };
+  const messages = new GroupMessages(runtime, {
+    whyIncomplete: undefined,
+    of: () => rows,
+    outdated: {
+      suspectsIn: () => (state.isInDoubt ? [] : undefined),
+      hidesGroups: () => false,
+      standingOf() {
+        state.checks++;
+        return 'unknown';
+      },
+    },
+  });
+  for (let number = 0; number < count; number++)
+    messages.send('g', {
+      bytes: 1,
+      timeoutMs: 150,
+      sendTo: (members) => (state.sent += members.length),
+      missed: () => state.reports.push('missed'),
+      report: () => state.reports.push('overtaken'),
+      done: (why) => why && state.reports.push(why),
+    });
+  return { runtime, messages, state };
+}
+
+it("doesn't check a held member again for each message", () => {
+  expect(hold(10, 20).state.checks).toBe(10);
+});
+
+it("sends a large backlog in parts, even beyond its messages' timeout", () => {
+  const { runtime, messages, state } = hold(2_000, 500);
+  state.isInDoubt = false;
+  messages.flush();
+  expect(state.sent).toBeLessThan(300_000);
+  runtime.pass(2_000);
+  expect([state.sent, state.reports, messages.isHolding]).toEqual([1_000_000, [], false]);
+});
+
+it("sends a name's casts in order if there's no room for them to wait", () => {
+  const { runtime, messages, state } = hold(1, 1);
+  const routed: number[] = [];
+  const delivery = { hops: 0, deadline: runtime.now() + 150, timeoutMs: 150, replyTo: { replied() {} } };
+  for (const number of [1, 2, 3]) {
+    const body = { bytes: new Uint8Array(100 * 1024 * 1024) };
+    const cast = Message.cast({ name: 'w0', pattern: 'p', body, envelope: undefined, from: 'a' }, delivery);
+    messages.follow(cast, () => routed.push(number));
+  }
+  state.isInDoubt = false;
+  messages.flush();
+  expect([routed, state.reports]).toEqual([[1, 2, 3], ['overtaken']]);
 });
