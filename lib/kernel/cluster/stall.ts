@@ -18,8 +18,6 @@ export interface StallParts {
   readonly dialer: Pick<Dialer, 'startRoundNow' | 'isIdle' | 'lastRoundStartedAt'>;
   /** Returns true if the rows of every member and dead node that the peers know have arrived. */
   hasAllRows(): boolean;
-  /** See `Membership.hasCurrentPeer`. */
-  hasCurrentPeer(): boolean;
   /** Tells the peers whether this node is stalled. */
   announce(): void;
   /** See `MembershipListener.mustAgreeWith`. */
@@ -51,6 +49,8 @@ interface Resync {
 export class Stall {
   /** Increases with every stall. */
   count = 0;
+  /** Monotonic time since which this node has been catching up, even across further stalls. */
+  beganAt = Infinity;
   /** Monotonic time until which no peer can have declared this node down. */
   private safeUntil = Infinity;
   private resync: Resync | undefined;
@@ -85,6 +85,7 @@ export class Stall {
   detected(now: number): void {
     this.count++;
     const isNew = !this.resync;
+    this.beganAt = Math.min(this.beganAt, now);
     const peers = Array.from(this.parts.members.peers(), ({ info }) => info);
     const formerPeers = this.resync?.formerPeers ?? peers;
     this.resync = {
@@ -134,11 +135,12 @@ export class Stall {
     const { formerPeers } = resync;
     const gone = formerPeers.filter((peer) => !this.isMember(peer));
     const hasFormerPeer = gone.length === 0 || gone.length < formerPeers.length;
-    const mustSearch = !hasFormerPeer || (gone.length > 0 && !parts.hasCurrentPeer());
+    const mustSearch = !hasFormerPeer || (gone.length > 0 && !parts.members.hasCurrentPeer);
     if (mustSearch && !this.hasSearched(resync)) return;
     for (const { id, incarnation } of gone)
       keepLatest(this.unheard, incarnationKey(id, incarnation), true, MAX_UNHEARD);
     this.resync = undefined;
+    if (!this.isStalled) this.beganAt = Infinity;
     parts.announce();
     parts.trustedUntil(this.safeUntil);
     parts.stallEnded(hasFormerPeer);

@@ -26,7 +26,7 @@ export const RESPONSE_TTL_MS = 10_000;
 export interface UnlinkableNodesParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
-  readonly members: Pick<Members, 'self' | 'isAnyUp'>;
+  readonly members: Pick<Members, 'self' | 'hasCurrentPeer'>;
   readonly aloneAfterMs: number;
   readonly suspectAfterMs: number;
 }
@@ -50,10 +50,10 @@ export class UnlinkableNodes {
 
   /**
    * True if this node must stay `joining` because it can't link to a node that is up. False once any linked
-   * member is up and not stalled, because this node then joins that member's cluster.
+   * member has joined and isn't stalled, because this node then joins that member's cluster.
    */
   get isAny(): boolean {
-    if (this.responses.size === 0 || this.parts.members.isAnyUp) return false;
+    if (this.responses.size === 0 || this.parts.members.hasCurrentPeer) return false;
     this.dropExpired();
     return this.responses.size > 0;
   }

@@ -1,6 +1,7 @@
 // A node's event loop is blocked again and again, but never for long enough to be suspected. Its peers must not take it
 // for absent, nor it them, so every reply includes all earlier changes (guarantees P1 and P10).
 import { durableWorkers } from '../harness/durable-worker.js';
+import { partsOf } from '../harness/notebook.js';
 import {
   isUp,
   type SimulatedNode,
@@ -157,6 +158,26 @@ const SITUATIONS = {
     const fresh = cluster.boot();
     await cluster.resume(paused!);
     await cluster.write(fresh);
+  },
+
+  async 'a new node finds only a node that resumes from a pause'(cluster: BusyCluster) {
+    const { swarm } = cluster;
+    const [paused] = await cluster.replacePeerOfPaused(1);
+    const fresh = cluster.boot();
+    swarm.undiscovered.add(fresh.key);
+    await cluster.resume(paused!);
+    partsOf(fresh).transport.dial(paused!.kernel.self);
+    await cluster.write(fresh);
+  },
+
+  async 'a joining node shuts down beside a node that resumes from a pause'(cluster: BusyCluster) {
+    const { swarm } = cluster;
+    const [paused] = await cluster.replacePeerOfPaused(1);
+    const fresh = cluster.boot();
+    await cluster.resume(paused!);
+    await swarm.advance(1_500);
+    await swarm.settle(swarm.stop(fresh, 2_000));
+    await cluster.write(paused!);
   },
 
   async "two nodes resume from a pause, and find it in their peer's place"(cluster: BusyCluster) {

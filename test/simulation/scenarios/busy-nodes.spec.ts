@@ -1,6 +1,6 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { partsOf } from '../harness/notebook.js';
-import { namesWhere } from '../harness/simulated-swarm.js';
+import { isUp, namesWhere } from '../harness/simulated-swarm.js';
 import { BUSY_SEEDS, BUSY_SITUATIONS, BusyCluster, busyNode } from '../runs/busy-nodes.run.js';
 import { expectClean } from './expect-clean.js';
 
@@ -74,6 +74,62 @@ it('takes over from a stalled node that leaves while a frozen process is awaited
   await cluster.write(fresh);
   expect(cluster.violations, swarm.story.join('\n')).toEqual([]);
 });
+
+it("takes over from a stalled node that leaves while a running node can't link", async () => {
+  const cluster = new BusyCluster({ seed: 0 });
+  const { swarm } = cluster;
+  const [stalled, crashed] = await cluster.form(2);
+  swarm.pause(stalled!);
+  swarm.crash(crashed!);
+  // This node starts empty. It has the smallest ID, so only its own dials can open a link.
+  const { node: empty } = swarm.boot(7000);
+  swarm.network.cut(empty.key, stalled!.key);
+  await cluster.until(() => isUp(empty.kernel), 'it never started alone');
+  const dial = vi.spyOn(swarm.network.at(empty.kernel.self)!, 'dial').mockReturnValue();
+  await swarm.advance(10_000);
+  swarm.network.heal();
+  await cluster.resume(stalled!);
+  const fresh = cluster.boot();
+  await swarm.advance(60_000);
+  expect(fresh.kernel.self.status).toBe('joining');
+  expect((await swarm.settle(swarm.stop(stalled!))).left).toEqual([]);
+  dial.mockRestore();
+  await cluster.until(() => swarm.isFormed, 'the nodes never linked');
+  await cluster.write(fresh);
+  expect(cluster.violations).toEqual([]);
+});
+
+it('joins nodes that stall again before they have caught up', async () => {
+  const cluster = new BusyCluster({ seed: 0 });
+  const { swarm } = cluster;
+  const throttled = await cluster.form(2);
+  for (const node of throttled) swarm.pause(node);
+  await swarm.advance(4_000);
+  const { kernel } = cluster.boot();
+  for (let turn = 0; turn < 40; turn++) {
+    const node = throttled[turn % 2]!;
+    swarm.resume(node);
+    await swarm.advance(30);
+    swarm.pause(node);
+    await swarm.advance(1_750);
+  }
+  expect(throttled.map((node) => partsOf(node).membership.stall.isCatchingUp)).toEqual([true, true]);
+  expect(kernel.self.status).toBe('up');
+});
+
+it.each([0, 1, 2, 3, 4, 5])(
+  "doesn't hand off outdated states while a busy node links (seed %i)",
+  async (seed) => {
+    const cluster = new BusyCluster({ seed });
+    const [stalled] = await cluster.replacePeerOfPaused(1);
+    const fresh = cluster.boot();
+    await cluster.resume(stalled!);
+    const stopped = cluster.swarm.stop(stalled!);
+    await cluster.write(fresh);
+    await cluster.swarm.settle(stopped);
+    expect(cluster.violations).toEqual([]);
+  },
+);
 
 it("waits beyond pollMs for a busy survivor's position in a crashed node's log", async () => {
   const cluster = new BusyCluster({ seed: 0 });

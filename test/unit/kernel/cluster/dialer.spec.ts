@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Dialer } from '../../../../lib/kernel/cluster/dialer.js';
 import { SlowSources } from '../../../../lib/kernel/cluster/slow-sources.js';
 import { JoinBarrier } from '../../../../lib/kernel/cluster/join-barrier.js';
-import type { Members } from '../../../../lib/kernel/cluster/members.js';
+import { Members, newMember } from '../../../../lib/kernel/cluster/members.js';
 import type { DiscoveryProvider } from '../../../../lib/discovery/discovery-provider.interface.js';
 import {
   seededRandom,
@@ -72,7 +72,7 @@ describe('a node without peers', () => {
       ...{ dialer, isDiscoveryExact, minNodes: 1, aloneAfterMs: 1_000, listeningSince: scheduler.now },
       isSearching: undefined,
       transport: {},
-      members: { peerCount: 0, pendingAcceptances: 0 } as Members,
+      members: new Members(newMember(PEER as NodeInfo, 'joining', 0)),
       expected: { isAnyAwaited: false, awaited: () => [].values() },
       outdated: { problem: undefined },
       slowSources: () => [],

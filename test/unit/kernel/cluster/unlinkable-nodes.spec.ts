@@ -24,7 +24,7 @@ function info(name: string, laterMs = 0): NodeInfo {
 function scene() {
   const runtime = new ManualRuntime();
   const logger = new QuietLogger();
-  const members = { self: newMember(info('m'), 'joining', 0), isAnyUp: false };
+  const members = { self: newMember(info('m'), 'joining', 0), hasCurrentPeer: false };
   const unlinkable = new UnlinkableNodes({
     ...{ runtime, logger, members, aloneAfterMs: 1_000, suspectAfterMs: 3_000 },
   });
@@ -68,9 +68,9 @@ describe("a joining node that can't link to its peers", () => {
     nudged(b);
     unlinkable.dialEnded(a, { kind: 'refused', message: 'refused' });
     expect(unlinkable.ids()).toEqual([b.id]);
-    members.isAnyUp = true;
+    members.hasCurrentPeer = true;
     expect([unlinkable.isAny, unlinkable.ids()]).toEqual([false, []]);
-    members.isAnyUp = false;
+    members.hasCurrentPeer = false;
     unlinkable.nodeLinked(b.id);
     expect(unlinkable.isAny).toBe(false);
   });
