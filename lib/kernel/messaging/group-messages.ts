@@ -7,6 +7,8 @@ import { ParkedMessages } from './parked-messages.js';
 
 const MAX_MESSAGES = 10_000;
 const MAX_BYTES = 64 * 1024 * 1024;
+/** How much longer a publish waits for a running member's groups. In its mailbox, it would outlast a store outage too. */
+const MAX_DOUBT_MS = 3_600_000;
 /** How often the names in doubt are rechecked, because their rows may have changed. */
 const RECHECK_MS = 100;
 /** The share of its timeout for which a call by name waits behind kept messages. */
@@ -42,6 +44,8 @@ export interface GroupMessage {
   readonly bytes: number;
   /** How long the message waits for unknown members. */
   readonly timeoutMs: number;
+  /** True if no caller is waiting. */
+  readonly isOneWay?: boolean;
   /** Called once or more, and never twice with the same member. */
   sendTo(members: readonly Row[]): void;
   /** Called for a member that has ended while the message was kept for it. */
@@ -102,8 +106,18 @@ export class GroupMessages {
     const backlog: Backlog = backlogs.get(group) ?? { kept: [], reached: new Map(), awaited: new Map() };
     backlogs.set(group, backlog);
     const giveUp = (): void => this.run(this.release(group, message, source.whyIncomplete ?? IN_DOUBT));
-    const expire = (): void => (this.isPacing ? void this.runtime.after(RECHECK_MS, expire) : giveUp());
-    backlog.kept.push({ message, number: ++this.last, timer: this.runtime.after(message.timeoutMs, expire) });
+    const expire = (mayOutlast = message.isOneWay): void => {
+      if (mayOutlast && source.whyIncomplete === undefined)
+        kept.timer = this.runtime.after(MAX_DOUBT_MS, () => expire(false));
+      else if (this.isPacing) kept.timer = this.runtime.after(RECHECK_MS, () => expire(false));
+      else giveUp();
+    };
+    const kept = {
+      message,
+      number: ++this.last,
+      timer: this.runtime.after(message.timeoutMs, () => expire()),
+    };
+    backlog.kept.push(kept);
     this.bytes += message.bytes;
     const mayWait = ++this.size <= MAX_MESSAGES && this.bytes <= MAX_BYTES;
     this.run(this.catchUp(group, this.review(group)));

@@ -134,6 +134,22 @@ describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
   );
 });
 
+it('keeps publishes until the resumed node can read the store', async () => {
+  const { swarm, paused, peer, handled, dropped } = await changeDuringPause('stored', 1);
+  for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
+  swarm.resume(paused);
+  await swarm.advance(100);
+  for (const { kernel, key } of [paused, peer]) kernel.publish('stayed', key, '1');
+  await swarm.advance(60_000);
+  swarm.database.unreachable.clear();
+  await swarm.advance(20_000);
+  expect(dropped).toEqual([]);
+  for (const { key } of [paused, peer])
+    expect(handled.flatMap(({ name, pattern }) => (pattern === key ? name : [])).toSorted()).toEqual(
+      NAMES.toSorted(),
+    );
+});
+
 it("fails only the affected groups' calls while the resumed node can't read the store", async () => {
   const { swarm, paused, peer, handled, callGroup } = await changeDuringPause('sleeping', 1);
   for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
