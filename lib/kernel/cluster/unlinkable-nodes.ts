@@ -13,6 +13,7 @@ import {
   type AnnouncedStatus,
 } from '../../protocol/node-info.js';
 import type { DialOutcome } from '../../protocol/transport.interface.js';
+import { protocolHas } from '../../protocol/versions.js';
 import type { Members } from './members.js';
 
 /**
@@ -26,7 +27,7 @@ export const RESPONSE_TTL_MS = 10_000;
 export interface UnlinkableNodesParts {
   readonly runtime: Runtime;
   readonly logger: KernelLogger;
-  readonly members: Pick<Members, 'self' | 'hasCurrentPeer'>;
+  readonly members: Pick<Members, 'self' | 'peers'>;
   readonly aloneAfterMs: number;
   readonly suspectAfterMs: number;
 }
@@ -53,7 +54,13 @@ export class UnlinkableNodes {
    * member has joined and isn't stalled, because this node then joins that member's cluster.
    */
   get isAny(): boolean {
-    if (this.responses.size === 0 || this.parts.members.hasCurrentPeer) return false;
+    if (this.responses.size === 0) return false;
+    for (const { status, isStalled, protocol } of this.parts.members.peers()) {
+      // A leaving node of the previous release doesn't say whether it ever joined.
+      const hasJoined =
+        status === 'up' || (status === 'leaving' && protocolHas(protocol, 'StatusChange.isStalled'));
+      if (hasJoined && !isStalled) return false;
+    }
     this.dropExpired();
     return this.responses.size > 0;
   }

@@ -24,7 +24,8 @@ function info(name: string, laterMs = 0): NodeInfo {
 function scene() {
   const runtime = new ManualRuntime();
   const logger = new QuietLogger();
-  const members = { self: newMember(info('m'), 'joining', 0), hasCurrentPeer: false };
+  const linked = newMember(info('z'), 'joining', 0);
+  const members = { self: newMember(info('m'), 'joining', 0), linked, peers: () => [linked].values() };
   const unlinkable = new UnlinkableNodes({
     ...{ runtime, logger, members, aloneAfterMs: 1_000, suspectAfterMs: 3_000 },
   });
@@ -44,6 +45,17 @@ function scene() {
 }
 
 describe("a joining node that can't link to its peers", () => {
+  it.each([
+    [10, false, false],
+    [10, true, true],
+    [9, false, true],
+  ])('beside a leaving peer of protocol %i (stalled: %s), waits: %s', (protocol, isStalled, waits) => {
+    const { unlinkable, nudged, members } = scene();
+    nudged(info('a'));
+    Object.assign(members.linked, { status: 'leaving', protocol, isStalled });
+    expect(unlinkable.isAny).toBe(waits);
+  });
+
   it('waits for peers that are up or leaving, but not for peers that are joining', () => {
     for (const [status, waits] of [
       ['up', true],
@@ -68,9 +80,9 @@ describe("a joining node that can't link to its peers", () => {
     nudged(b);
     unlinkable.dialEnded(a, { kind: 'refused', message: 'refused' });
     expect(unlinkable.ids()).toEqual([b.id]);
-    members.hasCurrentPeer = true;
+    members.linked.status = 'up';
     expect([unlinkable.isAny, unlinkable.ids()]).toEqual([false, []]);
-    members.hasCurrentPeer = false;
+    members.linked.status = 'joining';
     unlinkable.nodeLinked(b.id);
     expect(unlinkable.isAny).toBe(false);
   });
