@@ -18,6 +18,8 @@ interface Round {
   readonly pattern: string;
   /** The names in the sender's `message-dropped` events. */
   readonly dropped: Set<string>;
+  /** The members for which the sender was told that later messages may come first. A call can then still succeed. */
+  readonly overtaken: Set<string>;
   /** Each member's error, or `undefined` if it has replied. Unset until the call has ended. */
   errors?: Map<string, unknown>;
 }
@@ -84,6 +86,11 @@ export class Groups {
           for (const round of rounds)
             if (round.pattern === event.pattern && (round.node === node || plan.build !== 'current'))
               round.dropped.add(event.name);
+          const late = /"(.+)" out of order/.exec(event.reason)?.[1];
+          if (late)
+            rounds
+              .findLast((round) => round.pattern === event.pattern && round.node === node)
+              ?.overtaken.add(late);
         });
       }
     }
@@ -105,7 +112,7 @@ export class Groups {
     if (node.blocks > 0) await node.sleep(0);
     const groups = node.app!.get(node.library.SwarmGroups);
     const pattern = PATTERNS[this.rounds.length % PATTERNS.length]!;
-    const round: Round = { node, sentAt: this.now(), pattern, dropped: new Set() };
+    const round: Round = { node, sentAt: this.now(), pattern, dropped: new Set(), overtaken: new Set() };
     const id = 2 * (this.rounds.push(round) - 1);
     groups.publish(GROUP, pattern, id);
     round.errors = await groups.multiCallSettled(GROUP, pattern, id + 1, { timeoutMs: this.timeoutMs }).then(
@@ -167,9 +174,9 @@ export class Groups {
         yield `${handled.includes(id) ? 'lost' : 'skipped'}: ${describe(id)}`;
     const latest = new Map<Node, number>();
     for (const [at, id] of handled.entries()) {
-      const { node } = this.rounds[id >> 1]!;
+      const { node, overtaken } = this.rounds[id >> 1]!;
       if (handled.indexOf(id) < at) yield `doubled: ${describe(id)}`;
-      else if (!isGraceful && !this.isPromised(name, id, false)) continue;
+      else if (!isGraceful && (overtaken.has(name) || !this.isPromised(name, id, false))) continue;
       else if (id < (latest.get(node) ?? 0)) yield `reordered: ${describe(id)}`;
       latest.set(node, id);
     }
