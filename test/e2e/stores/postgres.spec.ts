@@ -176,7 +176,10 @@ describe.skipIf(skipReason !== undefined)('PostgreSQL', () => {
     } finally {
       server.signal('SIGCONT');
     }
-    // The statement that timed out runs now, and locks the row until it's done.
+    // The statement that timed out runs now, and locks the row until it's done. An idle pool alone doesn't show that.
+    await eventually(async () =>
+      expect(await node.find(['paused'], TIMEOUT_MS)).toMatchObject([{ revision: 1 }]),
+    );
     await eventually(() => expect(pool.idleCount).toBe(pool.totalCount));
     expect(await node.save([save], TIMEOUT_MS)).toEqual([{ isDone: true }]);
     const [found] = await node.claim([{ name: 'paused', fence: 2, node: 'b' }], TIMEOUT_MS);
