@@ -3,12 +3,10 @@
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import type { Row } from '../registry/row.js';
 import type { Message } from '../workers/mailbox/message.js';
-import { ParkedMessages } from './parked-messages.js';
+import { MAX_DELAY_MS, ParkedMessages } from './parked-messages.js';
 
 const MAX_MESSAGES = 10_000;
 const MAX_BYTES = 64 * 1024 * 1024;
-/** How much longer a publish waits for a running member's groups. In its mailbox, it would outlast a store outage too. */
-const MAX_DOUBT_MS = 3_600_000;
 /** How often the names in doubt are rechecked, because their rows may have changed. */
 const RECHECK_MS = 100;
 /** The share of its timeout for which a call by name waits behind kept messages. */
@@ -108,7 +106,7 @@ export class GroupMessages {
     const giveUp = (): void => this.run(this.release(group, message, source.whyIncomplete ?? IN_DOUBT));
     const expire = (mayOutlast = message.isOneWay): void => {
       if (mayOutlast && source.whyIncomplete === undefined)
-        kept.timer = this.runtime.after(MAX_DOUBT_MS, () => expire(false));
+        kept.timer = this.runtime.after(MAX_DELAY_MS, () => expire(false));
       else if (this.isPacing) kept.timer = this.runtime.after(RECHECK_MS, () => expire(false));
       else giveUp();
     };

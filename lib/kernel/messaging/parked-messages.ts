@@ -16,6 +16,8 @@ import { earlyReplyMs, timeoutError } from './call-timeout.js';
 const MAX_MESSAGES = 100_000;
 /** Maximum total size of the parked messages, excluding rerouted ones. */
 const MAX_BYTES = 256 * 1024 * 1024;
+/** How long a one-way message to a running worker may be delayed. In the mailbox, it would have no deadline. */
+export const MAX_DELAY_MS = 3_600_000;
 
 /** Explains why a worker isn't running to callers that are about to time out. */
 export interface Explainer {
@@ -50,6 +52,8 @@ export class ParkedMessages implements MessageKeeper {
     /** Sends a message, or parks it again if it still can't be sent. */
     private readonly send: (message: Message) => void,
     private readonly explainer?: Explainer,
+    /** True if a cast waits only to stay in order. It's then kept past its deadline, as in a mailbox. */
+    private readonly waitsForOrder?: (cast: Message) => boolean,
   ) {
     this.deadlines = new Deadlines(runtime);
   }
@@ -210,8 +214,14 @@ export class ParkedMessages implements MessageKeeper {
 
   messageDue(message: Message): void {
     const { explainer } = this;
-    if (explainer && message.at < message.deadline) void this.explain(message, explainer);
-    else this.expire(message);
+    const now = this.runtime.now();
+    if (message.kind === 'cast' && now - message.since < MAX_DELAY_MS && this.waitsForOrder?.(message)) {
+      // Check again early, so that a whole timeout is left when the wait ends.
+      message.deadline = now + 2 * message.timeoutMs;
+      this.deadlines.set(message, now + message.timeoutMs, now);
+    } else if (message.at >= message.deadline) this.expire(message);
+    else if (explainer) void this.explain(message, explainer);
+    else this.deadlines.set(message, message.deadline, now);
   }
 
   releaseMessage(message: Message): void {
