@@ -1,20 +1,18 @@
 // A class can hide fields from users, with `toJSON()` or with decorators. Serializing an instance drops its class, so
 // that's the last moment at which they can be left out.
 import { isDeepStrictEqual } from 'node:util';
+import type { KernelLogger } from '../runtime/runtime.interface.js';
 import type { RefFactory } from './payload.interface.js';
 import { kindOf, type PayloadKind } from './payload-kind.js';
-import { type ClassRules, JsonTrace } from './json-trace.js';
+import { type ClassRules, JsonTrace, mayHaveRule } from './json-trace.js';
 import { type Fields, hasFields, mapItems } from './replace-objects.js';
 
-/** The application's side of `HiddenFields`. */
+type TypeOf = (item: Fields) => ClassRules | undefined;
 export interface HiddenFieldsSource {
   /** Returns the rules of an object's class. It's missing without class-transformer. */
-  rulesOf?(object: object): ClassRules;
-  /** Called once for a class whose hidden fields have been serialized. */
-  exposed(className: string, keys: readonly string[]): void;
+  readonly rulesOf: ((object: object) => ClassRules) | undefined;
+  readonly logger: KernelLogger;
 }
-
-type TypeOf = (item: Fields) => ClassRules | undefined;
 
 export class HiddenFields {
   /** The prototypes that have been checked, each with whether it was reported. */
@@ -30,11 +28,10 @@ export class HiddenFields {
     if (!hasFields(value)) return value;
     const ref = kind === 'ref' && this.refs.describe(value);
     if (ref) return { name: ref.name, type: ref.type };
-    const rulesOf = this.source?.rulesOf;
-    if (!rulesOf) return hasToJson(value) ? value.toJSON() : value;
-    const trace = hasToJson(value) && new JsonTrace(rulesOf);
+    if (!this.source?.rulesOf) return hasToJson(value) ? value.toJSON() : value;
+    const trace = hasToJson(value) && new JsonTrace(this.source.rulesOf);
     if (trace) return this.convert(trace.run(value), () => declared, trace, value);
-    const isHidden = (key: string) => rulesOf(value).ruleOf(key) === 'hidden';
+    const isHidden = (key: string) => this.source?.rulesOf?.(value).ruleOf(key) === 'hidden';
     const hasRules = kind === 'error' ? Object.keys(value).some(isHidden) : kind === 'plain' && declared;
     return hasRules || kind === 'instance' ? this.visibleFields(value, value, declared) : value;
   }
@@ -43,32 +40,36 @@ export class HiddenFields {
   flattened(value: object): void {
     const prototype = Object.getPrototypeOf(value) as object;
     if (!this.source || this.reported.get(prototype)) return;
-    const json = hasToJson(value) && !this.reported.has(prototype) && this.tryToJson(value, prototype);
+    let json: Fields | undefined;
+    try {
+      const copy = hasToJson(value) && !this.reported.has(prototype) && structuredClone(value);
+      if (copy) json = [Object.setPrototypeOf(copy, prototype).toJSON()].find(hasFields);
+    } catch {
+      // The method gets a copy, because it may delete fields. If it needs the original, that must not fail the message.
+    }
     const rules = this.source.rulesOf?.(value);
     const hides = (key: string) => rules?.ruleOf(key) === 'hidden' || (json && json[key] === undefined);
     const keys = Object.keys(value).filter((key) => hides(key) && (value as Fields)[key] !== undefined);
     this.reported.set(prototype, keys.length > 0);
-    if (keys.length > 0) this.source.exposed(value.constructor?.name || 'anonymous', keys);
-  }
-
-  /** Calls `toJSON()` on a copy, because some implementations delete fields from their object. */
-  private tryToJson(value: object, prototype: object): Fields | undefined {
-    try {
-      return [Object.setPrototypeOf(structuredClone(value), prototype).toJSON()].find(hasFields);
-    } catch {
-      // The method needs the original, for example for its private fields. A warning must not fail the message.
-      return undefined;
-    }
+    if (keys.length === 0) return;
+    const subject = value.constructor?.name || 'anonymous';
+    const problem = `An instance of ${subject} was copied to a plain object with the fields that its class hides (${keys.slice(0, 5).join(', ')}), so nothing hides them from users anymore`;
+    const remedy = `If it's a reply for a user, call the worker through ref.as(caller). Otherwise, send only the fields that the receiver needs`;
+    this.source.logger.advise?.({ id: 'hidden-fields', subject, problem, remedy });
   }
 
   /** Applies to each field the rules of its source: `origin`, unless `toJSON()` has read it from another object. */
   private visibleFields(form: Fields, origin: Fields, declared?: ClassRules, trace?: JsonTrace): Fields {
     const own = this.source?.rulesOf?.(origin);
     const foreign = declared === own ? undefined : declared;
-    const visible = Object.keys(form).map((key) => {
+    const visible = Object.keys(form).map((key, _, keys) => {
+      const isPublic = !mayHaveRule(key) || (!foreign && !own?.ruleOf(key) && form[key] === origin[key]);
+      if (isPublic && !hasFields(form[key])) return [key, form[key]];
       const converted = trace?.converted.get(key);
       const differs = trace && !Object.is(form[key], origin[key]);
-      const moved = differs && !converted?.has(form[key]) ? trace.sourceOf(key, form[key]) : undefined;
+      const isUnsure = (differs || own?.ruleOf(key)) && !converted?.has(form[key]);
+      const read = isUnsure ? trace?.sourceOf(form, key, keys.slice(0, 50), origin) : undefined;
+      const moved = differs || read?.constructor === origin.constructor ? read : undefined;
       // A `toJSON()` may add fields, even if its class hides all that it doesn't expose.
       const source = moved ?? (key in origin ? origin : form);
       const rules = [this.source?.rulesOf?.(source), moved && trace?.declared.get(moved), foreign];
@@ -111,5 +112,4 @@ function isCopy(item: unknown, original: unknown): boolean {
   return isDeepStrictEqual(item, original) || isDeepStrictEqual(item, textOf(Object(original)));
 }
 
-export const hasToJson = (value: object): value is { toJSON(): unknown } =>
-  typeof (value as Fields)['toJSON'] === 'function';
+export const hasToJson = (one: {}): one is { toJSON(): unknown } => typeof Object(one).toJSON === 'function';

@@ -1,8 +1,8 @@
-// A `toJSON()` can copy the fields of any object that it reaches. To learn which, those fields become getters until the
-// message is encoded. Copies or proxies would break private fields, arrow functions, and `===`.
+// A `toJSON()` can copy the fields of any object that it reaches. To learn which, the fields that may have a rule, or lead
+// to one, become getters until the message is encoded. Copies would break private fields, arrow functions, and `===`.
 import { env } from 'node:process';
 import { types } from 'node:util';
-import { copyWith, type Fields, replaceObjects } from './replace-objects.js';
+import { copyWith, type Fields, hasFields, replaceObjects } from './replace-objects.js';
 
 /** What a class's decorators say about its fields. */
 export interface ClassRules {
@@ -14,6 +14,9 @@ export interface ClassRules {
   typeOf(key: string, object: Fields, item: Fields): ClassRules | undefined;
 }
 
+/** The keys that have a decorator in any class. `undefined` stands for a whole class, and so for any key. */
+export const decorated = new Set<string | undefined>();
+export const mayHaveRule = (key: string) => decorated.has(key) || decorated.has(undefined);
 /** The calls of `toJSON()` that are on the stack. */
 export const running: JsonTrace[] = [];
 /** The objects whose fields are getters for now, with the functions that restore them. */
@@ -36,6 +39,10 @@ function suspendFreezing(spared = new Set(), { freeze, seal, isFrozen } = Object
   return () => Object.assign(Object, { freeze, seal, isFrozen });
 }
 
+/** Ranks a key's objects. A public field (1) beats one with a rule (0), but may be backing a getter with a rule (2). */
+type Ranked = Map<Fields, number>;
+const mapAt = <K, A, B>(all: Map<K, Map<A, B>>, key: K) => all.get(key) ?? all.set(key, new Map()).get(key)!;
+
 export class JsonTrace {
   /** Each object that was reached, and what the method got in its place. */
   readonly reached = new Map<unknown, unknown>();
@@ -43,8 +50,8 @@ export class JsonTrace {
   readonly converted = new Map<string, Set<unknown>>();
   /** The rules that fields declare for the objects that were read from them. */
   readonly declared = new Map<object, ClassRules>();
-  private readonly reads = new Map<string, Map<Fields, number>>();
-  private readonly sources = new Map<string, Map<unknown, Fields>>();
+  private readonly reads = new Map<string, Ranked>();
+  private readonly indexes = new Map<Ranked, Map<string, Map<unknown, Ranked>>>();
   private readonly reach = (value: unknown) => replaceObjects(value, this.watch.bind(this), this.reached);
   private mayCopy = true;
 
@@ -69,20 +76,26 @@ export class JsonTrace {
     }
   }
 
-  /** Returns the object from which the method has read this field. A number may have become text. */
-  sourceOf(key: string, item: unknown): Fields | undefined {
+  /** Returns the object from which the method has read this field. If several had that value, `siblings` decide. */
+  sourceOf(form: Fields, field: string, siblings: string[], origin: Fields): Fields | undefined {
     const idOf = (one: unknown) => this.reached.get(one) ?? (typeof one === 'number' ? String(one) : one);
-    const ranked = () => [...(this.reads.get(key) ?? [])].toSorted(([, a], [, b]) => a - b);
-    if (!this.sources.has(key)) this.sources.set(key, new Map(ranked().map(([at]) => [idOf(at[key]), at])));
-    return this.sources.get(key)?.get(idOf(item));
+    const matching = (objects: Ranked, key: string) => {
+      const index = mapAt(mapAt(this.indexes, objects), key);
+      for (const [object, rank] of index.size > 0 ? [] : [...objects].toSorted(([, a], [, b]) => b - a)) {
+        const equal = mapAt(index, idOf(object[key]));
+        if (rank === 2 || equal.values().next().value !== 2) equal.set(object, rank);
+      }
+      return index.get(idOf(form[key]));
+    };
+    let found = this.reads.has(field) ? matching(this.reads.get(field)!, field) : undefined;
+    for (const key of siblings) if (found && found.size > 1) found = matching(found, key) ?? found;
+    return found?.has(origin) ? origin : found?.keys().next().value;
   }
 
-  /** A value that another object shows under the same key is no secret, unless that object may be backing a getter. */
   private record(object: Fields, key: string, isGetter: boolean, item?: unknown): void {
     if (this.reads.get(key)?.has(object)) return;
     const [own, declared] = [this.rulesOf(object), this.declared.get(object)];
-    const rank = (own.ruleOf(key) ?? declared?.ruleOf(key)) ? (isGetter ? 2 : 0) : 1;
-    this.reads.set(key, (this.reads.get(key) ?? new Map()).set(object, rank));
+    mapAt(this.reads, key).set(object, (own.ruleOf(key) ?? declared?.ruleOf(key)) ? (isGetter ? 2 : 0) : 1);
     replaceObjects(item, (one, inside) => {
       const type = own.typeOf(key, object, one) ?? declared?.typeOf(key, object, one);
       if (type) this.declared.set(one, type);
@@ -107,6 +120,8 @@ export class JsonTrace {
     }
     const keys = fields.some(({ rule }) => rule === 'hidden') && Object.keys(object);
     const restores = fields.map(({ key, field, rule }) => {
+      const restore = () => Reflect.defineProperty(object, key, field);
+      if (!field.get && !hasFields(field.value) && !mayHaveRule(key)) return () => keys && restore();
       const enumerable = Boolean(field.enumerable) && rule !== 'hidden';
       function get(this: object): unknown {
         const item = field.get ? field.get.call(this) : field.value;
@@ -117,7 +132,6 @@ export class JsonTrace {
         if (!Reflect.defineProperty(this, key, { ...field, enumerable, value })) field.value = value;
       }
       Object.defineProperty(object, key, { get, set: (field.writable ? set : field.set)!, enumerable });
-      const restore = () => Reflect.defineProperty(object, key, field);
       // A method that redacts an entity in place must not destroy its data.
       if (keys) return () => restore() || (Object.isSealed(object) && lockedKeys.set(object, keys));
       return () => Object.getOwnPropertyDescriptor(object, key)?.get === get && restore();

@@ -1,8 +1,7 @@
 import { isArrayBuffer, isDate, isMap, isSet } from 'node:util/types';
 
 export type Fields = Readonly<Record<string, unknown>>;
-/** Returns an object's replacement. `inside` returns the object with its own values replaced. */
-type Replace = (value: Fields, inside: () => object) => unknown;
+type Replace = (value: Fields, replaceItsValues: () => object) => unknown;
 
 /** False for primitives, dates, and binary data. */
 export const hasFields = (one: unknown): one is Fields =>
@@ -19,9 +18,8 @@ export function copyWith(object: object, changes: Array<[string, unknown]>, enum
 /** Maps the items of an array, a Set, or a Map, and copies it only if one changes. Returns `undefined` for other objects. */
 export function mapItems(value: object, map: (item: unknown, at: number) => unknown): object | undefined {
   if (!Array.isArray(value) && !isSet(value) && !isMap(value)) return undefined;
-  const before: unknown[] = [...value];
-  const after = before.map(map);
-  if (after.every((item, at) => Object.is(item, before[at]))) return value;
+  const after = [...value].map(map);
+  if ([...value].every((item, at) => Object.is(item, after[at]))) return value;
   return isMap(value) ? new Map(after as Array<[unknown, unknown]>) : isSet(value) ? new Set(after) : after;
 }
 

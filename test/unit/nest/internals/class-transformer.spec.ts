@@ -1,10 +1,13 @@
 import 'reflect-metadata';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import type { Advice } from '../../../../lib/common/runtime/advice.js';
 import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
+import { forgetClassStrategies } from './class-strategies.js';
+
+beforeEach(forgetClassStrategies);
 
 const advice: Advice[] = [];
 const classes = await loadClassRules(
@@ -211,6 +214,32 @@ it('masks the right items of a list that toJSON() has reordered', () => {
     }
     expect(copy(new Basket())).toEqual({ lines: [{ price: 500 }, { price: 5 }] });
   }
+});
+
+it('passes a mask the right item of a reordered list whose values are equal', () => {
+  class Line {
+    @Transform(({ value, obj }) => (obj['currency'] === 'JPY' ? value : value / 100)) price = 500;
+    constructor(readonly currency: string) {}
+  }
+  class Basket {
+    lines = [new Line('EUR'), new Line('JPY')];
+    toJSON() {
+      return { lines: this.lines.toReversed().map((line) => Object.assign({}, line)) };
+    }
+  }
+  expect(copy(new Basket())).toEqual({ lines: instanceToPlain(new Basket().lines.toReversed()) });
+});
+
+it('masks a moved field that equals one that toJSON() has read and left out', () => {
+  class Payment {
+    iban = 'secret';
+    account = new Account();
+    toJSON() {
+      const { iban: _, account, ...rest } = this;
+      return { ...rest, payer: { ...account } };
+    }
+  }
+  expect(copy(new Payment())).toStrictEqual({ payer: ACCOUNT });
 });
 
 it('lets toJSON() delete a field', () => {

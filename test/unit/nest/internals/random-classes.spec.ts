@@ -1,11 +1,14 @@
 // Compares what users see of random classes with Nest's serializer. Keys and values are few, so that they often coincide.
 import { inspect } from 'node:util';
 import * as fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
+import { forgetClassStrategies } from './class-strategies.js';
+
+beforeEach(forgetClassStrategies);
 
 const classes = await loadClassRules(new QuietLogger());
 const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) }, classes });
@@ -81,12 +84,56 @@ function define([own, ...below]: Level[]): { cls?: unknown; make(): unknown } {
 
 it("shows the same fields and values as Nest's serializer", () => {
   const property = fc.property(fc.array(level, { minLength: 1, maxLength: 4 }), (levels) => {
+    forgetClassStrategies();
     const value = define(levels).make();
     const before = inspect(value, { depth: null });
     expect(copy(value)).toEqual(instanceToPlain(value));
     expect(inspect(value, { depth: null })).toBe(before);
   });
   fc.assert(property, { seed: 1, numRuns: 500 });
+});
+
+it('gives each moved field the rules of its own object, although others have the same value', () => {
+  const decorators = { ...DECORATORS, scale: Transform(({ value, obj }) => value * Number(obj['id'])) };
+  const rows = fc.array(fc.record({ cls: fc.nat(2), a: fc.nat(1) }), { maxLength: 6 });
+  const rules = fc.tuple(keyOf(decorators), keyOf(decorators), keyOf(decorators));
+  const pickers = fc.constantFrom(TO_JSON.spread, ({ a, id }: { a: number; id: number }) => ({ a, id }));
+  const property = fc.property(rules, rows, pickers, (names, values, pick) => {
+    const types = names.map((name) => {
+      class Row {}
+      decorators[name](Row.prototype, 'a');
+      return Row;
+    });
+    class Page {
+      rows = values.map(({ cls, a }, id) => Object.assign(new types[cls]!(), { id, a }));
+      toJSON() {
+        return { items: this.rows.map(pick).toReversed() };
+      }
+    }
+    expect(copy(new Page())).toEqual({ items: instanceToPlain(new Page().rows.toReversed()) });
+  });
+  fc.assert(property, { seed: 1, numRuns: 300 });
+});
+
+it('does work in proportion to the result, although all rows have the same masked value', () => {
+  const readsFor = (length: number) => {
+    let reads = 0;
+    class Line {
+      @Transform(({ value }) => value / 100) price = 500;
+      constructor(id: number) {
+        Object.defineProperty(this, 'id', { enumerable: true, configurable: true, get: () => ++reads && id });
+      }
+    }
+    class Order {
+      lines = Array.from({ length }, (_, id) => new Line(id));
+      toJSON() {
+        return { items: this.lines.map(TO_JSON.spread) };
+      }
+    }
+    copy(new Order());
+    return reads;
+  };
+  expect(readsFor(200)).toBe(100 * readsFor(2));
 });
 
 it('does work in proportion to the result, although each row can reach all others', () => {
