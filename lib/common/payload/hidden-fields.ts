@@ -1,10 +1,8 @@
-// A class can hide fields from users, with `toJSON()` or with decorators. Serializing an instance drops its class, so
-// that's the last moment at which they can be left out.
-import { isDeepStrictEqual } from 'node:util';
+// Serializing an instance drops its class, so that's the last moment to leave out the fields that it hides from users.
 import type { KernelLogger } from '../runtime/runtime.interface.js';
 import type { RefFactory } from './payload.interface.js';
 import { kindOf, type PayloadKind } from './payload-kind.js';
-import { type ClassRules, JsonTrace, mayHaveRule } from './json-trace.js';
+import { type ClassRules, hasToJson, isCopy, JsonTrace, mayHaveRule } from './json-trace.js';
 import { type Fields, hasFields, mapItems } from './replace-objects.js';
 
 type TypeOf = (item: Fields) => ClassRules | undefined;
@@ -38,7 +36,7 @@ export class HiddenFields {
 
   /** Called for an instance that is serialized with all of its fields. Reports those that its class hides. */
   flattened(value: object): void {
-    const prototype = Object.getPrototypeOf(value) as object;
+    const [prototype, rules] = [Object.getPrototypeOf(value) as object, this.source?.rulesOf?.(value)];
     if (!this.source || this.reported.get(prototype)) return;
     let json: Fields | undefined;
     try {
@@ -47,7 +45,6 @@ export class HiddenFields {
     } catch {
       // The method gets a copy, because it may delete fields. If it needs the original, that must not fail the message.
     }
-    const rules = this.source.rulesOf?.(value);
     const hides = (key: string) => rules?.ruleOf(key) === 'hidden' || (json && json[key] === undefined);
     const keys = Object.keys(value).filter((key) => hides(key) && (value as Fields)[key] !== undefined);
     this.reported.set(prototype, keys.length > 0);
@@ -63,23 +60,22 @@ export class HiddenFields {
     const own = this.source?.rulesOf?.(origin);
     const foreign = declared === own ? undefined : declared;
     const visible = Object.keys(form).map((key, _, keys) => {
-      const isPublic = !mayHaveRule(key) || (!foreign && !own?.ruleOf(key) && form[key] === origin[key]);
-      if (isPublic && !hasFields(form[key])) return [key, form[key]];
-      const converted = trace?.converted.get(key);
-      const differs = trace && !Object.is(form[key], origin[key]);
-      const isUnsure = (differs || own?.ruleOf(key)) && !converted?.has(form[key]);
-      const read = isUnsure ? trace?.sourceOf(form, key, keys.slice(0, 50), origin) : undefined;
-      const moved = differs || read?.constructor === origin.constructor ? read : undefined;
+      if (!mayHaveRule(key) && !hasFields(form[key])) return [key, form[key]];
+      const converted = trace?.converted.get(key)?.get(form[key]);
+      const read = converted ?? trace?.sourceOf(form, key, keys.slice(0, 50), origin);
+      const isTraced = !converted && trace?.reached.has(origin) && Object.hasOwn(origin, key);
+      const moved = read && (isTraced || !Object.is(form[key], origin[key])) ? read : undefined;
       // A `toJSON()` may add fields, even if its class hides all that it doesn't expose.
       const source = moved ?? (key in origin ? origin : form);
       const rules = [this.source?.rulesOf?.(source), moved && trace?.declared.get(moved), foreign];
       const found = [...rules, own?.getters.includes(key) ? own : undefined].map((one) => one?.ruleOf(key));
-      if (found.includes('hidden') && !(differs && converted?.has(origin))) return undefined;
-      const mask = converted?.has(form[key]) ? undefined : found.find((rule) => typeof rule === 'function');
-      const typeOf = (item: Fields) => rules.map((one) => one?.typeOf(key, source, item)).find(Boolean);
-      const isSame = () => (mask ? moved || isCopy(form[key], source[key]) : moved && hasFields(form[key]));
-      if (differs && !isSame()) return [key, this.convert(form[key], typeOf, trace, origin[key])];
-      return [key, this.convert(mask ? mask(source) : source[key], typeOf)];
+      if (found.includes('hidden')) return undefined;
+      const [item, mask] = [form[key], !converted && found.find((rule) => typeof rule === 'function')];
+      const typeOf = (one: Fields) => rules.map((some) => some?.typeOf(key, source, one)).find(Boolean);
+      const from = trace && (mask || hasFields(item)) ? (moved ?? origin)[key] : item;
+      const isSame = Object.is(item, from) || (hasFields(item) && item === trace?.reached.get(from));
+      if (mask && (isSame || isCopy(item, source[key]))) return [key, this.convert(mask(source), typeOf)];
+      return [key, isSame ? this.convert(from, typeOf) : this.convert(item, typeOf, trace, from)];
     });
     return Object.fromEntries(visible.filter((entry) => entry !== undefined));
   }
@@ -103,13 +99,3 @@ export class HiddenFields {
     return mapItems(value, (item, at) => this.convert(item, typeOf, trace, from[at])) ?? toJSON();
   }
 }
-
-/** True if a value has only been cloned or turned into text. Any other change may be a redaction, which a mask could undo. */
-function isCopy(item: unknown, original: unknown): boolean {
-  if (Array.isArray(item) && Array.isArray(original))
-    return item.length === original.length && item.every((one, at) => isCopy(one, original[at]));
-  const textOf = (value: object) => (hasToJson(value) ? value.toJSON() : value.toString?.());
-  return isDeepStrictEqual(item, original) || isDeepStrictEqual(item, textOf(Object(original)));
-}
-
-export const hasToJson = (one: {}): one is { toJSON(): unknown } => typeof Object(one).toJSON === 'function';

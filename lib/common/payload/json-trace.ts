@@ -1,12 +1,12 @@
 // A `toJSON()` can copy the fields of any object that it reaches. To learn which, the fields that may have a rule, or lead
 // to one, become getters until the message is encoded. Copies would break private fields, arrow functions, and `===`.
 import { env } from 'node:process';
-import { types } from 'node:util';
+import { isDeepStrictEqual, types } from 'node:util';
 import { copyWith, type Fields, hasFields, replaceObjects } from './replace-objects.js';
 
 /** What a class's decorators say about its fields. */
 export interface ClassRules {
-  /** The keys of the class's prototypes that have a rule. */
+  /** The keys of the class's prototypes that have a rule or a type. */
   readonly getters: readonly string[];
   /** Returns `'hidden'`, or a function that masks the field. */
   ruleOf(key: string): 'hidden' | ((object: Fields) => unknown) | undefined;
@@ -39,15 +39,15 @@ function suspendFreezing(spared = new Set(), { freeze, seal, isFrozen } = Object
   return () => Object.assign(Object, { freeze, seal, isFrozen });
 }
 
-/** Ranks a key's objects. A public field (1) beats one with a rule (0), but may be backing a getter with a rule (2). */
+/** Objects with their extra votes. A public field wins a tie (0.5), but may be backing a getter with a rule (99). */
 type Ranked = Map<Fields, number>;
-const mapAt = <K, A, B>(all: Map<K, Map<A, B>>, key: K) => all.get(key) ?? all.set(key, new Map()).get(key)!;
+export const mapAt = <K, A, B>(m: Map<K, Map<A, B>>, key: K) => m.get(key) ?? m.set(key, new Map()).get(key)!;
 
 export class JsonTrace {
   /** Each object that was reached, and what the method got in its place. */
   readonly reached = new Map<unknown, unknown>();
-  /** What class-transformer has already masked or renamed, by key: the results, and their objects. */
-  readonly converted = new Map<string, Set<unknown>>();
+  /** What class-transformer has already masked or renamed, by key: the results, and their objects unless renamed. */
+  readonly converted = new Map<string, Map<unknown, Fields>>();
   /** The rules that fields declare for the objects that were read from them. */
   readonly declared = new Map<object, ClassRules>();
   private readonly reads = new Map<string, Ranked>();
@@ -76,26 +76,31 @@ export class JsonTrace {
     }
   }
 
-  /** Returns the object from which the method has read this field. If several had that value, `siblings` decide. */
+  /** Returns the object from which the method has read this field. Among equal values, `siblings` vote, unless they're masked. */
   sourceOf(form: Fields, field: string, siblings: string[], origin: Fields): Fields | undefined {
     const idOf = (one: unknown) => this.reached.get(one) ?? (typeof one === 'number' ? String(one) : one);
-    const matching = (objects: Ranked, key: string) => {
-      const index = mapAt(mapAt(this.indexes, objects), key);
-      for (const [object, rank] of index.size > 0 ? [] : [...objects].toSorted(([, a], [, b]) => b - a)) {
-        const equal = mapAt(index, idOf(object[key]));
-        if (rank === 2 || equal.values().next().value !== 2) equal.set(object, rank);
-      }
-      return index.get(idOf(form[key]));
+    const alike = (objects: Ranked, key: string, known = mapAt(this.indexes, objects)) => {
+      if (!known.has(key) && known.size < 100)
+        for (const [one, rank] of [...objects].toReversed().toSorted(([, a], [, b]) => b - a))
+          mapAt(mapAt(known, key), rank > 1 || Object.hasOwn(one, key) ? idOf(one[key]) : {}).set(one, rank);
+      return known.get(key)?.get(idOf(form[key]));
     };
-    let found = this.reads.has(field) ? matching(this.reads.get(field)!, field) : undefined;
-    for (const key of siblings) if (found && found.size > 1) found = matching(found, key) ?? found;
-    return found?.has(origin) ? origin : found?.keys().next().value;
+    const [read, [root]] = [this.reads.get(field), this.reached.keys()];
+    if (!read || (read.size === 1 && read.has(origin))) return undefined;
+    const all = alike(read, field) ?? (field in origin ? undefined : read);
+    if (!all || (all.has(origin) && (origin === root || this.converted.size > 0))) return undefined;
+    const votes = all.size > 1 ? siblings.map((key) => alike(all, key) ?? all) : [];
+    const common = siblings.reduce((left, key) => (left.size > 1 && alike(left, key)) || left, all);
+    const score = (o: Fields) => votes.filter((of) => of.has(o)).length + (all.has(origin) ? 0 : all.get(o)!);
+    const firsts = [all, common, ...votes].map((of) => (of.has(origin) ? origin : of.keys().next().value!));
+    const best = [...new Set(firsts)].reduce((a, b) => (score(b) > score(a) ? b : a));
+    return all !== read || (all.get(best) !== 0.5 && isCopy(form[field], best[field])) ? best : undefined;
   }
 
   private record(object: Fields, key: string, isGetter: boolean, item?: unknown): void {
     if (this.reads.get(key)?.has(object)) return;
     const [own, declared] = [this.rulesOf(object), this.declared.get(object)];
-    mapAt(this.reads, key).set(object, (own.ruleOf(key) ?? declared?.ruleOf(key)) ? (isGetter ? 2 : 0) : 1);
+    mapAt(this.reads, key).set(object, own.ruleOf(key) || declared?.ruleOf(key) ? (isGetter ? 99 : 0) : 0.5);
     replaceObjects(item, (one, inside) => {
       const type = own.typeOf(key, object, one) ?? declared?.typeOf(key, object, one);
       if (type) this.declared.set(one, type);
@@ -105,7 +110,7 @@ export class JsonTrace {
 
   private watch(object: Fields, inside: () => object): object {
     const { getters, ruleOf } = this.rulesOf(object);
-    for (const key of getters) this.record(object, key, true);
+    for (const key of getters) mapAt(this.reads, key).set(object, 99);
     if (Array.isArray(object)) return inside();
     if (watched.has(object)) return object;
     const fields = Object.getOwnPropertyNames(object)
@@ -140,3 +145,13 @@ export class JsonTrace {
     return object;
   }
 }
+
+/** True if a value has only been cloned or turned into text. Any other change may be a redaction, which a mask could undo. */
+export function isCopy(item: unknown, original: unknown): boolean {
+  if (Array.isArray(item) && Array.isArray(original))
+    return item.length === original.length && item.every((one, at) => isCopy(one, original[at]));
+  const textOf = (value: object) => (hasToJson(value) ? value.toJSON() : value.toString?.());
+  return isDeepStrictEqual(item, original) || isDeepStrictEqual(item, textOf(Object(original)));
+}
+
+export const hasToJson = (one: {}): one is { toJSON(): unknown } => typeof Object(one).toJSON === 'function';

@@ -10,8 +10,8 @@ import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
-import { hasToJson, type HiddenFields } from './hidden-fields.js';
-import { lockedKeys } from './json-trace.js';
+import type { HiddenFields } from './hidden-fields.js';
+import { hasToJson, lockedKeys } from './json-trace.js';
 
 /** The longest string whose length fits in its tag. */
 const SHORT_STRING = 31;

@@ -18,12 +18,13 @@ export function copyWith(object: object, changes: Array<[string, unknown]>, enum
 /** Maps the items of an array, a Set, or a Map, and copies it only if one changes. Returns `undefined` for other objects. */
 export function mapItems(value: object, map: (item: unknown, at: number) => unknown): object | undefined {
   if (!Array.isArray(value) && !isSet(value) && !isMap(value)) return undefined;
-  const after = [...value].map(map);
-  if ([...value].every((item, at) => Object.is(item, after[at]))) return value;
+  const before: unknown[] = [...value];
+  const after = before.map(map);
+  if (after.every((item, at) => Object.is(item, before[at]))) return value;
   return isMap(value) ? new Map(after as Array<[unknown, unknown]>) : isSet(value) ? new Set(after) : after;
 }
 
-/** Replaces objects inside a value without changing the original. Only their containers are copied. */
+/** Replaces objects inside a value without changing the original. Only containers are copied. `known` ends cycles. */
 export function replaceObjects(value: unknown, replace: Replace, known?: Map<unknown, unknown>): unknown {
   if (!hasFields(value)) return value;
   const visit = (item: unknown): unknown => replaceObjects(item, replace, known);
@@ -31,7 +32,6 @@ export function replaceObjects(value: unknown, replace: Replace, known?: Map<unk
   const changeOf = ([key, item]: [string, unknown]): Array<[string, unknown]> =>
     key.startsWith('$') || Object.is(visit(item), item) ? [] : [[key, visit(item)]];
   const inside = () => mapItems(value, visit) ?? copyWith(value, Object.entries(value).flatMap(changeOf));
-  // The first entry ends a cycle.
   if (!(known ??= new Map()).has(value)) known.set(value, value).set(value, replace(value, inside));
   return known.get(value);
 }

@@ -2,7 +2,7 @@
 // Maps and Sets, and rename fields. Nest's mapped types read the same storage.
 import type { MetadataStorage } from 'class-transformer/types/MetadataStorage.js';
 import type { HiddenFieldsSource } from '../../common/payload/hidden-fields.js';
-import { type ClassRules, decorated, running } from '../../common/payload/json-trace.js';
+import { type ClassRules, decorated, mapAt, running } from '../../common/payload/json-trace.js';
 
 const NO_RULES: ClassRules = { getters: [], ruleOf: () => undefined, typeOf: () => undefined };
 const storages: MetadataStorage[] = [];
@@ -16,7 +16,6 @@ export async function loadClassRules(logger: HiddenFieldsSource['logger']): Prom
 
 /** Collects the decorated keys, and tells each running trace what class-transformer masks, so that it happens only once. */
 function observe(storage: MetadataStorage): void {
-  storages.push(storage);
   for (const kind of ['Exclude', 'Expose', 'Transform'] as const) {
     const [add, table] = [storage[`add${kind}Metadata`] as Function, `_${kind.toLowerCase()}Metadatas`];
     for (const [, fields] of Reflect.get(storage, table)) for (const [key] of fields) decorated.add(key);
@@ -27,9 +26,8 @@ function observe(storage: MetadataStorage): void {
     const masks = find(target, key, type);
     if (running.length === 0 || !decorated.has(key)) return masks;
     const name = storage.findExposeMetadata(target, key)?.options?.name ?? key;
-    const transformFn = ({ value, obj }: { value: unknown; obj: object }): unknown => {
-      for (const { converted } of running)
-        converted.set(name, (converted.get(name) ?? new Set()).add(value).add(name === key ? value : obj));
+    const transformFn = ({ value, obj }: { value: unknown; obj: {} }): unknown => {
+      for (const { converted } of running) mapAt(converted, name).set(value, name === key ? obj : {});
       return value;
     };
     return name !== key || masks[0] ? [...masks, { ...masks[0]!, options: {}, transformFn }] : masks;
@@ -47,13 +45,13 @@ function rulesOf(cls: unknown): ClassRules {
     if (excluded.has(key) || (hidesOthers && !exposed.has(key))) return 'hidden';
     if (!decorated.has(key)) return undefined;
     if (storages.some((one) => one.findExposeMetadata(cls, key)?.options?.groups?.length)) return 'hidden';
-    const all = storages.flatMap((storage) => storage.findTransformMetadatas(cls, key, type));
+    const all = storages.map((s) => s.findTransformMetadatas(cls, key, type)).reduce((a, b) => a.concat(b));
     const masks = all.filter(({ options }) => !options?.groups?.length).map((mask) => mask.transformFn);
     if (masks.length === 0) return undefined;
     return (obj) => masks.reduce((value, mask) => mask({ key, type, options: {}, obj, value }), obj[key]);
   };
-  const typeOf: ClassRules['typeOf'] = (property, object, item) => {
-    const field = storages.map((storage) => storage.findTypeMetadata(cls, property)).find(Boolean);
+  const typed = (key: string) => storages.map((storage) => storage.findTypeMetadata(cls, key)).find(Boolean);
+  const typeOf: ClassRules['typeOf'] = (property, object, item, field = typed(property)) => {
     if (!field) return undefined;
     const { subTypes = [], property: tag = '' } = field.options?.discriminator ?? {};
     const named = field.typeFunction?.({ newObject: {}, object, property }) ?? field.reflectedType;
@@ -64,7 +62,8 @@ function rulesOf(cls: unknown): ClassRules {
   };
   const keysOf = (one: object | null): string[] =>
     one ? [...Object.getOwnPropertyNames(one), ...keysOf(Object.getPrototypeOf(one))] : [];
-  return known.set(cls, { getters: keysOf(cls.prototype).filter(ruleOf), ruleOf, typeOf }).get(cls)!;
+  const getters = keysOf(cls.prototype).filter((key) => ruleOf(key) ?? typed(key));
+  return known.set(cls, { getters, ruleOf, typeOf }).get(cls)!;
 }
 
 /** A package has a storage for each module format. The one in use is the one that sees a decorator of ours. */
@@ -74,7 +73,7 @@ async function addStorageOf(name: string, logger: HiddenFieldsSource['logger']):
   transformer.Exclude?.()(class Probe {}.prototype, name);
   for (const format of ['cjs', 'esm5']) {
     const storage = (await load(name, format))?.defaultMetadataStorage as MetadataStorage | undefined;
-    if (storage && !storages.includes(storage)) observe(storage);
+    if (storage && !storages.includes(storage) && storages.push(storage)) observe(storage);
     if (decorated.has(name)) return;
   }
   const problem = `The decorators of ${name} can't be read in this build, so @Exclude() hides nothing in workers' replies`;

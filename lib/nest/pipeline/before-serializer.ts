@@ -1,5 +1,5 @@
 import { isObservable, map } from 'rxjs';
-import { hasToJson } from '../../common/payload/hidden-fields.js';
+import { hasToJson } from '../../common/payload/json-trace.js';
 import { replaceObjects } from '../../common/payload/replace-objects.js';
 import { isThenable } from '../../kernel/workers/api/is-thenable.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';

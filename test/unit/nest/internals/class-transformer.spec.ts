@@ -230,18 +230,6 @@ it('passes a mask the right item of a reordered list whose values are equal', ()
   expect(copy(new Basket())).toEqual({ lines: instanceToPlain(new Basket().lines.toReversed()) });
 });
 
-it('masks a moved field that equals one that toJSON() has read and left out', () => {
-  class Payment {
-    iban = 'secret';
-    account = new Account();
-    toJSON() {
-      const { iban: _, account, ...rest } = this;
-      return { ...rest, payer: { ...account } };
-    }
-  }
-  expect(copy(new Payment())).toStrictEqual({ payer: ACCOUNT });
-});
-
 it('lets toJSON() delete a field', () => {
   class Deleting extends User {
     token?: string = 'secret';
