@@ -61,15 +61,15 @@ export class HiddenFields {
     const foreign = declared === own ? undefined : declared;
     const visible = Object.keys(form).map((key, _, keys) => {
       if (!mayHaveRule(key) && !hasFields(form[key])) return [key, form[key]];
-      const converted = trace?.converted.get(key)?.get(form[key]);
-      const read = converted ?? trace?.sourceOf(form, key, keys.slice(0, 50), origin);
+      const [converted, here] = [trace && form[key], origin].map((at) => trace?.converted.get(key)?.get(at));
+      const read = converted ? (here ?? converted) : trace?.sourceOf(form, key, keys.slice(0, 50), origin);
       const isTraced = !converted && trace?.reached.has(origin) && Object.hasOwn(origin, key);
       const moved = read && (isTraced || !Object.is(form[key], origin[key])) ? read : undefined;
       // A `toJSON()` may add fields, even if its class hides all that it doesn't expose.
       const source = moved ?? (key in origin ? origin : form);
       const rules = [this.source?.rulesOf?.(source), moved && trace?.declared.get(moved), foreign];
       const found = [...rules, own?.getters.includes(key) ? own : undefined].map((one) => one?.ruleOf(key));
-      if (found.includes('hidden')) return undefined;
+      if (found.includes('hidden') && (!here || here === origin || form[key] === origin[key])) return null;
       const [item, mask] = [form[key], !converted && found.find((rule) => typeof rule === 'function')];
       const typeOf = (one: Fields) => rules.map((some) => some?.typeOf(key, source, one)).find(Boolean);
       const from = trace && (mask || hasFields(item)) ? (moved ?? origin)[key] : item;
@@ -77,7 +77,7 @@ export class HiddenFields {
       if (mask && (isSame || isCopy(item, source[key]))) return [key, this.convert(mask(source), typeOf)];
       return [key, isSame ? this.convert(from, typeOf) : this.convert(item, typeOf, trace, from)];
     });
-    return Object.fromEntries(visible.filter((entry) => entry !== undefined));
+    return Object.fromEntries(visible.filter((entry) => entry !== null));
   }
 
   /** @param origin the value at the same path in the object whose `toJSON()` has made `value` */

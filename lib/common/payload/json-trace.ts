@@ -6,7 +6,7 @@ import { copyWith, type Fields, hasFields, replaceObjects } from './replace-obje
 
 /** What a class's decorators say about its fields. */
 export interface ClassRules {
-  /** The keys of the class's prototypes that have a rule or a type. */
+  /** The keys of the class's prototypes that have a rule. */
   readonly getters: readonly string[];
   /** Returns `'hidden'`, or a function that masks the field. */
   ruleOf(key: string): 'hidden' | ((object: Fields) => unknown) | undefined;
@@ -46,7 +46,7 @@ export const mapAt = <K, A, B>(m: Map<K, Map<A, B>>, key: K) => m.get(key) ?? m.
 export class JsonTrace {
   /** Each object that was reached, and what the method got in its place. */
   readonly reached = new Map<unknown, unknown>();
-  /** What class-transformer has already masked or renamed, by key: the results, and their objects unless renamed. */
+  /** What class-transformer has masked, by key. Maps each result and its object to that object, or to `{}` if renamed. */
   readonly converted = new Map<string, Map<unknown, Fields>>();
   /** The rules that fields declare for the objects that were read from them. */
   readonly declared = new Map<object, ClassRules>();
@@ -62,9 +62,8 @@ export class JsonTrace {
     if (!watched.has(Object)) watched.set(Object, [suspendFreezing()]);
     running.push(this);
     try {
-      const subject = this.reach(value) as typeof value;
-      const json = subject.toJSON();
-      return json === subject ? { ...subject } : json;
+      const json = (this.reach(value) as typeof value).toJSON();
+      return json === this.reached.get(value) ? { ...(json as object) } : json;
     } catch (error) {
       // A frozen object's copy has no private fields.
       if ([...this.reached].every(([object, copy]) => object === copy)) throw error;
@@ -81,20 +80,25 @@ export class JsonTrace {
     const idOf = (one: unknown) => this.reached.get(one) ?? (typeof one === 'number' ? String(one) : one);
     const alike = (objects: Ranked, key: string, known = mapAt(this.indexes, objects)) => {
       if (!known.has(key) && known.size < 100)
-        for (const [one, rank] of [...objects].toReversed().toSorted(([, a], [, b]) => b - a))
-          mapAt(mapAt(known, key), rank > 1 || Object.hasOwn(one, key) ? idOf(one[key]) : {}).set(one, rank);
+        for (const [at, rank] of [...objects].toReversed().toSorted(([, a], [, b]) => b - a))
+          try {
+            mapAt(mapAt(known, key), rank > 1 || Object.hasOwn(at, key) ? idOf(at[key]) : {}).set(at, rank);
+          } catch {
+            if (key === field) objects.delete(at); // The method can't have copied a getter that throws.
+          }
       return known.get(key)?.get(idOf(form[key]));
     };
     const [read, [root]] = [this.reads.get(field), this.reached.keys()];
     if (!read || (read.size === 1 && read.has(origin))) return undefined;
-    const all = alike(read, field) ?? (field in origin ? undefined : read);
-    if (!all || (all.has(origin) && (origin === root || this.converted.size > 0))) return undefined;
+    const all = alike(read, field) ?? (field in origin || typeof form[field] !== 'object' ? undefined : read);
+    if (!all?.size || (all.has(origin) && (origin === root || this.converted.size > 0))) return undefined;
     const votes = all.size > 1 ? siblings.map((key) => alike(all, key) ?? all) : [];
     const common = siblings.reduce((left, key) => (left.size > 1 && alike(left, key)) || left, all);
-    const score = (o: Fields) => votes.filter((of) => of.has(o)).length + (all.has(origin) ? 0 : all.get(o)!);
-    const firsts = [all, common, ...votes].map((of) => (of.has(origin) ? origin : of.keys().next().value!));
-    const best = [...new Set(firsts)].reduce((a, b) => (score(b) > score(a) ? b : a));
-    return all !== read || (all.get(best) !== 0.5 && isCopy(form[field], best[field])) ? best : undefined;
+    const home = !all.has(origin) && all.get(root as Fields) === 0.5 ? (root as Fields) : origin;
+    const score = (o: Fields) => votes.filter((of) => of.has(o)).length + (all.has(home) ? 0 : all.get(o)!);
+    const firsts = [all, common, ...votes].map((of) => (of.has(home) ? home : of.keys().next().value!));
+    const top = [...new Set(firsts)].reduce((a, b) => (score(b) > score(a) ? b : a));
+    return all !== read || (!Object.hasOwn(top, field) && isCopy(form[field], top[field])) ? top : undefined;
   }
 
   private record(object: Fields, key: string, isGetter: boolean, item?: unknown): void {
@@ -119,7 +123,7 @@ export class JsonTrace {
     const isOpaque = Symbol.iterator in object || types.isProxy(object) || object === env;
     if (isOpaque || fields.some(({ field }) => !field.configurable)) {
       // Its reads can't be seen, so assume all of them.
-      for (const { key, field } of fields) this.record(object, key, 'get' in field, field.value);
+      for (const { key, field: f } of fields) this.record(object, key, !!f.get, f.enumerable && object[key]);
       const [form, isHidden] = [inside(), ([key]: [string, unknown]) => ruleOf(key) === 'hidden'];
       return this.mayCopy ? copyWith(form, Object.entries(form).filter(isHidden), false) : object;
     }
@@ -128,8 +132,7 @@ export class JsonTrace {
       const restore = () => Reflect.defineProperty(object, key, field);
       if (!field.get && !hasFields(field.value) && !mayHaveRule(key)) return () => keys && restore();
       const enumerable = Boolean(field.enumerable) && rule !== 'hidden';
-      function get(this: object): unknown {
-        const item = field.get ? field.get.call(this) : field.value;
+      function get(this: object, item = field.get ? field.get.call(this) : field.value): unknown {
         running.at(-1)?.record(object, key, 'get' in field, item);
         return running.at(-1)?.reach(item) ?? item;
       }
@@ -141,8 +144,7 @@ export class JsonTrace {
       if (keys) return () => restore() || (Object.isSealed(object) && lockedKeys.set(object, keys));
       return () => Object.getOwnPropertyDescriptor(object, key)?.get === get && restore();
     });
-    watched.set(object, restores);
-    return object;
+    return watched.set(object, restores) && object;
   }
 }
 

@@ -27,17 +27,17 @@ function observe(storage: MetadataStorage): void {
     if (running.length === 0 || !decorated.has(key)) return masks;
     const name = storage.findExposeMetadata(target, key)?.options?.name ?? key;
     const transformFn = ({ value, obj }: { value: unknown; obj: {} }): unknown => {
-      for (const { converted } of running) mapAt(converted, name).set(value, name === key ? obj : {});
+      for (const { converted } of running)
+        for (const one of [value, obj]) mapAt(converted, name).set(one, name === key ? obj : {});
       return value;
     };
     return name !== key || masks[0] ? [...masks, { ...masks[0]!, options: {}, transformFn }] : masks;
   };
 }
 
-function rulesOf(cls: unknown): ClassRules {
+function rulesOf(cls: unknown, type = 1 /* TransformationType.CLASS_TO_PLAIN */): ClassRules {
   if (typeof cls !== 'function' || cls === Object || !cls.prototype?.constructor) return NO_RULES;
   if (known.has(cls)) return known.get(cls)!;
-  const type = 1; // TransformationType.CLASS_TO_PLAIN
   const excluded = new Set(storages.flatMap((storage) => storage.getExcludedProperties(cls, type)));
   const exposed = new Set(storages.flatMap((storage) => storage.getExposedProperties(cls, type)));
   const hidesOthers = storages.some((storage) => storage.getStrategy(cls) === 'excludeAll');
@@ -46,13 +46,12 @@ function rulesOf(cls: unknown): ClassRules {
     if (!decorated.has(key)) return undefined;
     if (storages.some((one) => one.findExposeMetadata(cls, key)?.options?.groups?.length)) return 'hidden';
     const all = storages.map((s) => s.findTransformMetadatas(cls, key, type)).reduce((a, b) => a.concat(b));
-    const masks = all.filter(({ options }) => !options?.groups?.length).map((mask) => mask.transformFn);
-    if (masks.length === 0) return undefined;
-    return (obj) => masks.reduce((value, mask) => mask({ key, type, options: {}, obj, value }), obj[key]);
+    const fns = all.filter(({ options }) => !options?.groups?.length).map((mask) => mask.transformFn);
+    return fns[0] && ((obj) => fns.reduce((value, f) => f({ key, type, options: {}, obj, value }), obj[key]));
   };
-  const typed = (key: string) => storages.map((storage) => storage.findTypeMetadata(cls, key)).find(Boolean);
-  const typeOf: ClassRules['typeOf'] = (property, object, item, field = typed(property)) => {
-    if (!field) return undefined;
+  const typeOf: ClassRules['typeOf'] = (property, object, item) => {
+    const field = storages.map((storage) => storage.findTypeMetadata(cls, property)).find(Boolean);
+    if (!field) return ['dataValues', '_doc'].includes(property) ? rulesOf(cls) : undefined; // An ORM's columns
     const { subTypes = [], property: tag = '' } = field.options?.discriminator ?? {};
     const named = field.typeFunction?.({ newObject: {}, object, property }) ?? field.reflectedType;
     const rules = rulesOf(subTypes.find(({ name }) => name === item[tag])?.value ?? named);
@@ -62,8 +61,7 @@ function rulesOf(cls: unknown): ClassRules {
   };
   const keysOf = (one: object | null): string[] =>
     one ? [...Object.getOwnPropertyNames(one), ...keysOf(Object.getPrototypeOf(one))] : [];
-  const getters = keysOf(cls.prototype).filter((key) => ruleOf(key) ?? typed(key));
-  return known.set(cls, { getters, ruleOf, typeOf }).get(cls)!;
+  return known.set(cls, { getters: keysOf(cls.prototype).filter(ruleOf), ruleOf, typeOf }).get(cls)!;
 }
 
 /** A package has a storage for each module format. The one in use is the one that sees a decorator of ours. */

@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { beforeEach, expect, it } from 'vitest';
 import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
 import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
-import { Exclude, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
+import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
 import { forgetClassStrategies } from './class-strategies.js';
 
@@ -56,15 +56,15 @@ it('keeps a masked field that class-transformer puts in the place of a hidden on
 
 it("applies the rules of an ORM's columns to their clones in an envelope", () => {
   class Row {
-    values = { account: spread(new Account()), codes: [1, 2] };
+    dataValues = { account: spread(new Account()), codes: [1, 2] };
     @Type(() => Account) get account() {
-      return this.values.account;
+      return this.dataValues.account;
     }
     @Exclude() get codes() {
-      return this.values.codes;
+      return this.dataValues.codes;
     }
   }
-  const reply = replyOf(new Row(), ({ values }) => ({ data: structuredClone(values) }));
+  const reply = replyOf(new Row(), ({ dataValues }) => ({ data: structuredClone(dataValues) }));
   expect(reply).toStrictEqual({ data: { account: ACCOUNT } });
 });
 
@@ -102,4 +102,51 @@ it.each(['all', 'moved'])("doesn't call a getter that toJSON() avoids (%s)", (ke
     [key]: all.map(({ iban }) => ({ title: null, iban })),
   }));
   expect(reply).toStrictEqual({ [key]: [1, 2].map(() => ({ title: null, iban: '*' })) });
+});
+
+it("ignores a related entity's hidden getter that throws", () => {
+  class Unloaded {
+    @Exclude() get title() {
+      throw new Error('not loaded');
+    }
+  }
+  const reply = replyOf({ title: 'Hello', author: new Unloaded() }, (post) => ({ data: spread(post) }));
+  expect(reply).toStrictEqual({ data: { title: 'Hello', author: {} } });
+});
+
+it("doesn't convert a hidden relation whose ID toJSON() returns", () => {
+  class Line {
+    @Exclude() order = { id: 1, toJSON: () => expect.unreachable() };
+  }
+  const reply = replyOf(new Line(), ({ order }) => ({ data: { order: { id: order.id } } }));
+  expect(reply).toStrictEqual({ data: { order: { id: 1 } } });
+});
+
+it("keeps a list that class-transformer renames to a hidden one's name", () => {
+  class Post {
+    @Exclude() tags = ['public', 'internal'];
+    @Expose({ name: 'tags' }) shown = ['public'];
+  }
+  expect(replyOf(new Post(), instanceToPlain)).toStrictEqual({ tags: ['public'] });
+});
+
+it("keeps the entity's ID in an envelope, although a related row hides an equal one", () => {
+  class Row {
+    dataValues = { id: 1, name: 'Ada' };
+    @Exclude() get id() {
+      return this.dataValues.id;
+    }
+  }
+  const post = { id: 1, row: new Row() };
+  const reply = replyOf(post, ({ id, row }) => ({ data: { id, by: spread(row.dataValues) } }));
+  expect(reply).toStrictEqual({ data: { id: 1, by: { name: 'Ada' } } });
+});
+
+it("applies @Type() to a sealed entity's own getter", () => {
+  class Row {}
+  Type(() => Account)(Row.prototype, 'account');
+  const account = spread(new Account());
+  const row = Object.defineProperty(new Row(), 'account', { enumerable: true, get: () => account });
+  const reply = replyOf({ row: Object.seal(row) }, (page) => ({ data: structuredClone(page.row) }));
+  expect(reply).toStrictEqual({ data: { account: ACCOUNT } });
 });
