@@ -6,11 +6,8 @@ import { type ClassRules, hasToJson, isCopy, JsonTrace, mayHaveRule } from './js
 import { type Fields, hasFields, mapItems } from './replace-objects.js';
 
 type TypeOf = (item: Fields) => ClassRules | undefined;
-export interface HiddenFieldsSource {
-  /** Returns the rules of an object's class. It's missing without class-transformer. */
-  readonly rulesOf: ((object: object) => ClassRules) | undefined;
-  readonly logger: KernelLogger;
-}
+/** `rulesOf` returns the rules of an object's class. It's missing without class-transformer. */
+export type HiddenFieldsSource = { rulesOf: ((one: object) => ClassRules) | undefined; logger: KernelLogger };
 
 export class HiddenFields {
   /** The prototypes that have been checked, each with whether it was reported. */
