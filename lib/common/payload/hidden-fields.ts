@@ -33,7 +33,7 @@ export class HiddenFields {
 
   /** Called for an instance that is serialized with all of its fields. Reports those that its class hides. */
   flattened(value: object): void {
-    const [prototype, rules] = [Object.getPrototypeOf(value) as object, this.source?.rulesOf?.(value)];
+    const prototype = Object.getPrototypeOf(value) as object;
     if (!this.source || this.reported.get(prototype)) return;
     let json: Fields | undefined;
     try {
@@ -42,6 +42,7 @@ export class HiddenFields {
     } catch {
       // The method gets a copy, because it may delete fields. If it needs the original, that must not fail the message.
     }
+    const rules = this.source.rulesOf?.(value);
     const hides = (key: string) => rules?.ruleOf(key) === 'hidden' || (json && json[key] === undefined);
     const keys = Object.keys(value).filter((key) => hides(key) && (value as Fields)[key] !== undefined);
     this.reported.set(prototype, keys.length > 0);

@@ -132,7 +132,8 @@ export class JsonTrace {
       const restore = () => Reflect.defineProperty(object, key, field);
       if (!field.get && !hasFields(field.value) && !mayHaveRule(key)) return () => keys && restore();
       const enumerable = Boolean(field.enumerable) && rule !== 'hidden';
-      function get(this: object, item = field.get ? field.get.call(this) : field.value): unknown {
+      function get(this: object): unknown {
+        const item = field.get ? field.get.call(this) : field.value;
         running.at(-1)?.record(object, key, 'get' in field, item);
         return running.at(-1)?.reach(item) ?? item;
       }
