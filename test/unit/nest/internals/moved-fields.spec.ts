@@ -92,8 +92,10 @@ it("calls the toJSON() of a Map's subclass", () => {
 });
 
 it.each(['all', 'moved'])("doesn't call a getter that toJSON() avoids (%s)", (key) => {
+  let calls = 0;
   class Unloaded extends Account {
     get title() {
+      calls++;
       throw new Error('not loaded');
     }
   }
@@ -102,6 +104,7 @@ it.each(['all', 'moved'])("doesn't call a getter that toJSON() avoids (%s)", (ke
     [key]: all.map(({ iban }) => ({ title: null, iban })),
   }));
   expect(reply).toStrictEqual({ [key]: [1, 2].map(() => ({ title: null, iban: '*' })) });
+  expect(calls).toBe(0);
 });
 
 it("ignores a related entity's hidden getter that throws", () => {
