@@ -6,6 +6,8 @@ import { count, type Counts, medianOf } from './meter.js';
 const NAMES = Array.from({ length: 300 }, (_, index) => `name-${index}`);
 /** Long enough for the workers to move, and get new replicas. */
 const SETTLE_MS = 2_000;
+/** One run's allocations can be off by more than their margin. */
+const SAMPLES = 5;
 
 const CHANGES: Record<string, (swarm: SimulatedSwarm, node: SimulatedNode) => unknown> = {
   'join, per worker in the cluster': (swarm) => swarm.settle(swarm.boot().started),
@@ -18,7 +20,9 @@ export async function countMembershipChanges(): Promise<Record<string, Counts>> 
   for (const [title, change] of Object.entries(CHANGES)) {
     // The runs are identical, but the first one includes V8's warm-up.
     await countChange(change);
-    counts[title] = medianOf([await countChange(change)]);
+    const samples: Counts[] = [];
+    while (samples.length < SAMPLES) samples.push(await countChange(change));
+    counts[title] = medianOf(samples);
   }
   return counts;
 }
