@@ -7,8 +7,8 @@ import { PayloadDecoder } from './payload-decoder.js';
 import { PayloadEncoder } from './payload-encoder.js';
 import { explainPayloadProblem } from './payload-problem.js';
 import { StringCache } from './string-cache.js';
-import { HiddenFields, type HiddenFieldsSource } from './hidden-fields.js';
-import { restoreFields } from './json-trace.js';
+import { HiddenFields, type HiddenFieldsSource } from './hidden/hidden-fields.js';
+import { restoreFields } from './hidden/watched-fields.js';
 
 /** The encoding of `undefined`, the most common reply. */
 const NOTHING = new Uint8Array(0);

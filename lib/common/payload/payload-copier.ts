@@ -7,8 +7,8 @@ import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
-import type { HiddenFields } from './hidden-fields.js';
-import { lockedKeys } from './json-trace.js';
+import type { HiddenFields } from './hidden/hidden-fields.js';
+import { lockedKeys } from './hidden/watched-fields.js';
 
 /** The number of bytes copied that triggers an estimate of the value's total size. Most values never get that far. */
 const MEASURE_FROM_BYTES = 512 * 1024;

@@ -10,8 +10,9 @@ import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
-import type { HiddenFields } from './hidden-fields.js';
-import { hasToJson, lockedKeys } from './json-trace.js';
+import type { HiddenFields } from './hidden/hidden-fields.js';
+import { hasToJson } from './hidden/replace-objects.js';
+import { lockedKeys } from './hidden/watched-fields.js';
 
 /** The longest string whose length fits in its tag. */
 const SHORT_STRING = 31;

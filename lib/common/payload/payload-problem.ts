@@ -3,7 +3,7 @@ import { messageOf } from '../errors/thrown.js';
 import type { PayloadRules, RefFactory } from './payload.interface.js';
 import { kindOf, losesItsClass, whyUnserializable } from './payload-kind.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
-import type { HiddenFields } from './hidden-fields.js';
+import type { HiddenFields } from './hidden/hidden-fields.js';
 
 /**
  * Aborts the fast pass when a value can't be serialized. `explainPayloadProblem` then finds the path and the reason.

@@ -1,12 +1,22 @@
 // Reads which fields class-transformer hides. It has no public API for that, and `instanceToPlain` would also convert
 // Maps and Sets, and rename fields. Nest's mapped types read the same storage.
 import type { MetadataStorage } from 'class-transformer/types/MetadataStorage.js';
-import type { HiddenFieldsSource } from '../../common/payload/hidden-fields.js';
-import { type ClassRules, decorated, mapAt, running } from '../../common/payload/json-trace.js';
+import {
+  type ClassRules,
+  decorated,
+  type FieldRule,
+  NO_RULES,
+  recordOf,
+} from '../../common/payload/hidden/class-rules.js';
+import type { HiddenFieldsSource } from '../../common/payload/hidden/hidden-fields.js';
+import { readers } from '../../common/payload/hidden/watched-fields.js';
 
-const NO_RULES: ClassRules = { getters: [], ruleOf: () => undefined, typeOf: () => undefined };
+/** `TransformationType.CLASS_TO_PLAIN` */
+const TO_PLAIN = 1;
+/** The options that mark the transform that `observe` appends. */
+const OBSERVER = {};
 const storages: MetadataStorage[] = [];
-const known = new WeakMap<object, ClassRules>();
+let known = new WeakMap<object, ClassRules>();
 
 /** Returns the application's rules for hidden fields. Without class-transformer, only `toJSON()` hides any. */
 export async function loadClassRules(logger: HiddenFieldsSource['logger']): Promise<HiddenFieldsSource> {
@@ -19,35 +29,34 @@ function observe(storage: MetadataStorage): void {
   for (const kind of ['Exclude', 'Expose', 'Transform'] as const) {
     const [add, table] = [storage[`add${kind}Metadata`] as Function, `_${kind.toLowerCase()}Metadatas`];
     for (const [, fields] of Reflect.get(storage, table)) for (const [key] of fields) decorated.add(key);
-    storage[`add${kind}Metadata`] = (one) => decorated.add(one.propertyName) && add.call(storage, one);
+    storage[`add${kind}Metadata`] = (one) => {
+      decorated.add(one.propertyName);
+      known = new WeakMap();
+      add.call(storage, one);
+    };
   }
   const find = storage.findTransformMetadatas.bind(storage);
   storage.findTransformMetadatas = (target, key, type) => {
     const masks = find(target, key, type);
-    if (running.length === 0 || !decorated.has(key)) return masks;
+    if (readers.length === 0 || !decorated.has(key)) return masks;
     const name = storage.findExposeMetadata(target, key)?.options?.name ?? key;
     const transformFn = ({ value, obj }: { value: unknown; obj: {} }): unknown => {
-      for (const { converted } of running)
-        for (const one of [value, obj]) mapAt(converted, name).set(one, name === key ? obj : {});
+      for (const reader of readers) reader.transformed(obj, name, value, name !== key);
       return value;
     };
-    return name !== key || masks[0] ? [...masks, { ...masks[0]!, options: {}, transformFn }] : masks;
+    return name !== key || masks[0] ? [...masks, { ...masks[0]!, options: OBSERVER, transformFn }] : masks;
   };
 }
 
-function rulesOf(cls: unknown, type = 1 /* TransformationType.CLASS_TO_PLAIN */): ClassRules {
+function rulesOf(cls: unknown): ClassRules {
   if (typeof cls !== 'function' || cls === Object || !cls.prototype?.constructor) return NO_RULES;
   if (known.has(cls)) return known.get(cls)!;
-  const excluded = new Set(storages.flatMap((storage) => storage.getExcludedProperties(cls, type)));
-  const exposed = new Set(storages.flatMap((storage) => storage.getExposedProperties(cls, type)));
-  const hidesOthers = storages.some((storage) => storage.getStrategy(cls) === 'excludeAll');
-  const ruleOf: ClassRules['ruleOf'] = (key) => {
-    if (excluded.has(key) || (hidesOthers && !exposed.has(key))) return 'hidden';
-    if (!decorated.has(key)) return undefined;
-    if (storages.some((one) => one.findExposeMetadata(cls, key)?.options?.groups?.length)) return 'hidden';
-    const all = storages.map((s) => s.findTransformMetadatas(cls, key, type)).reduce((a, b) => a.concat(b));
-    const fns = all.filter(({ options }) => !options?.groups?.length).map((mask) => mask.transformFn);
-    return fns[0] && ((obj) => fns.reduce((value, f) => f({ key, type, options: {}, obj, value }), obj[key]));
+  const others = storages.some((storage) => storage.getStrategy(cls) === 'excludeAll') ? 'hidden' : undefined;
+  const byKey = new Map<string, FieldRule>();
+  const ruleOf = (key: string): FieldRule => {
+    if (!decorated.has(key)) return others;
+    if (!byKey.has(key)) byKey.set(key, isHidden(cls, key, others) ? 'hidden' : maskOf(cls, key));
+    return byKey.get(key);
   };
   const typeOf: ClassRules['typeOf'] = (property, object, item) => {
     const field = storages.map((storage) => storage.findTypeMetadata(cls, property)).find(Boolean);
@@ -57,11 +66,31 @@ function rulesOf(cls: unknown, type = 1 /* TransformationType.CLASS_TO_PLAIN */)
     const rules = rulesOf(subTypes.find(({ name }) => name === item[tag])?.value ?? named);
     // A field that is declared as a Map may hold a plain object, whose values have the type.
     const isRecord = field.reflectedType === Map && !(object[property] instanceof Map);
-    return isRecord ? { ...NO_RULES, typeOf: () => rules } : rules;
+    return isRecord ? recordOf(rules) : rules;
   };
   const keysOf = (one: object | null): string[] =>
     one ? [...Object.getOwnPropertyNames(one), ...keysOf(Object.getPrototypeOf(one))] : [];
   return known.set(cls, { getters: keysOf(cls.prototype).filter(ruleOf), ruleOf, typeOf }).get(cls)!;
+}
+
+function isHidden(cls: Function, key: string, others: FieldRule): boolean {
+  if (storages.some((one) => one.getExcludedProperties(cls, TO_PLAIN).includes(key))) return true;
+  if (storages.some((one) => one.findExposeMetadata(cls, key)?.options?.groups?.length)) return true;
+  return (
+    others === 'hidden' && !storages.some((one) => one.getExposedProperties(cls, TO_PLAIN).includes(key))
+  );
+}
+
+function maskOf(cls: Function, key: string): FieldRule {
+  const masks = storages
+    .flatMap((storage) => storage.findTransformMetadatas(cls, key, TO_PLAIN))
+    .filter(({ options }) => options !== OBSERVER && !options?.groups?.length);
+  if (masks.length === 0) return undefined;
+  return (obj, value) => {
+    for (const mask of masks) value = mask.transformFn({ key, type: TO_PLAIN, options: {}, obj, value });
+    for (const reader of readers) reader.transformed(obj, key, value, false);
+    return value;
+  };
 }
 
 /** A package has a storage for each module format. The one in use is the one that sees a decorator of ours. */

@@ -1,6 +1,5 @@
 import { isObservable, map } from 'rxjs';
-import { hasToJson } from '../../common/payload/json-trace.js';
-import { replaceObjects } from '../../common/payload/replace-objects.js';
+import { hasToJson, replaceObjects } from '../../common/payload/hidden/replace-objects.js';
 import { isThenable } from '../../kernel/workers/api/is-thenable.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 

@@ -1,21 +1,11 @@
 import 'reflect-metadata';
 import { beforeEach, expect, it } from 'vitest';
-import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
-import type { Advice } from '../../../../lib/common/runtime/advice.js';
-import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
-import { QuietLogger } from '../../../support/quiet.logger.js';
-import { forgetClassStrategies } from './class-strategies.js';
+import { createPublicCodec, forgetClassStrategies } from './public-codec.js';
 
 beforeEach(forgetClassStrategies);
 
-const advice: Advice[] = [];
-const classes = await loadClassRules(
-  Object.assign(new QuietLogger(), { advise: (one: Advice) => advice.push(one) }),
-);
-const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) }, classes });
-const copy = (value: unknown, instances: 'public' | 'flatten' = 'public') =>
-  codec.copy(value, { root: 'answer', instances, maxBytes: 8_000_000 });
+const { advice, codec, copy } = await createPublicCodec();
 
 class User {
   name = 'Ada';
@@ -511,4 +501,37 @@ it.each([Object.freeze, Object.seal])('sends workers a whole entity that a saved
   const whole = { ...ADA, hash: lock === Object.seal ? 'changed' : 'secret' };
   const bytes = codec.encode(member, { root: 'data', instances: 'flatten', maxBytes: 1000 });
   expect([copy(member, 'flatten'), codec.decode(bytes)]).toStrictEqual([whole, whole]);
+});
+
+const team = () => ({ token: 'secret', office: { byId: new Map([[1, new User()]]) } });
+
+it.each<[string, (one: ReturnType<typeof team>) => unknown]>([
+  ['deletes a field', (one) => Reflect.deleteProperty(one, 'token')],
+  ['clears a field', (one) => Reflect.set(one, 'token', null)],
+  ['removes the entity', (one) => Reflect.deleteProperty(one.office, 'byId')],
+])('restores the objects around an entity with hidden fields if toJSON() %s', (_, change) => {
+  const page = {
+    team: team(),
+    toJSON() {
+      change(this.team);
+      return null;
+    },
+  };
+  copy(page);
+  expect(page.team).toStrictEqual(team());
+});
+
+it('keeps an ID that toJSON() assigns, and a deletion that leads to no hidden field', () => {
+  class Post {
+    id: number | undefined = undefined;
+    author = new User();
+    flash: { text?: string } = { text: 'Saved' };
+    toJSON() {
+      delete this.flash.text;
+      return (this.id ??= 1);
+    }
+  }
+  const post = new Post();
+  copy(post);
+  expect([post.id, post.flash]).toStrictEqual([1, {}]);
 });

@@ -1,21 +1,15 @@
 // A `toJSON()` can put a field anywhere in its result. Each field must keep the rules of the object that it came from.
 import 'reflect-metadata';
 import { beforeEach, expect, it } from 'vitest';
-import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
-import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
+import { SwarmMap } from '../../../../lib/index.js';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
-import { QuietLogger } from '../../../support/quiet.logger.js';
-import { forgetClassStrategies } from './class-strategies.js';
+import { createPublicCodec, forgetClassStrategies } from './public-codec.js';
 
 beforeEach(forgetClassStrategies);
 
-const classes = await loadClassRules(new QuietLogger());
-const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) }, classes });
-
-function replyOf<T extends object>(entity: T, toJson: (entity: T) => unknown): unknown {
-  const value = Object.defineProperty(entity, 'toJSON', { value: () => toJson(entity) });
-  return codec.copy(value, { root: 'answer', instances: 'public', maxBytes: 100_000 });
-}
+const { copy } = await createPublicCodec();
+const replyOf = <T extends object>(entity: T, toJson: (entity: T) => unknown) =>
+  copy(Object.defineProperty(entity, 'toJSON', { value: () => toJson(entity) }));
 const spread = (object: object) => ({ ...object });
 
 class Account {
@@ -152,4 +146,163 @@ it("applies @Type() to a sealed entity's own getter", () => {
   const row = Object.defineProperty(new Row(), 'account', { enumerable: true, get: () => account });
   const reply = replyOf({ row: Object.seal(row) }, (page) => ({ data: structuredClone(page.row) }));
   expect(reply).toStrictEqual({ data: { account: ACCOUNT } });
+});
+
+it.each([false, true])('keeps renamed plain data that equals a masked field (frozen: %s)', (isFrozen) => {
+  const payee = { iban: 'DE02', parent: { iban: 'DE02' } };
+  const account = Object.assign(new Account(), { payees: [isFrozen ? Object.freeze(payee) : payee] });
+  const reply = replyOf(account, ({ iban, payees }) => ({ iban, items: payees }));
+  expect(reply).toStrictEqual({ iban: '*', items: [payee] });
+});
+
+it('hides and masks the fields of a cached result in each reply, even after they have changed', () => {
+  class Payment {
+    account = new Account();
+    @Type(() => Account) raw = spread(new Account());
+    @Exclude() pin = 1;
+    #cached?: object;
+    toJSON() {
+      return (this.#cached ??= { ...this.account, payers: [{ ...this.account, pin: this.pin }, this.raw] });
+    }
+  }
+  const value = new Payment();
+  for (const iban of ['DE02', 'DE02', 'DE03']) {
+    value.account.iban = iban;
+    expect(copy(value)).toStrictEqual({ ...ACCOUNT, payers: [ACCOUNT, ACCOUNT] });
+  }
+});
+
+it("masks a copy that the entity's own getter has made", () => {
+  const entity = {
+    account: new Account(),
+    get card() {
+      return spread(this.account);
+    },
+  };
+  expect(replyOf(entity, ({ card }) => ({ owner: card }))).toStrictEqual({ owner: ACCOUNT });
+});
+
+it('omits the frozen entities that toJSON() has removed from a list', () => {
+  class Locked {
+    @Exclude() pin = 1;
+    constructor(readonly id: number) {}
+  }
+  const entity = { all: [1, 2].map((id) => Object.freeze(new Locked(id))) };
+  expect(replyOf(entity, ({ all }) => all.pop() && { all })).toStrictEqual({ all: [{ id: 1 }] });
+});
+
+it('applies @Type() to the values of a map that becomes an object', () => {
+  class Bank {
+    @Type(() => Account) stored = new SwarmMap<string, object>().set('a', spread(new Account()));
+    @Type(() => Account) native = new Map(this.stored);
+  }
+  const reply = replyOf(new Bank(), ({ stored, native }) => ({ stored, native: Object.fromEntries(native) }));
+  expect(reply).toStrictEqual({ stored: { a: ACCOUNT }, native: { a: ACCOUNT } });
+});
+
+it('masks the fields that toJSON() writes to an object that it reuses', () => {
+  const data = { iban: '' };
+  for (const iban of ['DE02', 'DE03']) {
+    const entity = { data, account: Object.assign(new Account(), { iban }) };
+    expect(replyOf(entity, (one) => [Object.assign(one.data, one.account)])).toStrictEqual([ACCOUNT]);
+  }
+});
+
+it("masks a related entity's cached result for each entity that returns it", () => {
+  class Cached extends Account {
+    #json?: object;
+    toJSON() {
+      return (this.#json ??= spread(this));
+    }
+  }
+  const account = new Cached();
+  expect(copy(account)).toStrictEqual(ACCOUNT);
+  expect(replyOf({ account }, (one) => ({ payer: one.account.toJSON() }))).toStrictEqual({ payer: ACCOUNT });
+});
+
+it('passes a mask its own entity, although another has written to the same object', () => {
+  class Card {
+    @Transform(({ obj }) => obj['holder']) pin = 0;
+    constructor(readonly holder: string) {}
+  }
+  const shared = {};
+  for (const holder of ['Ada', 'Grace'])
+    expect(replyOf(new Card(holder), ({ pin }) => Object.assign(shared, { pin }))).toEqual({ pin: holder });
+});
+
+it("hides and masks the fields that toJSON() copies from the entity's raw row", () => {
+  class Row extends Account {
+    @Exclude() pin = 1;
+    @Exclude() raw = { ...new Account(), pin: 1 };
+  }
+  expect(replyOf(new Row(), ({ raw }) => spread(raw))).toStrictEqual(ACCOUNT);
+  expect(replyOf({ row: new Row() }, ({ row }) => ({ row: spread(row.raw) }))).toEqual({ row: ACCOUNT });
+});
+
+it('hides the fields of a frozen entity whose arrow function returns it', () => {
+  class Frozen {
+    id = 1;
+    @Exclude() toJSON = () => this;
+    @Exclude() pin = 1;
+  }
+  expect(copy(Object.freeze(new Frozen()))).toStrictEqual({ id: 1 });
+});
+
+it("doesn't call a toJSON() again that has copied itself into its result", () => {
+  class Spreading extends Account {
+    toJSON = () => ({ ...this });
+  }
+  expect(copy(new Spreading())).toStrictEqual(ACCOUNT);
+});
+
+it('masks a field if a public one is just as likely to be its source', () => {
+  const reply = replyOf(payment(), ({ iban, account }) => iban && { payer: { iban: account.iban } });
+  expect(reply).toStrictEqual({ payer: { iban: '*' } });
+});
+
+it("keeps a related object's field that equals the entity's masked one", () => {
+  const account = Object.assign(new Account(), { payee: payment() });
+  const reply = replyOf(account, ({ iban, payee }) => ({ to: { iban: payee.iban }, iban }));
+  expect(reply).toStrictEqual({ to: { iban: 'DE02' }, iban: '*' });
+});
+
+it('masks the nested objects of a cached result that toJSON() spreads', () => {
+  const page = {
+    account: new Account(),
+    cached: undefined as object | undefined,
+    toJSON(): object {
+      return { ...(this.cached ??= { payers: [spread(this.account)] }) };
+    },
+  };
+  expect([copy(page), copy(page)]).toStrictEqual([{ payers: [ACCOUNT] }, { payers: [ACCOUNT] }]);
+});
+
+it("applies a Map's @Type() to the one value that takes its place", () => {
+  class Bank {
+    @Type(() => Account) byId = new Map([['a', spread(new Account())]]);
+  }
+  expect(replyOf(new Bank(), ({ byId }) => ({ byId: byId.get('a') }))).toStrictEqual({ byId: ACCOUNT });
+});
+
+it('masks a copy that toJSON() stores, and then reads from the entity', () => {
+  const cache = new Map();
+  const reply = replyOf({ ...payment(), cache }, (one) => {
+    cache.set(1, spread(one.account));
+    return { payer: one.cache.get(1) };
+  });
+  expect(reply).toStrictEqual({ payer: ACCOUNT });
+});
+
+it('forgets the @Type() of an object that has left its field', () => {
+  class Bank {
+    @Type(() => Account) closed = [spread(new Account())];
+    open: object[] = [];
+    toJSON() {
+      return [...this.closed, ...this.open];
+    }
+  }
+  const bank = new Bank();
+  expect(copy(bank)).toStrictEqual([ACCOUNT]);
+  bank.open = bank.closed.splice(0);
+  expect(copy(bank)).toStrictEqual(bank.open);
 });

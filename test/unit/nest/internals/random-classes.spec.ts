@@ -2,18 +2,12 @@
 import { inspect } from 'node:util';
 import * as fc from 'fast-check';
 import { beforeEach, expect, it } from 'vitest';
-import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec.js';
-import { loadClassRules } from '../../../../lib/nest/internals/class-transformer.js';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
-import { QuietLogger } from '../../../support/quiet.logger.js';
-import { forgetClassStrategies } from './class-strategies.js';
+import { createPublicCodec, forgetClassStrategies } from './public-codec.js';
 
 beforeEach(forgetClassStrategies);
 
-const classes = await loadClassRules(new QuietLogger());
-const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) }, classes });
-const copy = (value: unknown) =>
-  codec.copy(value, { root: 'answer', instances: 'public', maxBytes: 8_000_000 });
+const { copy } = await createPublicCodec();
 
 const KEYS = ['a', 'b', 'child'];
 const DECORATORS = {

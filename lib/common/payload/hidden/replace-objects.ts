@@ -7,6 +7,23 @@ type Replace = (value: Fields, replaceItsValues: () => object) => unknown;
 export const hasFields = (one: unknown): one is Fields =>
   typeof one === 'object' && one !== null && !ArrayBuffer.isView(one) && !isDate(one) && !isArrayBuffer(one);
 
+export const hasToJson = (one: {}): one is { toJSON(): unknown } => typeof Object(one).toJSON === 'function';
+
+export const isCollection = (one: object): one is unknown[] | Set<unknown> | Map<unknown, unknown> =>
+  Array.isArray(one) || isSet(one) || isMap(one);
+
+/** True for a key that leads to an ORM's internals, such as a Mongoose document's connection. */
+export const isOrmKey = (key: string) => key.startsWith('$');
+
+/** Runs application code that the message doesn't need, such as an unused getter. Returns `undefined` if it throws. */
+export function attempt<T>(run: () => T): T | undefined {
+  try {
+    return run();
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns a shallow copy with the same class and these changes, or the object itself if there are none. */
 export function copyWith(object: object, changes: Array<[string, unknown]>, enumerable = true): object {
   if (changes.length === 0) return object;
@@ -17,7 +34,7 @@ export function copyWith(object: object, changes: Array<[string, unknown]>, enum
 
 /** Maps the items of an array, a Set, or a Map, and copies it only if one changes. Returns `undefined` for other objects. */
 export function mapItems(value: object, map: (item: unknown, at: number) => unknown): object | undefined {
-  if (!Array.isArray(value) && !isSet(value) && !isMap(value)) return undefined;
+  if (!isCollection(value)) return undefined;
   const before: unknown[] = [...value];
   const after = before.map(map);
   if (after.every((item, at) => Object.is(item, before[at]))) return value;
@@ -28,9 +45,8 @@ export function mapItems(value: object, map: (item: unknown, at: number) => unkn
 export function replaceObjects(value: unknown, replace: Replace, known?: Map<unknown, unknown>): unknown {
   if (!hasFields(value)) return value;
   const visit = (item: unknown): unknown => replaceObjects(item, replace, known);
-  // Keys with "$" lead to an ORM's internals, such as a Mongoose document's connection.
   const changeOf = ([key, item]: [string, unknown]): Array<[string, unknown]> =>
-    key.startsWith('$') || Object.is(visit(item), item) ? [] : [[key, visit(item)]];
+    isOrmKey(key) || Object.is(visit(item), item) ? [] : [[key, visit(item)]];
   const inside = () => mapItems(value, visit) ?? copyWith(value, Object.entries(value).flatMap(changeOf));
   if (!(known ??= new Map()).has(value)) known.set(value, value).set(value, replace(value, inside));
   return known.get(value);
