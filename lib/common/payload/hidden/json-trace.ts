@@ -74,7 +74,7 @@ export class JsonTrace implements FieldReader {
       built.set(object, { root: this.root, declared: this.declared });
   }
 
-  /** Returns `declared` of the call that has built an object for this entity. */
+  /** If this entity's `toJSON()` built the object, returns the `@Type()` rules that it found in that call. */
   typesIn(object: object): ReadonlyMap<object, ClassRules> | undefined {
     const call = built.get(object);
     return call?.root === this.root ? call.declared : undefined;

@@ -42,7 +42,7 @@ export function watch(object: Fields, rulesOf: RulesOf): Field[] | undefined {
 
 /**
  * Gives all objects their fields back, unless a `toJSON()` is still running. A method that redacts an entity in place
- * must not destroy its data. Around an entity, only removals are undone, because other writes may be meant to last.
+ * must not destroy its data. In objects that contain one, only removals are undone, because other writes may be intended.
  */
 export function restoreFields(): void {
   if (readers.length > 0 || !resumeFreezing) return;
