@@ -62,7 +62,7 @@ class TaggedPayloadCodec implements PayloadCodec {
     } catch (error) {
       throw this.toPayloadError(error, value, rules);
     } finally {
-      if (rules.instances === 'public') restoreFields();
+      if (rules.instances === 'public') restoreFields(this.hidden.reportLocked);
       encoder.forgetValue();
       this.encoder = encoder;
     }

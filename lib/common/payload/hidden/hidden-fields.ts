@@ -54,6 +54,13 @@ export class HiddenFields {
     this.source.logger.advise?.({ id: 'hidden-fields', subject, problem, remedy });
   }
 
+  readonly reportLocked = (entity: object): void => {
+    const name = entity.constructor?.name || 'anonymous';
+    const problem = `A toJSON() froze or sealed an instance of ${name} through a saved reference, so spreading that instance now omits its hidden fields`;
+    const remedy = `Call Object.freeze() or Object.seal() directly, or freeze a copy`;
+    this.source?.logger.advise?.({ id: 'hidden-fields', subject: `${name}.frozen`, problem, remedy });
+  };
+
   private visibleFields(form: Fields, origin: Fields, declared?: ClassRules, trace?: JsonTrace): Fields {
     const place = { form, keys: Object.keys(form), origin };
     if (origin === trace?.root) trace.sources.noteTopLevel(place.keys);

@@ -3,6 +3,7 @@
 import { env } from 'node:process';
 import { isProxy } from 'node:util/types';
 import { type FieldRule, mayHaveRule, type RulesOf } from './class-rules.js';
+import { noteLocked } from './locked-entities.js';
 import { attempt, type Fields, hasFields, isCollection, isOrmKey } from './replace-objects.js';
 
 /** `descriptor` is the original, and `getter` what has replaced it. */
@@ -21,8 +22,6 @@ type Watched = { fields: Field[]; keys: string[] | false; rulesOf: RulesOf };
 
 /** The calls of `toJSON()` that are on the stack. */
 export const readers: FieldReader[] = [];
-/** The true keys of the objects that were locked while watched, through a saved reference to `Object.freeze`. */
-export const lockedKeys = new WeakMap<object, string[]>();
 const watched = new Map<Fields, Watched>();
 let resumeFreezing: (() => unknown) | undefined;
 
@@ -44,11 +43,12 @@ export function watch(object: Fields, rulesOf: RulesOf): Field[] | undefined {
  * Gives all objects their fields back, unless a `toJSON()` is still running. A method that redacts an entity in place
  * must not destroy its data. In objects that contain one, only removals are undone, because other writes may be intended.
  */
-export function restoreFields(): void {
+export function restoreFields(onLocked: (entity: object) => void): void {
   if (readers.length > 0 || !resumeFreezing) return;
   resumeFreezing();
   resumeFreezing = undefined;
   const searched = new Map<unknown, boolean>();
+  const locked: object[] = [];
   for (const [object, { fields, keys, rulesOf }] of watched) {
     for (const { key, descriptor, getter } of fields) {
       const now = Object.getOwnPropertyDescriptor(object, key);
@@ -57,9 +57,12 @@ export function restoreFields(): void {
       const mustUndo = keys || (isRemoved && attempt(() => leadsToHidden(object, rulesOf, searched)));
       if (mustUndo || (getter && now?.get === getter)) Reflect.defineProperty(object, key, descriptor);
     }
-    if (keys && Object.isSealed(object)) lockedKeys.set(object, keys);
+    if (!keys || !Object.isSealed(object)) continue;
+    noteLocked(object, keys);
+    locked.push(object);
   }
   watched.clear();
+  locked.forEach(onLocked);
 }
 
 function fieldsOf(object: Fields, rulesOf: RulesOf): Field[] {

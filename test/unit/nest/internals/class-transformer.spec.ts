@@ -503,6 +503,19 @@ it.each([Object.freeze, Object.seal])('sends workers a whole entity that a saved
   expect([copy(member, 'flatten'), codec.decode(bytes)]).toStrictEqual([whole, whole]);
 });
 
+it('hides and keeps a field if a toJSON() with private fields renames or deletes it', () => {
+  class Versioned extends User {
+    readonly #version = 2;
+    toJSON() {
+      const entries = Object.entries(this).map(([key, value]) => [key.toUpperCase(), value]);
+      delete this.hash;
+      return { ...Object.fromEntries(entries), version: this.#version };
+    }
+  }
+  const user = new Versioned();
+  expect([copy(user), user.hash]).toStrictEqual([{ NAME: 'Ada', version: 2 }, 'secret']);
+});
+
 const team = () => ({ token: 'secret', office: { byId: new Map([[1, new User()]]) } });
 
 it.each<[string, (one: ReturnType<typeof team>) => unknown]>([
