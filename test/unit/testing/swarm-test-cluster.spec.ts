@@ -397,6 +397,16 @@ describe('a test cluster', () => {
     expect(way?.via).toBe(view(2).self.id);
     for (const index of [0, 1, 2]) expect(view(index).nodes()).toHaveLength(3);
   });
+
+  it("doesn't settle after heal() until a direct link has replaced the relay", async () => {
+    await boot(3);
+    cluster.cut(0, 1);
+    await cluster.settled();
+    cluster.heal();
+    await cluster.settled();
+    const links = [0, 1, 2].flatMap((index) => view(index).inspect().transport.links);
+    expect(links.map(({ via }) => via ?? 'direct')).toEqual(Array(6).fill('direct'));
+  });
 });
 
 describe('handler errors', () => {
