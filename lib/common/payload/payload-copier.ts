@@ -8,7 +8,7 @@ import { minPayloadBytes } from './payload-meter.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
-import { lockedKeysOf } from './hidden/locked-entities.js';
+import { lockedKeys } from './hidden/watched-fields.js';
 
 /** The number of bytes copied that triggers an estimate of the value's total size. Most values never get that far. */
 const MEASURE_FROM_BYTES = 512 * 1024;
@@ -84,7 +84,7 @@ export class PayloadCopier {
     switch (kind) {
       case 'plain':
       case 'instance':
-        return this.fields(value as Record<string, unknown>, depth, lockedKeysOf(value));
+        return this.fields(value as Record<string, unknown>, depth, lockedKeys.get(value));
       case 'array':
         return this.array(value as readonly unknown[], depth);
       case 'date':

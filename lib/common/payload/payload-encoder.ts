@@ -12,7 +12,7 @@ import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
 import { hasToJson } from './hidden/replace-objects.js';
-import { lockedKeysOf } from './hidden/locked-entities.js';
+import { lockedKeys } from './hidden/watched-fields.js';
 
 /** The longest string whose length fits in its tag. */
 const SHORT_STRING = 31;
@@ -225,7 +225,7 @@ export class PayloadEncoder {
     switch (kind) {
       case 'plain':
       case 'instance':
-        return this.fields(value, depth, lockedKeysOf(value));
+        return this.fields(value, depth, lockedKeys.get(value));
       case 'array':
         return this.array(value as readonly unknown[], depth);
       case 'date':

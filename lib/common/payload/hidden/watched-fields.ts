@@ -3,7 +3,6 @@
 import { env } from 'node:process';
 import { isProxy } from 'node:util/types';
 import { type FieldRule, mayHaveRule, type RulesOf } from './class-rules.js';
-import { noteLocked } from './locked-entities.js';
 import { attempt, type Fields, hasFields, isCollection, isOrmKey } from './replace-objects.js';
 
 /** `descriptor` is the original, and `getter` what has replaced it. */
@@ -22,6 +21,8 @@ type Watched = { fields: Field[]; keys: string[] | false; rulesOf: RulesOf };
 
 /** The calls of `toJSON()` that are on the stack. */
 export const readers: FieldReader[] = [];
+/** The true keys of the objects that were locked while watched, through a saved reference to `Object.freeze`. */
+export const lockedKeys = new WeakMap<object, string[]>();
 const watched = new Map<Fields, Watched>();
 let resumeFreezing: (() => unknown) | undefined;
 
@@ -58,7 +59,7 @@ export function restoreFields(onLocked: (entity: object) => void): void {
       if (mustUndo || (getter && now?.get === getter)) Reflect.defineProperty(object, key, descriptor);
     }
     if (!keys || !Object.isSealed(object)) continue;
-    noteLocked(object, keys);
+    lockedKeys.set(object, keys);
     locked.push(object);
   }
   watched.clear();

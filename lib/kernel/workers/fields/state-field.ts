@@ -1,7 +1,6 @@
 // Reads a worker's `@SwarmState()` fields from its instance, and restores them into the next instance.
 import { UnserializableError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
-import { packWhole } from '../../../common/payload/hidden/locked-entities.js';
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
@@ -99,14 +98,14 @@ function unpacked(type: string, field: StateField, saved: unknown): unknown {
 function converted(
   type: string,
   field: StateField,
-  what: 'pack' | 'unpack',
+  what: string,
   convert: (value: unknown) => unknown,
   value: unknown,
 ): unknown {
   if (value === undefined || value === null) return value;
   let result: unknown;
   try {
-    result = what === 'pack' ? packWhole(convert, value) : convert(value);
+    result = convert(value);
   } catch (error) {
     throw new Error(`${placeOf(type, field)}: ${what}() threw: ${messageOf(error)}`, { cause: error });
   }

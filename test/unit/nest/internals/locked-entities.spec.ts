@@ -2,7 +2,6 @@
 import 'reflect-metadata';
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it, onTestFinished } from 'vitest';
-import { packWhole } from '../../../../lib/common/payload/hidden/locked-entities.js';
 import { SwarmState, SwarmWorker } from '../../../../lib/index.js';
 import { createTestWorker } from '../../../../lib/testing/index.js';
 import { Exclude } from '../../../support/class-transformer.js';
@@ -19,57 +18,46 @@ class User {
   }
 }
 
+class Roster extends Array<User> {
+  title = 'untitled';
+}
+
+const roles = new WeakMap<User, string>();
+
 @SwarmWorker()
 class Team {
   @SwarmState({
-    pack: (users: User[]) => users.map((user) => ({ ...user })),
-    unpack: (rows: object[]) => rows.map((row) => Object.assign(new User(), row)),
+    pack: (users: Roster) => ({
+      title: users.title,
+      rows: Array.from(users, (user) => ({ hash: user.hash, role: roles.get(user) })),
+    }),
+    unpack: (saved: object) => Object.assign(new Roster(), { saved }),
   })
-  users: User[] = [];
+  users: Roster & { saved?: object } = new Roster();
 
   @MessagePattern('add')
   add(hash: string) {
-    this.users.push(Object.assign(new User(), { hash }));
-    return this.users;
+    const user = Object.assign(new User(), { hash });
+    roles.set(user, 'admin');
+    this.users.title = 'red';
+    this.users.push(user);
+    return user;
   }
 
-  @MessagePattern('hashes')
-  hashes() {
-    return this.users.map(({ hash }) => hash);
+  @MessagePattern('saved')
+  saved() {
+    return this.users.saved;
   }
 }
 
-it("saves a locked entity's hidden fields through a pack that spreads it", async () => {
+it('passes pack the original of a locked entity, and of its container', async () => {
   const team = await createTestWorker(Team);
   onTestFinished(() => team.close());
-  expect(await team.as({ id: 1 }).call('add', 'first')).toEqual([{ name: 'Ada' }]);
+  expect(await team.as({ id: 1 }).call('add', 'first')).toEqual({ name: 'Ada' });
   await team.as({ id: 1 }).call('add', 'second');
   await team.restart();
-  expect(await team.ref.call('hashes')).toEqual(['first', 'second']);
-});
-
-it('keeps the references between locked entities', () => {
-  class Married extends User {
-    @Exclude() spouse?: Married;
-  }
-  const [one, other] = [new Married(), new Married()];
-  [one.spouse, other.spouse] = [other, one];
-  copy([one, other]);
-  const pack = (all: Married[]) => all.map((user) => ({ ...user, spouse: all.indexOf(user.spouse!) }));
-  expect(packWhole(pack, [one, other])).toEqual(
-    [1, 0].map((spouse) => ({ name: 'Ada', hash: 'initial', spouse })),
-  );
-});
-
-it('passes the original to a pack that needs private fields, or has no locked entity', () => {
-  class Versioned extends User {
-    readonly #version = 2;
-    static readonly pack = (user: Versioned) => [user.#version, user.hash];
-  }
-  const [locked, open] = [new Versioned(), [new User()]];
-  copy(locked);
-  expect(packWhole(Versioned.pack, locked)).toEqual([2, 'initial']);
-  expect(packWhole((value) => value, open)).toBe(open);
+  const rows = ['first', 'second'].map((hash) => ({ hash, role: 'admin' }));
+  expect(await team.ref.call('saved')).toEqual({ title: 'red', rows });
 });
 
 it('warns about an entity that toJSON() locks, but not about one that was frozen already', () => {
