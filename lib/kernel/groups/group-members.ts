@@ -11,7 +11,7 @@ import { MAX_BATCH_NAMES, STATEMENT_TIMEOUT_MS } from '../../stores/index.js';
 import type { Members } from '../cluster/members.js';
 import type { StoreStatus } from '../durability/connection/store-connection.js';
 import { type StoredMember, storedMemberOf, type StoredMembers } from '../durability/store/stored-members.js';
-import type { MemberSource } from '../messaging/group-messages.js';
+import type { MemberSource } from '../messaging/group-messages.interface.js';
 import { RegistryIndex } from '../registry/registry-index.js';
 import { Row, RowStatus } from '../registry/row.js';
 import type { DueReminders } from '../sleep/due-reminders.js';
@@ -43,6 +43,7 @@ export interface GroupMembersParts extends Pick<
   readonly storedMembers: StoredMembers | undefined;
   readonly dueReminders: Pick<DueReminders, 'wakeIfAsleep' | 'isPoller'> | undefined;
   ask(node: NodeId, topic: string, query: MembersQuery, timeoutMs: number): Promise<unknown>;
+  sleeperFound(row: Row): void;
   /** Called when `whyIncomplete` has become `undefined`. */
   completed(): void;
 }
@@ -256,7 +257,9 @@ export class GroupMembers implements MemberSource {
       const previous = this.sleepers.get(member.name);
       if (previous) this.sleepers.remove(previous);
       if (!this.isAsleep(member)) continue;
-      this.sleepers.add(sleeperOf(member));
+      const row = sleeperOf(member);
+      this.sleepers.add(row);
+      this.parts.sleeperFound(row);
       if (!this.isReviewing) void this.review();
     }
   }

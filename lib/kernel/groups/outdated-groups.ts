@@ -8,7 +8,7 @@ import { batched } from '../../protocol/batches.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
 import { STATEMENT_TIMEOUT_MS } from '../../stores/index.js';
-import type { Standing } from '../messaging/group-messages.js';
+import type { Standing } from '../messaging/group-messages.interface.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { type Row, RowStatus } from '../registry/row.js';
 

@@ -3,6 +3,7 @@
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import type { Row } from '../registry/row.js';
 import type { Message } from '../workers/mailbox/message.js';
+import type { GroupMessage, MemberSource } from './group-messages.interface.js';
 import { MAX_DELAY_MS, ParkedMessages } from './parked-messages.js';
 
 const MAX_MESSAGES = 10_000;
@@ -16,43 +17,6 @@ const MAX_DELIVERIES = 250_000;
 const OVERTAKEN = "it arrives after a later message, which couldn't wait for a check of the worker's groups";
 const LEFT = 'the worker has left the group, perhaps before the message was sent';
 const IN_DOUBT = "a node is still checking its workers' groups after a pause or a partition";
-
-/** A member's current row, or why a worker doesn't get its group's messages now. */
-export type Standing = Row | 'unknown' | 'left' | 'ended';
-
-/** Implemented by `GroupMembers`. */
-export interface MemberSource {
-  /** Why members may be missing, or `undefined` if all are known. */
-  readonly whyIncomplete: string | undefined;
-  /** True if the search for missing members began beside a node of the previous release. */
-  readonly isUpgrading?: boolean;
-  /** Returns a group's members, including those that are starting, moving, or waiting for a restart. */
-  of(group: string): Row[];
-  readonly outdated?: {
-    /** Returns the other rows that may be in the group, or `undefined` if no row is in doubt. */
-    suspectsIn(group: string): Iterable<Row> | undefined;
-    /** True if the name, or without one, any name, may be in groups that none of its rows lists. */
-    hidesGroups(name?: string): boolean;
-    /** @param row lists the group, or did when a message was kept for it */
-    standingOf(group: string, row: Row, isMember: boolean): Standing;
-  };
-}
-
-export interface GroupMessage {
-  readonly bytes: number;
-  /** How long the message waits for unknown members. */
-  readonly timeoutMs: number;
-  /** True if no caller is waiting. */
-  readonly isOneWay?: boolean;
-  /** Called once or more, and never twice with the same member. */
-  sendTo(members: readonly Row[]): void;
-  /** Called for a member that has ended while the message was kept for it. */
-  missed(member: Row): void;
-  /** Called for a member that gets the message after a later one, or that may have left while the message was kept for it. */
-  report(member: Row, reason: string): void;
-  /** Called once, after the last `sendTo`. If members may have missed the message, `whyIncomplete` says why. */
-  done(whyIncomplete: string | undefined): void;
-}
 
 interface Backlog {
   /** The kept messages, numbered across all groups in the order in which they were sent. */
@@ -83,6 +47,8 @@ export class GroupMessages {
   private readonly held = new Set<string>();
   /** The number of the last message by name that has stopped waiting, for each name. */
   private readonly overtakers = new Map<string, number>();
+  /** The members that a search has found in this tick, by group, and the number of deliveries that they need. */
+  private found: { readonly rows: Map<string, Row[]>; cost: number } | undefined;
   private readonly stepOf = new WeakMap<Message, Step>();
   private readonly steps: Step[] = [];
 
@@ -101,6 +67,7 @@ export class GroupMessages {
       message.done(undefined);
       return 0;
     }
+    this.sendToFound();
     const backlog: Backlog = backlogs.get(group) ?? { kept: [], reached: new Map(), awaited: new Map() };
     backlogs.set(group, backlog);
     const giveUp = (): void => this.run(this.release(group, message, source.whyIncomplete ?? IN_DOUBT));
@@ -141,6 +108,21 @@ export class GroupMessages {
     return void this.runtime.after(waitMs, () => message.keeper === this.followers && this.overtake([name]));
   }
 
+  /** Called with each new or changed row of a member. It gets the kept messages of all its groups together, to keep their order. */
+  memberSeen(row: Row): void {
+    for (const group of row.groups) {
+      const backlog = this.backlogs.get(group);
+      if (!backlog || (backlog.reached.get(row.name) ?? 0) >= backlog.kept.at(-1)!.number) continue;
+      // A doubt flushes regularly. A search doesn't, because reviewing all members each time would slow it down.
+      if (this.source.whyIncomplete === undefined) return void this.held.add(row.name);
+      // Deferred because the index is still being updated.
+      if (!this.found) this.runtime.defer(() => this.sendToFound());
+      const { rows } = (this.found ??= { rows: new Map(), cost: 0 });
+      if (!rows.get(group)?.push(row)) rows.set(group, [row]);
+      if ((this.found.cost += backlog.kept.length) > MAX_DELIVERIES) this.held.add(row.name);
+    }
+  }
+
   /** Lets the messages by name go ahead of the kept ones. */
   overtake(names = [...this.held].filter((name) => this.followers.has(name)), ...more: Step[]): void {
     for (const name of names) this.overtakers.set(name, this.last);
@@ -149,6 +131,7 @@ export class GroupMessages {
 
   /** Sends the kept messages and their followers to the names that are no longer in doubt. */
   flush(): void {
+    this.sendToFound();
     const names = [...this.held];
     this.held.clear();
     const reviews = [...this.backlogs.keys()].map((group) => [group, this.review(group, true)] as const);
@@ -172,6 +155,14 @@ export class GroupMessages {
       this.run([...kept].flatMap(({ message }) => this.release(group, message, why)));
   }
 
+  private sendToFound(): void {
+    if (!this.found) return;
+    const groups = [...this.found.rows].filter(([group]) => this.backlogs.has(group));
+    this.found = undefined;
+    const reviews = groups.map(([group, rows]) => [group, this.review(group, false, rows)] as const);
+    this.run(reviews.flatMap((review) => this.settle(...review)));
+  }
+
   private mustWait(name: string): boolean {
     return this.held.has(name) || (this.size > 0 && this.source.outdated?.hidesGroups(name) === true);
   }
@@ -181,14 +172,15 @@ export class GroupMessages {
   }
 
   /** Returns the workers that lack some of a group's kept messages, and holds the names of those in doubt. Only a flush rechecks them. */
-  private review(group: string, isFlush = false) {
+  private review(group: string, isFlush = false, only?: Row[]) {
     const { kept, reached, awaited } = this.backlogs.get(group)!;
     const { outdated } = this.source;
     const suspects = outdated?.suspectsIn(group);
     const before = new Map(isFlush ? awaited : []);
     if (isFlush) awaited.clear();
-    const members = new Set(this.source.of(group).filter(({ name }) => !awaited.has(name)));
-    const rows = new Map([...(suspects ?? []), ...before.values(), ...members].map((row) => [row.name, row]));
+    const members = new Set((only ?? this.source.of(group)).filter(({ name }) => !awaited.has(name)));
+    const others = only ? [] : [...(suspects ?? []), ...before.values()];
+    const rows = new Map([...others, ...members].map((row) => [row.name, row]));
     return [...rows].flatMap(([name, row]) => {
       const has = reached.get(name) ?? 0;
       if (has >= kept.at(-1)!.number || awaited.has(name)) return [];
@@ -200,13 +192,12 @@ export class GroupMessages {
     });
   }
 
-  /** Settles the kept messages for the names that aren't held, and releases those that no member lacks. */
-  private catchUp(group: string, late: ReturnType<GroupMessages['review']>): Step[] {
+  /** Settles the kept messages for the names that aren't held. */
+  private settle(group: string, late: ReturnType<GroupMessages['review']>): Step[] {
     const { kept, reached, awaited } = this.backlogs.get(group)!;
     const last = kept.at(-1)!.number;
     const ready = late.filter(({ row }) => !this.held.has(row.name));
-    const waiting = late.filter(({ row }) => this.held.has(row.name));
-    for (const { row } of waiting) awaited.set(row.name, row);
+    for (const { row } of late) if (this.held.has(row.name)) awaited.set(row.name, row);
     for (const { row } of ready) reached.set(row.name, last);
     const steps: Step[] = [];
     const sent = ready.reduce((least, { has }) => Math.min(least, has), last - 1);
@@ -223,9 +214,17 @@ export class GroupMessages {
           steps.push([number, () => message.report(row, OVERTAKEN)]);
       }
     }
+    return steps;
+  }
+
+  /** Like `settle`, but also releases the messages that no member lacks, so the review must cover the whole group. */
+  private catchUp(group: string, late: ReturnType<GroupMessages['review']>): Step[] {
+    const { kept, awaited } = this.backlogs.get(group)!;
+    const steps = this.settle(group, late);
+    const waiting = late.filter(({ row }) => this.held.has(row.name));
     if (this.source.whyIncomplete !== undefined || this.source.outdated?.hidesGroups()) return steps;
     if (awaited.size > waiting.length) return steps;
-    const settled = waiting.reduce((least, { has }) => Math.min(least, has), last);
+    const settled = waiting.reduce((least, { has }) => Math.min(least, has), Infinity);
     while (kept[0] && kept[0].number <= settled) steps.push(...this.release(group, kept[0].message));
     return steps;
   }

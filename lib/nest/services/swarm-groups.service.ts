@@ -110,7 +110,7 @@ export class SwarmGroups {
    *
    * @param options `timeoutMs` defaults to the module's `callTimeoutMs`
    * @throws PayloadTooLargeError or UnserializableError if the payload can't be sent
-   * @throws CallTimeoutError if this node has just started, and can't find all members in time
+   * @throws CallTimeoutError if this node can't find all members in time, after its start or any node's long pause
    */
   async multiCall<R = unknown>(
     group: string,
@@ -130,7 +130,7 @@ export class SwarmGroups {
    *
    * @param options `timeoutMs` defaults to the module's `callTimeoutMs`
    * @throws PayloadTooLargeError or UnserializableError if the payload can't be sent
-   * @throws CallTimeoutError if this node has just started, and can't find all members in time
+   * @throws CallTimeoutError if this node can't find all members in time, after its start or any node's long pause
    */
   multiCallSettled<R = unknown>(
     group: string,

@@ -119,3 +119,56 @@ it("sends a name's casts in order if there's no room for them to wait", () => {
   messages.flush();
   expect([routed, state.reports]).toEqual([[1, 2, 3], ['overtaken']]);
 });
+
+/** Keeps all messages, because a search is running or the worker "x" is in doubt. `add` adds a member of "g" and "h". */
+function keep(whyIncomplete: string | undefined) {
+  const { runtime } = swarm(1);
+  const rows = whyIncomplete ? [] : [{ name: 'x' } as Row];
+  const received: number[] = [];
+  const messages = new GroupMessages(runtime, {
+    whyIncomplete,
+    of: () => rows,
+    outdated: {
+      suspectsIn: () => [],
+      hidesGroups: () => false,
+      standingOf: (_, row) => (row.name === 'x' ? 'unknown' : row),
+    },
+  });
+  const send = (group: string, number: number) =>
+    messages.send(group, {
+      bytes: 1,
+      timeoutMs: 5_000,
+      sendTo: (members) => members.forEach(() => received.push(number)),
+      missed: () => expect.unreachable(),
+      report: () => expect.unreachable(),
+      done: () => expect.unreachable(),
+    });
+  const add = (name: string) => {
+    rows.push({ name, groups: ['g', 'h'] } as unknown as Row);
+    messages.memberSeen(rows.at(-1)!);
+  };
+  return { runtime, received, send, add };
+}
+
+it.each(['searching', undefined])(
+  'keeps the order across groups for a member that appears late (%s)',
+  (why) => {
+    const { runtime, received, send, add } = keep(why);
+    send('g', 1);
+    send('h', 2);
+    add('a');
+    send('h', 3);
+    runtime.pass(200);
+    expect(received).toEqual([1, 2, 3]);
+  },
+);
+
+it('sends a large backlog to found members in parts', () => {
+  const { runtime, received, send, add } = keep('searching');
+  for (let number = 0; number < 1_000; number++) send('g', number);
+  for (let at = 0; at < 600; at++) add(`w${at}`);
+  runtime.pass(1);
+  expect(received.length).toBe(250_000);
+  runtime.pass(1_000);
+  expect(received.length).toBe(600_000);
+});

@@ -1,0 +1,82 @@
+// A new node keeps its group messages until it has searched the store. It finds some members long before the search ends.
+import { expect, it } from 'vitest';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { partsOf } from '../harness/notebook.js';
+import { SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+const callOf = (data: string) => ({ pattern: 'note', data, timeoutMs: 15_000, chain: [] });
+
+/** Restarts the host of a worker in the groups "a" and "b". The search waits for `find`, and then for `finish`. */
+async function restart() {
+  const handled: unknown[] = [];
+  const member = workerType('Member', {
+    fields: [{ key: 'count', name: 'count' }],
+    isStored: true,
+    create: () => ({ count: 0 }),
+    handler: () => ({
+      accepts: 'message',
+      invoke: (instance, data) => ((instance as { count: number }).count = handled.push(data)),
+    }),
+  });
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    hasDatabase: true,
+    definitions: () => new Map([['Member', member]]),
+  });
+  await swarm.form(1);
+  const first = swarm.nodes[0]!;
+  await swarm.settle(first.kernel.register('lamp', 'Member', undefined, {}));
+  await swarm.settle(first.kernel.call('lamp', callOf('first')));
+  for (const group of ['a', 'b']) await swarm.settle(first.kernel.joinGroup(group, 'lamp'));
+  await swarm.settle(swarm.stop(first));
+  handled.length = 0;
+
+  const { node, started } = swarm.boot();
+  const storedMembers = partsOf(node).storedMembers!;
+  const marked = storedMembers.marked.bind(storedMembers);
+  const open: Array<() => void> = [];
+  const gates = [1, 2].map(() => new Promise<void>((resolve) => void open.push(resolve)));
+  storedMembers.marked = async function* (types) {
+    await gates[0];
+    yield* marked(types);
+    await gates[1];
+  };
+  await swarm.settle(started);
+  const pass = (count: number, ms: number) => {
+    for (const resolve of open.slice(0, count)) resolve();
+    return swarm.advance(ms);
+  };
+  return { swarm, kernel: node.kernel, handled, find: () => pass(1, 50), finish: () => pass(2, 2_000) };
+}
+
+it('sends a found member the kept messages of all its groups before any later one', async () => {
+  const { kernel, handled, find, finish } = await restart();
+  expect([kernel.publish('a', 'note', '1'), kernel.publish('b', 'note', '2')]).toEqual([0, 0]);
+  await find();
+  expect(kernel.publish('b', 'note', '3')).toBe(1);
+  kernel.cast('lamp', callOf('4'));
+  await finish();
+  expect(handled).toEqual(['1', '2', '3', '4']);
+});
+
+it.each([true, false])(
+  'reaches a member that leaves during the search (found by it: %s)',
+  async (isFound) => {
+    const { swarm, kernel, handled, find, finish } = await restart();
+    kernel.publish('a', 'note', '1');
+    const called = kernel.multiCall('a', callOf('2'));
+    if (isFound) await find();
+    await swarm.settle(kernel.leaveGroup('a', 'lamp'));
+    kernel.publish('a', 'note', 'too late');
+    await finish();
+    expect([handled, await called]).toMatchObject([['1', '2'], [{ row: { name: 'lamp' }, value: 2 }]]);
+  },
+);
+
+it('reaches a found member although the search outlasts the message', async () => {
+  const { swarm, kernel, handled, find } = await restart();
+  kernel.publish('a', 'note', '1');
+  await find();
+  await swarm.advance(20_000);
+  expect(handled).toEqual(['1']);
+});
