@@ -30,6 +30,8 @@ const shown = new WeakMap<
   Map<string, { root: Fields; source: Fields; item: unknown; show(): unknown }>
 >();
 
+export const hadRules = (form: object) => shown.has(form);
+
 export class FieldSources {
   private readonly reads = new Map<string, Ranked>();
   private indexes: Map<Ranked, Map<string, Map<unknown, Ranked>>> | undefined;

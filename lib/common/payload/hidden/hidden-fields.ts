@@ -29,7 +29,11 @@ export class HiddenFields {
     if (ref) return { name: ref.name, type: ref.type };
     if (!this.source?.rulesOf) return hasToJson(value) ? value.toJSON() : value;
     const trace = hasToJson(value) && new JsonTrace(value, this.source.rulesOf);
-    if (trace) return this.convert(trace.run(value), () => declared, trace, value);
+    if (trace) {
+      const form = this.convert(trace.run(value), () => declared, trace, value);
+      trace.stored.putEntitiesBack();
+      return form;
+    }
     const isHidden = (key: string) => this.source?.rulesOf?.(value).ruleOf(key) === 'hidden';
     const hasRules = kind === 'error' ? Object.keys(value).some(isHidden) : kind === 'plain' && declared;
     return hasRules || kind === 'instance' ? this.visibleFields(value, value, declared) : value;
@@ -79,7 +83,8 @@ export class HiddenFields {
     const { form, origin } = place;
     const converted = trace?.converted.get(key)?.get(item);
     const here = trace?.converted.get(key)?.get(origin);
-    let moved = converted ? (here ?? converted) : trace?.sources.find(place, key);
+    const isUntouched = form === origin && !trace?.stored.hasWritten(form, key);
+    let moved = converted ? (here ?? converted) : isUntouched ? undefined : trace?.sources.find(place, key);
     if (converted && Object.is(item, origin[key])) moved = undefined;
     // A `toJSON()` may add fields, even if its class hides all that it doesn't expose.
     const source = moved ?? (key in origin ? origin : form);
@@ -112,8 +117,8 @@ export class HiddenFields {
       return show();
     }
     if (!trace || !hasFields(item)) return this.convert(item, typeOf);
-    if (isSame && source !== origin && trace.typesIn(item)) return this.convert(item, typeOf, trace);
-    if (trace.originalOf(item) === from) return this.convert(from, typeOf);
+    const isData = trace.originalOf(item) === from && !trace.stored.hasWritten(moved ?? origin, key);
+    if (isData && !trace.stored.hasChanged(from)) return this.convert(from, typeOf);
     return this.convert(item, typeOf, trace, from);
   }
 
@@ -125,12 +130,15 @@ export class HiddenFields {
     if (!trace && (!declared || declared === this.source?.rulesOf?.(value))) return value;
     const kind = kindOf(value, this.refs);
     const toJSON = () => this.publicFormOf(value, kind, declared);
-    // An instance that `toJSON()` has created can hold the fields of others, too.
-    if (trace && !trace.reached.has(value) && (kind === 'instance' || hasToJson(value)))
+    trace?.noteBuilt(value);
+    // An instance that `toJSON()` has created or changed can hold the fields of others, too.
+    const isEntity = kind === 'instance' || hasToJson(value);
+    if (trace && isEntity && (trace.stored.isNew(value) || trace.stored.hasChanged(value)))
       return this.convert(trace.run({ toJSON }), () => undefined, trace);
     if (kind === 'instance' && !declared) return value;
     if (hasToJson(value)) return toJSON();
-    trace?.noteBuilt(value);
+    // A stored copy isn't its own source.
+    if (origin === value && trace?.typesIn(value)) origin = undefined;
     if (kind === 'plain' && isRecordOf(value, origin))
       return this.visibleFields(value, Object.fromEntries(origin), declared && recordOf(declared), trace);
     if (origin instanceof Map && kind === 'plain') origin = Object.fromEntries(origin);

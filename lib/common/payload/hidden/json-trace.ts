@@ -2,6 +2,7 @@
 import type { ClassRules, RulesOf } from './class-rules.js';
 import { FieldSources, mapAt, Rank } from './field-sources.js';
 import { copyWith, type Fields, hasFields, isCollection, replaceObjects } from './replace-objects.js';
+import { StoredCopies } from './stored-copies.js';
 import { type Field, type FieldReader, readers, watch } from './watched-fields.js';
 
 /** The objects that a `toJSON()` has built. If it returns one again, it has cached it, and reads none of its sources. */
@@ -15,6 +16,7 @@ export class JsonTrace implements FieldReader {
   /** The rules that fields declare for the objects that were read from them. */
   readonly declared = new Map<object, ClassRules>();
   readonly sources: FieldSources;
+  readonly stored: StoredCopies = new StoredCopies(this);
   /** True once a getter has returned an object, which may be a copy of others. */
   private hasComputed = false;
   private copies: Map<unknown, { original: Fields; isUnchanged?: boolean }> | undefined;
@@ -54,6 +56,10 @@ export class JsonTrace implements FieldReader {
   read(object: Fields, field: Field, value: unknown): unknown {
     if (!this.sources.has(object, field.key)) this.record(object, field, value);
     return this.reach(value);
+  }
+
+  assigned(object: Fields, field: Field, value: unknown): void {
+    this.stored.noteField(object, field, value);
   }
 
   transformed(object: Fields, name: string, value: unknown, isRenamed: boolean): void {
@@ -109,12 +115,14 @@ export class JsonTrace implements FieldReader {
   private watchOrCopy(object: Fields, inside: () => object): object {
     const { getters, ruleOf } = this.rulesOf(object);
     for (const key of getters) this.sources.add(object, key, Rank.getter);
+    if (isCollection(object)) this.stored.noteItems(object);
     if (Array.isArray(object)) return inside();
     const unwatched = watch(object, this.rulesOf);
     if (!unwatched) return object;
     // Its reads can't be seen, so assume all of them.
     for (const field of unwatched)
       this.record(object, field, field.descriptor.enumerable && object[field.key]);
+    for (const field of unwatched) if (field.descriptor.writable) this.stored.noteField(object, field);
     const form = inside();
     const hidden = Object.entries(form).filter(([key]) => ruleOf(key) === 'hidden');
     return this.mayCopy ? copyWith(form, hidden, false) : object;

@@ -12,6 +12,7 @@ export type Field = { key: string; descriptor: PropertyDescriptor; rule: FieldRu
 export interface FieldReader {
   /** Returns what the method gets in place of the field's value. */
   read(object: Fields, field: Field, value: unknown): unknown;
+  assigned(object: Fields, field: Field, value: unknown): void;
   /** Called when class-transformer has masked or renamed a field. */
   transformed(object: Fields, name: string, value: unknown, isRenamed: boolean): void;
 }
@@ -38,6 +39,17 @@ export function watch(object: Fields, rulesOf: RulesOf): Field[] | undefined {
   watched.set(object, { fields, keys: fields.some(isHidden) && Object.keys(object), rulesOf });
   for (const field of fields) field.getter = defineGetter(object, field);
   return undefined;
+}
+
+export const isWatched = (object: Fields) => watched.has(object);
+
+export const originalFieldsOf = (object: Fields, rulesOf: RulesOf) =>
+  watched.get(object)?.fields ?? fieldsOf(object, rulesOf);
+
+/** Undoes an assignment. */
+export function resetField(object: Fields, field: Field): void {
+  if (field.getter) field.getter = defineGetter(object, field);
+  else Object.defineProperty(object, field.key, field.descriptor);
 }
 
 /**
@@ -83,8 +95,7 @@ function leadsToHidden(start: Fields, rulesOf: RulesOf, searched: Map<unknown, b
   const parents = new Map<Fields, Fields | undefined>([[start, undefined]]);
   for (const one of parents.keys()) {
     if (searched.get(one) === false) continue;
-    const fields =
-      searched.has(one) || isCollection(one) ? [] : (watched.get(one)?.fields ?? fieldsOf(one, rulesOf));
+    const fields = searched.has(one) || isCollection(one) ? [] : originalFieldsOf(one, rulesOf);
     if (searched.has(one) || fields.some(isHidden)) {
       for (let at: Fields | undefined = one; at; at = parents.get(at)) searched.set(at, true);
       return true;
@@ -105,6 +116,7 @@ function defineGetter(object: Fields, field: Field): unknown {
     return readers.at(-1)?.read(object, field, value) ?? value;
   }
   function set(this: object, value: unknown): void {
+    readers.at(-1)?.assigned(object, field, value);
     if (!Reflect.defineProperty(this, key, { ...descriptor, enumerable, value })) descriptor.value = value;
   }
   Object.defineProperty(object, key, { get, set: (descriptor.writable ? set : descriptor.set)!, enumerable });
