@@ -91,6 +91,7 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
 
 export function indexListener(node: FinishedNode): IndexListener {
   return {
+    memberJoined: (group, row) => node().groups.messages.memberJoined(group, row),
     rowChanged: (name, row, isVisible) => reactions.rowChanged(node(), name, row, isVisible),
     rowContested: (name, row) => reactions.rowContested(node(), name, row),
     rowRemoved: (row) => reactions.rowRemoved(node(), row),

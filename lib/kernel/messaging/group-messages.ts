@@ -95,6 +95,7 @@ export class GroupMessages {
    * name's messages stop waiting when one is about to time out.
    */
   follow(message: Message, route: () => void): void {
+    this.sendToFound();
     const { name, kind, timeoutMs } = message;
     const step: Step = [++this.last, () => message.isAnswered || route()];
     if (!this.mustWait(name)) return this.run([step]);
@@ -106,6 +107,15 @@ export class GroupMessages {
     const waitMs = kind === 'cast' ? timeoutMs : timeoutMs * FOLLOW_PART;
     this.followers.park(message);
     return void this.runtime.after(waitMs, () => message.keeper === this.followers && this.overtake([name]));
+  }
+
+  /** A new member skips the group's kept messages, which would arrive after later ones. A join in doubt may be older than they are. */
+  memberJoined(group: string, row: Row): void {
+    const backlog = this.backlogs.get(group);
+    if (!backlog || this.held.has(row.name) || this.found?.rows.get(group)?.includes(row)) return;
+    const { outdated } = this.source;
+    if (outdated?.suspectsIn(group) && outdated.standingOf(group, row, true) === 'unknown') return;
+    backlog.reached.set(row.name, this.last);
   }
 
   /** Called with each new or changed row of a member. It gets the kept messages of all its groups together, to keep their order. */

@@ -22,6 +22,8 @@ export interface IndexListener {
    * content.
    */
   rowHiding?(row: Row): void;
+  /** A visible row has joined a group. Called before `rowChanged`. */
+  memberJoined?(group: string, row: Row): void;
   /** Called when `row` is shadowed by a higher-ranking row for the same name. */
   rowContested(name: string, row: Row): void;
 }
@@ -178,6 +180,7 @@ export class RegistryIndex {
     change();
     if (isVisible && joins) this.addMember(group, row);
     else if (isVisible) this.removeMember(group, row);
+    if (isVisible && joins) this.listener.memberJoined?.(group, row);
     const visible = this.get(row.name);
     this.listener.rowChanged(row.name, visible, visible === row);
   }

@@ -80,3 +80,14 @@ it('reaches a found member although the search outlasts the message', async () =
   await swarm.advance(20_000);
   expect(handled).toEqual(['1']);
 });
+
+it("doesn't send a new member the messages from before its join", async () => {
+  const { swarm, kernel, handled, find, finish } = await restart();
+  await find();
+  kernel.publish('c', 'note', 'too early');
+  kernel.publish('a', 'note', '1');
+  await swarm.settle(kernel.joinGroup('c', 'lamp'));
+  kernel.publish('c', 'note', '2');
+  await finish();
+  expect(handled).toEqual(['1', '2']);
+});

@@ -147,7 +147,7 @@ function keep(whyIncomplete: string | undefined) {
     rows.push({ name, groups: ['g', 'h'] } as unknown as Row);
     messages.memberSeen(rows.at(-1)!);
   };
-  return { runtime, received, send, add };
+  return { runtime, messages, received, send, add };
 }
 
 it.each(['searching', undefined])(
@@ -171,4 +171,16 @@ it('sends a large backlog to found members in parts', () => {
   expect(received.length).toBe(250_000);
   runtime.pass(1_000);
   expect(received.length).toBe(600_000);
+});
+
+it('sends kept messages before a cast in the tick in which their member is found', () => {
+  const { runtime, messages, received, send, add } = keep('searching');
+  send('g', 1);
+  add('a');
+  const cast = Message.cast(
+    { name: 'a', pattern: 'p', body: { bytes: new Uint8Array() }, envelope: undefined, from: 'a' },
+    { hops: 0, deadline: runtime.now() + 150, timeoutMs: 150, replyTo: { replied() {} } },
+  );
+  messages.follow(cast, () => received.push(2));
+  expect(received).toEqual([1, 2]);
 });
