@@ -123,7 +123,7 @@ export class GroupMessages {
     for (const group of row.groups) {
       const backlog = this.backlogs.get(group);
       if (!backlog || (backlog.reached.get(row.name) ?? 0) >= backlog.kept.at(-1)!.number) continue;
-      // A doubt flushes regularly. A search doesn't, because reviewing all members each time would slow it down.
+      // Outside a search, the next periodic flush sends them. During one, such reviews of all members would slow it down.
       if (this.source.whyIncomplete === undefined) return void this.held.add(row.name);
       // Deferred because the index is still being updated.
       if (!this.found) this.runtime.defer(() => this.sendToFound());

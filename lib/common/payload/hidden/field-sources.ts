@@ -30,6 +30,7 @@ const shown = new WeakMap<
   Map<string, { root: Fields; source: Fields; item: unknown; show(): unknown }>
 >();
 
+/** True if one of the object's fields has been hidden or masked in a result. */
 export const hadRules = (form: object) => shown.has(form);
 
 export class FieldSources {

@@ -31,7 +31,7 @@ export class HiddenFields {
     const trace = hasToJson(value) && new JsonTrace(value, this.source.rulesOf);
     if (trace) {
       const form = this.convert(trace.run(value), () => declared, trace, value);
-      trace.stored.putEntitiesBack();
+      trace.stored.restoreEntities();
       return form;
     }
     const isHidden = (key: string) => this.source?.rulesOf?.(value).ruleOf(key) === 'hidden';

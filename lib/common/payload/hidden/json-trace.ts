@@ -35,8 +35,11 @@ export class JsonTrace implements FieldReader {
     try {
       const json = (this.reach(value) as typeof value).toJSON();
       const isSelf = json === value || json === this.reached.get(value);
-      const isNew = hasFields(json) && !this.reached.has(json);
-      if (!isSelf && !(isNew && Object.hasOwn(json, 'toJSON') && json['toJSON'] === value.toJSON))
+      const isNew = this.stored.isNew(json);
+      if (
+        !isSelf &&
+        !(isNew && Object.hasOwn(json!, 'toJSON') && (json as Fields)['toJSON'] === value.toJSON)
+      )
         return json;
       // The result must not be converted by the same method again.
       const { toJSON: _, ...fields } = json as Fields;

@@ -1,6 +1,7 @@
 import { isArrayBuffer, isDate, isMap, isSet } from 'node:util/types';
 
 export type Fields = Readonly<Record<string, unknown>>;
+export type Collection = unknown[] | Set<unknown> | Map<unknown, unknown>;
 type Replace = (value: Fields, replaceItsValues: () => object) => unknown;
 
 /** False for primitives, dates, and binary data. */
@@ -9,7 +10,7 @@ export const hasFields = (one: unknown): one is Fields =>
 
 export const hasToJson = (one: {}): one is { toJSON(): unknown } => typeof Object(one).toJSON === 'function';
 
-export const isCollection = (one: object): one is unknown[] | Set<unknown> | Map<unknown, unknown> =>
+export const isCollection = (one: object): one is Collection =>
   Array.isArray(one) || isSet(one) || isMap(one);
 
 /** True for a key that leads to an ORM's internals, such as a Mongoose document's connection. */

@@ -3,10 +3,9 @@
 import { isMap } from 'node:util/types';
 import { mayHaveRule, type RulesOf } from './class-rules.js';
 import { hadRules } from './field-sources.js';
-import { attempt, type Fields, hasFields, hasToJson, isCollection, isOrmKey } from './replace-objects.js';
+import type { Collection, Fields } from './replace-objects.js';
+import { attempt, hasFields, hasToJson, isCollection, isOrmKey } from './replace-objects.js';
 import { type Field, isWatched, originalFieldsOf, resetField } from './watched-fields.js';
-
-type Collection = unknown[] | Set<unknown> | Map<unknown, unknown>;
 
 /** The members of `JsonTrace` that finding its writes needs. */
 interface Trace {
@@ -17,7 +16,7 @@ interface Trace {
 }
 
 export class StoredCopies {
-  /** The fields that were assigned, or may have been unnoticed. */
+  /** The fields that were assigned, and those whose assignments can't be detected. */
   private readonly fields: Array<[Fields, Field]> = [];
   private readonly collections: Array<[Collection, items: unknown[]]> = [];
   private changed: Map<unknown, boolean> | undefined;
@@ -62,7 +61,7 @@ export class StoredCopies {
   }
 
   /** Call it once the result is converted. Other changes remain, because undoing them could send a queue's items twice. */
-  putEntitiesBack(): void {
+  restoreEntities(): void {
     for (const [collection, items] of this.collections) {
       const now = itemsOf(collection);
       if (now.some((one) => this.isNew(one)) && this.isConverted(items, now)) refill(collection, items);
