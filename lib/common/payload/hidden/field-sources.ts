@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { mayHaveRule, type RulesOf } from './class-rules.js';
 import { attempt, type Fields, hasToJson } from './replace-objects.js';
+import { isWatched } from './watched-fields.js';
 
 /** These limits keep the time linear for results with many keys. */
 const MAX_VOTERS = 50;
@@ -37,6 +38,8 @@ export class FieldSources {
   private readonly reads = new Map<string, Ranked>();
   private indexes: Map<Ranked, Map<string, Map<unknown, Ranked>>> | undefined;
   private maskedAtTop: string[] = [];
+  /** For each public field of the entity that the method has read, the first object in the result that has it. */
+  private homes: Map<string, Fields> | undefined;
 
   constructor(private readonly trace: Trace) {}
 
@@ -49,9 +52,16 @@ export class FieldSources {
     if (!read.has(object)) read.set(object, rank);
   }
 
-  /** These keys of the result explain the reads of the entity's own masked fields, which then lose ties elsewhere. */
-  noteTopLevel(keys: string[]): void {
+  /** Notes which of the entity's own fields an object explains. A masked one at the top level then loses ties elsewhere. */
+  enter({ form, keys, origin }: Place): void {
     const { root } = this.trace;
+    for (const key of keys) {
+      if (!mayHaveRule(key) || this.reads.get(key)?.get(root) !== Rank.public || this.homes?.has(key))
+        continue;
+      const isHome = origin === root || (!(key in origin) && isWatched(root) && this.shares(root, form, key));
+      if (isHome) (this.homes ??= new Map()).set(key, form);
+    }
+    if (origin !== root) return;
     this.maskedAtTop = keys.filter((key) => this.reads.get(key)?.get(root) === Rank.masked);
     for (const key of this.maskedAtTop) this.reads.get(key)?.set(root, Rank.lowest);
   }
@@ -64,6 +74,10 @@ export class FieldSources {
     const read = this.reads.get(key);
     const source = read && this.elect(place, key, read);
     if (!source || (isData && source === this.trace.root && this.maskedAtTop.includes(key))) return undefined;
+    // An instance's hidden field can't have been spread over the entity's own.
+    const isUnlisted =
+      read.get(source) === Rank.lowest && this.trace.rulesOf(source).ruleOf(key) === 'hidden';
+    if (isUnlisted && origin !== this.trace.root && this.homes?.get(key) === form) return this.trace.root;
     return read.get(source) === Rank.public && !read.has(origin) && this.mirrors(place, key)
       ? undefined
       : source;

@@ -67,7 +67,7 @@ export class HiddenFields {
 
   private visibleFields(form: Fields, origin: Fields, declared?: ClassRules, trace?: JsonTrace): Fields {
     const place = { form, keys: Object.keys(form), origin };
-    if (origin === trace?.root) trace.sources.noteTopLevel(place.keys);
+    trace?.sources.enter(place);
     // Assigning this key to `{}` would set its prototype, and the encoder could no longer reject it.
     const visible: Record<string, unknown> = place.keys.includes('__proto__') ? Object.create(null) : {};
     for (const key of place.keys) {

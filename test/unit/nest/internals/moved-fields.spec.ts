@@ -139,6 +139,17 @@ it("keeps the entity's ID in an envelope, although a related row hides an equal 
   expect(reply).toStrictEqual({ data: { id: 1, by: { name: 'Ada' } } });
 });
 
+it.each([1, 2])("keeps the entity's ID %i next to the fields of an instance that hides its own", (id) => {
+  class Product {
+    @Exclude() id = 1;
+    name = 'Lamp';
+  }
+  const reply = replyOf({ id, product: new Product() }, ({ product, ...item }) => ({
+    data: { of: { id: product.id, name: product.name }, id: item.id, name: product.name },
+  }));
+  expect(reply).toStrictEqual({ data: { of: { name: 'Lamp' }, id, name: 'Lamp' } });
+});
+
 it("applies @Type() to a sealed entity's own getter", () => {
   class Row {}
   Type(() => Account)(Row.prototype, 'account');
