@@ -70,6 +70,8 @@ export class GroupChanges {
     private readonly wake: (name: string, timeoutMs: number) => Promise<void>,
     /** See `Conflicts.holdsGroups`. */
     private readonly mustWait: (row: Row, isOwn: boolean) => boolean,
+    /** See `WorkerStops.outlived`. */
+    private readonly outlived: WeakSet<Row>,
   ) {}
 
   /**
@@ -102,8 +104,11 @@ export class GroupChanges {
     while (runtime.now() < deadline) {
       if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
       const changing = this.changeHere(change, self, deadline, isOwn);
-      if (changing && (await changing)) return undefined;
+      const isDone = changing && (await changing);
+      // Without a store, a worker's own change ends with its activation's row.
+      if (isDone && (!isOwn || this.parts.isStored(author.hosted.definition.type))) return undefined;
       if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
+      if (isDone) return undefined;
       const row = index.get(name);
       const { isComplete } = this.parts.completeness;
       if (!row && isComplete) {
@@ -158,6 +163,10 @@ export class GroupChanges {
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker);
     const row = own?.occupiesName ? own : incoming?.row;
     if (!row || this.mustWait(row, isOwn)) return false;
+    // The name may have had another worker since before the request, which this node can find out as late as the save.
+    const isOutlived = (): boolean => !isOwn && !row.isPinned && this.outlived.has(row);
+    const confirm = (isDone: boolean): boolean => isDone && !isOutlived();
+    if (isOutlived()) return false;
     if (row.isPinned && (registration ?? row.registration) !== row.registration) {
       // The ref's object has been replaced, so it's in no group.
       if (joins) throw new WorkerNotFoundError(name);
@@ -166,9 +175,10 @@ export class GroupChanges {
     } else {
       if (joins) this.warnIfSleepy(row, group);
       const saving = durability.changeGroup(row, group, joins, deadline);
-      if (saving !== true) return this.whenSaved(saving, row, change, deadline);
+      if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
-      if (!row.isPinned && (row.isRunning || !isOwn)) return this.whenReplicated(row, asker, deadline, isOwn);
+      if (!row.isPinned && (row.isRunning || !isOwn))
+        return this.whenReplicated(row, asker, deadline, isOwn).then(confirm);
     }
     return this.whenSent();
   }

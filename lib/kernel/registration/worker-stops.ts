@@ -79,6 +79,8 @@ type WorkerStopsParts = Pick<
 >;
 
 export class WorkerStops {
+  /** The local rows whose registration ended elsewhere. They stay until their worker has stopped. */
+  readonly outlived = new WeakSet<Row>();
   /** The endings that are waiting for their worker to stop, or for their commit. */
   private readonly endings = new Map<Row, Promise<void>>();
 
@@ -162,6 +164,7 @@ export class WorkerStops {
    * must not delete that worker's external data, so it gets the reason `conflict`.
    */
   registrationGone(row: Row, isNameTaken = false): void {
+    this.outlived.add(row);
     const hasRival = this.parts.index
       .rowsOf(row.name)
       .some(

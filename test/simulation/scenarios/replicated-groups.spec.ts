@@ -1,6 +1,7 @@
 // Without a store, only the registry has a worker's groups. Its host changes them while it's out of touch.
 import { expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/index.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 it('acknowledges no change that only a failing host has', async () => {
@@ -45,3 +46,39 @@ it('repeats a change that a pause has kept from the successor', async () => {
   await swarm.advance(10_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
 });
+
+const REPLACEMENTS = [
+  ['pause', {}],
+  ['pause', { begin: () => undefined }],
+  ['partition', { strategy: staticQuorumRing({ size: 2 }) }],
+] as const;
+
+it.each(REPLACEMENTS)(
+  'rejects the change of a handler that is replaced during a %s (%#)',
+  async (fault, more) => {
+    let outcome: unknown;
+    const join = async (worker: WorkerContext) => {
+      await new Promise<void>((done) => partsOf(host).runtime.after(200, done));
+      outcome = await outcomeOf(worker.join('g'));
+    };
+    const { swarm, host, successor, third, send, call } = await startNotebook({
+      isReplicated: true,
+      ...more,
+      handler: (pattern) => ({
+        accepts: 'message',
+        invoke: (instance, note, { worker }) =>
+          pattern === 'join' ? join(worker) : (instance as { notes: unknown[] }).notes.push(note),
+      }),
+    });
+    void send('join', '', host);
+    await swarm.advance(100);
+    if (fault === 'pause') swarm.pause(host);
+    else for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await swarm.advance(6_000);
+    await call('add', 'second');
+    if (fault === 'pause') swarm.resume(host);
+    swarm.network.heal();
+    await swarm.advance(20_000);
+    expect([outcome, swarm.visibleRow(third, NAME)!.groups]).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', []]);
+  },
+);

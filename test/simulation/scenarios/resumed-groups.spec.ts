@@ -12,7 +12,8 @@ const fields = [{ key: 'count', name: 'count' }];
 const KINDS = {
   stored: { fields, isStored: true },
   sleeping: { fields, isStored: true, idleMs: 600_000 },
-  replicated: { fields },
+  replicated: { fields, isReplicated: true },
+  'handed-off': { fields },
   stateless: {},
   'never saved': { isStored: true },
 } satisfies Record<string, Partial<WorkerDefinition>>;
