@@ -15,7 +15,7 @@ const FOLLOW_PART = 4 / 5;
 /** The deliveries per flush. A whole backlog could block the event loop long enough to cause another stall. */
 const MAX_DELIVERIES = 250_000;
 const OVERTAKEN = "it arrives after a later message, which couldn't wait for a check of the worker's groups";
-const LEFT = 'the worker has left the group, perhaps before the message was sent';
+export const LEFT = 'the worker has left the group, perhaps before the message was sent';
 const IN_DOUBT = "a node is still checking its workers' groups after a pause or a partition";
 
 interface Backlog {
@@ -59,10 +59,16 @@ export class GroupMessages {
     this.followers = new ParkedMessages(runtime, (message) => this.run([this.stepOf.get(message)!]));
   }
 
+  /** True if the group's members are certain, and no earlier message is waiting. */
+  isDirect(group: string): boolean {
+    const { source } = this;
+    return !this.isHolding && source.whyIncomplete === undefined && !source.outdated?.suspectsIn(group);
+  }
+
   /** Returns the number of members in doubt for which the message is kept. */
   send(group: string, message: GroupMessage): number {
     const { source, backlogs } = this;
-    if (!this.isHolding && source.whyIncomplete === undefined && !source.outdated?.suspectsIn(group)) {
+    if (this.isDirect(group)) {
       message.sendTo(source.of(group));
       message.done(undefined);
       return 0;

@@ -1,5 +1,6 @@
 // Indexes rows by name and by group. If several nodes have a row for the same name, the index picks the
 // visible one, using a rule that gives the same result on every node (guarantee P6).
+import { GroupLeaves } from './group-leaves.js';
 import type { Crashes } from '../../protocol/row-content.js';
 import type { Row } from './row.js';
 
@@ -30,6 +31,7 @@ export interface IndexListener {
 
 /** The rows of all nodes. Each name's highest-ranking row is visible and shadows the others. */
 export class RegistryIndex {
+  readonly leaves = new GroupLeaves();
   /** Each name's highest-ranking row. This includes rows that lookups skip, such as claims and orphans. */
   private readonly visible = new Map<string, Row>();
   /** The number of rows in `visible` that lookups can find (see `Row.isListed`). */
@@ -181,6 +183,7 @@ export class RegistryIndex {
     if (isVisible && joins) this.addMember(group, row);
     else if (isVisible) this.removeMember(group, row);
     if (isVisible && joins) this.listener.memberJoined?.(group, row);
+    else if (isVisible) this.leaves.add(group, row);
     const visible = this.get(row.name);
     this.listener.rowChanged(row.name, visible, visible === row);
   }
