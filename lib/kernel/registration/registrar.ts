@@ -100,6 +100,8 @@ export class Registrar {
   private readonly token: string;
   private registrations = 0;
   private readonly pendingStarts = new LinkedList<PendingStart>();
+  /** The registrations that `awaitRow` has requested, by name, until their owners reply. */
+  private readonly requested = new Map<string, string>();
 
   constructor(
     private readonly parts: RegistrarParts,
@@ -319,11 +321,14 @@ export class Registrar {
     for (let retryMs = MISSING_ROW_RETRY_MS; !index.get(name); retryMs *= 2) {
       let found: Row | undefined;
       try {
+        if (missing) this.requested.set(name, this.newRegistration());
         found = missing
-          ? await this.startOrGet(name, missing, this.newRegistration(), deadline, timeoutMs)
+          ? await this.startOrGet(name, missing, this.requested.get(name)!, deadline, timeoutMs)
           : await this.findOrWake(name, deadline);
       } catch (error) {
         throw withWholeTimeout(error, timeoutMs);
+      } finally {
+        if (missing) this.requested.delete(name);
       }
       if (index.get(name)) return;
       if (found && this.parts.tombstones.has(found.registration)) throw new WorkerNotFoundError(name);
@@ -331,6 +336,11 @@ export class Registrar {
       if (runtime.now() >= deadline && !index.get(name))
         throw new OperationTimeoutError(`waiting for "${name}" to appear in the registry`, timeoutMs);
     }
+  }
+
+  /** True if a pending request of `awaitRow` would register the name again if this worker ended. */
+  mayReplace({ name, registration }: Row): boolean {
+    return (this.requested.get(name) ?? registration) !== registration;
   }
 
   /**

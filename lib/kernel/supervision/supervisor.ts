@@ -150,6 +150,7 @@ export class Supervisor {
     if (this.parts.roster?.standsByFor(row.type)) return this.standBy(row);
     const reason = messageOf(error);
     // If the store has a different registration for the name, the next message will start that one.
+    if (refusal?.kind === 'name-taken' && node === this.parts.self) return this.leaveAsleep(row);
     if (this.isNeverRestarted(row) || refusal?.kind === 'name-taken') return this.endPermanently(row, reason);
     const { name, type, registration } = row;
     const why = error instanceof WorkerStartError ? reason : `"${name}" failed to start: ${reason}`;
@@ -164,14 +165,18 @@ export class Supervisor {
     typeLogger.warn(type, `${type} ${why} (attempt ${attempt}, ${next})`);
   }
 
-  /** Gives up waking a worker that every node has refused. Its callers wake it again, and get the reason. */
-  private leaveAsleep(row: Row, why: string): void {
+  /**
+   * Gives up a wake. The worker's callers wake it again.
+   *
+   * @param why is set if every node has refused the worker. Otherwise, its row is left over from a wake through `ref()`.
+   */
+  private leaveAsleep(row: Row, why?: string): void {
     const { rows, typeLogger, history, idleWaiters } = this.parts;
     this.stopActivation(row, 'failed');
     this.cancelBackoff(row);
     rows.transition(row, 'withdraw');
-    history.note(row.name, 'was left asleep, because no node can start it');
-    typeLogger.warn(row.type, `${row.type} ${why} (it stays asleep)`);
+    history.note(row.name, `was left asleep${why ? ', because no node can start it' : ''}`);
+    if (why) typeLogger.warn(row.type, `${row.type} ${why} (it stays asleep)`);
     idleWaiters.recheck();
   }
 
