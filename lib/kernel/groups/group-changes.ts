@@ -41,6 +41,7 @@ type GroupChangesParts = RequestParts &
     | 'rows'
     | 'peerRows'
     | 'completeness'
+    | 'tombstones'
     | 'waiters'
     | 'host'
     | 'logger'
@@ -57,6 +58,12 @@ export interface IncomingRow {
   readonly isCopy: boolean;
 }
 
+/** Implemented by `Conflicts`. */
+interface GroupConflicts {
+  holdsGroups(row: Row, isOwn: boolean): boolean;
+  isHandingOver(row: Row): boolean;
+}
+
 export class GroupChanges {
   /** Limits each warning to once per type. */
   private readonly warnings = new WarningThrottle();
@@ -68,8 +75,7 @@ export class GroupChanges {
     private readonly incoming: (name: string, asker: NodeId) => IncomingRow | undefined,
     /** See `Registrar.awaitRow`. */
     private readonly wake: (name: string, timeoutMs: number) => Promise<void>,
-    /** See `Conflicts.holdsGroups`. */
-    private readonly mustWait: (row: Row, isOwn: boolean) => boolean,
+    private readonly conflicts: () => GroupConflicts,
     /** See `WorkerStops.outlived`. */
     private readonly outlived: WeakSet<Row>,
   ) {}
@@ -102,7 +108,9 @@ export class GroupChanges {
     if (author && (claim === 'lost' || isReplaced(this.parts, author))) return this.refuse(author, group);
     if (claim instanceof Error) throw claim;
     while (runtime.now() < deadline) {
-      if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
+      if (author && (isReplaced(this.parts, author) || this.isOutdated(author)))
+        return this.refuse(author, group);
+      if (!isOwn && this.isAwaitedByDyingWorker(name)) return undefined;
       const changing = this.changeHere(change, self, deadline, isOwn);
       const isDone = changing && (await changing);
       // Without a store, a worker's own change ends with its activation's row.
@@ -162,7 +170,7 @@ export class GroupChanges {
     const own = rows.get(name);
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker);
     const row = own?.occupiesName ? own : incoming?.row;
-    if (!row || this.mustWait(row, isOwn)) return false;
+    if (!row || this.conflicts().holdsGroups(row, isOwn)) return false;
     // The name may have had another worker since before the request, which this node can find out as late as the save.
     const isOutlived = (): boolean => !isOwn && !row.isPinned && this.outlived.has(row);
     const confirm = (isDone: boolean): boolean => isDone && !isOutlived();
@@ -181,6 +189,20 @@ export class GroupChanges {
         return this.whenReplicated(row, asker, deadline, isOwn).then(confirm);
     }
     return this.whenSent();
+  }
+
+  /** True for a handler of an activation that is stepping down. Its `begin` hook must succeed, or its data would be lost. */
+  private isOutdated({ name, mailbox }: ActivationInternals): boolean {
+    const row = this.parts.rows.get(name);
+    return row !== undefined && mailbox.isBusy && this.conflicts().isHandingOver(row);
+  }
+
+  /** True if a deleted worker is waiting for the change, which therefore can't wait for that worker's row to go. */
+  private isAwaitedByDyingWorker(name: string): boolean {
+    if (!scopeStorage.getStore()?.chain.includes(name)) return false;
+    const { index, tombstones } = this.parts;
+    const rows = index.rowsOf(name);
+    return rows.length > 0 && rows.every((row) => this.outlived.has(row) || tombstones.has(row.registration));
   }
 
   /** Only a worker's running method gets the error, because it would end the process in a timer or a socket's listener. */

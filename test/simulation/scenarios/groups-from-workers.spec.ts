@@ -11,13 +11,15 @@ type Hook = (kernel: SimulatedNode['kernel'], worker: WorkerContext) => unknown;
 
 async function startRoom(seed: number) {
   const hooks: Record<string, Hook> = {};
+  const workers = new WeakMap<object, WorkerContext>();
   const run = (hook: string, worker: WorkerContext) =>
     hooks[hook]?.(swarm.nodes.find((node) => partsOf(node)?.self === worker.node)!.kernel, worker);
   const member = workerType('Member', {
     fields: [{ key: 'count', name: 'count' }],
     isReplicated: true,
     create: () => ({ count: 0 }),
-    start: (_, worker) => run('start', worker),
+    start: (instance, worker) => workers.set(instance, worker) && run('start', worker),
+    die: (instance) => run('die', workers.get(instance)!),
     handler: (pattern) => ({ accepts: 'message', invoke: (_, _data, { worker }) => run(pattern, worker) }),
   });
   const swarm = new SimulatedSwarm({ seed, definitions: () => new Map([['Member', member]]) });
@@ -31,6 +33,7 @@ async function startRoom(seed: number) {
   return {
     swarm,
     hooks,
+    nameOn: (node: number) => NAMES.find((name) => partsOf(swarm.nodes[node]!).rows.get(name))!,
     call: (name: string, pattern: string) => swarm.settle(kernel.call(name, callOf(pattern))),
   };
 }
@@ -76,4 +79,37 @@ it('sends a buffered publish once to the members that its handler removes afterw
   expect(await call('w0', 'close')).toBe(NAMES.length);
   await swarm.advance(1_000);
   expect([got.bye.toSorted(), got.later]).toEqual([NAMES.toSorted(), ['w1']]);
+});
+
+it('includes a moving member that has only caused the group call', async () => {
+  const { swarm, hooks, call, nameOn } = await startRoom(1);
+  const [mover, ...callers] = [0, 1, 2].map(nameOn) as [string, ...string[]];
+  const sleep = (ms: number) => new Promise<void>((done) => partsOf(swarm.nodes[2]!).runtime.after(ms, done));
+  const calls: Array<Promise<object[]>> = [];
+  hooks['start'] = () => sleep(1_000);
+  hooks['poll'] = (kernel, { name }) =>
+    calls.push(sleep(600).then(() => kernel.multiCall('room', callOf('hello', [mover, name]))));
+  for (const name of callers) await call(name, 'poll');
+  await swarm.settle(swarm.stop(swarm.nodes[0]!));
+  const all = await swarm.settle(Promise.all(calls));
+  expect(all.map((outcomes) => outcomes.filter((one) => 'value' in one).length)).toEqual([
+    NAMES.length,
+    NAMES.length,
+  ]);
+});
+
+it("lets a deleted worker's die hook wait for the room that removes it", async () => {
+  const { swarm, hooks, nameOn } = await startRoom(1);
+  const [paused, peer] = swarm.nodes as [SimulatedNode, SimulatedNode];
+  const [player, room] = [nameOn(0), nameOn(1)];
+  swarm.pause(paused);
+  await swarm.advance(10_000);
+  await swarm.settle(peer.kernel.unregister(player));
+  let isRemoved = false;
+  hooks['kick'] = (kernel) => kernel.leaveGroup('room', player);
+  hooks['die'] = (kernel, { name }) =>
+    name === player && kernel.call(room, callOf('kick', [name])).then(() => (isRemoved = true));
+  swarm.resume(paused);
+  await swarm.advance(2_000);
+  expect(isRemoved).toBe(true);
 });

@@ -1,6 +1,6 @@
 // Without a store, only the registry has a worker's groups. Its host changes them while it's out of touch.
 import { expect, it } from 'vitest';
-import { staticQuorumRing } from '../../../lib/index.js';
+import { resume, staticQuorumRing } from '../../../lib/index.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
@@ -53,32 +53,51 @@ const REPLACEMENTS = [
   ['partition', { strategy: staticQuorumRing({ size: 2 }) }],
 ] as const;
 
-it.each(REPLACEMENTS)(
-  'rejects the change of a handler that is replaced during a %s (%#)',
-  async (fault, more) => {
-    let outcome: unknown;
-    const join = async (worker: WorkerContext) => {
-      await new Promise<void>((done) => partsOf(host).runtime.after(200, done));
-      outcome = await outcomeOf(worker.join('g'));
-    };
-    const { swarm, host, successor, third, send, call } = await startNotebook({
-      isReplicated: true,
-      ...more,
-      handler: (pattern) => ({
-        accepts: 'message',
-        invoke: (instance, note, { worker }) =>
-          pattern === 'join' ? join(worker) : (instance as { notes: unknown[] }).notes.push(note),
-      }),
-    });
-    void send('join', '', host);
-    await swarm.advance(100);
-    if (fault === 'pause') swarm.pause(host);
-    else for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
-    await swarm.advance(6_000);
-    await call('add', 'second');
-    if (fault === 'pause') swarm.resume(host);
-    swarm.network.heal();
-    await swarm.advance(20_000);
-    expect([outcome, swarm.visibleRow(third, NAME)!.groups]).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', []]);
-  },
-);
+/** Replaces an activation whose handler is about to join a group. `log` gets the join's outcome. */
+async function replaceBeforeJoin(fault: string, more: Parameters<typeof startNotebook>[0], log: unknown[]) {
+  const join = async (worker: WorkerContext) => {
+    await new Promise<void>((done) => partsOf(host).runtime.after(200, done));
+    log.push(await outcomeOf(worker.join('g')));
+  };
+  const { swarm, host, successor, third, send, call } = await startNotebook({
+    isReplicated: true,
+    ...more,
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke: (instance, note, { worker }) =>
+        pattern === 'join' ? join(worker) : (instance as { notes: unknown[] }).notes.push(note),
+    }),
+  });
+  void send('join', '', host);
+  await swarm.advance(100);
+  if (fault === 'pause') swarm.pause(host);
+  else for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  await swarm.advance(6_000);
+  await call('add', 'second');
+  if (fault === 'pause') swarm.resume(host);
+  swarm.network.heal();
+  return { swarm, third };
+}
+
+it.each(REPLACEMENTS)("rejects a replaced handler's change after a %s (%#)", async (fault, more) => {
+  const log: unknown[] = [];
+  const { swarm, third } = await replaceBeforeJoin(fault, more, log);
+  await swarm.advance(20_000);
+  expect([log, swarm.visibleRow(third, NAME)!.groups]).toEqual([['ERR_SWARM_NODE_UNAVAILABLE'], []]);
+});
+
+it('lets an outdated worker hand over its data, although its handler and its hook change groups', async () => {
+  const workers = new WeakMap<object, WorkerContext>();
+  const log: unknown[] = [];
+  const hooks = {
+    start: (instance: object, worker: WorkerContext) => void workers.set(instance, worker),
+    async begin(instance: object) {
+      await workers.get(instance)!.leave('g');
+      return resume('data');
+    },
+    conflict: (_: object, data: unknown) => void log.push(data),
+  };
+  const { swarm } = await replaceBeforeJoin('pause', hooks, log);
+  await swarm.advance(2_000);
+  expect(log).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', 'data']);
+});
