@@ -171,7 +171,7 @@ export class GroupChanges {
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker);
     const row = own?.occupiesName ? own : incoming?.row;
     if (!row || this.conflicts().holdsGroups(row, isOwn)) return false;
-    // The name may have had another worker since before the request, which this node can find out as late as the save.
+    // The worker may have been deleted on another node. The save can expose that, so check again afterward.
     const isOutlived = (): boolean => !isOwn && !row.isPinned && this.outlived.has(row);
     const confirm = (isDone: boolean): boolean => isDone && !isOutlived();
     if (isOutlived()) return false;

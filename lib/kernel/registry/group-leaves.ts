@@ -1,7 +1,7 @@
 // Tells a buffered publish who has left its group in the meantime, without a copy of the group's members.
 import type { Row } from './row.js';
 
-/** A point in time. Only these refer to earlier leaves, so those that no publish needs are garbage-collected. */
+/** A cursor in a linked list of leaves. Nothing holds the list's head, so leaves before the oldest cursor are garbage-collected. */
 export interface LeaveMark {
   next?: LeaveMark & Pick<Row, 'name' | 'registration'> & { readonly group: string };
 }

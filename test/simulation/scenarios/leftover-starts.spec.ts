@@ -31,6 +31,9 @@ it("doesn't report a sleeping worker as failed if a node crashes while waking it
   });
   await until(() => !partsOf(successor).index.get(NAME) && !partsOf(third).index.get(NAME));
   const known = swarm.story.length;
+  const stops: unknown[] = [];
+  for (const { kernel } of [successor, third])
+    kernel.onEvent((event) => event.type === 'worker-stopped' && stops.push(event));
   const { storeSaver } = partsOf(host);
   storeSaver!.start = () => new Promise(() => undefined);
   void outcomeOf(host.kernel.call(NAME, callOf('read')));
@@ -40,6 +43,7 @@ it("doesn't report a sleeping worker as failed if a node crashes while waking it
   expect(swarm.story.slice(known).filter((line) => /worker-stopped|won't be restarted/.test(line))).toEqual(
     [],
   );
+  expect(stops).toEqual([]);
   expect(await call('read')).toEqual(['first']);
 });
 
