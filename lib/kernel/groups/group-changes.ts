@@ -108,7 +108,7 @@ export class GroupChanges {
     if (author && (claim === 'lost' || isReplaced(this.parts, author))) return this.refuse(author, group);
     if (claim instanceof Error) throw claim;
     while (runtime.now() < deadline) {
-      if (author && (isReplaced(this.parts, author) || this.isOutdated(author)))
+      if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author)))
         return this.refuse(author, group);
       if (!isOwn && this.isAwaitedByDyingWorker(name)) return undefined;
       const changing = this.changeHere(change, self, deadline, isOwn);
@@ -191,10 +191,9 @@ export class GroupChanges {
     return this.whenSent();
   }
 
-  /** True for a handler of an activation that is stepping down. Its `begin` hook must succeed, or its data would be lost. */
-  private isOutdated({ name, mailbox }: ActivationInternals): boolean {
+  private isSteppingDown({ name }: ActivationInternals): boolean {
     const row = this.parts.rows.get(name);
-    return row !== undefined && mailbox.isBusy && this.conflicts().isHandingOver(row);
+    return row !== undefined && this.conflicts().isHandingOver(row);
   }
 
   /** True if a deleted worker is waiting for the change, which therefore can't wait for that worker's row to go. */
@@ -206,10 +205,13 @@ export class GroupChanges {
   }
 
   /** Only a worker's running method gets the error, because it would end the process in a timer or a socket's listener. */
-  private refuse({ name, hosted, mailbox, readers }: ActivationInternals, group: string): void {
+  private refuse(author: ActivationInternals, group: string): void {
+    const { name, hosted, mailbox, readers } = author;
     const why = `this activation of "${name}" has been replaced`;
     const error = new NodeUnavailableError(this.parts.self, `${why}, so it can't change groups`);
-    if (!hosted.isPinned && scopeStorage.getStore()?.isRunning) throw error;
+    // A `begin` hook must succeed, or its data would be lost.
+    const mayBeBegin = !mailbox.isBusy && this.isSteppingDown(author);
+    if (!hosted.isPinned && !mayBeBegin && scopeStorage.getStore()?.isRunning) throw error;
     // Their replies could acknowledge the change.
     for (const call of mailbox.runningCalls.concat(readers?.reads.mailbox.runningCalls ?? []))
       call.reply(error);

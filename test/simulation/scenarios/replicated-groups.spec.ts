@@ -101,3 +101,20 @@ it('lets an outdated worker hand over its data, although its handler and its hoo
   await swarm.advance(2_000);
   expect(log).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', 'data']);
 });
+
+it("warns about a timer's change while its worker hands over its data", async () => {
+  const workers: WorkerContext[] = [];
+  let finish: (() => void) | undefined;
+  const hooks = {
+    start: (_: object, worker: WorkerContext) => void workers.push(worker),
+    begin: () => new Promise<void>((done) => (finish = done)).then(() => resume('data')),
+    conflict: () => undefined,
+  };
+  const { swarm, third } = await replaceBeforeJoin('pause', hooks, []);
+  await swarm.scheduler.runUntil(() => finish !== undefined, 2_000);
+  await swarm.settle(workers[0]!.join('late'));
+  finish!();
+  await swarm.advance(2_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
+  expect(swarm.story.join('\n')).toContain('Ignored a change of the group "late"');
+});
