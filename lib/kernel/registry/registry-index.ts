@@ -113,6 +113,7 @@ export class RegistryIndex {
   remove(row: Row): void {
     const before = this.get(row.name);
     this.takeOut(row);
+    this.leaves.rowRemoved(row, this.get(row.name));
     // A resumed node's row can hide an activation that has taken messages, and its whole move.
     if (before && before.node !== row.node && row.isRunning && !row.isPinned) {
       const isTarget = (next: Row): boolean => next.isRunningOrPrepared && next.fence > row.fence;
@@ -153,6 +154,7 @@ export class RegistryIndex {
     if (this.get(row.name) === previous && !this.shadowed.has(row.name)) {
       if (row.isPrepared) row.lacksPredecessor = !previous.isListed;
       this.unlist(previous);
+      this.leaves.rowRemoved(previous, row);
       return this.show(row);
     }
     this.add(row);

@@ -81,6 +81,25 @@ it('sends a buffered publish once to the members that its handler removes afterw
   expect([got.bye.toSorted(), got.later]).toEqual([NAMES.toSorted(), ['w1']]);
 });
 
+it('reports a buffered publish to the members that its handler unregisters afterward', async () => {
+  const { swarm, hooks, call } = await startRoom(1);
+  const [got, reported] = [[], []] as [string[], string[]];
+  for (const { kernel } of swarm.nodes)
+    kernel.onEvent((event) => event.type === 'message-dropped' && reported.push(event.name));
+  hooks['bye'] = (_, { name }) => got.push(name);
+  const ended = NAMES.slice(1, 8);
+  hooks['close'] = async (kernel) => {
+    kernel.publish('room', 'bye', '');
+    await kernel.leaveGroup('room', 'w1');
+    for (const name of ended) await kernel.unregister(name);
+    await kernel.register('w2', 'Member', undefined, {});
+  };
+  await call('w0', 'close');
+  await swarm.advance(1_000);
+  expect(reported.toSorted()).toEqual(ended);
+  expect([...got, ...reported].toSorted()).toEqual(NAMES.toSorted());
+});
+
 it('includes a moving member that has only caused the group call', async () => {
   const { swarm, hooks, call, nameOn } = await startRoom(1);
   const [mover, ...callers] = [0, 1, 2].map(nameOn) as [string, ...string[]];
