@@ -39,7 +39,7 @@ export function* workerAdvice(definition: WorkerDefinition, options: SwarmWorker
     yield {
       id: 'begin-conflict',
       subject,
-      problem: `${subject} has state fields and a begin hook, so its conflict hook can be given changes that it already has`,
+      problem: `${subject} has state fields and a begin hook, so its conflict hook can be given changes that it already has, and doesn't run unless begin returns resume()`,
       remedy: "Keep all of its state in state fields, and remove @OnHandoff('begin')",
     };
 }
