@@ -47,6 +47,8 @@ export interface ExpiryParts {
   readonly roster: Pick<Roster, 'isActive'> | undefined;
   readonly sharedRows: Pick<SharedRows, 'update'> | undefined;
   readonly logger: KernelLogger;
+  /** See `ClockComparison.rightTime`. */
+  rightTime(): number | undefined;
   /** Called after an expired worker's row has been deleted. */
   expired(worker: WorkerRecord): void;
   /** Wakes an expired worker, so that its projections learn of its ending. Resolves to false if it's in use again. */
@@ -173,7 +175,7 @@ export class Expiry {
       for (const name of names) this.unmarked.delete(name);
       try {
         const records = await storedWorkers.records(names);
-        const { latest } = this.clock.read();
+        const latest = Math.max(this.clock.read().latest, this.parts.rightTime() ?? 0);
         const asleep = records.filter(({ name }) => marks.get(name)?.waiter ?? !index.get(name));
         await storedWorkers.mark(
           asleep.map((record) => ({ record, asleepSince: latest + (marks.get(record.name)?.delayMs ?? 0) })),
