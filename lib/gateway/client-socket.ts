@@ -5,7 +5,7 @@ import { CLIENT_PROTOCOL, CloseCode } from '../client/protocol.js';
 import type { GatewayMeter } from '../nest/monitoring/gateway-meter.js';
 import { type ClientFrame, parseClientFrame } from './client-frames.js';
 import type { Limits } from './gateway-options.js';
-import { type Flusher, SendQueue } from './send-queue.js';
+import { SendQueue, type SendQueueParts } from './send-queue.js';
 import { Pacer } from './pacer.js';
 import { RateLimit } from './rate-limit.js';
 
@@ -26,9 +26,8 @@ const MIN_FRAME_BYTES = 256;
 /** The share of a frame that a small cast or update costs. They come at a screen's rate, and must not hold up the rest. */
 const MIN_COSTS: Partial<Record<Incoming['kind'], number>> = { cast: 1 / 32, update: 1 / 8 };
 
-export interface SocketParts {
+export interface SocketParts extends SendQueueParts {
   readonly limits: Limits;
-  readonly flusher: Flusher;
   readonly meter: GatewayMeter;
 }
 
@@ -69,7 +68,7 @@ export class ClientSocket {
       socket.ping(payload);
       this.throttle();
     });
-    this.sendQueue = new SendQueue(socket, parts.flusher, protocol, pacer, () => this.overflowed());
+    this.sendQueue = new SendQueue(socket, parts, protocol, pacer, () => this.overflowed());
     socket.on('message', (bytes: Buffer, isBinary) =>
       this.arrived(isBinary ? undefined : parseClientFrame(bytes.toString()), bytes.length),
     );
@@ -83,11 +82,9 @@ export class ClientSocket {
       parts.meter.refused('malformed');
       this.close(CloseCode.refused, 'malformed frame');
     });
-    socket.on('close', (code) => {
-      this.end(code !== CloseCode.done && (code !== CloseCode.goingAway || protocol > CLIENT_PROTOCOL));
-      clearTimeout(this.timer);
-      listener.closed();
-    });
+    socket.on('close', (code) =>
+      this.closed(code !== CloseCode.done && (code !== CloseCode.goingAway || protocol > CLIENT_PROTOCOL)),
+    );
   }
 
   /** The gateway sets the pace, because browsers slow down the timers of hidden tabs. */
@@ -148,8 +145,10 @@ export class ClientSocket {
 
   /** True if the frame can be handled now. Otherwise, arranges for `read` to be called again. */
   private admits(frame: Incoming, bytes: number): boolean {
+    const { catchingUp } = this.parts.missed;
+    if (frame.kind !== 'socket') void catchingUp?.then(this.read);
     if (this.sendQueue.isBehind) this.sendQueue.whenCaughtUp(this.read);
-    else if (frame.kind !== 'socket' && !this.listener.isReadyFor(frame))
+    else if (frame.kind !== 'socket' && (catchingUp || !this.listener.isReadyFor(frame)))
       this.timer = setTimeout(() => this.keepWaiting(), WAITING_BEAT_MS);
     else {
       const waitMs = this.rate.take(
@@ -171,6 +170,15 @@ export class ClientSocket {
     if (this.isEnded) return;
     this.parts.meter.refused('slow');
     this.close(CloseCode.tooSlow, 'too many unread bytes', SLOW_CLOSE_MS);
+  }
+
+  private closed(isLost: boolean): void {
+    const { catchingUp } = this.parts.missed;
+    // A page that was left during a stall can't send its last casts again.
+    if (catchingUp && this.received.length > 0) return void catchingUp.then(() => this.closed(isLost));
+    this.end(isLost);
+    clearTimeout(this.timer);
+    this.listener.closed();
   }
 
   private end(isLost: boolean): void {

@@ -27,7 +27,7 @@ const CASTS_PER_FRAME = 4;
 export interface ConnectionParts extends SocketParts, SessionParts {
   readonly shares: CallerShares;
   readonly refreshes: Pick<Refreshes, 'isOutdated'>;
-  readonly missed: Pick<MissedRefreshes, 'areKnownFor'>;
+  readonly missed: Pick<MissedRefreshes, 'areKnownFor' | 'catchingUp'>;
   readonly tickets: Tickets;
   readonly slots: CallerSlots;
   /** True if this node can't tell whether a ticket has expired, or has lost its links. */
@@ -84,8 +84,12 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   }
 
   refreshed(): void {
-    for (const session of this.sessions.values())
-      if (this.parts.refreshes.isOutdated(session)) session.expire();
+    for (const session of this.sessions.values()) {
+      if (!this.parts.refreshes.isOutdated(session)) continue;
+      // The unsent notices may have data from after the refresh.
+      if (this.parts.missed.catchingUp) return this.shutDown();
+      session.expire();
+    }
   }
 
   admitWaiting(): void {

@@ -1,5 +1,5 @@
-// Fetches the refreshes that a gateway has missed, from its peers and the store. That happens when it starts, and
-// whenever a node comes up, which is also how a partition ends.
+// Fetches the refreshes that a gateway has missed, from its peers and the store. That happens when it starts, after a
+// stall, and whenever a node comes up, which is also how a partition ends.
 //
 // A ticket is served only once the gateway has heard from a source that would know of its revocation. That's the store,
 // a peer that has its content, or the process that issued the ticket, so a new ticket works during a store outage.
@@ -7,6 +7,7 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keepLatest } from '../common/collections/keep-latest.js';
 import { messageOf } from '../common/errors/thrown.js';
+import { promiseWithResolvers } from '../common/runtime/promise-with-resolvers.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
 import type { CutoffList, TicketCutoffs } from '../nest/services/ticket-cutoffs.js';
 import type { Refreshes } from './refreshes.js';
@@ -29,6 +30,8 @@ export interface MissedRefreshesParts {
   /** See `StoredRefreshes.storelessTypes`. */
   storelessTypes(): string[];
   isJoining(): boolean;
+  /** See `KernelNode.isResuming`. */
+  isResuming(): boolean;
   /** Called when `areKnownFor` may have become true for more tickets. */
   learned(): void;
 }
@@ -42,6 +45,8 @@ export class MissedRefreshes {
   private syncTimer: NodeJS.Timeout | undefined;
   private hadUnlinkedClusters = false;
   private isClosed = false;
+  private roundsAfterStalls = 0;
+  private caughtUp = promiseWithResolvers<void>();
 
   constructor(private readonly parts: MissedRefreshesParts) {}
 
@@ -56,6 +61,23 @@ export class MissedRefreshes {
     if (this.parts.isJoining()) return;
     if (this.firstRound === 'pending') void this.runFirstRound();
     else void this.sync(node === undefined ? undefined : this.exchange(node));
+  }
+
+  /**
+   * Set while no client's frames may be read or sent, because `refresh()` skips a node that was declared down during a stall. Read it again
+   * once it has resolved.
+   */
+  get catchingUp(): Promise<void> | undefined {
+    const mustWait = !this.isClosed && (this.roundsAfterStalls > 0 || this.parts.isResuming());
+    return mustWait ? this.caughtUp.promise : undefined;
+  }
+
+  async resumed(): Promise<void> {
+    this.roundsAfterStalls++;
+    await this.askAll();
+    this.roundsAfterStalls--;
+    this.caughtUp.resolve();
+    this.caughtUp = promiseWithResolvers();
   }
 
   /** Applies a peer's refreshes, and returns this node's own. */
@@ -73,6 +95,7 @@ export class MissedRefreshes {
 
   close(): void {
     this.isClosed = true;
+    this.caughtUp.resolve();
   }
 
   /** Resolves after the first attempt. */
@@ -99,12 +122,16 @@ export class MissedRefreshes {
 
   private async runFirstRound(): Promise<void> {
     this.firstRound = 'running';
+    await this.askAll();
+    this.firstRound = 'done';
+    this.parts.learned();
+  }
+
+  private async askAll(): Promise<void> {
     await Promise.all([
       ...this.parts.nodes().map((node) => this.exchange(node)),
       Promise.race([this.sync(), delay(STORE_WAIT_MS, undefined, { ref: false })]),
     ]);
-    this.firstRound = 'done';
-    this.parts.learned();
   }
 
   /** Resolves after the first attempt, so that one paused peer can't block the gateway. */

@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import type { WebSocket } from 'ws';
 import type { NoticeKind } from '../client/protocol.js';
+import type { MissedRefreshes } from './missed-refreshes.js';
 import type { Pacer } from './pacer.js';
 
 /** Above this many unsent bytes, a client is behind: its frames aren't read, and its queries and streams wait. */
@@ -24,6 +25,11 @@ export class Flusher {
   }
 }
 
+export interface SendQueueParts {
+  readonly flusher: Flusher;
+  readonly missed: Pick<MissedRefreshes, 'catchingUp'>;
+}
+
 export class SendQueue {
   /** The next frame, without its closing bracket. */
   private text = '';
@@ -32,7 +38,7 @@ export class SendQueue {
 
   constructor(
     private readonly socket: WebSocket,
-    private readonly flusher: Flusher,
+    private readonly parts: SendQueueParts,
     /** The version of the client protocol. */
     readonly protocol: number,
     readonly pacer: Pacer,
@@ -50,7 +56,7 @@ export class SendQueue {
   /** @param value an encoded value */
   send(id: number, kind: NoticeKind, value?: string): void {
     if (this.unsentBytes > MAX_BYTES) return this.overflowed();
-    if (this.text === '') this.flusher.add(this);
+    if (this.text === '') this.parts.flusher.add(this);
     this.text += `${this.text === '' ? '[' : ','}[${id},"${kind}"${value === undefined ? '' : `,${value}`}]`;
   }
 
@@ -78,6 +84,8 @@ export class SendQueue {
   }
 
   flush(): void {
+    const { catchingUp } = this.parts.missed;
+    if (catchingUp) return void catchingUp.then(() => this.flush());
     const { text } = this;
     this.text = '';
     if (text !== '') this.socket.send(`${text}]`, this.written);

@@ -33,6 +33,7 @@ it.each([
       ask: async (node, query) => missedOf(node).answer(query),
       storelessTypes: () => [],
       isJoining: () => false,
+      isResuming: () => false,
       learned() {},
     });
   missedOf(observer).fetch();
@@ -49,6 +50,7 @@ it("relies on a peer's refreshes only once the store has had time to reply", asy
     ask: async () => ({ issuer: 1, inForce: [], isComplete: true }),
     storelessTypes: () => [],
     isJoining: () => false,
+    isResuming: () => false,
     learned() {},
   });
   const isKnown = () => missed.areKnownFor({ issuer: 2, permit: { type: 'Room' } as never });

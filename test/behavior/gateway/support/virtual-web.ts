@@ -147,7 +147,7 @@ export class VirtualWeb {
       access,
       tickets,
       refreshes,
-      missed: { areKnownFor: () => true },
+      missed: { areKnownFor: () => true, catchingUp: undefined },
       isUnavailable: () => false,
     };
     const record = (line: string): void => void (site.logs as string[]).push(line);

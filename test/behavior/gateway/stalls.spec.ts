@@ -1,0 +1,59 @@
+// A gateway resumes from a pause, during which its peer has revoked Ann's ticket without it.
+import { expect, it, vi } from 'vitest';
+import { SwarmCluster } from '../../../lib/index.js';
+import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
+import { partsOf } from '../../simulation/harness/notebook.js';
+import { eventually } from '../../support/eventually.js';
+import { RawClient } from './support/raw-client.js';
+import { Site } from './support/site.js';
+
+/** Opens a feed for the caller. The node has caught up on return, but its gateway's queries wait for `answer()`. */
+async function resumeWith(id: string, { isLeft = false } = {}) {
+  const peer = await Site.start();
+  const site = await Site.start({ joins: peer });
+  await peer.app.get(SwarmCluster).ready({ nodes: 2, timeoutMs: 20_000 });
+  const raw = await RawClient.open(site, site.ticket({ caller: { id } }));
+  await raw.request('feed', 'lines');
+  peer.app.get(KernelHolder).gatewayQueries.cutoffs.apply([['ann', '', Date.now() + 1_000, 60_000]]);
+  const holder = site.app.get(KernelHolder);
+  const ask = holder.gatewayQueries.ask.bind(holder.gatewayQueries);
+  let answer!: () => void;
+  const answered = new Promise<void>((resolve) => (answer = resolve));
+  vi.spyOn(holder.gatewayQueries, 'ask').mockImplementation((...args) => answered.then(() => ask(...args)));
+  const { membership, runtime } = partsOf(holder);
+  membership.stall.detected(runtime.now());
+  raw.start('cast', 'say', 'early');
+  if (isLeft) raw.socket.close();
+  await new Promise<void>((resolve) => holder.kernel.onResumed(resolve));
+  raw.start('cast', 'say', 'late');
+  await site.room.call('say', 'secret');
+  return { raw, answer, lines: async () => String(await site.room.call('recent')) };
+}
+
+it('neither serves a revoked ticket nor sends its client newer data', async () => {
+  const { raw, answer, lines } = await resumeWith('ann');
+  answer();
+  await raw.closed;
+  expect(JSON.stringify(raw.notices)).not.toContain('secret');
+  expect(await lines()).not.toMatch(/early|late/);
+});
+
+it("continues another caller's feed without a new snapshot", async () => {
+  const { raw, answer } = await resumeWith('ben');
+  answer();
+  await eventually(() =>
+    expect(JSON.stringify(raw.notices).match(/snapshot|secret|early|late/g)).toEqual([
+      'snapshot',
+      'secret',
+      'early',
+      'late',
+    ]),
+  );
+});
+
+it('delivers the casts of a page that has been left in the meantime', async () => {
+  const { raw, answer, lines } = await resumeWith('ben', { isLeft: true });
+  await raw.closed;
+  answer();
+  await eventually(async () => expect(await lines()).toContain('early'));
+});
