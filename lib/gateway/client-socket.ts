@@ -174,7 +174,7 @@ export class ClientSocket {
 
   private closed(isLost: boolean): void {
     const { catchingUp } = this.parts.missed;
-    // A page that was left during a stall can't send its last casts again.
+    // A page that was left during a pause can't send its last casts again.
     if (catchingUp && this.received.length > 0) return void catchingUp.then(() => this.closed(isLost));
     this.end(isLost);
     clearTimeout(this.timer);

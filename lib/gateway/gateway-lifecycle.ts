@@ -61,8 +61,7 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
       nodes: () => this.nodes(),
       ask,
       storelessTypes: () => holder.kernel.monitor.storelessTypes(),
-      isJoining: () => holder.kernel.self.status === 'joining',
-      isResuming: () => holder.kernel.isResuming,
+      kernel: () => holder.kernel,
       learned: () => this.server?.admitWaiting(),
     });
   }
@@ -87,7 +86,6 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
     // That node may have been the one to erase the expired caller IDs. Reading them hands that job to another.
     holder.kernel.onEvent((event) => event.type === 'node-down' && missed.fetch());
     holder.kernel.watchUnlinkedClusters((isAny) => missed.unlinkedClustersChecked(isAny));
-    holder.kernel.onResumed(() => void missed.resumed());
     missed.fetch();
     const httpServer = this.http.httpAdapter?.getHttpServer() as Server | undefined;
     if (!httpServer) return;

@@ -1,5 +1,5 @@
 // Fetches the refreshes that a gateway has missed, from its peers and the store. That happens when it starts, after a
-// stall, and whenever a node comes up, which is also how a partition ends.
+// pause, and whenever a node comes up, which is also how a partition ends.
 //
 // A ticket is served only once the gateway has heard from a source that would know of its revocation. That's the store,
 // a peer that has its content, or the process that issued the ticket, so a new ticket works during a store outage.
@@ -9,11 +9,14 @@ import { keepLatest } from '../common/collections/keep-latest.js';
 import { messageOf } from '../common/errors/thrown.js';
 import { promiseWithResolvers } from '../common/runtime/promise-with-resolvers.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
+import type { KernelNode } from '../kernel/assembly/kernel-node.js';
 import type { CutoffList, TicketCutoffs } from '../nest/services/ticket-cutoffs.js';
 import type { Refreshes } from './refreshes.js';
 import { OLDER_ISSUER, type TicketContent } from './tickets.js';
 
 const RETRY_MS = 1_000;
+/** The retry delay while clients are waiting. */
+const CATCH_UP_RETRY_MS = 50;
 const WARN_AT_ATTEMPT = 5;
 const MAX_ISSUERS = 4_096;
 /** How long a new gateway waits for the store before it relies on its peers, which may have been partitioned. */
@@ -29,9 +32,7 @@ export interface MissedRefreshesParts {
   ask(node: string, query: CutoffList): Promise<unknown>;
   /** See `StoredRefreshes.storelessTypes`. */
   storelessTypes(): string[];
-  isJoining(): boolean;
-  /** See `KernelNode.isResuming`. */
-  isResuming(): boolean;
+  kernel(): Pick<KernelNode, 'self' | 'pauses' | 'isOutdated'>;
   /** Called when `areKnownFor` may have become true for more tickets. */
   learned(): void;
 }
@@ -45,8 +46,9 @@ export class MissedRefreshes {
   private syncTimer: NodeJS.Timeout | undefined;
   private hadUnlinkedClusters = false;
   private isClosed = false;
-  private roundsAfterStalls = 0;
-  private caughtUp = promiseWithResolvers<void>();
+  /** The number of pauses whose refreshes this gateway has. */
+  private knownPauses = 0;
+  private caughtUp: Promise<void> | undefined;
 
   constructor(private readonly parts: MissedRefreshesParts) {}
 
@@ -58,33 +60,25 @@ export class MissedRefreshes {
 
   /** Call this at bootstrap, and with each node that comes up. */
   fetch(node?: string): void {
-    if (this.parts.isJoining()) return;
+    if (this.parts.kernel().self.status === 'joining') return;
     if (this.firstRound === 'pending') void this.runFirstRound();
     else void this.sync(node === undefined ? undefined : this.exchange(node));
   }
 
   /**
-   * Set while no client's frames may be read or sent, because `refresh()` skips a node that was declared down during a stall. Read it again
-   * once it has resolved.
+   * Set while no client's frames may be read or sent, because `refresh()` skips a node that was declared down during a pause.
+   * Read it again once it has resolved.
    */
   get catchingUp(): Promise<void> | undefined {
-    const mustWait = !this.isClosed && (this.roundsAfterStalls > 0 || this.parts.isResuming());
-    return mustWait ? this.caughtUp.promise : undefined;
-  }
-
-  async resumed(): Promise<void> {
-    this.roundsAfterStalls++;
-    await this.askAll();
-    this.roundsAfterStalls--;
-    this.caughtUp.resolve();
-    this.caughtUp = promiseWithResolvers();
+    if (this.wasPaused) this.caughtUp ??= this.catchUp().finally(() => (this.caughtUp = undefined));
+    return this.caughtUp;
   }
 
   /** Applies a peer's refreshes, and returns this node's own. */
   answer(query: CutoffList): CutoffList {
     const own = this.own();
     this.merge(query);
-    return own;
+    return { ...own, isOutdated: this.parts.kernel().isOutdated };
   }
 
   /** Unlinked nodes can pass on their refreshes only through the store, up to the moment when they stop. */
@@ -95,7 +89,44 @@ export class MissedRefreshes {
 
   close(): void {
     this.isClosed = true;
-    this.caughtUp.resolve();
+  }
+
+  private get wasPaused(): boolean {
+    return !this.isClosed && this.parts.kernel().pauses > this.knownPauses;
+  }
+
+  /** One current peer is enough, because it has confirmed every refresh. The store counts only if all peers are gone. */
+  private async catchUp(): Promise<void> {
+    const { parts } = this;
+    const { pauses, self } = parts.kernel();
+    const peers = (): string[] => parts.nodes().filter((node) => node !== self.id);
+    const hadPeers = peers().length > 0;
+    const asked = new Set<string>();
+    const heard = promiseWithResolvers<true>();
+    const ask = async (node: string): Promise<void> => {
+      asked.add(node);
+      try {
+        const list = (await parts.ask(node, this.own())) as CutoffList;
+        this.merge(list);
+        if (!list.isOutdated) heard.resolve(true);
+      } catch (error) {
+        parts.logger.debug(`will ask ${node} again for the refreshes during a pause: ${messageOf(error)}`);
+      }
+      asked.delete(node);
+    };
+    while (this.wasPaused) {
+      if (peers().length === 0 && !parts.kernel().isOutdated) {
+        if (hadPeers) await this.syncBriefly();
+        break;
+      }
+      for (const node of peers()) if (!asked.has(node)) void ask(node);
+      if (await Promise.race([heard.promise, delay(CATCH_UP_RETRY_MS, false)])) break;
+    }
+    this.knownPauses = pauses;
+  }
+
+  private syncBriefly(): Promise<void> {
+    return Promise.race([this.sync(), delay(STORE_WAIT_MS, undefined, { ref: false })]);
   }
 
   /** Resolves after the first attempt. */
@@ -122,16 +153,9 @@ export class MissedRefreshes {
 
   private async runFirstRound(): Promise<void> {
     this.firstRound = 'running';
-    await this.askAll();
+    await Promise.all([...this.parts.nodes().map((node) => this.exchange(node)), this.syncBriefly()]);
     this.firstRound = 'done';
     this.parts.learned();
-  }
-
-  private async askAll(): Promise<void> {
-    await Promise.all([
-      ...this.parts.nodes().map((node) => this.exchange(node)),
-      Promise.race([this.sync(), delay(STORE_WAIT_MS, undefined, { ref: false })]),
-    ]);
   }
 
   /** Resolves after the first attempt, so that one paused peer can't block the gateway. */

@@ -56,7 +56,6 @@ function buildBasics(environment: Environment, bound: Address, node: FinishedNod
     ...environment,
     ...{ self: info.id, info, clock, quorums, workerStore },
     unlinkedListeners: new Set(),
-    stallListeners: new Set(),
     limitedLogger: new LimitedLogger(runtime, logger),
     typeLogger: new LoggerPerType(runtime, logger),
     history: new PlacementHistory(() => runtime.wallClock()),

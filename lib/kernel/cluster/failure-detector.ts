@@ -65,6 +65,7 @@ export class FailureDetector {
   private delayMs = 0;
   private readonly recentDelays = new RecentMaximum();
   private readonly sentAt = new Map<number, number>();
+  private detectedPauses = 0;
 
   constructor(private readonly parts: FailureDetectorParts) {}
 
@@ -145,6 +146,12 @@ export class FailureDetector {
     return runtime.now() - lastFrameAt > suspectAfterMs * SILENT_FACTOR + delayMs;
   }
 
+  /** How often this process was paused for long enough to be declared down. It reads the clock, like `Stall.isStalled`. */
+  get pauses(): number {
+    const { runtime, suspectAfterMs } = this.parts;
+    return this.detectedPauses + Number(runtime.now() - this.lastPingAt > suspectAfterMs);
+  }
+
   /** Called when a link closes. An outage could otherwise start and end between two checks. */
   checkCarrier(): void {
     if (this.isOffline) this.stalled(this.parts.runtime.now());
@@ -188,7 +195,9 @@ export class FailureDetector {
     if (lateMs > suspectAfterMs / 2) for (const member of members.peers()) member.lastFrameAt = now;
     // `isSilent` allows for shorter delays. If those restarted the timeout, a busy node would never notice a crash.
     if (lateMs > suspectAfterMs) for (const member of members.peers()) member.lastHeardAt = now;
-    if (now - this.lastPingAt > suspectAfterMs || this.isOffline) this.stalled(now);
+    const wasPaused = now - this.lastPingAt > suspectAfterMs;
+    if (wasPaused) this.detectedPauses++;
+    if (wasPaused || this.isOffline) this.stalled(now);
     // After a delay, read the queued frames before reporting any member as quiet.
     const isInTime = lateMs < heartbeatMs / CHECKS_PER_HEARTBEAT;
     for (const member of [...members.peers()]) {

@@ -10,6 +10,8 @@ export interface CutoffList {
   readonly inForce: readonly Refresh[];
   /** True if `inForce` includes the store's refreshes. */
   readonly isComplete: boolean;
+  /** See `KernelNode.isOutdated`. Set in replies. */
+  readonly isOutdated?: boolean;
 }
 
 /**

@@ -19,12 +19,15 @@ async function resumeWith(id: string, { isLeft = false } = {}) {
   const ask = holder.gatewayQueries.ask.bind(holder.gatewayQueries);
   let answer!: () => void;
   const answered = new Promise<void>((resolve) => (answer = resolve));
-  vi.spyOn(holder.gatewayQueries, 'ask').mockImplementation((...args) => answered.then(() => ask(...args)));
-  const { membership, runtime } = partsOf(holder);
-  membership.stall.detected(runtime.now());
+  const asks = vi
+    .spyOn(holder.gatewayQueries, 'ask')
+    .mockImplementation((...args) => answered.then(() => ask(...args)));
+  partsOf(holder).membership.detector['lastPingAt'] -= 60_000;
   raw.start('cast', 'say', 'early');
   if (isLeft) raw.socket.close();
-  await new Promise<void>((resolve) => holder.kernel.onResumed(resolve));
+  await eventually(() =>
+    expect([asks.mock.calls.length > 0, holder.kernel.isOutdated]).toEqual([true, false]),
+  );
   raw.start('cast', 'say', 'late');
   await site.room.call('say', 'secret');
   return { raw, answer, lines: async () => String(await site.room.call('recent')) };

@@ -5,6 +5,8 @@ import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { Refreshes } from '../../../lib/gateway/refreshes.js';
 import { TicketCutoffs } from '../../../lib/nest/services/ticket-cutoffs.js';
 
+const KERNEL = { self: { id: 'self', status: 'up' } as never, pauses: 0, isOutdated: false };
+
 it.each([
   ['a', 'b'],
   ['b', 'a'],
@@ -32,8 +34,7 @@ it.each([
       nodes: () => [peer],
       ask: async (node, query) => missedOf(node).answer(query),
       storelessTypes: () => [],
-      isJoining: () => false,
-      isResuming: () => false,
+      kernel: () => KERNEL,
       learned() {},
     });
   missedOf(observer).fetch();
@@ -49,8 +50,7 @@ it("relies on a peer's refreshes only once the store has had time to reply", asy
     nodes: () => ['peer'],
     ask: async () => ({ issuer: 1, inForce: [], isComplete: true }),
     storelessTypes: () => [],
-    isJoining: () => false,
-    isResuming: () => false,
+    kernel: () => KERNEL,
     learned() {},
   });
   const isKnown = () => missed.areKnownFor({ issuer: 2, permit: { type: 'Room' } as never });
@@ -75,4 +75,25 @@ it('sends clients away only while an outage of the links lasts for ten seconds o
   expect(after(9_000, 'down')).toEqual([false, 0]);
   expect(after(9_000, 'down')).toEqual([true, 1]);
   expect(after(1_000, 'up')).toEqual([false, 1]);
+});
+
+it('waits for one current peer after a pause, but not for a silent one', async () => {
+  const cutoffs = new TicketCutoffs();
+  const replies = vi
+    .fn()
+    .mockRejectedValueOnce(new Error('no link'))
+    .mockResolvedValueOnce({ inForce: [], isOutdated: true })
+    .mockResolvedValueOnce({ inForce: [['ann', '', 7, 60_000]] });
+  const missed = new MissedRefreshes({
+    cutoffs,
+    refreshes: { syncWithStore: () => new Promise(() => {}) },
+    logger: { debug() {} } as never,
+    nodes: () => ['self', 'silent', 'peer'],
+    ask: (node) => (node === 'silent' ? new Promise(() => {}) : replies()),
+    storelessTypes: () => [],
+    kernel: () => ({ ...KERNEL, pauses: 1, isOutdated: true }),
+    learned() {},
+  });
+  await missed.catchingUp;
+  expect([cutoffs.of('ann', 'room'), missed.catchingUp]).toEqual([7, undefined]);
 });
