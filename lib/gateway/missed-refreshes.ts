@@ -66,8 +66,8 @@ export class MissedRefreshes {
   }
 
   /**
-   * Set while no client's frames may be read or sent, because `refresh()` skips a node that was declared down during a pause.
-   * Read it again once it has resolved.
+   * Set while clients must wait after a pause, because `refresh()` skips a node that was declared down.
+   * The first read starts the queries. Read it again once it has resolved.
    */
   get catchingUp(): Promise<void> | undefined {
     if (this.wasPaused) this.caughtUp ??= this.catchUp().finally(() => (this.caughtUp = undefined));
@@ -110,7 +110,7 @@ export class MissedRefreshes {
         this.merge(list);
         if (!list.isOutdated) heard.resolve(true);
       } catch (error) {
-        parts.logger.debug(`will ask ${node} again for the refreshes during a pause: ${messageOf(error)}`);
+        parts.logger.debug(`will ask ${node} again for missed refreshes: ${messageOf(error)}`);
       }
       asked.delete(node);
     };

@@ -146,7 +146,7 @@ export class FailureDetector {
     return runtime.now() - lastFrameAt > suspectAfterMs * SILENT_FACTOR + delayMs;
   }
 
-  /** How often this process was paused for long enough to be declared down. It reads the clock, like `Stall.isStalled`. */
+  /** The number of pauses longer than `suspectAfterMs`, including one that the next check has yet to detect. */
   get pauses(): number {
     const { runtime, suspectAfterMs } = this.parts;
     return this.detectedPauses + Number(runtime.now() - this.lastPingAt > suspectAfterMs);

@@ -11,7 +11,7 @@ export interface LeaveMark {
 }
 
 export class GroupLeaves {
-  /** Keyed by hash, because nothing tells when a group's list could be removed. */
+  /** Keyed by hash, which bounds the map. A reference count would leak, because a rolled-back publish never calls `since`. */
   private readonly tails = new Map<number, LeaveMark>();
 
   mark(group: string): LeaveMark {
