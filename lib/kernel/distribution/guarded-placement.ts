@@ -1,6 +1,7 @@
 // Wraps a distribution strategy, which may be user code, so that a bug in it can't crash the node.
 import { describeValue } from '../../common/errors/describe-value.js';
 import { namedMessageOf } from '../../common/errors/thrown.js';
+import { discardIfPromise } from '../../common/runtime/thenables.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { DistributionStrategy, PlaceableNode, Placement } from './strategy.interface.js';
 
@@ -58,6 +59,7 @@ export function guardedPlacement(
     if (typeof placement?.nodeFor === 'function') {
       return { quorum, nodeFor: (name) => guardedNodeFor(name, placement, ids, reportError) };
     }
+    discardIfPromise(placement);
     reportError(
       `returned ${describeValue(placement)} from place(), so no workers can be placed; return { nodeFor(name) {…} }`,
     );
@@ -76,6 +78,7 @@ function guardedNodeFor(
   try {
     const id = placement.nodeFor(name);
     if (id === undefined || ids.has(id)) return id;
+    discardIfPromise(id);
     reportError(
       `returned ${describeValue(id)} for "${name}", so that worker can't be placed; return one of the given nodes: ${[...ids].join(', ')}`,
     );

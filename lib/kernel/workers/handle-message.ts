@@ -3,7 +3,7 @@ import { type SwarmError, UnknownPatternError } from '../../common/errors/index.
 import { PRESENCE } from '../../protocol/presence.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
-import { isThenable } from './api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import type { HandlerEntry } from './api/worker-definition.interface.js';
 import { CallScope } from './handlers/call-scope.js';
 import { MessageContext } from './handlers/message-context.js';

@@ -3,7 +3,7 @@
 // it's needed, to keep idle workers small.
 import { OperationTimeoutError } from '../../common/errors/index.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
-import { isThenable } from './api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import { WorkerBusyError } from './worker-busy.error.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 

@@ -1,7 +1,7 @@
 // Gives the handoff state back to a worker whose move failed, before its next message (guarantee P5). The
 // `@OnHandoff('stay')` hook can then undo what `@OnHandoff('begin')` did, such as stopping a timer.
 import { readDecision } from './api/handoff-decision.js';
-import { isThenable } from './api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import { WorkerBusyError } from './worker-busy.error.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 

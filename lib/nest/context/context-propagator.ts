@@ -7,7 +7,7 @@ import type { RefFactory } from '../../common/payload/payload.interface.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
 import type { HandlerWrapper, WrappedActivation } from '../../kernel/workers/handlers/hosted-type.js';
 import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
-import { isThenable } from '../../kernel/workers/api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import type { Message } from '../../kernel/workers/mailbox/message.js';
 import { Envelope, Header } from '../../protocol/envelope.js';
 import type { ContextStorage } from './context-storage.interface.js';

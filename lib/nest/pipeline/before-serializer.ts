@@ -1,6 +1,6 @@
 import { isObservable, map } from 'rxjs';
 import { hasToJson, replaceObjects } from '../../common/payload/hidden/replace-objects.js';
-import { isThenable } from '../../kernel/workers/api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 
 /** Converts the instances in a user's result that have a `toJSON()`, which `ClassSerializerInterceptor` would ignore. */

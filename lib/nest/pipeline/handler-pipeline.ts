@@ -4,7 +4,7 @@ import { isObservable } from 'rxjs';
 import type { Provider } from '../internals/dependencies.js';
 import type { NestEnhancers } from '../internals/nest-enhancers.js';
 import { type CompiledParameters, compileParameters, type ParameterReader } from './handler-parameters.js';
-import { isThenable } from '../../kernel/workers/api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import { MessageExecutionContext } from './message-execution-context.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { resolveReply, limitToCall } from './handler-reply.js';

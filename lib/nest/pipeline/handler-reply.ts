@@ -1,5 +1,5 @@
 import { isObservable, lastValueFrom, Observable, takeUntil } from 'rxjs';
-import { isThenable } from '../../kernel/workers/api/is-thenable.js';
+import { isThenable } from '../../common/runtime/thenables.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 import { itemsOf, sendItems } from './handler-items.js';

@@ -122,7 +122,7 @@ it('changes nothing if replaceAll() or removeWhere() throws', () => {
   const [list, map] = [new SwarmList<unknown>([1, 2]), new SwarmMap<string, unknown>([['a', 1]])];
   expect(() => list.replaceAll([3, BAD])).toThrow(/function/);
   expect(() => list.removeWhere((value) => value === 1 || JSON.parse('{'))).toThrow(SyntaxError);
-  expect(() => list.removeWhere(async () => false)).toThrow('must be synchronous');
+  expect(() => list.removeWhere(() => Promise.reject(new Error('late')))).toThrow('must be synchronous');
   expect(() => map.replaceAll([[null as never, 1]])).toThrow('a key must be');
   expect(() => map.replaceAll(undefined as never)).toThrow(TypeError);
   expect([[...list], [...map]]).toEqual([[1, 2], [['a', 1]]]);

@@ -6,7 +6,7 @@ import { PayloadTooLargeError, UnserializableError } from '../../../common/error
 import { createPayloadCodec } from '../../../common/payload/payload-codec.js';
 import type { PayloadCodec, PayloadRules } from '../../../common/payload/payload.interface.js';
 import { areSameBytes, bytesOf, type StateBytes, toStateBytes } from '../../../common/payload/state-bytes.js';
-import { isThenable } from '../api/is-thenable.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import { ListSlots, type MapKey, MapSlots, type Slot, type Slots } from './slots.js';
 
 /** What a table needs from its worker. */
@@ -209,7 +209,7 @@ export class EntryTable<S extends Slots = Slots> {
     const ids = new Set<number>();
     for (const [index, slot] of [...slots].entries()) {
       const result = matches(slot, index);
-      if (isThenable(result))
+      if (discardIfPromise(result))
         throw new TypeError(`${this.place}: the function passed to removeWhere() must be synchronous`);
       if (result) ids.add(slot.id);
     }
@@ -228,7 +228,7 @@ export class EntryTable<S extends Slots = Slots> {
       );
     const draft = this.draftOf(slot);
     const result = change(draft as never);
-    if (result !== undefined)
+    if (discardIfPromise(result) || result !== undefined)
       throw new TypeError(
         `${place}: the function passed to update() must be synchronous and return nothing, but it returned ${describeValue(result)}. Modify its argument, or use set()`,
       );

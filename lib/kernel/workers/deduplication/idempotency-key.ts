@@ -1,6 +1,7 @@
 // How a call's idempotency key is saved, and the errors that a key can cause.
 import { Buffer } from 'node:buffer';
 import { IdempotencyError, MailboxFullError, RemoteError } from '../../../common/errors/index.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import { hashOf } from '../handlers/message-id.js';
 import type { WorkerDefinition } from '../api/worker-definition.interface.js';
 
@@ -26,6 +27,7 @@ export function savedKeysOf(key: string, scope: string | undefined): string[] {
 export function keyScopeOf({ type, idempotency }: WorkerDefinition): string | undefined {
   const scope = idempotency?.scope?.();
   if (scope === undefined || typeof scope === 'string') return scope;
+  discardIfPromise(scope);
   throw new TypeError(`${type}: idempotency.scope must return a string or undefined, and can't be async`);
 }
 

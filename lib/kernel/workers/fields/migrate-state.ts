@@ -2,7 +2,7 @@
 // changes only once the worker has started.
 import { endingOf, isInternalKey, VERSION, versionOf } from '../../../common/entries/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
-import { isThenable } from '../api/is-thenable.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import type { WorkerDefinition } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { UnreadableStateError } from './unreadable-state.error.js';
@@ -60,10 +60,8 @@ function run(owner: OwningActivation, index: number, direction: 'up' | 'down', f
     throw new UnreadableStateError(`${place} threw: ${messageOf(error)}`, 0, { cause: error });
   }
   if (result === undefined) return;
-  // The start fails anyway, and an unhandled rejection would crash the process.
-  if (result instanceof Promise) result.catch(() => undefined);
   throw new UnreadableStateError(
-    isThenable(result)
+    discardIfPromise(result)
       ? `${place} returned a promise, but must be synchronous`
       : `${place} returned a value, but must change the state in place and return nothing`,
   );

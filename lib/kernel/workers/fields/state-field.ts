@@ -4,7 +4,7 @@ import { messageOf } from '../../../common/errors/thrown.js';
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
-import { isThenable } from '../api/is-thenable.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { type CollectionsSummary, markHead } from '../../../common/entries/index.js';
 
@@ -109,7 +109,7 @@ function converted(
   } catch (error) {
     throw new Error(`${placeOf(type, field)}: ${what}() threw: ${messageOf(error)}`, { cause: error });
   }
-  if (isThenable(result))
+  if (discardIfPromise(result))
     throw new TypeError(`${placeOf(type, field)}: ${what}() returned a promise, but must be synchronous`);
   return result;
 }

@@ -7,7 +7,7 @@ import { type CallScope, scopeStorage } from './call-scope.js';
 import { watchFailure } from './error-listener.js';
 import { handlerFailure } from './handler-failure.js';
 import type { HandlerWrapper } from './hosted-type.js';
-import { isThenable } from '../api/is-thenable.js';
+import { isThenable } from '../../../common/runtime/thenables.js';
 import type { Message } from '../mailbox/message.js';
 import type { ItemSink } from '../mailbox/handler-stream.interface.js';
 import { toRemoteFailure } from './remote-failure.js';

@@ -12,7 +12,7 @@ import {
   INHERIT,
   type Withdrawal,
 } from '../../../protocol/relay-messages.js';
-import { isThenable } from '../api/is-thenable.js';
+import { isThenable } from '../../../common/runtime/thenables.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { MessageContext } from '../handlers/message-context.js';
 import { hashOf } from '../handlers/message-id.js';

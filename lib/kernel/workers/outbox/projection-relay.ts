@@ -2,7 +2,7 @@
 // task then writes the latest values, so changes that pile up cost one write.
 import { createHash } from 'node:crypto';
 import { PROJECTION } from '../../../common/entries/index.js';
-import { isThenable } from '../api/is-thenable.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import type { ProjectionDefinition, ProjectionSource } from '../api/relay-definitions.interface.js';
 import { type EntryTable, tableOf } from '../collections/entry-table.js';
 import { type ListSlots, type MapKey, MapSlots, type Slot } from '../collections/slots.js';
@@ -170,10 +170,8 @@ export class ProjectionRelay {
     if (fields[END]) return undefined;
     return owner.runMethod(() => {
       const value = this.source.select();
-      if (!isThenable(value))
+      if (!discardIfPromise(value))
         return value === undefined ? undefined : owner.hosted.parts.codec.encode(value, RULES);
-      // The error below explains it, and an unhandled rejection would crash the process.
-      if (value instanceof Promise) value.catch(() => undefined);
       throw new TypeError('select() returned a promise, but must be synchronous');
     });
   }

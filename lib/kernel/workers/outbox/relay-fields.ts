@@ -1,7 +1,7 @@
 // Relays keep their data in hidden state fields, so it's saved, moved, and rolled back with the class's own.
 import { ENDING, INBOX, OUTBOX, PROJECTION, type SavedEnding } from '../../../common/entries/index.js';
 import { PROJECTED } from '../../../protocol/relay-messages.js';
-import { isThenable } from '../api/is-thenable.js';
+import { isThenable } from '../../../common/runtime/thenables.js';
 import type { QueuedMessage, RelayDefinitions } from '../api/relay-definitions.interface.js';
 import type { HandlerEntry, WorkerDefinition } from '../api/worker-definition.interface.js';
 import { SwarmMap } from '../collections/swarm-map.js';

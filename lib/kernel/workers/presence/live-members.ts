@@ -8,6 +8,7 @@ import { copyMemberValue } from '../../../common/payload/member-value.js';
 import { MAX_MEMBERS, REPEAT_MS } from '../../../common/presence/presence-limits.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { ChangesOutcome, GraceQuota, MemberChanges, ReplacedSeat } from '../../../protocol/presence.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import type { SavedMembers } from '../collections/saved-members.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
@@ -120,11 +121,7 @@ export class LiveMembers {
     const { definition, parts } = this.owner.hosted;
     try {
       const parsed = parse ? parse(data) : data;
-      if (parsed instanceof Promise) {
-        // A member could otherwise crash the process with an unhandled rejection.
-        parsed.catch(() => undefined);
-        throw new TypeError('it returned a promise, but must be synchronous');
-      }
+      if (discardIfPromise(parsed)) throw new TypeError('it returned a promise, but must be synchronous');
       member.data = parse
         ? copyMemberValue(parts.codec, parsed, 'data', epoch > 0 ? 'public' : 'flatten', epoch > 0)
         : data;

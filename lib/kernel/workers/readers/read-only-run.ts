@@ -3,7 +3,7 @@
 import type { SwarmError } from '../../../common/errors/index.js';
 import { areSameBytes, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-scope.js';
-import { isThenable } from '../api/is-thenable.js';
+import { isThenable } from '../../../common/runtime/thenables.js';
 import type { Message } from '../mailbox/message.js';
 import { MessageContext } from '../handlers/message-context.js';
 import type { Effect } from '../leases/stale-activation.js';

@@ -7,7 +7,7 @@ import { type ActingWorker, CallScope, scopeStorage } from '../handlers/call-sco
 import { Cancellation, type Message } from '../mailbox/message.js';
 import type { Snapshot } from '../fields/field-serializer.js';
 import { handlerFailure } from '../handlers/handler-failure.js';
-import { isThenable } from '../api/is-thenable.js';
+import { isThenable } from '../../../common/runtime/thenables.js';
 import { MessageContext } from '../handlers/message-context.js';
 import { rollbackDependencyError } from '../handlers/rollback-dependency.js';
 import { nextOccurrence } from './reminder-time.js';

@@ -153,7 +153,11 @@ describe('a write that throws', () => {
     ['no key', (map) => map.set(undefined as never, 1), /not undefined/],
     ['an update of a missing key', (map) => map.update('b', () => undefined), /has no entry "b"/],
     ['an update that returns a value', (map) => map.update('a', (() => 1) as never), /return nothing/],
-    ['an async update', (map) => map.update('a', (async () => undefined) as never), /must be synchronous/],
+    [
+      'an async update',
+      (map) => map.update('a', (() => Promise.reject(new Error('late'))) as never),
+      /must be synchronous/,
+    ],
     [
       'an update that throws',
       (map) =>

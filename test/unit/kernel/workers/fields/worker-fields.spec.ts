@@ -142,7 +142,7 @@ describe('a state serialization error', () => {
   it.each([
     [{ ...field, pack: () => new Money() }, /^Device\.price: is an instance of Money .* plain object$/],
     [
-      { ...field, pack: async () => 1 },
+      { ...field, pack: () => Promise.reject(new Error('late')) },
       /^Device\.price: pack\(\) returned a promise, but must be synchronous$/,
     ],
     [

@@ -49,6 +49,7 @@ describe('retries', () => {
     ['true', () => true, 500, 1_000],
     ['NaN', () => NaN, 500, 1_000],
     ['a retry function that throws', failing(), 500, 1_000],
+    ['a retry function that rejects', (async () => failing()()) as never, 500, 1_000],
     ['two minutes', () => 2 * MINUTE, 2 * MINUTE, 2.5 * MINUTE],
   ])('spreads the retries out with %s', async (_, retry, least, most) => {
     const delays = await delaysWith({ retry });

@@ -1,0 +1,17 @@
+import { types } from 'node:util';
+
+/** True if the value is a promise or any other object with a `then` method. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
+}
+
+/**
+ * Returns true if a function that must be synchronous has returned a promise. The caller reports that mistake, so the promise's
+ * rejection is ignored. It would otherwise crash the process.
+ */
+export function discardIfPromise(result: unknown): boolean {
+  if (!isThenable(result)) return false;
+  // Calling another object's `then` could start its work, such as a query.
+  if (result instanceof Promise || types.isPromise(result)) result.catch(() => undefined);
+  return true;
+}
