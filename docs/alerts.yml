@@ -192,6 +192,14 @@ groups:
           summary: The job {{ $labels.name }} has been running for {{ $value | humanizeDuration }}
           description: Run nestjs-swarm status
 
+      - alert: SwarmWorkersFailing
+        expr: sum by (job) (increase(nestjs_swarm_events_total{event="worker-failed"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Workers keep failing and restarting
+          description: Run nestjs-swarm status, and then open the dashboard's Events page
+
       - alert: SwarmReminderFailed
         expr: sum by (job) (increase(nestjs_swarm_events_total{event="reminder-failed"}[15m])) > 0
         labels: { severity: warning }

@@ -83,6 +83,12 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
     ['an outbox during a failover', withProblem({ outbox_lag_seconds: '0 40 0x8' }), []],
     ['a blocked outbox', withProblem({ outbox_lag_seconds: '0+60x10' }), ['SwarmOutboxBehind']],
     ['a stale table', withProblem({ projection_lag_seconds: '0+60x10' }), ['SwarmProjectionBehind']],
+    ['a burst of restarts', withProblem({ 'events_total{event="worker-failed"}': '0 0 50x8' }), []],
+    [
+      'a restart loop',
+      withProblem({ 'events_total{event="worker-failed"}': '0+2x10' }),
+      ['SwarmWorkersFailing'],
+    ],
     ['a crash', withProblem({ lost_nodes: '0 1x9' }), ['SwarmNodeDied']],
   ];
 
