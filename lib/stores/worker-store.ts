@@ -86,8 +86,8 @@ export interface RowVersion {
  */
 export interface SaveRequest extends Omit<RowRemoval, 'ifRevision' | 'format'>, Pick<RowSave, 'ifEntry'> {
   /**
-   * Required with `entries`. A save that changes entries or leaves a column out is refused unless the row has exactly this revision,
-   * because a save that timed out may have committed.
+   * Required with `entries`. A save that changes entries or leaves a column out, such as `groups`, is refused unless the row has
+   * exactly this revision, because a save that timed out may have committed, or a backup may have been restored.
    */
   readonly base?: RowVersion | undefined;
   readonly entries?: EntryChanges | undefined;
@@ -427,7 +427,7 @@ function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> 
   const columns = columnsOfState(keeps ? stateOfColumns('{}', keeps.reminders, null) : request.state);
   const digests = digestsOf(columns);
   const unchanged = keeps ? STATE_COLUMNS : unchangedColumns(base?.digests, digests);
-  const ifRevision = entries || unchanged.length > 0 ? base?.revision : undefined;
+  const ifRevision = entries || unchanged.length > 0 || !request.groups ? base?.revision : undefined;
   const groups = request.groups && JSON.stringify(request.groups);
   const row = {
     name,

@@ -281,3 +281,42 @@ it.each([
   await swarm.advance(20_000);
   expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual(expected.toSorted());
 });
+
+it('saves the groups again after the database has lost their changes', async () => {
+  const { swarm, host, third, call } = await startNotebook({ isStored: true });
+  await swarm.settle(third.kernel.joinGroup('old', NAME));
+  const restore = swarm.database!['rows'].snapshot();
+  await swarm.settle(third.kernel.leaveGroup('old', NAME));
+  await swarm.settle(third.kernel.joinGroup('new', NAME));
+  restore();
+  await call('add', 'second');
+  swarm.crash(host);
+  await swarm.advance(10_000);
+  expect([await call('read'), partsOf(third).index.get(NAME)?.groups]).toEqual([
+    ['first', 'second'],
+    ['new'],
+  ]);
+});
+
+it('saves a join from onWorkerStart again, although its loss leaves the revision unchanged', async () => {
+  let onStart = (): unknown => undefined;
+  const { swarm, host, successor, third, call } = await startNotebook({
+    isStored: true,
+    start: () => onStart(),
+  });
+  onStart = async () => {
+    onStart = () => undefined;
+    const restore = swarm.database!['rows'].snapshot();
+    await successor.kernel.joinGroup('new', NAME);
+    restore();
+  };
+  swarm.crash(host);
+  await swarm.advance(10_000);
+  await call('add', 'second');
+  swarm.crash(successor);
+  await swarm.advance(20_000);
+  expect([await call('read'), partsOf(third).index.get(NAME)?.groups]).toEqual([
+    ['first', 'second'],
+    ['new'],
+  ]);
+});

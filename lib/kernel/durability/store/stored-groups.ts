@@ -31,6 +31,7 @@ interface GroupStatus {
   readonly state: SavedStateSource | undefined;
   readonly savedRevision: number;
   savedGroups: readonly string[] | undefined;
+  repeatsGroups?: boolean;
 }
 
 /** True if a change may be acknowledged, and false if it must be retried. A row is that of a peer that has the claim. */
@@ -186,6 +187,7 @@ export class StoredGroups {
         status.savedGroups = undefined;
         if (!(await this.write(claimed, groups)) || status.state) return false;
         status.savedGroups = groups;
+        status.repeatsGroups = true;
         return true;
       });
       if (isSaved) return true;
