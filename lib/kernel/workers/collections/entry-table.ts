@@ -228,7 +228,8 @@ export class EntryTable<S extends Slots = Slots> {
       );
     const draft = this.draftOf(slot);
     const result = change(draft as never);
-    if (discardIfPromise(result) || result !== undefined)
+    discardIfPromise(result);
+    if (result !== undefined)
       throw new TypeError(
         `${place}: the function passed to update() must be synchronous and return nothing, but it returned ${describeValue(result)}. Modify its argument, or use set()`,
       );
