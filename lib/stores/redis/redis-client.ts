@@ -42,18 +42,21 @@ export class ScriptRunner {
   readonly keyPrefix: string = '';
   /** True if the client is an ioredis `Cluster`. */
   readonly isIoredisCluster: boolean = false;
+  /** True if an ioredis client uses Sentinel, but doesn't listen for its failovers. */
+  readonly missesFailovers: boolean = false;
 
   /** @throws SwarmConfigurationError if the object isn't a Redis client */
   constructor(private readonly client: RedisClient | RoutingRedisClient) {
     const { call, sendCommand, options, isCluster } = (client ?? {}) as {
       readonly call?: unknown;
       readonly sendCommand?: unknown;
-      readonly options?: { readonly keyPrefix?: string | Buffer };
+      readonly options?: { keyPrefix?: string | Buffer; sentinels?: unknown; failoverDetector?: unknown };
       readonly isCluster?: unknown;
     };
     if (typeof call === 'function') {
       this.keyPrefix = String(options?.keyPrefix ?? '');
       this.isIoredisCluster = isCluster === true;
+      this.missesFailovers = Boolean(options?.sentinels) && !options?.failoverDetector;
     } else if (typeof sendCommand !== 'function') {
       const fault = 'the client must have a call or sendCommand method, like an ioredis or redis client';
       throw new SwarmConfigurationError([fault], 'redisStore');

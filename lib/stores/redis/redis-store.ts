@@ -216,6 +216,10 @@ class RedisBackend extends StoreBackend {
       warnings.push(
         `Redis has maxmemory-policy ${policy}, so it evicts worker state when it runs out of memory. Set the policy to noeviction`,
       );
+    if (this.scripts.missesFailovers)
+      warnings.push(
+        'After a Sentinel failover, ioredis keeps writing to the old primary, which loses acknowledged changes. Create the client with failoverDetector: true',
+      );
     if (this.scripts.keyPrefix === '') return warnings;
     const alternate = await this.alternateOf(cluster);
     if (alternate.key !== key)

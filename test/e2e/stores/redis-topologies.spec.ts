@@ -129,6 +129,17 @@ describe.skipIf(isSkipped)('Redis Cluster', () => {
 });
 
 describe.skipIf(isSkipped)('Redis Sentinel', () => {
+  it("warns if ioredis doesn't detect failovers", async () => {
+    const sentinel = memberOf(await DatabaseServer.sentinel((await startReplicated()).primary.server));
+    const warningsWith = (options: { failoverDetector?: boolean }) => {
+      const client = new Redis({ name: 'primary', sentinels: [sentinel.address], ...options });
+      onTestFinished(() => client.disconnect());
+      return warningsOf(redisStore(client.on('error', ignore)));
+    };
+    expect(await warningsWith({})).toEqual([expect.stringContaining('failoverDetector: true')]);
+    expect(await warningsWith({ failoverDetector: true })).toEqual([]);
+  });
+
   it('supports node-redis createSentinel and ioredis across a failover', async () => {
     const { primary, replica } = await startReplicated();
     const sentinel = memberOf(await DatabaseServer.sentinel(primary.server));
