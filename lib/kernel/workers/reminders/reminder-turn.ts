@@ -88,7 +88,9 @@ export class ReminderTurn implements Outgoing {
   /** Does nothing, because a reminder has no caller to reply to. */
   send(): void {}
 
-  fail(): void {}
+  fail(): void {
+    this.reminders.unsaved(this.attempted);
+  }
 
   /**
    * Reschedules the attempted reminders with backoff after a serialization error. The rollback made them due

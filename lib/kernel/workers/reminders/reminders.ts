@@ -16,6 +16,7 @@ import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message, type Turn } from '../mailbox/message.js';
 import { countCrashes } from './crash-count.js';
 import { correctedReminder } from './misdated-reminder.js';
+import { attemptUnsaved, takeRejection } from './rejected-attempts.js';
 import {
   afterCrash,
   afterFailure,
@@ -175,7 +176,9 @@ export class Reminders implements Turn {
       const count = countCrashes(found, found.isRunning, services);
       const reminder = count ? afterCrash(found, count, now, runtime.random()) : withoutMarker(found);
       if (reminder.due.getTime() <= now) (this.overdueAtStart ??= new WeakSet()).add(reminder);
-      this.put(reminder);
+      const rejection = this.owner.hosted.rejectedAttempts && takeRejection(this.owner, attemptIdOf(found));
+      if (rejection) this.failed(reminder, rejection, true);
+      else this.put(reminder);
       if (count && isQuarantined(reminder)) {
         const reason = quarantineReason(reminder.crashes);
         const { name, hosted } = this.owner;
@@ -359,6 +362,12 @@ export class Reminders implements Turn {
   /** Called when the activation stops. */
   end(): void {
     this.timer?.cancel();
+    this.unsaved(this.taken.keys());
+  }
+
+  /** Called with the reminders whose attempts the activation has stopped without saving. */
+  unsaved(attempted: Iterable<SavedReminder>): void {
+    for (const reminder of attempted) attemptUnsaved(this.owner, attemptIdOf(reminder));
   }
 
   /**
@@ -433,4 +442,8 @@ export class Reminders implements Turn {
 /** Returns a reminder's map key. The separator is safe because patterns can't contain control characters. */
 export function idOf({ pattern, key }: ReminderName): string {
   return `${pattern}\n${key}`;
+}
+
+function attemptIdOf(reminder: SavedReminder): string {
+  return `${idOf(reminder)}\n${reminder.due.getTime()}`;
 }
