@@ -281,7 +281,8 @@ export class Supervisor {
     const { name, type, isPinned } = row;
     if (!isPinned && !membership.leases.isHeld(type))
       return this.suspend(row, { reason, pauseMs: LEASE_RETRY_MS });
-    logger.warn(`${type} "${name}" failed and won't be restarted: ${reason}`);
+    const until = !isPinned && this.parts.isStored(type) ? ' until something wakes it' : '';
+    logger.warn(`${type} "${name}" failed and won't be restarted${until}: ${reason}`);
     // Only a replicated state has a lineage. A stored one stays in the store.
     if (host.stateOf(name)?.lineage?.saved.entries.length) reportCertainLoss(this.parts, row, 'failures');
     void this.stops.endRegistration(row, 'failed');
