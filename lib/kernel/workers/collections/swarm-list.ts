@@ -1,4 +1,5 @@
 import { describeValue } from '../../../common/errors/describe-value.js';
+import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import type { DeepReadonly } from './deep-readonly.js';
 import { EntryTable } from './entry-table.js';
 import { ListSlots, type Slot } from './slots.js';
@@ -46,8 +47,12 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
 
   /** Returns the index of the first value that `matches` accepts, or -1 if there is none. */
   findIndex(matches: (value: DeepReadonly<T>, index: number) => unknown): number {
-    for (let index = 0; index < this.length; index++)
-      if (matches(this.#read(this.#table.slots.get(index)!), index)) return index;
+    for (let index = 0; index < this.length; index++) {
+      const result = matches(this.#read(this.#table.slots.get(index)!), index);
+      if (discardIfPromise(result))
+        throw new TypeError(`${this.#table.place}: the function passed to findIndex() must be synchronous`);
+      if (result) return index;
+    }
     return -1;
   }
 

@@ -159,6 +159,11 @@ describe('a write that throws', () => {
       /must be synchronous/,
     ],
     [
+      'an async search',
+      (_, list) => list.removeAt(list.findIndex(() => Promise.reject(new Error('late')))),
+      /findIndex\(\) must be synchronous/,
+    ],
+    [
       'an update that throws',
       (map) =>
         map.update('a', (value) => {
