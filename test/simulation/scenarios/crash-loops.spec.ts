@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { partsOf } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
@@ -14,7 +15,7 @@ interface Setup {
   readonly kind?: 'task' | 'reminder';
   readonly hasDatabase?: boolean;
   readonly nodes?: number;
-  readonly start?: () => void;
+  readonly start?: WorkerDefinition['start'];
   /** Called at the start of each attempt. */
   readonly attempt?: (node: SimulatedNode, worker: WorkerContext) => void;
 }
@@ -103,6 +104,23 @@ describe.each([
     }
     expect(quarantines()).toHaveLength(1);
   });
+});
+
+it('quarantines a reminder that each start sets to the same date', async () => {
+  let at: Date | undefined;
+  const { swarm, runner, quarantines } = await endless({
+    kind: 'reminder',
+    nodes: 5,
+    start(_, worker) {
+      at ??= worker.reminders()[0]?.at;
+      if (at) worker.remind('render', { at });
+    },
+  });
+  for (let crashes = 0; crashes < 3; crashes++) {
+    swarm.crash(runner());
+    await swarm.advance(RECOVERY_MS);
+  }
+  expect(quarantines()).toHaveLength(1);
 });
 
 describe('a task', () => {

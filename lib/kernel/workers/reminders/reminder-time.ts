@@ -47,13 +47,14 @@ export function occurrenceOf({ due, occurrence = due }: SavedReminder): number {
   return occurrence.getTime();
 }
 
-/** True if the reminder repeats on the schedule that `when` describes. `when` must already be validated. */
+/** True if the reminder has the date or the schedule that `when` describes. `when` must already be validated. */
 export function hasSameSchedule(reminder: SavedReminder, when: ReminderTime | ReminderSchedule): boolean {
   const { everyMs, cron, timeZone, at } = when as Repetition & { readonly at?: Date };
   if (cron !== undefined) return cron === reminder.cron && timeZone === reminder.timeZone;
-  if (everyMs === undefined || Math.ceil(everyMs) !== reminder.everyMs) return false;
-  const { occurrence = reminder.due } = reminder;
-  return at === undefined || (occurrence.getTime() - at.getTime()) % reminder.everyMs === 0;
+  if (everyMs === undefined)
+    return !reminder.everyMs && !reminder.cron && at?.getTime() === occurrenceOf(reminder);
+  if (Math.ceil(everyMs) !== reminder.everyMs) return false;
+  return at === undefined || (occurrenceOf(reminder) - at.getTime()) % reminder.everyMs === 0;
 }
 
 /** Returns the first occurrence after `now`, skipping any that were missed, or `undefined` if there is none. */
