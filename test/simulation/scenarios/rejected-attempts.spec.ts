@@ -1,6 +1,7 @@
 // The database rejects the changes of a task or a reminder, whose side effects each restart would repeat.
 import { describe, expect, it } from 'vitest';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
+import { REJECTED } from '../../../lib/kernel/workers/reminders/rejected-attempts.js';
 import { startNotebook } from '../harness/notebook.js';
 
 type Job = ConstructorParameters<typeof DurableTask<undefined, unknown>>[0];
@@ -29,7 +30,7 @@ async function constrained(job: Job, charge = (): string => FORBIDDEN) {
   const { swarm, host } = notebook;
   swarm.database.rejects = ({ state, reminders }) => `${state}${reminders}`.includes(FORBIDDEN);
   const failing = async () => (await swarm.settle(host.kernel.monitor.taskSearch().failingInStore())).tasks;
-  const errors = () => swarm.story.filter((line) => line.includes("rejected the worker's changes"));
+  const errors = () => swarm.story.filter((line) => line.includes(REJECTED));
   return { ...notebook, failing, errors };
 }
 
@@ -50,11 +51,9 @@ describe('a task', () => {
       await call('start');
       await swarm.advance(120_000);
       expect(attempts.length).toBeGreaterThan(5);
-      expect(attempts.length).toBeLessThan(10);
-      if (kind === 'retried') expect(attempts.slice(0, 5)).toEqual([1, 2, 3, 4, 5]);
-      expect(await failing()).toMatchObject([
-        { status: 'retrying', reason: expect.stringContaining('constraint') },
-      ]);
+      expect(attempts.length).toBeLessThan(kind === 'retried' ? 13 : 11);
+      if (kind === 'retried') expect(attempts.slice(0, 5)).toEqual([1, 2, 3, 3, 3]);
+      expect(await failing()).toMatchObject([{ status: 'retrying', reason: REJECTED }]);
       expect(await call('add', 'second')).toEqual(['first', 'second']);
 
       swarm.database.rejects = undefined;
@@ -74,16 +73,42 @@ describe('a task', () => {
     expect(attempts).toBeLessThan(8);
   });
 
-  it("isn't blamed for a rejected call that interrupts its step", async () => {
-    let attempts = 0;
-    const { swarm, call, errors } = await constrained((task) =>
-      task.step('render', () => new Promise(() => attempts++)),
-    );
+  it('keeps its backoff while another branch makes progress', async () => {
+    let charges = 0;
+    const { swarm, host, call } = await constrained(async (task) => {
+      const poll = async () => {
+        for (;;) await task.sleep(50);
+      };
+      const charge = () =>
+        new Promise((resolve) => host.runtime.after(200, () => resolve(`${FORBIDDEN} ${++charges}`)));
+      await Promise.all([task.step('charge', charge), poll()]);
+    });
     await call('start');
-    await swarm.advance(100);
-    expect(await call('add', FORBIDDEN)).toBe('ERR_SWARM_NODE_UNAVAILABLE');
-    await swarm.advance(400);
-    expect([attempts, errors()]).toEqual([2, []]);
+    await swarm.advance(60_000);
+    expect(charges).toBeGreaterThan(3);
+    expect(charges).toBeLessThan(10);
+  });
+
+  it.each(['update', 'withState'])("isn't blamed if rejected calls share its saves in %s()", async (kind) => {
+    let runs = 0;
+    const { swarm, host, send, call, failing } = await constrained(async (task) => {
+      const interruptedAt = ++runs * 3;
+      const change = (index: number) => {
+        if (runs < 5 && index === interruptedAt) void send('add', FORBIDDEN, host);
+      };
+      if (kind === 'update') for (let at = 0; at < 20; at++) await task.update('write', () => change(at));
+      else
+        await task.step('write', async ({ withState }) => {
+          for (let at = 0; at < 20; at++) await withState(() => change(at));
+        });
+    });
+    const saved: unknown[] = [];
+    const { rejects } = swarm.database;
+    swarm.database.rejects = (save) => saved.push(save.reminders) > 0 && rejects!(save);
+    await call('start');
+    await swarm.advance(10_000);
+    expect([runs, await failing()]).toEqual([5, []]);
+    expect(saved.join()).not.toContain(REJECTED);
   });
 
   it("doesn't repeat a sleep whose end is rejected", async () => {
@@ -114,8 +139,8 @@ it.each(['charge', 'charge and save'])(
     await call('remind', pattern);
     await swarm.advance(120_000);
     expect(charges).toBeGreaterThan(5);
-    expect(charges).toBeLessThan(10);
-    expect(errors()).toHaveLength(charges);
+    expect(charges).toBeLessThan(11);
+    expect(errors()).toHaveLength(charges - 1);
 
     swarm.database.rejects = undefined;
     await swarm.advance(LONGEST_BACKOFF_MS);

@@ -1,19 +1,33 @@
-// Remembers the attempts of reminders and tasks whose save the store has rejected. Their activation can't save a failure
-// anymore, so the next one does. Without its backoff, every restart would repeat their side effects.
+// Counts how often the store has rejected the same change of a reminder or a task. The rejected activation can't save a failure,
+// so the next one does. Without its backoff, every restart would repeat the side effects.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
-const MAX_ATTEMPTS = 10_000;
+const MAX_RECORDS = 10_000;
+/** It's saved, so it omits the database's message, which can quote the rejected data. */
+export const REJECTED = "the database keeps rejecting its changes; see the node's log";
 
-/** Called for each unsaved attempt of an activation that has stopped. */
-export function attemptUnsaved({ name, hosted, durable }: OwningActivation, id: string): void {
-  if (durable?.rejection === undefined) return;
-  keepLatest((hosted.rejectedAttempts ??= new Map()), `${name}\n${id}`, durable.rejection, MAX_ATTEMPTS);
+/**
+ * Called for each unsaved change of an activation that has stopped.
+ *
+ * @param id identifies a task, or an occurrence of a reminder
+ * @param change identifies a task's change across its runs
+ */
+export function changeUnsaved({ name, hosted, durable }: OwningActivation, id: string, change = ''): void {
+  if (!durable?.isInvalid) return;
+  const key = `${name}\n${id}`;
+  const { earlier, latest = new Map<string, number>() } = hosted.rejections?.get(key) ?? {};
+  latest.set(change, (earlier?.get(change) ?? 0) + 1);
+  keepLatest((hosted.rejections ??= new Map()), key, { earlier, latest }, MAX_RECORDS);
 }
 
-/** Returns the store's reason if it has rejected this attempt, and forgets it. */
-export function takeRejection({ name, hosted }: OwningActivation, id: string): string | undefined {
-  const reason = hosted.rejectedAttempts?.get(`${name}\n${id}`);
-  hosted.rejectedAttempts?.delete(`${name}\n${id}`);
-  return reason;
+/**
+ * Returns how often in a row a change has failed, or 0 if none has since the last call. Its first rejection doesn't count,
+ * because a save can also include other code's changes.
+ */
+export function takeFailures({ name, hosted: { rejections } }: OwningActivation, id: string): number {
+  const latest = rejections?.get(`${name}\n${id}`)?.latest;
+  if (!latest) return 0;
+  rejections.set(`${name}\n${id}`, { earlier: latest });
+  return Math.max(...latest.values()) - 1;
 }

@@ -16,7 +16,7 @@ import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message, type Turn } from '../mailbox/message.js';
 import { countCrashes } from './crash-count.js';
 import { correctedReminder } from './misdated-reminder.js';
-import { attemptUnsaved, takeRejection } from './rejected-attempts.js';
+import { changeUnsaved, REJECTED, takeFailures } from './rejected-attempts.js';
 import {
   afterCrash,
   afterFailure,
@@ -176,8 +176,7 @@ export class Reminders implements Turn {
       const count = countCrashes(found, found.isRunning, services);
       const reminder = count ? afterCrash(found, count, now, runtime.random()) : withoutMarker(found);
       if (reminder.due.getTime() <= now) (this.overdueAtStart ??= new WeakSet()).add(reminder);
-      const rejection = this.owner.hosted.rejectedAttempts && takeRejection(this.owner, attemptIdOf(found));
-      if (rejection) this.failed(reminder, rejection, true);
+      if (takeFailures(this.owner, occurrenceIdOf(found)) > 0) this.failed(reminder, REJECTED, true);
       else this.put(reminder);
       if (count && isQuarantined(reminder)) {
         const reason = quarantineReason(reminder.crashes);
@@ -367,7 +366,7 @@ export class Reminders implements Turn {
 
   /** Called with the reminders whose attempts the activation has stopped without saving. */
   unsaved(attempted: Iterable<SavedReminder>): void {
-    for (const reminder of attempted) attemptUnsaved(this.owner, attemptIdOf(reminder));
+    for (const reminder of attempted) changeUnsaved(this.owner, occurrenceIdOf(reminder));
   }
 
   /**
@@ -444,6 +443,6 @@ export function idOf({ pattern, key }: ReminderName): string {
   return `${pattern}\n${key}`;
 }
 
-function attemptIdOf(reminder: SavedReminder): string {
-  return `${idOf(reminder)}\n${reminder.due.getTime()}`;
+function occurrenceIdOf(reminder: SavedReminder): string {
+  return `${idOf(reminder)}\n${occurrenceOf(reminder)}`;
 }

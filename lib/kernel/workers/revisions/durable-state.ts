@@ -137,9 +137,9 @@ export interface SavedStateSource {
    * Records that the unsaved revisions are discarded, because the store won't accept them or a conflict was lost.
    * Casts and publishes that would expose those revisions are dropped.
    *
-   * @param reason is set if the store has rejected their content
+   * @param isInvalid true if the database has rejected their content
    */
-  reject(reason?: string): void;
+  reject(isInvalid?: true): void;
   /**
    * Calls `send` once the latest revision is saved. If the activation stops first, calls `fail`, which
    * defaults to `send`.
@@ -152,8 +152,8 @@ export class DurableState implements SavedStateSource {
   private savedRevision: number;
   lastSavedAt: number | undefined;
   isRejected = false;
-  /** The reason passed to `reject()`. */
-  declare rejection: string | undefined;
+  /** See `reject()`. */
+  declare isInvalid: true | undefined;
   /** Monotonic time when the wait for the next save began, or `Infinity` if every revision is saved. */
   private waitingSince = Infinity;
   /** Set while messages are waiting. */
@@ -440,9 +440,9 @@ export class DurableState implements SavedStateSource {
     this.addRevision();
   }
 
-  reject(reason?: string): void {
+  reject(isInvalid?: true): void {
     this.isRejected = true;
-    this.rejection ??= reason;
+    this.isInvalid ??= isInvalid;
   }
 
   markSaved(revision: number): void {
