@@ -12,6 +12,7 @@ import type { CronJob, SingletonJob } from './job.interface.js';
 import type { JobNode } from './job-node.js';
 import { type CronStatus, JobMessage, type SingletonStatus } from './job-messages.js';
 import { SingletonWorker } from './singleton-worker.js';
+import type { Waker } from './waker.js';
 
 const SUPERVISION: Supervision = { restart: 'permanent', maxRestarts: 0, withinMs: 1 };
 /**
@@ -63,7 +64,7 @@ export function cronDefinition(
   };
 }
 
-export function singletonDefinition(job: SingletonJob, node: JobNode): WorkerDefinition {
+export function singletonDefinition(job: SingletonJob, node: JobNode, waker: Waker): WorkerDefinition {
   const handlers = handlersOf<SingletonWorker>({
     [JobMessage.wake]: (worker) => worker.wake(),
     [JobMessage.status]: ({ since, isRunning, lastCall }): SingletonStatus => ({
@@ -77,7 +78,7 @@ export function singletonDefinition(job: SingletonJob, node: JobNode): WorkerDef
     concurrency: 1,
     mailboxLimit: undefined,
     supervision: SUPERVISION,
-    create: () => new SingletonWorker(job, node),
+    create: () => new SingletonWorker(job, node, waker),
     start: (worker, context) => (worker as SingletonWorker).start(context),
     begin: (worker) => (worker as SingletonWorker).begin(),
     die: (worker) => (worker as SingletonWorker).die(),

@@ -8,6 +8,7 @@ import type { WorkerContext } from '../../kernel/workers/api/worker-context.js';
 import type { SingletonJob } from './job.interface.js';
 import type { SingletonStatus } from './job-messages.js';
 import { type JobNode, MAX_ERROR_LENGTH, type Tenure } from './job-node.js';
+import type { Waker } from './waker.js';
 
 /** The initial backoff before a method that threw is called again. It doubles with each failure. */
 const RETRY_MS = 1_000;
@@ -21,6 +22,9 @@ export class SingletonWorker implements SingletonStatus {
   private context: WorkerContext | undefined;
   /** Resolves once the singleton has been aborted and its method has returned. */
   private work: Promise<void> | undefined;
+  private signal: AbortSignal | undefined;
+  /** True if a wake-up has arrived while the aborted method was still running. */
+  private hasMissedWake = false;
   since: number | null = null;
   isRunning = false;
   lastCall: SingletonStatus['lastCall'];
@@ -28,6 +32,7 @@ export class SingletonWorker implements SingletonStatus {
   constructor(
     private readonly job: SingletonJob,
     private readonly node: JobNode,
+    private readonly waker: Pick<Waker, 'wake'>,
   ) {}
 
   start(context: WorkerContext): void {
@@ -36,11 +41,16 @@ export class SingletonWorker implements SingletonStatus {
 
   /** Starts the singleton unless it's already active. */
   wake(): void {
+    this.hasMissedWake = this.work !== undefined && this.signal!.aborted;
     if (this.work || !this.context || !this.node.isOpen) return;
+    const tenure = this.node.beginTenure(this.job.type, this.context);
+    this.signal = tenure.signal;
     this.since = this.node.wallClock();
-    this.work = this.hold(this.node.beginTenure(this.job.type, this.context)).finally(() => {
+    this.work = this.hold(tenure).finally(() => {
       this.work = undefined;
       this.since = null;
+      // Unlike a direct call, a message waits if the lease is lost again.
+      if (this.hasMissedWake) this.waker.wake();
     });
   }
 

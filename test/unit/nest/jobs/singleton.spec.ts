@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import { JobSwarm } from './support/job-swarm.js';
 
 const SECOND = 1_000;
@@ -34,6 +35,20 @@ it('runs a singleton on one node and fails it over after a crash', async () => {
   const [shown] = await job.swarm.settle(job.nodes[0]!.client.showSingletons());
   expect(shown).toMatchObject({ name: 'Feed.consume', node: job.host(TYPE).kernel.self.id });
   expect(shown!.since).toBeGreaterThan(0);
+});
+
+it('restarts a singleton whose lease returns before its aborted method does', async () => {
+  const { job, calls } = feed(2 * SECOND);
+  job.options = { ...job.options, boot: { kernel: { strategy: staticQuorumRing({ size: 2 }) } } };
+  await job.form(2);
+  await job.until(() => calls.length === 1);
+  const peer = job.nodes.find((node) => node !== job.host(TYPE))!;
+  job.pause(peer);
+  await job.until(() => calls[0]!.abortedAt !== undefined);
+  job.resume(peer);
+  await job.advance(3 * SECOND);
+  expect(calls).toHaveLength(2);
+  expect(calls[1]!.at).toBeGreaterThanOrEqual(calls[0]!.abortedAt! + 2 * SECOND);
 });
 
 it('moves a singleton off a node whose clock has jumped, once its method has returned', async () => {
