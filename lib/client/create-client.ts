@@ -5,7 +5,7 @@ import { Link } from './link.js';
 import { type Failure, NOT_SENT } from './protocol.js';
 import { remoteWorker } from './remote-worker.js';
 import { Session, type SessionParts } from './session.js';
-import { type RestartListener, variable } from './source.js';
+import { type Restarts, variable } from './source.js';
 import { SwarmClientError } from './client.error.js';
 
 /** How long a failure is reported while the client is connected. */
@@ -51,7 +51,7 @@ let clients = 0;
 export function createClient(options: ClientOptions = {}): SwarmClient {
   const key = `${++clients}:`;
   const sessions = new Map<string, Session>();
-  const restarts = new Set<RestartListener>();
+  const restarts: Restarts = { listeners: new Set(), closes: 0 };
   const [connected, setConnected] = variable(key, false);
   const [status, report] = trackStatus(`${key}status`, () =>
     sessions.size > 0 ? link.isOpen && !all().some((session) => session.isStalled) : undefined,
@@ -123,12 +123,12 @@ export function createClient(options: ClientOptions = {}): SwarmClient {
     }
     const session = sessions.get(url)!;
     const former = closed?.get(url);
-    session.formerSubject = former && (former.subject ?? former.formerSubject ?? '');
+    session.formerSubject = former && (former.subject ?? former.formerSubject ?? former.fetchedSubject ?? '');
     return session;
   }
 
   function restartHooks(isClose: boolean): void {
-    for (const listener of [...restarts]) guarded(() => listener(isClose));
+    for (const listener of [...restarts.listeners]) guarded(() => listener(isClose));
   }
 
   return {
@@ -140,6 +140,7 @@ export function createClient(options: ClientOptions = {}): SwarmClient {
       for (const session of ended.values()) session.end();
       report(null);
       closed = ended;
+      restarts.closes++;
       restartHooks(true);
       closed = undefined;
       isUnusedSinceClose = true;

@@ -61,20 +61,20 @@ export function useSeat<A extends TicketApi>(
   initial: NoInfer<A['presence']['data']>,
 ): (data: A['presence']['data']) => void {
   type Data = A['presence']['data'];
-  const members = worker.members();
-  const { key } = members;
+  const members: RestartableSource<unknown> = worker.members();
   const seat = useRef<RemoteSeat<Data> | undefined>(undefined);
   // A child's effect runs before this hook's, so its update has to wait for the seat.
-  const rendered = useRef({ key, initial });
+  const rendered = useRef({ members, initial });
   const updated = useRef<{ readonly key: string; readonly data: Data } | undefined>(undefined);
-  rendered.current = { key, initial };
+  const [restarts, setRestarts] = useState(0);
+  rendered.current = { members, initial };
+  const latest = (): Data => (updated.current ? updated.current.data : rendered.current.initial);
   useEffect(
     () =>
       acrossLogins(members, (isRestart, ended) => {
-        if (isRestart || updated.current?.key !== key) updated.current = undefined;
-        const own = (seat.current = worker.enter(
-          updated.current ? updated.current.data : rendered.current.initial,
-        ));
+        if (isRestart || updated.current?.key !== loginKeyOf(members)) updated.current = undefined;
+        if (isRestart) setRestarts((count) => count + 1);
+        const own = (seat.current = worker.enter(latest()));
         void own.ended.then((error) => {
           ended();
           // After a logout, the route is expected to refuse.
@@ -82,12 +82,21 @@ export function useSeat<A extends TicketApi>(
         });
         return own.leave;
       }),
-    [key],
+    [members.key],
   );
+  // `close()` comes before the render that has the next user's `initial`. The seat is still waiting for its ticket.
+  useEffect(() => {
+    if (restarts > 0) seat.current?.update(latest());
+  }, [restarts]);
   return useCallback((data) => {
     seat.current?.update(data);
-    updated.current = { key: rendered.current.key, data };
+    updated.current = { key: loginKeyOf(rendered.current.members), data };
   }, []);
+}
+
+/** Returns a key that also changes with the user. */
+function loginKeyOf(source: RestartableSource<unknown>): string {
+  return `${source['~restarts']?.closes} ${source.key}`;
 }
 
 /** Runs an effect, and runs it again after `client.close()`. If that run ends, the next login gets another one. */
@@ -104,9 +113,9 @@ function acrossLogins(
     stop();
     stop = start(true, () => (own.hasEnded = true));
   };
-  source['~restarts']?.add(restart);
+  source['~restarts']?.listeners.add(restart);
   return () => {
-    source['~restarts']?.delete(restart);
+    source['~restarts']?.listeners.delete(restart);
     stop();
   };
 }

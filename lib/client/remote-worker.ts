@@ -7,7 +7,7 @@ import { MAX_CALL_MS, type RequestKind } from './protocol.js';
 import { reuse } from './reuse.js';
 import { enter } from './seat.js';
 import type { Session } from './session.js';
-import { type RestartListener, sourceOf } from './source.js';
+import { type Restarts, sourceOf } from './source.js';
 import { readStream } from './stream.js';
 
 const CALL_MS = 30_000;
@@ -20,11 +20,7 @@ type Converter = (session: Session) => (item: unknown) => unknown;
  * @param key identifies the client and the worker
  * @param sessionOf returns the worker's session, and creates it if necessary
  */
-export function remoteWorker(
-  key: string,
-  sessionOf: () => Session,
-  restarts: Set<RestartListener>,
-): RemoteWorker {
+export function remoteWorker(key: string, sessionOf: () => Session, restarts: Restarts): RemoteWorker {
   function source<T>(
     kind: RequestKind,
     name: string,

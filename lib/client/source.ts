@@ -1,18 +1,23 @@
 import { guarded } from './callbacks.js';
 import type { ObservableSource, Source, SourceObserver } from './client.interface.js';
 
-/** Called with true after `client.close()`, and with false once the page has used the client again. */
-export type RestartListener = (isClose: boolean) => void;
+/** Tells the React hooks about a change of user. */
+export interface Restarts {
+  /** Called with true after `client.close()`, and with false once the page has used the client again. */
+  readonly listeners: Set<(isClose: boolean) => void>;
+  /** The number of `close()` calls, for hidden components, which keep their state but can't listen. */
+  closes: number;
+}
 
 /** A worker's source, as the React hooks see it. */
 export interface RestartableSource<T> extends Source<T> {
-  readonly '~restarts'?: Set<RestartListener> | undefined;
+  readonly '~restarts'?: Restarts | undefined;
 }
 
 export function sourceOf<T>(
   key: string,
   start: (observer: Partial<SourceObserver<T>>) => () => void,
-  restarts?: Set<RestartListener>,
+  restarts?: Restarts,
 ): ObservableSource<T> {
   const source: object = {
     key,

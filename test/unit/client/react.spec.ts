@@ -1,4 +1,4 @@
-import { act, createElement, StrictMode, useLayoutEffect } from 'react';
+import { act, Activity, createElement, StrictMode, useLayoutEffect, useState } from 'react';
 import { create, type ReactTestRenderer } from 'react-test-renderer';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { useFeed, useLive, useSeat, useStatus } from '../../../lib/client/react.js';
@@ -15,7 +15,16 @@ async function render<T>(useHook: (id: string) => T) {
     results.push(useHook(id));
     return null;
   };
-  const element = (id: string) => createElement(StrictMode, null, createElement(Probe, { id }));
+  const element = (id: string) =>
+    createElement(
+      StrictMode,
+      null,
+      createElement(
+        Activity,
+        { mode: id === 'hidden' ? id : 'visible' } as never,
+        createElement(Probe, { id }),
+      ),
+    );
   let renderer!: ReactTestRenderer;
   await act(async () => (renderer = create(element('a'), { unstable_isConcurrent: true } as never)));
   return {
@@ -128,4 +137,52 @@ describe('after close(), mounted hooks', () => {
     await expectToShow("Ben's");
     expect(sockets[1]?.sent[0]).toContain('ben.1');
   });
+});
+
+describe("the next user's seat", () => {
+  async function seatOfAnn() {
+    const { client, room, route, accept } = fakeGateway();
+    const { results, rerender } = await render(() => {
+      const [initial, setInitial] = useState('initial');
+      return { setInitial, update: useSeat(room, initial) };
+    });
+    await act(accept);
+    route.mockResolvedValue(reply(201, { ticket: 'ben.1' }));
+    const entered = async () => (await act(accept)).sent.slice(1).map((frame) => [frame[0], frame[4]]);
+    return { ...results.at(-1)!, client, rerender, entered };
+  }
+
+  it('has no earlier update, even if its component was hidden during the login', async () => {
+    const { client, update, rerender, entered } = await seatOfAnn();
+    update("Ann's draft");
+    await rerender('hidden');
+    await act(async () => client.close());
+    await rerender('a');
+    expect(await entered()).toEqual([['enter', 'initial']]);
+  });
+
+  it('has the initial data that was set together with close()', async () => {
+    const { client, setInitial, entered } = await seatOfAnn();
+    await act(async () => {
+      setInitial("Ben's name");
+      client.close();
+    });
+    expect(await entered()).toEqual([['enter', "Ben's name"]]);
+  });
+});
+
+it.each([
+  ['continues after a refusal', reply(401, {}), 1],
+  ["continues after another user's ticket", reply(201, { ticket: 'ben.1' }), 1],
+  ["stops after the same user's ticket", reply(201, { ticket: 'ann.0' }), 0],
+  ['stops after a server error', reply(500, {}), 0],
+])('if close() comes before the first response, a hook %s', async (_, response, connections) => {
+  const { client, room, route, sockets } = fakeGateway();
+  let respond!: () => void;
+  route.mockReturnValueOnce(new Promise((resolve) => (respond = () => resolve(response))));
+  await render(() => useLive(room.live('inbox')));
+  await act(async () => client.close());
+  respond();
+  await act(() => advance(10));
+  expect(sockets).toHaveLength(connections);
 });
