@@ -1,6 +1,6 @@
 // React hooks for the client. They subscribe in effects, so they do nothing during server rendering.
 import { useCallback, useEffect, useRef, useState } from 'react';
-import { reportUncaught } from './callbacks.js';
+import { guarded, reportUncaught } from './callbacks.js';
 import type { SwarmClientError } from './client.error.js';
 import type {
   ClientStatus,
@@ -86,7 +86,7 @@ export function useSeat<A extends TicketApi>(
   );
   // `close()` comes before the render that has the next user's `initial`. The seat is still waiting for its ticket.
   useEffect(() => {
-    if (restarts > 0) seat.current?.update(latest());
+    if (restarts > 0) guarded(() => seat.current?.update(latest()));
   }, [restarts]);
   return useCallback((data) => {
     seat.current?.update(data);

@@ -66,9 +66,7 @@ export class Session {
    * The subject before `client.close()`, or an empty string for any, while only hooks that started over use this session.
    * The logout may still be on its way, and the next user must not inherit a ticket.
    */
-  formerSubject: Promise<string> | string | undefined;
-  /** Resolves to the `formerSubject` for a successor, if this session ends while its first ticket is on its way. */
-  fetchedSubject: Promise<string> | undefined;
+  formerSubject: string | undefined;
   /** The value of the last `opened` notice, by which a gateway recognizes a full cluster restart. */
   private since: unknown;
   private isRouteFailing = false;
@@ -234,19 +232,16 @@ export class Session {
   }
 
   private async fetch(failures: number): Promise<void> {
-    const fetching = fetchTicket(this.url, this.parts.options);
-    this.fetchedSubject = fetching.then(subjectOf);
-    const result = await fetching;
-    const former = this.formerSubject && (await this.formerSubject);
+    const result = await fetchTicket(this.url, this.parts.options);
     if (this.isEnded) return;
     this.isRouteFailing = typeof result !== 'string';
     if (typeof result !== 'string') return this.fetchFailed(result, failures);
     if (this.formerSubject === undefined) this.parts.authorized();
-    else if (result.startsWith(former!)) return this.end();
+    else if (result.startsWith(this.formerSubject)) return this.end();
     this.formerSubject = undefined;
     this.isFetching = false;
     this.parts.report();
-    const subject = subjectOf(result);
+    const [subject] = result.split('.');
     const hasChanged = subject !== (this.subject ?? subject);
     this.subject = subject;
     this.ticket = result;
@@ -324,12 +319,6 @@ export class Session {
     if (this.requests.size === 0 && !this.isEnded) this.idleTimer = setTimeout(() => this.end(), IDLE_MS);
     return true;
   }
-}
-
-/** After a refusal, the result is a prefix of no ticket. After any other failure, it's a prefix of all. */
-function subjectOf(result: string | TicketFailure): string {
-  if (typeof result === 'string') return result.split('.')[0]!;
-  return result.reason === 'refused' ? '.' : '';
 }
 
 /** True if the text has more than `maxBytes` in UTF-8. */

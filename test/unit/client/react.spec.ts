@@ -171,18 +171,12 @@ describe("the next user's seat", () => {
   });
 });
 
-it.each([
-  ['continues after a refusal', reply(401, {}), 1],
-  ["continues after another user's ticket", reply(201, { ticket: 'ben.1' }), 1],
-  ["stops after the same user's ticket", reply(201, { ticket: 'ann.0' }), 0],
-  ['stops after a server error', reply(500, {}), 0],
-])('if close() comes before the first response, a hook %s', async (_, response, connections) => {
+it("doesn't delay the next user's requests behind a hook's first ticket", async () => {
   const { client, room, route, sockets } = fakeGateway();
-  let respond!: () => void;
-  route.mockReturnValueOnce(new Promise((resolve) => (respond = () => resolve(response))));
+  route.mockReturnValueOnce(new Promise(() => {}));
   await render(() => useLive(room.live('inbox')));
   await act(async () => client.close());
-  respond();
-  await act(() => advance(10));
-  expect(sockets).toHaveLength(connections);
+  expect(sockets).toHaveLength(0);
+  await act(async () => room.cast('say'));
+  expect(sockets).toHaveLength(1);
 });
