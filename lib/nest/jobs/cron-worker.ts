@@ -47,10 +47,8 @@ export interface CronWaker {
 
 interface CurrentRun {
   record: CronRun;
-  /** The monotonic time when the run started. */
-  readonly startedAt: number;
-  /** True once the run's record is saved. Until then, the run can be withdrawn. */
-  isClaimed: boolean;
+  /** The monotonic time when the run's record was saved. Until then, the run can be withdrawn, and skips no due times. */
+  startedAt?: number;
 }
 
 export class CronWorker {
@@ -188,20 +186,17 @@ export class CronWorker {
     const tenure = node.beginTenure(job.type, context);
     const crashes = crashesOf(runs, due);
     const record = { due, startedAt: node.wallClock(), node: context.node, tookMs: null };
-    const current: CurrentRun = {
-      record: crashes > 0 ? { ...record, crashes } : record,
-      startedAt: node.now(),
-      isClaimed: false,
-    };
+    const current: CurrentRun = { record: crashes > 0 ? { ...record, crashes } : record };
     this.current = current;
     this.decided = decidedWithRun;
     this.runs = [...runs.slice(1 - RECORDED_RUNS), current.record];
     this.again = undefined;
     // Save the run before calling the method. Otherwise, another node would repeat it after a crash.
     this.claim = this.isSaved(due, tenure.signal);
-    current.isClaimed = await this.claim;
-    if (current.isClaimed) this.finish(current, await this.callMethod(current, tenure));
-    else Object.assign(this, { decided, runs, again });
+    if (await this.claim) {
+      current.startedAt = node.now();
+      this.finish(current, await this.callMethod(current, tenure));
+    } else Object.assign(this, { decided, runs, again });
     this.current = undefined;
     await this.trySave();
     tenure.end();
@@ -279,7 +274,7 @@ export class CronWorker {
     const isInterrupted = abortedBy === 'node' && (job.rerun || thrown !== undefined);
     const interruption = 'its node left or lost its lease during the run';
     const error = timeout ?? (isInterrupted ? interruption : thrown);
-    const tookMs = Math.round(node.now() - current.startedAt);
+    const tookMs = Math.round(node.now() - current.startedAt!);
     this.update(current, { tookMs, ...(error !== undefined && { error }) });
     this.skipDueTimes(current);
     if (!isInterrupted) this.waker.report(current.record);
@@ -296,8 +291,8 @@ export class CronWorker {
    * Reports a missed run for each scheduled time that passed while the current run was in progress. If the
    * current run started late, its duration is counted from its scheduled time, so that the job can catch up.
    */
-  private skipDueTimes({ record: { due }, startedAt, isClaimed }: CurrentRun): void {
-    if (!isClaimed) return;
+  private skipDueTimes({ record: { due }, startedAt }: CurrentRun): void {
+    if (startedAt === undefined) return;
     const until = due + this.node.now() - startedAt;
     for (const time of dueTimesBetween(this.job.schedule, this.decided, until)) {
       this.decided = time;

@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import { seededRandom } from '../../../../lib/common/runtime/virtual-runtime.js';
+import type { StoreBackend } from '../../../../lib/stores/backend/store-backend.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
 import type { JobView } from '../../../../lib/dashboard/swarm-view.interface.js';
 import type { ShownJob } from '../../../../lib/nest/jobs/job-client.js';
@@ -181,6 +182,20 @@ describe('a run in progress', () => {
     await job.until(() => job.runs.length === 2);
     expect(job.runs[1]!.node).not.toBe(host.key);
   });
+});
+
+it('catches up on the due times that pass while a run waits for the store', async () => {
+  const store = memoryStore() as StoreBackend;
+  const job = new JobSwarm({ hasStore: true, boot: { store } });
+  await job.form(1);
+  await job.advance(2.5 * SECOND);
+  const save = store.save.bind(store);
+  vi.spyOn(store, 'save').mockImplementationOnce(async (...args) => {
+    await job.advanceInRun(3.5 * SECOND);
+    return save(...args);
+  });
+  await job.advance(6 * SECOND);
+  expect([secondsOf(job.runs), job.missed]).toEqual([upTo(8), []]);
 });
 
 it('lets a run on the last node finish during shutdown, and saves its outcome', async () => {
