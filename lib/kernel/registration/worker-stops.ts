@@ -187,9 +187,11 @@ export class WorkerStops {
     const { promise, resolve } = promiseWithResolvers<void>();
     this.endings.set(row, promise);
     const commit = this.commitOf(row, ending);
-    // `WorkerNotFoundError` would expose an ending that the store can still refuse.
-    if (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)) rows.transition(row, 'delete');
-    const isStale = cause === 'elsewhere' || (reason === 'failed' && this.isInStore(row));
+    const staysStored = reason === 'failed' && this.isInStore(row);
+    // `WorkerNotFoundError` would be wrong, or expose an ending that the store can still refuse.
+    if (staysStored || (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)))
+      rows.transition(row, 'delete');
+    const isStale = cause === 'elsewhere' || staysStored;
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
     if (isReplaced) host.abandonHandlers(row.name);
     if (!this.hasSuccessor(row)) rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));

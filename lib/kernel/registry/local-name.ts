@@ -23,7 +23,7 @@ export type NamePhase =
   | 'ending'
   /** Like `ending`, but another local registration is taking over the name. */
   | 'beingReplaced'
-  /** The worker has stopped, and its ending is being committed. Messages wait for the name to be free. */
+  /** The worker has stopped, and its ending is being committed or leaves it in the store. Messages wait for the name to be free. */
   | 'deleting'
   /** The row was removed or replaced. */
   | 'gone';
