@@ -4,7 +4,7 @@ import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 const MAX_RECORDS = 10_000;
-/** It's saved, so it omits the database's message, which can quote the rejected data. */
+/** The failure's reason. It's saved, so it omits the database's message, which can quote the rejected data. */
 export const REJECTED = "the database keeps rejecting its changes; see the node's log";
 
 /**
@@ -13,7 +13,7 @@ export const REJECTED = "the database keeps rejecting its changes; see the node'
  * @param id identifies a task, or an occurrence of a reminder
  * @param change identifies a task's change across its runs
  */
-export function changeUnsaved({ name, hosted, durable }: OwningActivation, id: string, change = ''): void {
+export function countIfRejected({ name, hosted, durable }: OwningActivation, id: string, change = ''): void {
   if (!durable?.isInvalid) return;
   const key = `${name}\n${id}`;
   const { earlier, latest = new Map<string, number>() } = hosted.rejections?.get(key) ?? {};

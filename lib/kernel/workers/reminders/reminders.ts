@@ -16,7 +16,7 @@ import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message, type Turn } from '../mailbox/message.js';
 import { countCrashes } from './crash-count.js';
 import { correctedReminder } from './misdated-reminder.js';
-import { changeUnsaved, REJECTED, takeFailures } from './rejected-attempts.js';
+import { countIfRejected, REJECTED, takeFailures } from './rejected-attempts.js';
 import {
   afterCrash,
   afterFailure,
@@ -364,9 +364,9 @@ export class Reminders implements Turn {
     this.unsaved(this.taken.keys());
   }
 
-  /** Called with the reminders whose attempts the activation has stopped without saving. */
+  /** Called if the activation stops before these reminders' attempts are saved. */
   unsaved(attempted: Iterable<SavedReminder>): void {
-    for (const reminder of attempted) changeUnsaved(this.owner, occurrenceIdOf(reminder));
+    for (const reminder of attempted) countIfRejected(this.owner, occurrenceIdOf(reminder));
   }
 
   /**
