@@ -11,6 +11,7 @@ import {
   type SqliteStatement,
 } from './sqlite-client.js';
 import { SqliteEntries } from './sqlite-entries.js';
+import { fileCheckOf } from './sqlite-file.js';
 import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
@@ -102,6 +103,7 @@ const SHORT_MS = 2;
 class SqliteBackend extends StoreBackend {
   readonly database = 'SQLite';
   private readonly creation: TableCreation;
+  private assertSameFile: (() => void) | undefined;
   private statements: Statements | undefined;
   private entryTable: SqliteEntries | undefined;
   /**
@@ -273,6 +275,7 @@ class SqliteBackend extends StoreBackend {
   ): Promise<R[]> {
     // Loop, because another of this process's transactions may run first and start a new wait.
     while (this.yielding) await this.yielding;
+    (this.assertSameFile ??= fileCheckOf(this.client))();
     const statements = this.prepared();
     // Take the write lock up front. A transaction that starts with a read can't wait to upgrade its lock.
     this.client.exec('begin immediate');

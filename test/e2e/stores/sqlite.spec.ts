@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -143,6 +143,20 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     clearInterval(others);
     const transaction = ['begin immediate', 'commit', 'free'];
     expect(steps.slice(0, 8)).toEqual([...transaction, ...transaction, ...transaction].slice(0, 8));
+    database.close();
+  });
+
+  it.each(['missing', 'replaced'])("doesn't acknowledge a save while the file is %s", async (how) => {
+    const file = join(folder, `${how}.db`);
+    const database = await openSqlite(file);
+    const node = nodeStore(sqliteStore(database));
+    await node.claim([firstClaim('cart')], TIMEOUT_MS);
+    renameSync(file, `${file}.old`);
+    if (how === 'replaced') copyFileSync(`${file}.old`, file);
+    const save = { name: 'cart', fence: 1, node: 'a', revision: 1, state: encoded('kept') };
+    await expect(node.save([save], TIMEOUT_MS)).rejects.toThrow('its file was deleted, moved, or replaced');
+    renameSync(`${file}.old`, file);
+    expect(await node.save([save], TIMEOUT_MS)).toEqual([{ isDone: true }]);
     database.close();
   });
 
