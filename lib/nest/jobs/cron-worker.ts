@@ -134,14 +134,14 @@ export class CronWorker {
 
   private startDueRun(): Promise<void> | undefined {
     const { node, job } = this;
-    if (this.current) this.skipDueTimes(this.current);
-    // The run in progress may belong to an earlier activation on this node. That activation wakes the job
-    // when the run finishes.
-    if (node.isRunning(job.type)) return undefined;
+    if (this.current) return void this.skipDueTimes(this.current);
     // If a short jump of the clock moved `decided`, runs would be repeated afterward.
     const { earliest: now, latest } = node.timeBounds();
     if (now < latest && !this.isBackingOff) void this.wakeAfter(RECHECK_MS);
     this.adoptSchedule(now);
+    // The run in progress may belong to an earlier activation on this node. That activation wakes the job
+    // when the run finishes.
+    if (node.isRunning(job.type)) return void this.skipLateTimes(now);
     this.closeLostRun(now);
     if (this.again !== undefined) return this.rerun(this.again, now);
     if (this.decided - latest > MAX_CLOCK_ERROR_MS) {
@@ -292,11 +292,20 @@ export class CronWorker {
    * current run started late, its duration is counted from its scheduled time, so that the job can catch up.
    */
   private skipDueTimes({ record: { due }, startedAt }: CurrentRun): void {
-    if (startedAt === undefined) return;
+    // Without the lease, another node may have started those runs.
+    if (startedAt === undefined || !mayAct()) return;
     const until = due + this.node.now() - startedAt;
     for (const time of dueTimesBetween(this.job.schedule, this.decided, until)) {
       this.decided = time;
       this.miss(time, `the run due at ${new Date(due).toISOString()} was still in progress`);
+    }
+  }
+
+  /** Reports the runs that a hung method has delayed beyond `lateMs`. */
+  private skipLateTimes(now: number): void {
+    for (const time of nextDue({ ...this.job, decided: this.decided, now, upSince: 0 }).missed) {
+      this.decided = time;
+      this.miss(time, 'an earlier run was still in progress');
     }
   }
 
@@ -327,5 +336,14 @@ export class CronWorker {
 
   private miss(due: number, reason: string): void {
     this.node.runMissed(this.job.name, due, reason);
+  }
+}
+
+function mayAct(): boolean {
+  try {
+    assertMayAct('change');
+    return true;
+  } catch {
+    return false;
   }
 }

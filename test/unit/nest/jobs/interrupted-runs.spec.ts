@@ -106,6 +106,41 @@ it("reports that the outcome of a silent node's run is unknown", async () => {
   expect(job.missed[0]!.reason).toMatch(/^its outcome is unknown, because .* went silent/);
 });
 
+describe('a node that was fenced during a run', () => {
+  async function afterPause(firstRun: (tick: SwarmTick) => unknown): Promise<JobSwarm> {
+    let runs = 0;
+    const job = await duringFirstRun({
+      ...SETUPS[2]![1](),
+      expression: '*/5 * * * * *',
+      rerun: false,
+      lateMs: 10 * SECOND,
+      work: (tick) => runs++ === 0 && firstRun(tick),
+    });
+    const host = job.host();
+    job.pause(host);
+    await job.advance(21 * SECOND);
+    job.resume(host);
+    await job.advance(60 * SECOND);
+    expect(job.host()).toBe(host);
+    return job;
+  }
+
+  it("doesn't report another node's runs as missed", async () => {
+    const { runs, missed } = await afterPause(({ signal }) => once(signal, 'abort'));
+    expect(missed.map(({ due }) => due)).toEqual([runs[0]!.due]);
+  });
+
+  it('reports the runs that its hung method prevents', async () => {
+    const { runs, missed } = await afterPause(never);
+    expect(missed.slice(1, 6)).toMatchObject(
+      [5, 10, 15, 20, 25].map((seconds) => ({
+        due: runs.at(-1)!.due + seconds * SECOND,
+        reason: 'an earlier run was still in progress',
+      })),
+    );
+  });
+});
+
 it('counts crashes across full cluster restarts', async () => {
   const job = await duringFirstRun(
     { hasStore: true, boot: { store: memoryStore() }, lateMs: 600 * SECOND, work: never },
