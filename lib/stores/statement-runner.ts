@@ -113,7 +113,7 @@ export class StatementRunner {
       start: () => {
         this.running++;
         const startedAt = runtime.now();
-        this.context.runInAsyncScope(this.wrap<R>, undefined, statement).then(
+        this.send(statement).then(
           (result) => {
             this.replied();
             settled();
@@ -141,6 +141,15 @@ export class StatementRunner {
     deadlines.set(timeout, deadline, runtime.now());
     this.queue.add(queued);
     this.startQueued();
+  }
+
+  /** A synchronous error would keep the statement's slot, or crash the process if another statement's reply had started it. */
+  private send<R>(statement: () => Promise<R>): Promise<R> {
+    try {
+      return this.context.runInAsyncScope(this.wrap<R>, undefined, statement);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   private replied(): void {

@@ -52,3 +52,13 @@ it.each(['PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED', 'AUTH_SWITCH_PLUGIN_ERROR'])(
     expect(refusal?.message).toContain('check the user and the password');
   },
 );
+
+it('keeps running statements after some have thrown synchronously', async () => {
+  const backend = postgresStore({ query: refuse }) as StoreBackend;
+  const runner = new StatementRunner(backend, new VirtualRuntime(new VirtualScheduler(() => 0.5)));
+  const fail = (): never => {
+    throw new Error('closed');
+  };
+  for (let count = 0; count < 50; count++) await expect(runner.run(fail, 5_000)).rejects.toThrow('closed');
+  expect(await runner.run(async () => 'rows', 5_000)).toBe('rows');
+});
