@@ -270,7 +270,7 @@ export class GroupChanges {
       async (error: unknown) => {
         logger.debug(`Failed ${what}: ${messageOf(error)}`);
         if (runtime.now() + RECHECK_MS >= deadline)
-          throw new OperationTimeoutError(what, timeoutMs, durability.storeFailureOf(name));
+          throw new OperationTimeoutError(what, timeoutMs, durability.lastStoreErrorOf(name));
         await jitteredDelay(this.parts, RECHECK_MS / 2);
         return false;
       },

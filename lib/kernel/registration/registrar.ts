@@ -485,7 +485,7 @@ export class Registrar {
         new OperationTimeoutError(
           `saving the state of "${name}"`,
           timeoutMs,
-          this.parts.durability.storeFailureOf(name),
+          this.parts.durability.lastStoreErrorOf(name),
         ),
       );
     });

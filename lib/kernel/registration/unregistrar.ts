@@ -431,7 +431,7 @@ export class Unregistrar {
           new OperationTimeoutError(
             `unregistering "${name}"`,
             timeoutMs,
-            durability.storeFailureOf(name) ?? (host.deferredEndingOf(name) && RELAYS_HINT),
+            durability.lastStoreErrorOf(name) ?? (host.deferredEndingOf(name) && RELAYS_HINT),
           ),
         ),
       );

@@ -112,6 +112,42 @@ class Deployment {
   }
 }
 
+describe('a full disk that fails only some saves', () => {
+  async function callWhileOthersSave() {
+    const deployment = await Deployment.of(1, undefined, ['large', 'small']);
+    const { swarm, first } = deployment;
+    swarm.database.rejects = ({ name }) => {
+      if (name === 'large') throw new Error('the disk is full');
+      return false;
+    };
+    const errors: string[] = [];
+    for (let calls = 0; calls < 50; calls++) {
+      first.kernel
+        .call('large', { pattern: 'add', data: 1, timeoutMs: 1_000, chain: [] })
+        .catch(({ message }) => errors.push(message));
+      await swarm.advance(200);
+      await deployment.add(1, ['small']);
+    }
+    return { deployment, errors };
+  }
+
+  it('names the cause in each timeout', async () => {
+    const { errors } = await callWhileOthersSave();
+    expect(errors.length).toBeGreaterThan(40);
+    expect(errors.filter((message) => !message.includes('the disk is full'))).toEqual([]);
+  });
+
+  it('logs one short outage, and another once it lasts', async () => {
+    const { deployment } = await callWhileOthersSave();
+    const lines = () =>
+      [/is unavailable: .*Until/, /has recovered/].map((line) => deployment.logged(line).length);
+    expect(deployment.emitted('store-recovered').length).toBeGreaterThan(5);
+    expect(lines()).toEqual([1, 1]);
+    await deployment.swarm.advance(8_000);
+    expect(lines()).toEqual([2, 1]);
+  });
+});
+
 describe('a node that has never reached its store', () => {
   it.each<[string, DistributionStrategy | undefined]>([
     ['ring()', undefined],

@@ -7,6 +7,7 @@ import { jitteredDelay, backoffMs } from '../../../common/runtime/backoff.js';
 import { Deadlines, DeadlineTask } from '../../../common/runtime/deadlines.js';
 import { PromiseQueue } from '../../../common/runtime/promise-queue.js';
 import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import { WarningThrottle } from '../../../common/runtime/warning-throttle.js';
 import {
   type ClaimRequest,
   type ClaimResult,
@@ -101,14 +102,13 @@ export class StoreConnection implements StoreStatus {
   /** Pages of entries take turns in these, so that many starting workers can't crowd out saves. */
   private readonly pageQueues = [new PromiseQueue(), new PromiseQueue()];
   private pageCount = 0;
-  /**
-   * Errors caused by a single database row, by worker name. Each is cleared when a request for that name
-   * succeeds.
-   */
-  private readonly rowFailures = new Map<string, string>();
+  /** The latest error of each worker name, until a request for that name succeeds. */
+  private readonly rowFailures = new Map<string, { readonly message: string; readonly isOutage: boolean }>();
   /** When each kind of statement was first found too large since its last success. */
   private readonly shrunkAt = { claim: Infinity, save: Infinity, remove: Infinity, find: Infinity };
   private readonly deadlines: Deadlines;
+  private readonly outageWarnings = new WarningThrottle();
+  private isOutageLogged = false;
   private isProbing = false;
   private recoveredAt = -Infinity;
   /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
@@ -308,7 +308,16 @@ export class StoreConnection implements StoreStatus {
 
   /** Returns the database's error message if requests for this name are failing. */
   failureOf(name: string): string | undefined {
-    return this.outage ?? this.rowFailures.get(name);
+    const failure = this.rowFailures.get(name);
+    return this.outage ?? (failure?.isOutage ? undefined : failure?.message);
+  }
+
+  /**
+   * Like `failureOf`, but outlasts an outage. Any save ends that, even if this worker's keep failing, as large ones do on a full disk.
+   * Use it only in messages, because the next attempt may succeed.
+   */
+  lastErrorOf(name: string): string | undefined {
+    return this.outage ?? this.rowFailures.get(name)?.message;
   }
 
   /** Waits before retrying a request that has failed `failures` times before. */
@@ -338,10 +347,16 @@ export class StoreConnection implements StoreStatus {
     provesAvailability = (): boolean => false,
   ): StoreRequests<Q, R> {
     const sendObserved = async (requests: readonly Q[]): Promise<Array<StoreOutcome<R>>> => {
-      const outcomes = await this.observed(operation, send(requests), queue);
+      let outcomes: Array<StoreOutcome<R>>;
+      try {
+        outcomes = await this.observed(operation, send(requests), queue);
+      } catch (error) {
+        if (this.outage !== undefined && !kind.isRead)
+          for (const { name } of requests) this.noteFailure(name, this.outage, true);
+        throw error;
+      }
       for (const [index, outcome] of outcomes.entries()) {
-        if (outcome instanceof StoreError)
-          keepLatest(this.rowFailures, requests[index]!.name, outcome.message, MAX_ROW_FAILURES);
+        if (outcome instanceof StoreError) this.noteFailure(requests[index]!.name, outcome.message, false);
         else if (this.rowFailures.size > 0) this.rowFailures.delete(requests[index]!.name);
       }
       if (provesAvailability()) this.becameAvailable();
@@ -350,6 +365,10 @@ export class StoreConnection implements StoreStatus {
     const isUnavailable = (): boolean => this.outage !== undefined;
     const queue = new StoreRequests(this.parts.runtime, sendObserved, { ...kind, isUnavailable });
     return queue;
+  }
+
+  private noteFailure(name: string, message: string, isOutage: boolean): void {
+    keepLatest(this.rowFailures, name, { message, isOutage }, MAX_ROW_FAILURES);
   }
 
   /** @param queue the statement's queue, which can send a batch again in smaller statements */
@@ -407,14 +426,18 @@ export class StoreConnection implements StoreStatus {
   }
 
   private becameUnavailable(cause: string): void {
-    const { logger, emit, statusChanged } = this.parts;
+    const { runtime, logger, emit, statusChanged } = this.parts;
     const wasAvailable = this.outage === undefined;
     const reason = `${this.store.database} is unavailable: ${cause}`;
     this.outage = reason;
+    // If only some statements fail, each retry starts a short outage.
+    if (!this.isOutageLogged && (this.outageWarnings.allows(reason, runtime.now()) || this.isLost)) {
+      this.isOutageLogged = true;
+      logger.warn(
+        `${reason}. Until it recovers, stored workers can't start here, and calls that change their state wait`,
+      );
+    }
     if (!wasAvailable) return;
-    logger.warn(
-      `${reason}. Until it recovers, stored workers can't start here, and calls that change their state wait`,
-    );
     emit({ type: 'store-unavailable', reason });
     statusChanged();
     void this.probe();
@@ -430,7 +453,8 @@ export class StoreConnection implements StoreStatus {
     this.failingSince = Infinity;
     if (outage !== undefined) {
       this.recoveredAt = this.wroteAt;
-      logger.log(`${this.store.database} has recovered`);
+      if (this.isOutageLogged) logger.log(`${this.store.database} has recovered`);
+      this.isOutageLogged = false;
       emit({ type: 'store-recovered' });
     }
     statusChanged();

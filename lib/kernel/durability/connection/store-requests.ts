@@ -179,9 +179,9 @@ export class StoreRequests<Q extends { readonly name: string }, R> {
         if (kind.stateBytes) limit.statesRead(batch.length, stateBytes, now);
       } catch (error) {
         limit.failed(size);
-        for (const { reject } of batch) reject(error as Error);
+        for (const { name, reject } of batch) reject(errorAbout(name, error as Error));
         if (kind.isUnavailable?.() !== false)
-          this.failUnsent(statement, (request) => errorOfUnsent(error as Error, request.name));
+          this.failUnsent(statement, ({ name }) => errorAbout(name, error as Error));
       }
       this.sent.delete(batch);
       if (this.followers.size > 0) for (const { name } of batch) this.releaseFollower(name);
@@ -253,8 +253,10 @@ export class StoreRequests<Q extends { readonly name: string }, R> {
   }
 }
 
-/** A statement's error lists its own rows, which would confuse the caller of another worker. */
-function errorOfUnsent(error: Error, name: string): Error {
+/** A statement's error lists all its rows, and a caller must not learn the names of other workers. */
+function errorAbout(name: string, error: Error): Error {
   if (!(error instanceof StoreError)) return error;
-  return withoutStack(() => new StoreError(error.database, error.operation, [name], error.cause));
+  return withoutStack(
+    () => new StoreError(error.database, error.operation, [name], error.cause, error.failure),
+  );
 }

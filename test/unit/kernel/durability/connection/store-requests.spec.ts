@@ -108,6 +108,18 @@ it('fails the requests that a failed statement left behind, but not later ones',
   ]);
 });
 
+it("names only a request's own worker if its batch fails", async () => {
+  const { database, add, advance } = queueOf();
+  database.isDown = true;
+  const replies = [add('a'), add('b')];
+  await advance(1_500);
+  expect(database.statements).toEqual(['a,b']);
+  expect(await Promise.all(replies)).toEqual([
+    'the database could not save "a": down',
+    'the database could not save "b": down',
+  ]);
+});
+
 it('repeats only the request whose row was locked', async () => {
   const { database, add, advance } = queueOf();
   database.locked = 'a';
