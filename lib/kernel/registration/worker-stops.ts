@@ -194,7 +194,14 @@ export class WorkerStops {
     const isStale = cause === 'elsewhere' || staysStored;
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
     if (isReplaced) host.abandonHandlers(row.name);
-    if (!this.hasSuccessor(row)) rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
+    // Its own backlog would wake a failed worker immediately, which defeats the restart limit.
+    if (staysStored)
+      rejectMessages(
+        stopped.waiting,
+        () => new NotHandledError(row.node, `"${row.name}" has failed too often`),
+      );
+    else if (!this.hasSuccessor(row))
+      rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
     else if (stopped.waiting.length > 0) reroute(row.name, stopped.waiting);
     const committed = (result: EndingCommit): EndResult => {
       this.endings.delete(row);

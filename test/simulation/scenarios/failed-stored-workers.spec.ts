@@ -63,3 +63,31 @@ it("doesn't let a cast keep waking a worker that fails after each start", async 
   expect(starts).toBeGreaterThan(1);
   expect(starts).toBeLessThan(30);
 });
+
+it("refuses the queued messages, so that a backlog can't keep restarting the worker", async () => {
+  let starts = 0;
+  const notebook = await startNotebook(
+    {
+      isStored: true,
+      supervision,
+      start: () => void starts++,
+      handler: () => ({
+        accepts: 'message',
+        async invoke(_, __, { worker }) {
+          await new Promise<void>((resolve) => notebook.host.runtime.after(100, resolve));
+          worker.fail(new Error('broken'));
+        },
+      }),
+    },
+    { isUnused: true },
+  );
+  const { swarm, host, third, send } = notebook;
+  const events: string[] = [];
+  host.kernel.onEvent(({ type }) => events.push(type));
+  void send('poll');
+  third.kernel.cast(NAME, { pattern: 'poll', data: undefined });
+  const queued = send('poll');
+  await swarm.advance(10_000);
+  expect([starts, await queued]).toEqual([1, 'ERR_SWARM_NODE_UNAVAILABLE']);
+  expect(events).toContain('message-dropped');
+});
