@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -157,6 +157,19 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     await expect(node.save([save], TIMEOUT_MS)).rejects.toThrow('its file was deleted, moved, or replaced');
     renameSync(`${file}.old`, file);
     expect(await node.save([save], TIMEOUT_MS)).toEqual([{ isDone: true }]);
+    database.close();
+  });
+
+  it("keeps saving if the file can't be checked", async () => {
+    const file = join(folder, 'unchecked.db');
+    const database = await openSqlite(file);
+    const node = nodeStore(sqliteStore(database));
+    await firstSave(node, 'first', 1);
+    // A loop fails the check like a missing permission, and also for root.
+    renameSync(file, `${file}.old`);
+    symlinkSync(file, file);
+    await firstSave(node, 'second', 2);
+    expect(await stateOf(node, 'second')).toBe(2);
     database.close();
   });
 
