@@ -160,7 +160,7 @@ export const discovery: Rule = (value) =>
     (item) => isObject(item) && typeof item['name'] === 'string' && typeof item['candidates'] === 'function',
   )
     ? undefined
-    : `must be an array of discovery providers, such as [localMachine(), staticPeers(['127.0.0.1:7946'])], not ${describeValue(value)}`;
+    : `must be an array of discovery providers, such as [localMachine(), staticPeers(['127.0.0.1:7946'])], not ${Array.isArray(value) ? 'an array with other items' : describeValue(value)}`;
 
 export const store: Rule = (value) =>
   value instanceof StateStore

@@ -247,6 +247,7 @@ describe('option validation', () => {
       { node: { labels: { zone: 1 } } },
       'node.labels must be an object with string values',
     ],
+    ['addresses as discovery', { discovery: ['a:1'] }, 'not an array with other items'],
     ['a non-array discovery', { discovery: 'dns' }, 'discovery must be an array of discovery providers'],
     [
       'an uncalled discovery factory',
