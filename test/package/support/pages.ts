@@ -29,12 +29,14 @@ const OTHER_PACKAGES = `
 declare module '@nestjs/bullmq' {
   export function Processor(queue: string, options: { concurrency: number }): ClassDecorator;
   export abstract class WorkerHost {
+    worker: { close(): Promise<void> };
     abstract process(job: import('bullmq').Job): Promise<unknown>;
   }
 }
 declare module 'bullmq' {
   export class Job<T = any> {
     id?: string;
+    timestamp: number;
     data: T;
   }
 }
