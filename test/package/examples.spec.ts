@@ -241,13 +241,19 @@ describe('workers', () => {
 
     await linkAt(0).call('send', 'first');
     await expect.poll(() => received).toEqual(['0: first']);
-    sockets[0]!.destroy();
+    sockets[0]!.end('unread');
     await expect.poll(() => sockets).toHaveLength(2);
     const host = linkAt(0).node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1;
     await cluster.stop(host);
     await linkAt(1 - host).call('send', 'moved');
     await expect.poll(() => received).toEqual(['0: first', '2: moved']);
     await expect.poll(() => sockets[1]!.closed).toBe(true);
+    device.close();
+    const offline = cluster
+      .app(1 - host)
+      .get(SwarmRegistry)
+      .ref('offline', 'DeviceLink', address);
+    await expect(offline.call('send', 'lost')).rejects.toThrow(/ECONNREFUSED|not connected/);
   });
 });
 

@@ -132,13 +132,14 @@ describe.skipIf(whyNoServer('postgres') !== undefined || !hasClients)('the pages
       return response.ok ? response.json() : response.status;
     };
     await pool.query('create table events as select 1 as id, 100 as cents');
-    expect([await buy('1', 'A'), await buy('01', 'B', 'A'), await buy('2', 'A')]).toEqual([
+    expect([await buy('1', 'A1'), await buy('01', 'B1', 'A1'), await buy('2', 'A1')]).toEqual([
       { total: 100 },
       409,
       404,
     ]);
     await pool.query('update events set cents = 150');
-    expect(await buy('1', 'B')).toEqual({ total: 150 });
+    expect(await buy('1', 'a1')).toBe(400);
+    expect(await buy('1', 'B1')).toEqual({ total: 150 });
   });
 
   it('deposits a committed row once, and transfers the money', async () => {
@@ -157,6 +158,8 @@ describe.skipIf(whyNoServer('postgres') !== undefined || !hasClients)('the pages
     await isSent();
     await swarm.call('account:1', 'transfer', { to: 2, cents: 30 });
     await expect(swarm.call('account:1', 'transfer', { to: 2, cents: 71 })).rejects.toThrow('Insufficient');
+    await expect(swarm.call('account:1', 'transfer', { cents: 1 })).rejects.toThrow('Invalid account');
+    await expect(swarm.call('account:1', 'deposit', '5')).rejects.toThrow('Invalid amount');
     const balances = () => Promise.all([1, 2].map((id) => swarm.call(`account:${id}`, 'deposit', 0)));
     await eventually(async () => expect(await balances()).toEqual([70, 30]));
   });
