@@ -313,7 +313,7 @@ export class StoreConnection implements StoreStatus {
   }
 
   /**
-   * Like `failureOf`, but outlasts an outage. Any save ends that, even if this worker's keep failing, as large ones do on a full disk.
+   * Like `failureOf`, but keeps an outage's error until this name's next success. On a full disk, only large saves may keep failing.
    * Use it only in messages, because the next attempt may succeed.
    */
   lastErrorOf(name: string): string | undefined {

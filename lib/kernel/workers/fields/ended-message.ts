@@ -128,6 +128,6 @@ export function unsavedOutcome(
 function unknownOutcome({ name, hosted, endReason }: OwningActivation): NodeUnavailableError {
   const reason = `"${name}" stopped on this node (${endReason}) before its state changes were saved: the message may or may not have been handled`;
   const { services } = hosted.parts;
-  const storeFailure = services.storeFailureOf(name);
+  const storeFailure = services.lastStoreErrorOf(name);
   return new NodeUnavailableError(services.node, storeFailure ? `${reason}. ${storeFailure}` : reason);
 }

@@ -466,7 +466,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
         reject(
           new NodeUnavailableError(
             services.node,
-            `the state of "${name}" was not saved: ${services.storeFailureOf(name) ?? why}`,
+            `the state of "${name}" was not saved: ${services.lastStoreErrorOf(name) ?? why}`,
           ),
         );
       const timedOut = failed(`the save wasn't confirmed within ${saveTimeoutMs} ms`);
