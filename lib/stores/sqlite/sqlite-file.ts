@@ -3,17 +3,32 @@
 import { statSync } from 'node:fs';
 import type { SqliteDatabase } from './sqlite-client.js';
 
-/** Returns a function that throws if the database's path no longer leads to its current file. */
+/** Returns a function that throws if the database's path no longer leads to its current file, or its log is gone. */
 export function fileCheckOf(client: SqliteDatabase): () => void {
   const [main] = client.prepare('pragma database_list').all() as Array<{ readonly file?: string }>;
   const file = main?.file ?? '';
   const opened = inodeOf(file);
   // The database may be in memory or on a server.
   if (typeof opened !== 'number') return () => {};
+  let isLogLost = false;
   return () => {
     if ((inodeOf(file) ?? opened) !== opened)
       throw new Error('its file was deleted, moved, or replaced; stop all nodes, and restore it');
+    // The next process that opens the database creates another log, which this one doesn't write to.
+    isLogLost ||=
+      inodeOf(`${file}-wal`) === 'missing' && opensLog(client) && inodeOf(`${file}-wal`) === 'missing';
+    if (isLogLost)
+      throw new Error(
+        'its -wal file was deleted or moved; stop all nodes gracefully, and check the database',
+      );
   };
+}
+
+/** Returns true in WAL mode. After a switch to that mode, it takes a read to create the log. */
+function opensLog(client: SqliteDatabase): boolean {
+  client.prepare('pragma schema_version').all();
+  const [row] = client.prepare('pragma journal_mode').all() as Array<{ readonly journal_mode?: string }>;
+  return row?.journal_mode === 'wal';
 }
 
 /** Returns `undefined` if the path can't be checked. An open file still works after the process has dropped its privileges. */

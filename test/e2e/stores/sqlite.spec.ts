@@ -160,6 +160,30 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     database.close();
   });
 
+  it("doesn't acknowledge a save after the log is gone, even if another one appears", async () => {
+    const file = join(folder, 'no-log.db');
+    const database = await openSqlite(file);
+    const node = nodeStore(sqliteStore(database));
+    await node.claim([firstClaim('cart')], TIMEOUT_MS);
+    const save = { name: 'cart', fence: 1, node: 'a', revision: 1, state: encoded('kept') };
+    renameSync(`${file}-wal`, `${file}.old`);
+    await expect(node.save([save], TIMEOUT_MS)).rejects.toThrow('its -wal file was deleted or moved');
+    copyFileSync(`${file}.old`, `${file}-wal`);
+    await expect(node.save([save], TIMEOUT_MS)).rejects.toThrow('its -wal file was deleted or moved');
+    database.close();
+  });
+
+  it('keeps saving if the application switches the journal mode', async () => {
+    const database = await openSqlite(join(folder, 'switched.db'));
+    const node = nodeStore(sqliteStore(database));
+    for (const [index, modes] of [[], ['delete'], ['wal'], ['delete', 'wal']].entries()) {
+      for (const mode of modes) database.exec(`pragma journal_mode = ${mode}`);
+      await firstSave(node, `cart${index}`, index);
+      expect(await stateOf(node, `cart${index}`)).toBe(index);
+    }
+    database.close();
+  });
+
   it("keeps saving if the file can't be checked", async () => {
     const file = join(folder, 'unchecked.db');
     const database = await openSqlite(file);
