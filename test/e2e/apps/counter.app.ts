@@ -63,6 +63,10 @@ class AppModule {}
 const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error', 'warn', 'log'] });
 const registry = app.get(SwarmRegistry);
 const cluster = app.get(SwarmCluster);
+const nodeEvents: unknown[] = [];
+cluster.events$.subscribe((event) => {
+  if (event.type.startsWith('node-')) nodeEvents.push(event);
+});
 
 /** Calls a worker, retrying if its node crashes during the call. */
 async function reach(name: string): Promise<void> {
@@ -89,6 +93,7 @@ const operations = {
   reachAll: (prefix: string, count: number) => inParallel(count, 512, (index) => reach(`${prefix}${index}`)),
   ready: (nodes: number) => cluster.ready({ nodes }),
   nodes: () => cluster.nodes().map(({ id, status }) => `${id} ${status}`),
+  nodeEvents: () => nodeEvents,
   count: () => registry.count(),
   hosted: () => [...hosted],
   holdStarts: () => void (heldStarts = new Promise((resolve) => (releaseStarts = resolve))),

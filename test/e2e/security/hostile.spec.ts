@@ -24,11 +24,6 @@ interface Inspected {
 let swarm: AppSwarm;
 let victim: AppProcess;
 const sockets: Socket[] = [];
-/**
- * Stops the membership polling. It's also aborted after a failed test, because it would spin once no process
- * is left.
- */
-let watch = new AbortController();
 const strangers: TestNode[] = [];
 
 beforeEach(async () => {
@@ -37,7 +32,6 @@ beforeEach(async () => {
   await victim.ask('registerMany', 'w', 0, NAMES);
 });
 afterEach(async () => {
-  watch.abort();
   for (const socket of sockets.splice(0)) socket.destroy();
   await Promise.all(strangers.splice(0).map((one) => one.transport.close()));
   await swarm.end();
@@ -89,23 +83,6 @@ async function recordedHandshake(of: TestNode, to: AppProcess): Promise<Buffer> 
   return Buffer.concat(said);
 }
 
-/** Polls every process's member list until `end` is called, and collects all the members seen. */
-function watchMembers(): { end(): Promise<Set<string>> } {
-  const seen = new Set<string>();
-  const { signal } = (watch = new AbortController());
-  const work = (async () => {
-    while (!signal.aborted)
-      for (const nodes of await swarm.all<string[]>('nodes')) for (const id of nodes) seen.add(id);
-  })();
-  return {
-    async end() {
-      watch.abort();
-      await work;
-      return seen;
-    },
-  };
-}
-
 describe('unauthorized connections', () => {
   it('rejects them without affecting membership, calls, or memory use', async () => {
     const random = seededRandom(5);
@@ -115,7 +92,7 @@ describe('unauthorized connections', () => {
     const guesser = await stranger('guesser', 'some other secret');
     await victim.ask('callAll', 'w', NAMES);
     const before = await victim.ask<number>('held');
-    const members = watchMembers();
+    const nodeEvents = await swarm.all('nodeEvents');
 
     const calls = Promise.all(
       Array.from({ length: CALLS / NAMES }, (_, index) =>
@@ -147,8 +124,9 @@ describe('unauthorized connections', () => {
     for (const { opened } of strangers) expect(opened).toEqual([]);
     await calls;
 
-    const seen = await members.end();
-    expect([...seen].sort()).toEqual(swarm.apps.map(({ node }) => `${node} up`).sort());
+    expect(await swarm.all('nodeEvents')).toEqual(nodeEvents);
+    const members = swarm.apps.map(({ node }) => `${node} up`).sort();
+    expect(await swarm.all('nodes')).toEqual(swarm.apps.map(() => members));
     const grown = (await victim.ask<number>('held')) - before;
     expect(grown).toBeLessThan(MAX_GROWTH_BYTES);
     const { transport } = await victim.ask<Inspected>('inspect');

@@ -31,6 +31,7 @@ export const collectionMutations: readonly Mutation[] = [
     name: 'confirms a delta without adding it to its replica',
     promise: INCOMPLETE,
     history: replicated,
+    firstSeed: 2,
     withinSeeds: 5,
     plant: () =>
       replaceMethod<LoggedReplica, Parameters<LoggedReplica['append']>, void>(

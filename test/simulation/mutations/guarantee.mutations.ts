@@ -146,7 +146,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'applies a repeated outbox message',
     promise: /^money/,
     history: historyOf('one', { books: 'yes', latencyMs: '40' }),
-    firstSeed: 16,
+    firstSeed: 26,
     withinSeeds: 60,
     plant: () => misread({ stamp: Infinity }),
   },
@@ -161,7 +161,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'lets an outbox message overtake one that has failed',
     promise: /^money/,
     history: historyOf('one', { books: 'yes', fault: 'powerLoss' }),
-    firstSeed: 7,
+    firstSeed: 22,
     withinSeeds: 40,
     plant: () => misread({ after: 0 }),
   },
@@ -229,6 +229,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'aborts a saga that has committed',
     promise: /^partial/,
     history: historyOf('one', { sagas: 'yes' }),
+    firstSeed: 4,
     withinSeeds: 5,
     plant: () => replaceMethod(TaskField, TaskField.prototype.commit, () => undefined),
   },
@@ -277,6 +278,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: "takes a silent member's names for free after joining",
     promise: /^(lost|stale)/,
     history: historyOf('deploy', { slow: 'old' }),
+    firstSeed: 2,
     withinSeeds: 30,
     plant() {
       ignoreSlowDials();
@@ -291,6 +293,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'keeps an outdated activation that has both handoff hooks',
     promise: /^lost/,
     history: historyOf('one', { fault: 'pause', begin: 'resume', conflict: 'reloads' }),
+    firstSeed: 3,
     withinSeeds: 10,
     plant: () => replaceMethod(RivalStates, RivalStates.prototype['isOutdated'], () => false),
   },
@@ -304,6 +307,7 @@ export const guaranteeMutations: readonly Mutation[] = [
       deletes: 'entries',
       state: 'collection',
     }),
+    firstSeed: 3,
     withinSeeds: 10,
     plant: () => replaceMethod(HandoffHooks, HandoffHooks.prototype['replaceFields'], () => undefined),
   },
@@ -311,6 +315,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'keeps no lineage for a class that has only reminders',
     promise: /^(lost|returned|doubled)/,
     history: historyOf('retry', { fault: 'pause', state: 'reminders', deletes: 'entries' }),
+    firstSeed: 3,
     withinSeeds: 10,
     plant: () =>
       replaceGetter(

@@ -59,6 +59,7 @@ export const handoffMutations: readonly Mutation[] = [
     name: 'gives its workers extra time to stop after the drain deadline',
     promise: /^P7/,
     history: unwilling,
+    firstSeed: 2,
     withinSeeds: 5,
     plant: () =>
       replaceMethod<Drain, [unknown, number], Promise<void>>(

@@ -49,7 +49,7 @@ export const linearizableMutations: readonly Mutation[] = [
     name: 'checks its claims only while in doubt, even with linearizable',
     promise: STALE,
     history: anyFaults,
-    firstSeed: 5,
+    firstSeed: 8,
     withinSeeds: 20,
     plant: () => replaceMethod(ClaimChecks, ClaimChecks.prototype['isLinearizable'], () => false),
   },

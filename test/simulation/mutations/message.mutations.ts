@@ -111,7 +111,7 @@ export const messageMutations: readonly Mutation[] = [
     name: 'waits for the reply to a remote call without a deadline',
     promise: /^P7/,
     history: rough,
-    firstSeed: 3,
+    firstSeed: 5,
     withinSeeds: 4,
     plant: () => replaceMethod(RemoteMessages, RemoteMessages.prototype['messageDue'], () => undefined),
   },
@@ -139,6 +139,7 @@ export const messageMutations: readonly Mutation[] = [
     name: 'handles a message whose caller has timed out',
     promise: /^P7: .* after its caller had given it up/,
     history: crowded,
+    firstSeed: 2,
     withinSeeds: 25,
     plant: () =>
       replaceMethod<Activation, [Message], void>(
@@ -173,6 +174,7 @@ export const messageMutations: readonly Mutation[] = [
     name: "queues messages forwarded from a worker's old host behind newer messages",
     promise: /^order/,
     history: travelling,
+    firstSeed: 10,
     withinSeeds: 20,
     plant: () =>
       replaceMethod<MessageOrder, [string, string | undefined], boolean | undefined>(

@@ -22,7 +22,10 @@ describe('the simulation detects a node that', () => {
       const { violations, story } = await withoutMutation(history, seed);
       expect(violations, `without the mutation, seed ${seed}\n${story.join('\n')}`).toEqual([]);
       const broken = await withMutation(mutation, seed);
-      if (broken.some((violation) => promise.test(violation))) return;
+      if (broken.some((violation) => promise.test(violation))) {
+        if (seed > firstSeed + 2) console.info(`Set firstSeed to ${seed} to make this test faster.`);
+        return;
+      }
       found.push(...broken.map((violation) => `seed ${seed}: ${violation}`));
     }
     const tried = `${withinSeeds} seeds from ${firstSeed} under ${history.name}`;

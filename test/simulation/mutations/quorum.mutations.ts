@@ -34,6 +34,7 @@ export const quorumMutations: readonly Mutation[] = [
     name: 'lets a stale activation send messages',
     promise: /^P2: .* acted under/,
     history: rough,
+    firstSeed: 8,
     withinSeeds: 68,
     plant: () => replaceMethod(Activation, Activation.prototype['assertMayAct'], () => undefined),
   },
@@ -89,7 +90,7 @@ export const quorumMutations: readonly Mutation[] = [
     name: 'takes over workers before a quorum has fenced their node',
     promise: /^P2/,
     history: rough,
-    firstSeed: 54,
+    firstSeed: 58,
     withinSeeds: 37,
     plant: () => plantSmallerQuorum(),
   },
@@ -150,7 +151,7 @@ export const quorumMutations: readonly Mutation[] = [
     name: 'allows more voters than the quorum has seats',
     promise: /^P2/,
     history: rough,
-    firstSeed: 56,
+    firstSeed: 58,
     withinSeeds: 5,
     plant: () =>
       replaceFunction<Parameters<typeof quorum.assignSeats>, quorum.Seats>(

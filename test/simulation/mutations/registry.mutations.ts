@@ -164,6 +164,7 @@ export const registryMutations: readonly Mutation[] = [
     name: "restarts a crashed node's temporary workers",
     promise: /had ended and is back/,
     history: mixed,
+    firstSeed: 5,
     withinSeeds: 20,
     plant: () =>
       replaceGetter<Row, boolean>(
@@ -197,6 +198,7 @@ export const registryMutations: readonly Mutation[] = [
     name: "keeps showing a released row after reading its successor's row",
     promise: /is no member since/,
     history: gentle,
+    firstSeed: 27,
     withinSeeds: 60,
     plant: () => replaceMethod(PeerRows, PeerRows.prototype['rowContested'], () => undefined),
   },

@@ -48,6 +48,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: "calls the loss of a retried call's change certain",
     promise: FALSE_CERTAINTY,
     history: under('bothSidesWrite'),
+    firstSeed: 2,
     withinSeeds: 100,
     plant: () =>
       replaceMethod<EndedMessage, [OwnLineage], void>(
@@ -77,6 +78,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'counts changes that it never acknowledged',
     promise: FALSE_ALARM,
     history: under('pause'),
+    firstSeed: 3,
     withinSeeds: 100,
     plant: () =>
       replaceGetter<OwnLineage, unknown>(
@@ -104,6 +106,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'gives up changes that it has acknowledged',
     promise: LOSS,
     history: under('writesBesideReminder'),
+    firstSeed: 2,
     withinSeeds: 100,
     plant: () => replaceMethod(OwnLineage, OwnLineage.prototype['changeConfirmed'], () => undefined),
   },
@@ -111,7 +114,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'resumes after a stall as soon as its peers have responded to a ping',
     promise: /^P(9|10): at/,
     history: under('pauseDuringDeploy'),
-    firstSeed: 18,
+    firstSeed: 21,
     withinSeeds: 100,
     plant: () =>
       replaceMethod<Stall, [{ awaited: Set<string> }], boolean>(
@@ -124,6 +127,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'acknowledges changes during a stall or a conflict',
     promise: /^P9: at/,
     history: under('pause'),
+    firstSeed: 3,
     withinSeeds: 100,
     plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['isHeld'], () => false),
   },
@@ -138,6 +142,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'says nothing if no peer outlived its stall',
     promise: SILENT_LOSS,
     history: under('crashDuringPause'),
+    firstSeed: 7,
     withinSeeds: 100,
     plant: () =>
       replaceMethod(DuplicateActivations, DuplicateActivations.prototype['reportPeersGone'], () => undefined),
@@ -146,7 +151,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'handles messages while its worker has a rival',
     promise: /^P10: at/,
     history: under('pauseOneOfTwo'),
-    firstSeed: 41,
+    firstSeed: 115,
     withinSeeds: 100,
     plant: () =>
       replaceGetter(
@@ -195,6 +200,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: "supersedes a crashed rival's replicas without comparing them",
     promise: LOSS,
     history: under('crashAtResume'),
+    firstSeed: 5,
     withinSeeds: 100,
     plant: () =>
       replaceMethod(RivalStates, RivalStates.prototype['compareReplicas'], () => Promise.resolve(true)),
@@ -203,6 +209,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: "releases a dead node's replica that the new host has never seen",
     promise: LOSS,
     history: under('crashAtHeal'),
+    firstSeed: 11,
     withinSeeds: 100,
     plant: () => replaceMethod(ReplicaOffers, ReplicaOffers.prototype['offer'], () => false),
   },
@@ -210,6 +217,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'says nothing if a worker restarts without its newest replica',
     promise: SILENT_LOSS,
     history: under('twoCrashes'),
+    firstSeed: 5,
     withinSeeds: 100,
     plant: () => replaceMethod(FoundReplicas, FoundReplicas.prototype['mayLackChangesOf'], () => false),
   },
@@ -217,6 +225,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'trusts the replicas that it had before a stall',
     promise: SILENT_LOSS,
     history: under('crashDuringPause'),
+    firstSeed: 7,
     withinSeeds: 100,
     plant: () => replaceMethod(Stall, Stall.prototype['hasMissed'], () => false),
   },

@@ -45,6 +45,7 @@ export const startMutations: readonly Mutation[] = [
     name: "starts alone even though running nodes respond but can't link to it",
     promise: /^P1/,
     history: unreachable,
+    firstSeed: 4,
     withinSeeds: 8,
     plant: () =>
       replaceGetter(
@@ -173,7 +174,7 @@ export const startMutations: readonly Mutation[] = [
     name: 'mistakes a new process for its predecessor with the same ID',
     promise: /^P[146]/,
     history: gentle,
-    firstSeed: 6,
+    firstSeed: 8,
     withinSeeds: 4,
     plant() {
       const first = new Map<string, number>();
@@ -237,6 +238,7 @@ export const startMutations: readonly Mutation[] = [
     name: "stops a name's current worker before its peers know which node is taking over",
     promise: /^P5/,
     history: reconnecting,
+    firstSeed: 3,
     withinSeeds: 40,
     plant: () =>
       replaceMethod(Replacement, Replacement.prototype['awaitClaimReplicated'], () => Promise.resolve()),

@@ -48,6 +48,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'replies immediately if a handler only read the state',
     promise: /^P9: at/,
     history: dying,
+    firstSeed: 16,
     withinSeeds: 40,
     plant() {
       const revisions = new WeakMap<DurableState, number>();
@@ -109,7 +110,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'releases replicas before the next activation has saved its state',
     promise: /^P9: at/,
     history: dyingHeirs,
-    firstSeed: 240,
+    firstSeed: 261,
     withinSeeds: 200,
     plant: () =>
       replaceGetter<Row, boolean>(

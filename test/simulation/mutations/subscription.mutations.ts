@@ -114,6 +114,7 @@ export const subscriptionMutations: readonly Mutation[] = [
     name: "includes an unfinished handler's items in an output's snapshot",
     promise: LOST,
     history: outputsUnder('replicas under ring()', 'breakLinks'),
+    firstSeed: 4,
     withinSeeds: 10,
     plant: () =>
       replaceMethod(Topics, Topics.prototype['follow'], (topics: Topics, original, ...args: unknown[]) => {
@@ -132,6 +133,7 @@ export const subscriptionMutations: readonly Mutation[] = [
     name: 'continues an output with the items of another history',
     promise: OUT_OF_ORDER,
     history: outputsUnder('partitions under ring()', 'partition'),
+    firstSeed: 4,
     withinSeeds: 10,
     plant: () =>
       beforeSnapshot((follower, batches) => (follower['lastId'] = batches[follower['count'] - 1]?.id)),

@@ -41,6 +41,7 @@ export const taskMutations: readonly Mutation[] = [
     name: 'starts a step before the last result is saved',
     promise: /^P14\.1: .* unsaved result/,
     history: crashes,
+    firstSeed: 3,
     withinSeeds: 20,
     plant: () =>
       replaceMethod<TaskTurn, [TaskRun, SavedTask, (() => void)?], void>(
@@ -56,6 +57,7 @@ export const taskMutations: readonly Mutation[] = [
     name: "loses a step's saved result",
     promise: /^P14\.2: .* ran after its task had continued/,
     history: crashes,
+    firstSeed: 8,
     withinSeeds: 20,
     plant: () => forgetLast('step'),
   },
