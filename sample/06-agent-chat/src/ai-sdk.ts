@@ -37,7 +37,10 @@ export const chunks = {
   result: ({ toolCallId }: ToolCall, output: unknown): Chunk => ({
     type: 'tool-output-available',
     toolCallId,
-    output,
+    // The SDK rejects a history with anything but JSON, such as a row's Date.
+    output: JSON.parse(
+      JSON.stringify(output, (_, value) => (typeof value === 'bigint' ? `${value}` : value)) ?? 'null',
+    ),
   }),
   /** Has no details, because the browser gets it too. */
   failed: ({ toolCallId }: ToolCall): Chunk => ({

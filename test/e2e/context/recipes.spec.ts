@@ -155,6 +155,7 @@ describe('Sentry', () => {
     const event = {
       exception: { values: [{ type: 'RangeError', value: 'out of stock' }] },
       user: { id: 'grace' },
+      breadcrumbs: [{ message: 'handler', data: { hasSpan: example === 'spans' } }],
       // With inheritAppConfig, Sentry's filter captures the error before onError does.
       contexts: { trace: { trace_id: trace }, ...(example === 'recipe' && { worker: { kind: 'cast' } }) },
     };

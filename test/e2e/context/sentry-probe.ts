@@ -1,6 +1,7 @@
 // An application around the Sentry recipe in docs/recipes/sentry.md. It uses the real SDK, but events stay in memory.
 const INSTRUMENT = `
 import * as Sentry from '@sentry/nestjs';
+import { beforeBreadcrumb } from './sentry/before-breadcrumb.js';
 
 export const events: Sentry.Event[] = [];
 export const warnings: unknown[] = [];
@@ -14,6 +15,7 @@ Sentry.init({
     },
     flush: async () => true,
   }),
+  beforeBreadcrumb,
   tracesSampleRate: 1,
   enableOpenTelemetrySetup: process.env.EXAMPLE === 'spans',
   defaultIntegrations: false,
@@ -44,6 +46,10 @@ const scope = () => ({
 
 @SwarmWorker()
 class Order {
+  onWorkerStart() {
+    Sentry.addBreadcrumb({ message: 'hook' });
+  }
+
   @MessagePattern('place')
   place() {
     const found = scope();
@@ -59,6 +65,7 @@ class Order {
   @MessagePattern('fail')
   fail() {
     Sentry.setUser({ id: 'grace' });
+    Sentry.addBreadcrumb({ message: 'handler', data: { hasSpan: Sentry.getActiveSpan()?.isRecording() === true } });
     throw new RangeError('out of stock');
   }
 }

@@ -236,6 +236,25 @@ describe('the example of an agent', () => {
     ]);
   });
 
+  it('tells the model what became of each tool in a stopped answer', async () => {
+    const calls = ['sent', 'denied', 'waiting'].map((id) => ({ id, tool: 'sendEmail', input: null }));
+    const generate = vi.fn(({ length }: Array<{ text: string }>) => ({
+      tokens: Readable.from([]),
+      reply: async () => ({ text: '', calls: length === 1 ? calls : [] }),
+    }));
+    const worker = await start({ generate, run: async () => 'Sent' });
+    await worker.ref.call('ask', 'mail them');
+    await follow(worker, 4);
+    await worker.ref.call('decide', { id: 'sent', isApproved: true });
+    await worker.ref.call('decide', { id: 'denied', isApproved: 'false' });
+    await worker.advance(MINUTE, { timeoutMs: PATIENCE_MS });
+    await worker.ref.call('stop');
+    await worker.ref.call('ask', 'go on');
+    await follow(worker);
+    const texts = generate.mock.lastCall?.[0].slice(2).map(({ text }) => text);
+    expect(texts).toEqual(['Sent', 'Not approved', 'Stopped, but may have run', 'go on']);
+  });
+
   it('starts a model call over after a crash, and stops it', async () => {
     const signals: AbortSignal[] = [];
     async function* tokens(signal: AbortSignal) {

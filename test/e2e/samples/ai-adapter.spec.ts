@@ -41,7 +41,7 @@ describe.each([
     const Agent = await load('src/agent/agent.service.js', 'Agent');
     const List = await load('src/conversations/conversation-list.worker.js', 'ConversationListWorker');
     const Chat = await load<Type<unknown>>('src/conversations/conversation.worker.js', 'ConversationWorker');
-    const run = vi.fn(async (_call: object) => 'Sunny');
+    const run = vi.fn(async (_call: object) => ({ sky: 'Sunny', at: new Date(0), station: 7n }));
     const useValue = Object.assign(new Agent(), { model: create({ baseURL, apiKey: 'mock' })(modelId), run });
     const chat = await createTestWorker(Chat, {
       providers: [List, { provide: Agent, useValue }],
@@ -83,6 +83,12 @@ describe.each([
     expect(await after(0)).toEqual(['Sunny.', 'done']);
     expect(requests[1]).toContain('Invalid input for tool getWeather');
     expect(run.mock.calls.map(([call]) => call)).toMatchObject([{ input: { city: 'Oslo' } }]);
+  });
+
+  it("sends a tool's result as JSON", async () => {
+    const { after, requests } = await asked({ args: '{"city":"Oslo"}' }, { text: 'Sunny.' });
+    expect(await after(0)).toEqual(['Sunny.', 'done']);
+    expect(requests[1]).toContain('1970-01-01T00:00:00.000Z');
   });
 
   it('sends the text of a stopped answer, but none of its items', async () => {
