@@ -10,17 +10,18 @@ export function fileCheckOf(client: SqliteDatabase): () => void {
   const opened = inodeOf(file);
   // The database may be in memory or on a server.
   if (typeof opened !== 'number') return () => {};
+  const lacksLog = (): boolean => inodeOf(`${file}-wal`) === 'missing';
+  // Never reset, because the next process creates another log, which this one doesn't write to.
   let isLogLost = false;
   return () => {
     if ((inodeOf(file) ?? opened) !== opened)
       throw new Error('its file was deleted, moved, or replaced; stop all nodes, and restore it');
-    // The next process that opens the database creates another log, which this one doesn't write to.
-    isLogLost ||=
-      inodeOf(`${file}-wal`) === 'missing' && opensLog(client) && inodeOf(`${file}-wal`) === 'missing';
-    if (isLogLost)
-      throw new Error(
-        'its -wal file was deleted or moved; stop all nodes gracefully, and check the database',
-      );
+    if (!isLogLost && lacksLog() && opensLog(client) && lacksLog()) {
+      isLogLost = true;
+      // Rescue the committed changes while this process still has the log open.
+      client.prepare('pragma wal_checkpoint(passive)').all();
+    }
+    if (isLogLost) throw new Error('its -wal file was deleted or moved; stop all nodes before you start any');
   };
 }
 
