@@ -171,6 +171,20 @@ describe('workers', () => {
     expect(await call('spend')).toBe(99);
   });
 
+  it("keeps a spend that overtakes the plan's renewal", async () => {
+    const state = { credits: 5, month: '2000-01' };
+    const { call } = await startWorker(await documented('plans/plan.worker', 'Plan'), { state });
+    await call('spend');
+    await call('renew');
+    expect(await call('spend')).toBe(98);
+  });
+
+  it("rejects a payment that overtakes the order's expiry", async () => {
+    const state = { deadline: 1 };
+    const { call } = await startWorker(await documented('orders/order.worker', 'Order'), { state });
+    await expect(call('pay')).rejects.toThrow('The order has expired');
+  });
+
   it("rolls a board's migration back", async () => {
     const Board = await documented('boards/first-release/board.worker', 'Board');
     const { worker } = await startWorker(Board, { version: 1, state: { scores: new Map([['ann', 3]]) } });

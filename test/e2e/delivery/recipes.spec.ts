@@ -338,6 +338,19 @@ it('runs the searches of a report at the same time, and saves more than one resu
   expect(report.instance).toMatchObject({ facts: ['TEA', 'CUP'].map((fact) => fact.padEnd(200_000)) });
 });
 
+it("doesn't let an earlier report overwrite a later one", async () => {
+  const find = vi.fn(async (query: string) => query).mockRejectedValueOnce(new Error('busy'));
+  const providers = [{ provide: recipes.Search, useValue: { find } }];
+  const report = await createTestWorker(recipes.Report, { providers, logger: false });
+  onTestFinished(() => report.close());
+  await report.ref.call('write', ['old']);
+  await report.advance(0, { timeoutMs: PATIENCE_MS });
+  await report.ref.call('write', ['new']);
+  await expect(report.ref.call('write', 'tea')).rejects.toThrow('Expected a list');
+  await report.advance(MINUTE, { timeoutMs: PATIENCE_MS });
+  expect(report.instance).toMatchObject({ facts: ['new'] });
+});
+
 it('retries only the HTTP errors that can pass', () => {
   const errors = [
     { status: 429, headers: new Headers({ 'retry-after': '3' }) },
