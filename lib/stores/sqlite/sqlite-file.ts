@@ -16,18 +16,15 @@ export function fileCheckOf(client: SqliteDatabase): () => void {
   return () => {
     if ((inodeOf(file) ?? opened) !== opened)
       throw new Error('its file was deleted, moved, or replaced; stop all nodes, and restore it');
-    if (!isLogLost && lacksLog() && opensLog(client) && lacksLog()) {
-      isLogLost = true;
-      // Rescue the committed changes while this process still has the log open.
-      client.prepare('pragma wal_checkpoint(passive)').all();
-    }
+    // Don't rescue the log with a checkpoint. Beside other processes, that can corrupt the database.
+    isLogLost ||= lacksLog() && opensLog(client) && lacksLog();
     if (isLogLost) throw new Error('its -wal file was deleted or moved; stop all nodes before you start any');
   };
 }
 
 /** Returns true in WAL mode. After a switch to that mode, it takes a read to create the log. */
 function opensLog(client: SqliteDatabase): boolean {
-  client.prepare('pragma schema_version').all();
+  client.exec('pragma schema_version');
   const [row] = client.prepare('pragma journal_mode').all() as Array<{ readonly journal_mode?: string }>;
   return row?.journal_mode === 'wal';
 }

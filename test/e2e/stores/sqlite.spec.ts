@@ -173,20 +173,6 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     database.close();
   });
 
-  it('rescues the changes in a log that is gone', async () => {
-    const file = join(folder, 'rescued.db');
-    const database = await openSqlite(file);
-    const node = nodeStore(sqliteStore(database));
-    await firstSave(node, 'cart', 1);
-    renameSync(`${file}-wal`, `${file}.old`);
-    await expect(firstSave(node, 'other', 2)).rejects.toThrow('its -wal file was deleted or moved');
-    copyFileSync(file, `${file}.crashed`);
-    database.close();
-    const restarted = await openSqlite(`${file}.crashed`);
-    expect(await stateOf(nodeStore(sqliteStore(restarted)), 'cart')).toBe(1);
-    restarted.close();
-  });
-
   it('keeps saving if the application switches the journal mode', async () => {
     const database = await openSqlite(join(folder, 'switched.db'));
     const node = nodeStore(sqliteStore(database));
