@@ -187,6 +187,7 @@ describe('the examples of tasks', () => {
   it("releases a seat whose ticket can't be sent", async () => {
     const send = vi.fn(() => Promise.reject(new Error('no such mailbox')));
     const { ref, advance } = await start(recipes.Seat, recipes.TicketMailer, { send });
+    expect(await ref.call('book', '')).toBe(false);
     expect([await ref.call('book', 'anna'), await ref.call('book', 'ben')]).toEqual([true, false]);
     await advance(MINUTE);
     expect(send).toHaveBeenCalledTimes(5);

@@ -10,7 +10,7 @@ import { PROMPT_EXIT_MS } from './support/prompt-exit.js';
 
 const MAIN = `
 import 'reflect-metadata';
-import { Controller, Get, Module } from '@nestjs/common';
+import { Controller, Delete, Get, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { SwarmCluster, SwarmModule, SwarmRegistry } from 'nestjs-swarm';
 import type { Socket } from 'socket.io';
@@ -27,6 +27,11 @@ class NamingGateway extends CanvasGateway {
 @Controller()
 class ProbeController {
   constructor(private readonly cluster: SwarmCluster, private readonly swarm: SwarmRegistry) {}
+
+  @Delete('canvas')
+  delete() {
+    return this.swarm.unregister('canvas');
+  }
 
   @Get('probe')
   async probe() {
@@ -106,6 +111,11 @@ it("keeps the other members through a crash of the worker's node and a shutdown,
   await until(() => cat.lists.at(-1)).toBe('cat');
   const changes = cat.lists.slice(since).filter((list, index, all) => list !== all[index - 1]);
   expect(changes).toEqual(['ann,bob,cat', 'bob,cat', 'cat']);
+
+  await third.request('DELETE', 'canvas');
+  await until(() => cat.socket.active).toBe(false);
+  const long = visit(third, 'x'.repeat(2_000));
+  await until(() => long.lists.at(-1)).toBe('x'.repeat(100));
   await stop(third);
 });
 
