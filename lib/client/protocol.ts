@@ -72,7 +72,7 @@ export const OUTCOME_UNKNOWN: Failure = {
 export const NOT_SENT: Failure = {
   status: 503,
   code: 'ERR_SWARM_NOT_SENT',
-  message: "the request wasn't sent in time",
+  message: "the request wasn't sent, because it timed out or its session ended",
 };
 
 export function tooLarge(maxBytes: number): Failure {

@@ -52,7 +52,7 @@ export interface SessionParts {
 }
 
 export class Session {
-  /** The IDs of the members that this session has entered, including those that have left but may still be listed. */
+  /** The IDs of the members that the current user has entered, including those that have left but may still be listed. */
   readonly ownMembers = new Set<unknown>();
   private readonly requests = new Map<number, Request>();
   /** The session's ID on the current connection, or 0. */
@@ -249,6 +249,7 @@ export class Session {
     // A message must never be sent as another user, or to another worker.
     if (hasChanged) {
       this.incarnation = '';
+      this.ownMembers.clear();
       for (const request of [...this.requests.values()]) if (request.deadline) this.abandon(request);
     }
     this.scheduleFlush();

@@ -253,6 +253,26 @@ describe('a subscription', () => {
   });
 });
 
+it("doesn't list the previous user's member as its own", async () => {
+  const { room, route, accept } = fakeGateway();
+  const members = observer();
+  room.enter(0);
+  room.members().subscribe(members);
+  const socket = await accept();
+  socket.notify([socket.idsOf('enter')[0], 'item', 'ann']);
+  route.mockResolvedValue(reply(201, { ticket: 'ben.2' }));
+  socket.notify([socket.idsOf('open')[0], 'expired']);
+  await advance(0);
+  socket.notify([socket.idsOf('open')[1], 'opened']);
+  socket.notify([socket.idsOf('enter')[1], 'item', 'ben']);
+  const data = ['ann', 'ben'].map((id) => [id, 0, id]);
+  socket.notify([socket.idsOf('members')[1], 'item', { type: 'snapshot', data }]);
+  expect(members.next.mock.lastCall![0]).toMatchObject([
+    { id: 'ann', isSelf: false },
+    { id: 'ben', isSelf: true },
+  ]);
+});
+
 it('sends at most one update per 50 ms, and repeats the latest after a reconnect', async () => {
   const { room, accept } = fakeGateway();
   const seat = room.enter(0);
