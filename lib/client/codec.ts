@@ -99,6 +99,7 @@ function objectToTagged(value: object, depth: number): unknown {
     if (
       kind === 'Blob' ||
       kind === 'File' ||
+      ArrayBuffer.isView(value) ||
       (kind !== 'Object' && kind !== 'Error' && Object.keys(value).length === 0)
     )
       throw new TypeError(`a ${kind} cannot be serialized`);

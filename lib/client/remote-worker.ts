@@ -27,7 +27,7 @@ export function remoteWorker(key: string, sessionOf: () => Session, restarts: Re
     payload: unknown,
     converter?: Converter,
   ): ObservableSource<T> {
-    const data = encodePayload(payload);
+    const data = encodeRequest(name, payload);
     return sourceOf<T>(
       JSON.stringify([key, kind, name, data]),
       (observer) => {
@@ -56,7 +56,7 @@ export function remoteWorker(key: string, sessionOf: () => Session, restarts: Re
         const { timeoutMs = CALL_MS } = (options ?? {}) as { timeoutMs?: number };
         if (!(timeoutMs > 0 && timeoutMs <= MAX_CALL_MS))
           throw new RangeError(`timeoutMs must be greater than 0 and at most ${MAX_CALL_MS}`);
-        const data = encodePayload(payload);
+        const data = encodeRequest(name, payload);
         sessionOf().start({
           kind: 'call',
           name,
@@ -66,22 +66,24 @@ export function remoteWorker(key: string, sessionOf: () => Session, restarts: Re
         });
       }),
     cast(name: string, payload?: unknown) {
-      const data = encodePayload(payload);
+      const data = encodeRequest(name, payload);
       sessionOf().start({ kind: 'cast', name, data, timeoutMs: CAST_MS });
     },
     live: (name: string, payload?: unknown) => source('live', name, payload, keepIdentities),
     feed: (name: string, payload?: unknown) => source('feed', name, payload),
     stream(name: string, payload?: unknown, options?: unknown) {
-      const data = encodePayload(payload);
+      const data = encodeRequest(name, payload);
       const { signal } = (options ?? {}) as { signal?: AbortSignal };
-      return { [Symbol.asyncIterator]: () => readStream(sessionOf(), name, data, signal) };
+      return { [Symbol.asyncIterator]: () => readStream(sessionOf, name, data, signal) };
     },
     members: () => source('members', '', undefined, listMembers),
     enter: (data) => enter(sessionOf, data),
   };
 }
 
-function encodePayload(payload: unknown): string {
+/** Returns the encoded payload. With an invalid name, the gateway would close the connection at every resend. */
+function encodeRequest(name: unknown, payload: unknown): string {
+  if (typeof name !== 'string') throw new TypeError('the name of a method or a feed must be a string');
   return encode(payload, MAX_REQUEST_DEPTH);
 }
 

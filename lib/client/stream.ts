@@ -5,7 +5,7 @@ import type { Session } from './session.js';
 
 /** Reads a stream. The gateway sends more items only as the loop takes them, which bounds the queue. */
 export function readStream(
-  session: Session,
+  sessionOf: () => Session,
   name: string,
   data: string,
   signal: AbortSignal | undefined,
@@ -31,6 +31,9 @@ export function readStream(
     end();
   }
 
+  // An invalid signal must throw before the request starts.
+  signal?.addEventListener('abort', cancel);
+  const session = sessionOf();
   const request: Request = session.start({
     kind: 'stream',
     name,
@@ -42,7 +45,6 @@ export function readStream(
     end,
   });
   if (signal?.aborted) cancel();
-  else signal?.addEventListener('abort', cancel);
 
   return {
     async next() {

@@ -253,6 +253,25 @@ describe('a subscription', () => {
   });
 });
 
+it.each([undefined, null, 5, { cmd: 'say' }])('rejects %j as a name, and sends nothing', async (value) => {
+  const { room, route } = fakeGateway();
+  const name = value as never;
+  for (const kind of ['cast', 'live', 'feed', 'stream'] as const)
+    expect(() => room[kind](name)).toThrow('must be a string');
+  await expect(room.call(name)).rejects.toThrow('must be a string');
+  await advance(0);
+  expect(route).not.toHaveBeenCalled();
+});
+
+it("doesn't start a stream whose signal is invalid", async () => {
+  const { client, room, route } = fakeGateway();
+  const stream = room.stream('count', 1, { signal: new AbortController() as never });
+  expect(() => stream[Symbol.asyncIterator]()).toThrow(TypeError);
+  await advance(0);
+  expect(route).not.toHaveBeenCalled();
+  expect(await firstValueFrom(from(client.status))).toMatchObject({ state: 'idle' });
+});
+
 it("doesn't list the previous user's member as its own", async () => {
   const { room, route, accept } = fakeGateway();
   const members = observer();

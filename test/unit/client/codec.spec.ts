@@ -30,3 +30,9 @@ it("rejects what it can't send", () => {
   for (const value of [circular, () => {}, Symbol(), { prototype: 1 }, 10n ** 1_024n])
     expect(() => encode(value, 8)).toThrow(TypeError);
 });
+
+it("rejects a typed array that nodes can't send", () => {
+  // Node.js 22 lacks the class.
+  const halves = Object.defineProperty(new Uint16Array(1), Symbol.toStringTag, { value: 'Float16Array' });
+  expect(() => encode(halves, 8)).toThrow('a Float16Array cannot be serialized');
+});
