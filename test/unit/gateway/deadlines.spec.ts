@@ -95,3 +95,18 @@ it('asks for a new ticket after 70 to 80% of its life, and ends the session with
   vi.advanceTimersByTime(10_000);
   expect(await closed).toBe(1008);
 });
+
+it('expires a ticket without a negative delay, which Node.js warns about, if its timer is late', async () => {
+  const { closed, present } = await connect();
+  await present('valid');
+  vi.setSystemTime(Date.now() + 60_000);
+  const setTimer = vi.spyOn(globalThis, 'setTimeout');
+  for (const ms of [29_999, 20_000, 20_000]) {
+    vi.advanceTimersByTime(ms);
+    await present('invalid');
+  }
+  vi.advanceTimersByTime(20_002);
+  const delays = setTimer.mock.calls.map(([, ms]) => ms!);
+  setTimer.mockRestore();
+  expect([await closed, Math.min(...delays)]).toEqual([1008, 0]);
+});
