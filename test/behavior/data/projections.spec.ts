@@ -1,4 +1,5 @@
 import { MessagePattern } from '@nestjs/microservices';
+import { defer } from 'rxjs';
 import { expect, it, onTestFinished } from 'vitest';
 import {
   DurableOutbox,
@@ -145,6 +146,21 @@ it('follows a class that gains, loses, and removes its projection', async () => 
   }
   expect(await deploy(decline, only('third'))).toBe(1);
   expect(await deploy(undefined, only('fourth'), { removedFields: ['row'] })).toBe(0);
+});
+
+it('subscribes to the Observable of a write, and retries its error', async () => {
+  const attempts: unknown[] = [];
+  @SwarmWorker()
+  class Listed {
+    @SwarmProjection() readonly row = new Projection({
+      select: () => 'new',
+      write: ({ value }) => defer(() => (attempts.push(value) === 1 ? decline() : [])),
+    });
+  }
+  const kit = await createTestWorker(Listed, { logger: false });
+  onTestFinished(() => kit.close());
+  await kit.advance(MINUTE, { timeoutMs: 20_000 });
+  expect(attempts).toEqual(['new', 'new']);
 });
 
 it('reports invalid declarations', async () => {

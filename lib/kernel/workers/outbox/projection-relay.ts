@@ -2,6 +2,7 @@
 // task then writes the latest values, so changes that pile up cost one write.
 import { createHash } from 'node:crypto';
 import { PROJECTION } from '../../../common/entries/index.js';
+import { completionOf } from '../../../common/runtime/completion.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import type { ProjectionDefinition, ProjectionSource } from '../api/relay-definitions.interface.js';
 import { type EntryTable, tableOf } from '../collections/entry-table.js';
@@ -117,7 +118,8 @@ export class ProjectionRelay {
       this.runningWrites++;
       let hasSucceeded = false;
       try {
-        await this.source.write({ name: owner.name, version: position.version, value, ...entries, signal });
+        const change = { name: owner.name, version: position.version, value, ...entries, signal };
+        await completionOf(this.source.write(change), signal);
         hasSucceeded = true;
       } finally {
         this.runningWrites--;
