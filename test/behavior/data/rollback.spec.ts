@@ -167,3 +167,16 @@ it('warns once about a pack() whose output varies', async () => {
   for (let count = 0; count < 20; count++) await vault.ref.call('add');
   expect(warnings).toEqual([expect.stringContaining('Vault.secrets: pack() returns different data')]);
 });
+
+it('replaces a field that a collection has frozen, and only that', async () => {
+  const { run, kit } = await startBank();
+  const storeAndDecline = (valueOf: (credits: number[]) => object) =>
+    expect(run((a) => (a.notes.set('order', valueOf(a.credits) as never), decline()))).rejects.toThrow(
+      'declined',
+    );
+  const before = kit.instance!.credits;
+  await storeAndDecline((credits) => [...credits]);
+  expect(kit.instance!.credits).toBe(before);
+  await storeAndDecline((credits) => ({ credits }));
+  expect(await run((a) => a.credits.push(1))).toBe(1);
+});

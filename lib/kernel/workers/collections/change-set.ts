@@ -11,6 +11,8 @@ export interface Change {
 /** The changes to a worker's collections since some point. Repeated writes to an entry count once. */
 export class ChangeSet {
   readonly byId = new Map<number, Change>();
+  /** The objects that the changes have frozen, which `undo` can't reverse. Only a checkpoint collects them. */
+  declare frozen: WeakSet<object> | undefined;
 
   /** @param writes the worker's count of writes at that point */
   constructor(readonly writes: number) {}

@@ -15,6 +15,8 @@ export interface TableOwner {
   readonly maxBytes: number;
   /** The ID for the next new entry. Each call of `changed` increments it. */
   readonly nextId: number;
+  /** See `ChangeSet.frozen`. It's `undefined` if the running handler can't be rolled back. */
+  readonly newlyFrozen?: WeakSet<object> | undefined;
   /** Returns the copy that the running code must use in place of a table, if any. */
   substituteFor?(table: EntryTable): EntryTable | undefined;
   /** @throws TypeError if the running code must not change the state */
@@ -310,7 +312,7 @@ export class EntryTable<S extends Slots = Slots> {
   }
 
   private slotOf(id: number, key: MapKey | undefined, value: unknown, bytes: StateBytes, size: number): Slot {
-    let frozen = freeze(value);
+    let frozen = freeze(value, false, typeof value === 'object' ? this.owner.newlyFrozen : undefined);
     let kept = value;
     // A copy also reveals bytes behind a getter.
     if (frozen === 'inexact') frozen = freeze((kept = this.owner.codec.decode(bytesOf(bytes))), true);

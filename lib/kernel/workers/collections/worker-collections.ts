@@ -262,6 +262,10 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     return (this.sinceCheckpoint = new ChangeSet(this.writes));
   }
 
+  get newlyFrozen(): WeakSet<object> | undefined {
+    return this.sinceCheckpoint && (this.sinceCheckpoint.frozen ??= new WeakSet());
+  }
+
   closeCheckpoint(): void {
     this.sinceCheckpoint = undefined;
   }

@@ -127,7 +127,7 @@ export class Checkpoint {
   private restore(fields: Snapshot | StateBytes): StateField[] {
     const { entryChanges, state } = this;
     const collections = (entryChanges && state.serializer.collections?.undo(entryChanges)) ?? [];
-    return [...state.serializer.restoreSnapshot(fields), ...collections];
+    return [...state.serializer.restoreSnapshot(fields, entryChanges?.frozen), ...collections];
   }
 
   private unsaved(cause: string): NodeUnavailableError {

@@ -207,12 +207,16 @@ export class FieldSerializer {
    * Rolls the state fields back to a snapshot or a revision, and returns those that had changed. Unchanged fields are
    * left alone, because restoring a field replaces its value with a copy, which would break references to the original.
    *
+   * @param frozen the objects that collections have frozen since then. A field whose whole value is one has changed too, and
+   * nothing can write through a reference to it.
    * @throws any error from a field's `unpack` function
    */
-  restoreSnapshot(earlier: Snapshot | StateBytes): StateField[] {
+  restoreSnapshot(earlier: Snapshot | StateBytes, frozen?: WeakSet<object>): StateField[] {
     const snapshot =
       typeof earlier === 'string' || earlier instanceof Uint8Array ? this.split(earlier) : earlier;
-    const changed = [...snapshot].filter(([field, bytes]) => !this.hasValue(field, bytes));
+    const changed = [...snapshot].filter(
+      ([field, bytes]) => !this.hasValue(field, bytes) || frozen?.has(this.valueOf(field) as object),
+    );
     this.replaceValues(() => {
       for (const [field, bytes] of changed) Object.assign(this.instance, this.unpack(field, bytes));
     });
