@@ -1,8 +1,9 @@
+import { AsyncResource } from 'node:async_hooks';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
-import { Subject } from 'rxjs';
+import { debounceTime, Subject } from 'rxjs';
 import { expect, it, onTestFinished } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import {
@@ -155,6 +156,17 @@ it("doesn't let later handlers use a late branch's cached promise", async () => 
   await nextTick();
   await run(async (account) => (await load(account)).push(1));
   expect(await creditsOf('a')).toEqual([1]);
+});
+
+it('keeps the change of a bound callback whose timer a rolled-back handler has started', async () => {
+  const { run, kit } = await startBank();
+  const amounts = new Subject<number>();
+  await run((account) => {
+    amounts.pipe(debounceTime(100)).subscribe(AsyncResource.bind((cents: number) => (account.cents = cents)));
+  });
+  await expect(run(() => (amounts.next(-1), decline()))).rejects.toThrow('declined');
+  await run(() => amounts.next(7));
+  await eventually(() => expect(kit.instance!.cents).toBe(7));
 });
 
 it('sends the casts of an interval that a rolled-back handler has started', async () => {

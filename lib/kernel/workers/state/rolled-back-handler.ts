@@ -46,7 +46,7 @@ export class RolledBackHandler implements Rollback {
     const { type } = hosted.definition;
     if (rollbackWarnings.allows(`${type}\n\n${what}`, runtime.now()))
       logger.warn(
-        `${type} ${this.reason}, so that code's later use of ${what} has no effect. Wait for all branches with Promise.allSettled(), and start timers and listeners in onWorkerStart`,
+        `${type} ${this.reason}, so that code's later use of ${what} has no effect. Wait for all branches with Promise.allSettled(), start timers and listeners in onWorkerStart, and wrap debounced callbacks in AsyncResource.bind() there`,
       );
     const isFirst = this.since === undefined;
     this.since ??= runtime.now();
