@@ -2,6 +2,7 @@
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
+import { LastRound } from './last-round.js';
 
 /** Time limit for the `sleep` hook, during which messages wait. */
 const HOOK_TIMEOUT_MS = 5_000;
@@ -18,6 +19,8 @@ export class Sleep {
   isFallingAsleep = false;
   /** True if the activation has stopped because the worker went to sleep. */
   isAsleep = false;
+  /** Set while a worker with relays falls asleep after `idleMs`. An early sleep has no time for that. */
+  declare lastRound: LastRound | undefined;
   private activeAt = 0;
   private extraMs = 0;
   private timer: Timer | undefined;
@@ -48,11 +51,12 @@ export class Sleep {
 
   /** Puts the worker to sleep now, if it's idle. */
   async sleepEarly(): Promise<void> {
-    if (this.idleSince !== undefined) await this.fallAsleep();
+    if (this.idleSince !== undefined) await this.fallAsleep(true);
   }
 
   stop(): void {
     this.timer?.cancel();
+    this.lastRound?.interrupt();
   }
 
   private checkIn(ms: number): void {
@@ -65,21 +69,25 @@ export class Sleep {
       this.checkIn(leftMs > 0 ? Math.min(leftMs, this.idleMs) : this.idleMs);
       // A relay's next attempt would only wake the worker again, and its backlog would be missing from the metrics.
       if (this.owner.fields?.relays?.isBehind) return;
-      if (leftMs <= 0 && this.idleSince !== undefined) void this.fallAsleep();
+      if (leftMs <= 0 && this.idleSince !== undefined) void this.fallAsleep(false);
     });
   }
 
-  private async fallAsleep(): Promise<void> {
+  private async fallAsleep(isEarly: boolean): Promise<void> {
     const { owner } = this;
     const { durable, hosted } = owner;
     this.isFallingAsleep = true;
+    if (!isEarly && owner.fields?.relays) this.lastRound = new LastRound(owner);
     if (hosted.definition.sleep) await this.runHook();
     if (owner.isEnded) return;
     owner.fields?.records?.dropExpired();
-    try {
-      durable?.capture();
-    } catch (error) {
-      owner.lateFailure('sleep', error);
+    this.capture();
+    if (this.lastRound && owner.fields?.relays?.isBehind) {
+      await this.lastRound.run();
+      // A move may already have packed the state.
+      if (owner.isEnded || owner.isPaused || owner.runsHandler) return this.finish();
+      owner.fields.tasks?.setAside();
+      this.capture();
     }
     if (durable?.isSaved) await hosted.parts.services.verifySaved(owner.name);
     if (durable?.isSaved === false) await new Promise<void>((resolve) => durable.whenSaved(resolve));
@@ -91,8 +99,21 @@ export class Sleep {
       hosted.parts.services.workerIdle(owner.name, owner.fence);
       this.isAsleep = owner.isEnded;
     }
+    this.finish();
+  }
+
+  private finish(): void {
     this.isFallingAsleep = false;
-    if (!owner.isEnded) owner.wake();
+    this.lastRound &&= undefined;
+    if (!this.owner.isEnded) this.owner.wake();
+  }
+
+  private capture(): void {
+    try {
+      this.owner.durable?.capture();
+    } catch (error) {
+      this.owner.lateFailure('sleep', error);
+    }
   }
 
   private async runHook(): Promise<void> {

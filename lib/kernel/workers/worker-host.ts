@@ -559,10 +559,10 @@ export class WorkerHost {
 
   /** Returns the name of any worker that is running a handler, waiting for a save, or stopping. */
   busyWorker(): string | undefined {
-    for (const { name, isHandling, isFallingAsleep, readers } of this.activations.values())
+    for (const { name, isHandling, isFallingAsleep, sleep, readers } of this.activations.values())
       if (
         isHandling ||
-        isFallingAsleep ||
+        (isFallingAsleep && !sleep?.lastRound?.isRunning) ||
         readers?.reads.hasUnansweredCalls ||
         readers?.topics.presence?.hasUnsentChanges
       )

@@ -136,7 +136,7 @@ export interface SwarmWorkerOptions {
   readonly idleMs?: number | undefined;
   /**
    * Unregisters a worker that has slept for this many milliseconds and has no reminder, which deletes its state. Deletion may be
-   * late, but is never early, and calls no hook. Requires `idleMs`.
+   * late, but is never early. It calls no hook, unless the class has an inbox or a projection. Requires `idleMs`.
    *
    * @default none, so the worker never expires
    */

@@ -124,7 +124,8 @@ export class Relays {
           return isAwaited;
         });
       case EXPIRE:
-        return reply((revision: number) => this.expire(revision));
+        // Until the mark is in a revision, a read would succeed without preventing the expiry.
+        return reply((revision: number) => this.expire(revision)) ?? state.durable!.captureIfDue();
       case REBUILD:
         return reply(() => {
           for (const projection of this.projections) projection.rebuildAbove(0);

@@ -1,0 +1,115 @@
+import { MessagePattern } from '@nestjs/microservices';
+import { expect, it, onTestFinished } from 'vitest';
+import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
+import {
+  OnHandoff,
+  Projection,
+  ReadOnly,
+  SwarmModule,
+  SwarmProjection,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+} from '../../../lib/index.js';
+import { SwarmTestCluster } from '../../../lib/testing/index.js';
+import { memoryStore } from '../../support/all-stores.js';
+import { DAY, MINUTE } from './support/bank.js';
+
+/** Starts a device that projects whether it's awake. */
+async function startDevice() {
+  const written: unknown[] = [];
+  const hooks = { starts: 0, onStart: (): unknown => undefined, onWrite: (): unknown => undefined };
+  @SwarmWorker({ idleMs: MINUTE, expireAfterMs: DAY })
+  class Device {
+    @SwarmState() isOnline = false;
+    @SwarmState() pings = 0;
+    @SwarmProjection() readonly row = new Projection({
+      select: () => this.isOnline,
+      write: async ({ value }) => {
+        await hooks.onWrite();
+        written.push(value);
+      },
+    });
+    onWorkerStart() {
+      hooks.starts++;
+      this.isOnline = true;
+      return hooks.onStart();
+    }
+    @OnHandoff('sleep') sleep() {
+      this.isOnline = false;
+    }
+    @MessagePattern('ping') ping() {
+      return [++this.pings, this.isOnline];
+    }
+    @ReadOnly() @MessagePattern('read') read() {
+      return this.pings;
+    }
+  }
+  const store = memoryStore();
+  const cluster = await SwarmTestCluster.create({
+    nodes: 1,
+    module: (swarm) => ({
+      module: class {},
+      imports: [SwarmModule.forRoot({ ...swarm, store })],
+      providers: [Device],
+    }),
+  });
+  onTestFinished(() => cluster.close());
+  const host = cluster.app(0).get(SwarmRegistry);
+  const advance = (ms: number) => cluster.advance(ms, { timeoutMs: 20_000 });
+  await host.ref('d', Device).call('ping');
+  await host.projected('d');
+
+  /** Advances the time until a hook runs, and holds that hook until the returned function is called. */
+  async function hold(hook: 'onStart' | 'onWrite', ms: number) {
+    const [reached, released] = [promiseWithResolvers<void>(), promiseWithResolvers<void>()];
+    hooks[hook] = () => (reached.resolve(), released.promise);
+    const advancing = advance(ms);
+    await reached.promise;
+    return () => (released.resolve(), advancing);
+  }
+  return { host, device: host.existing('d', Device), hooks, written, advance, hold };
+}
+
+it("projects the sleep hook's change without waking the worker", async () => {
+  const { host, hooks, written, advance } = await startDevice();
+  await advance(5 * MINUTE);
+  expect([hooks.starts, written, host.whereis('d')]).toEqual([1, [true, false], undefined]);
+});
+
+it.each([
+  ['ping', [2, true]],
+  ['read', 1],
+] as const)('passes a %s on to the next activation while that write hangs', async (pattern, reply) => {
+  const { host, device, hooks, written, hold } = await startDevice();
+  const release = await hold('onWrite', MINUTE);
+  expect([await device.call(pattern), hooks.starts]).toEqual([reply, 2]);
+  expect((await host.failingTasks()).tasks).toEqual([]);
+  await release();
+  await host.projected('d');
+  expect(written.at(-1)).toBe(true);
+});
+
+it('can be unregistered during that write', async () => {
+  const { host, written, hold } = await startDevice();
+  const release = await hold('onWrite', MINUTE);
+  const [hasEnded] = await Promise.all([host.unregister('d'), release()]);
+  expect([hasEnded, written.at(-1), await host.locate('d')]).toEqual([true, undefined, undefined]);
+});
+
+it('comes to rest after that write has failed', async () => {
+  const { host, hooks, written, advance } = await startDevice();
+  hooks.onWrite = () => Promise.reject(new Error('the table is down'));
+  await advance(2 * MINUTE);
+  hooks.onWrite = () => undefined;
+  await advance(5 * MINUTE);
+  expect([hooks.starts, written.at(-1), host.whereis('d')]).toEqual([2, false, undefined]);
+});
+
+it("doesn't serve a read that is behind the worker's expiry", async () => {
+  const { host, device, hold } = await startDevice();
+  const release = await hold('onStart', 1.5 * DAY);
+  const read = device.call('read').catch((error: Error) => error.name);
+  await release();
+  expect([await read, await host.locate('d')]).toEqual(['WorkerNotFoundError', undefined]);
+});
