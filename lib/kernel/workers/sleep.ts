@@ -86,6 +86,7 @@ export class Sleep {
       await this.lastRound.run();
       // A move may already have packed the state.
       if (owner.isEnded || owner.isPaused || owner.runsHandler) return this.finish();
+      for (const projection of owner.fields.relays.projections) projection.leaveWrite();
       owner.fields.tasks?.setAside();
       this.capture();
     }

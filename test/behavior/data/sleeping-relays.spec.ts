@@ -83,11 +83,13 @@ it.each([
 ] as const)('passes a %s on to the next activation while that write hangs', async (pattern, reply) => {
   const { host, device, hooks, written, hold } = await startDevice();
   const release = await hold('onWrite', MINUTE);
+  hooks.onWrite = () => undefined;
   expect([await device.call(pattern), hooks.starts]).toEqual([reply, 2]);
   expect((await host.failingTasks()).tasks).toEqual([]);
+  await expect(host.projected('d', { timeoutMs: 100 })).rejects.toThrow('timed out');
   await release();
   await host.projected('d');
-  expect(written.at(-1)).toBe(true);
+  expect(written).toEqual([true, false, true]);
 });
 
 it('can be unregistered during that write', async () => {

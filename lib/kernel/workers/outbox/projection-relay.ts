@@ -1,6 +1,7 @@
 // Keeps one projection equal to the saved state. Before each revision, it notes what has changed in its `Position`. A
 // task then writes the latest values, so changes that pile up cost one write.
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { PROJECTION } from '../../../common/entries/index.js';
 import { completionOf } from '../../../common/runtime/completion.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
@@ -34,6 +35,7 @@ export class ProjectionRelay {
   /** See `rebuildAbove`. */
   private outdated = -1;
   private runningWrites = 0;
+  private writing: Promise<void> | undefined;
   private lastWrite:
     | { readonly basis: string; readonly digest: string | null; readonly baseless: number }
     | undefined;
@@ -100,6 +102,20 @@ export class ProjectionRelay {
     if (this.position.written < this.position.version) this.task.ensure(KEY);
   }
 
+  /** Called when the worker falls asleep. Keeps its next activation on this node from overtaking a running write. */
+  leaveWrite(): void {
+    const { writing, writeKey } = this;
+    if (!writing) return;
+    const writes = (this.parts.owner.hosted.leftWrites ??= new Map());
+    const forget = (): boolean => writes.get(writeKey) === left && writes.delete(writeKey);
+    const left = writing.then(forget, forget);
+    writes.set(writeKey, left);
+  }
+
+  private get writeKey(): string {
+    return `${this.name}\n${this.parts.owner.name}`;
+  }
+
   private read(): Round {
     const { owner } = this.parts;
     // A task's update in the same turn hasn't been captured yet.
@@ -111,6 +127,13 @@ export class ProjectionRelay {
     const { lastId, ...entries } = this.entriesOf(position);
     const readAt = owner.context.now();
     return async (signal) => {
+      const left = owner.hosted.leftWrites?.get(this.writeKey);
+      if (left) {
+        // If that write hangs, only this attempt waits for it.
+        owner.hosted.leftWrites!.delete(this.writeKey);
+        if (!signal.aborted) await Promise.race([left, once(signal, 'abort')]);
+        signal.throwIfAborted();
+      }
       if (this.runningWrites >= WRITES_PER_WORKER)
         throw new Error(
           "its earlier writes have timed out, but haven't finished; look for a lock, and give the queries a timeout",
@@ -119,10 +142,10 @@ export class ProjectionRelay {
       let hasSucceeded = false;
       try {
         const change = { name: owner.name, version: position.version, value, ...entries, signal };
-        await completionOf(this.source.write(change), signal);
+        await (this.writing = completionOf(this.source.write(change), signal));
         hasSucceeded = true;
       } finally {
-        this.runningWrites--;
+        if (--this.runningWrites === 0) this.writing = undefined;
         owner.hosted.parts.steps.writeSettled(this.limitKey, hasSucceeded);
       }
       return () => {
