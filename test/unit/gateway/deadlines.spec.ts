@@ -100,13 +100,17 @@ it('expires a ticket without a negative delay, which Node.js warns about, if its
   const { closed, present } = await connect();
   await present('valid');
   vi.setSystemTime(Date.now() + 60_000);
-  const setTimer = vi.spyOn(globalThis, 'setTimeout');
+  // A spy on a fake timer would be restored over the real one, so this wraps it until `useRealTimers()`.
+  const setTimer = vi.fn(setTimeout);
+  globalThis.setTimeout = Object.assign(
+    (...args: Parameters<typeof setTimer>) => setTimer(...args),
+    setTimeout,
+  );
   for (const ms of [29_999, 20_000, 20_000]) {
     vi.advanceTimersByTime(ms);
     await present('invalid');
   }
   vi.advanceTimersByTime(20_002);
   const delays = setTimer.mock.calls.map(([, ms]) => ms!);
-  setTimer.mockRestore();
   expect([await closed, Math.min(...delays)]).toEqual([1008, 0]);
 });
