@@ -56,8 +56,10 @@ it.runIf(databaseKinds.includes('postgres'))(
 const REJECTIONS = {
   async 'a constraint'(port: number, cluster: string) {
     const pool = new Pool({ host: '127.0.0.1', port, user: 'postgres' });
-    await pool.query("delete from swarm.workers where cluster like '@roster:%'");
-    await pool.query(`alter table swarm.workers add check (cluster = '${cluster}')`);
+    // The lock keeps the node from writing its row again in between.
+    await pool.query(`lock table swarm.workers;
+      delete from swarm.workers where cluster like '@roster:%';
+      alter table swarm.workers add check (cluster = '${cluster}')`);
     await pool.end();
   },
   async 'a Redis ACL'(port: number, cluster: string) {
