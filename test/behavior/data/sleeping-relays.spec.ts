@@ -16,17 +16,21 @@ import { memoryStore } from '../../support/all-stores.js';
 import { DAY, MINUTE } from './support/bank.js';
 
 /** Starts a device that projects whether it's awake. */
-async function startDevice() {
+async function startDevice(idleMs = MINUTE) {
   const written: unknown[] = [];
-  const hooks = { starts: 0, onStart: (): unknown => undefined, onWrite: (): unknown => undefined };
-  @SwarmWorker({ idleMs: MINUTE, expireAfterMs: DAY })
+  const hooks = {
+    starts: 0,
+    onStart: (): unknown => undefined,
+    onWrite: (_name: string, _isOnline?: boolean): unknown => undefined,
+  };
+  @SwarmWorker({ idleMs, expireAfterMs: DAY })
   class Device {
     @SwarmState() isOnline = false;
     @SwarmState() pings = 0;
     @SwarmProjection() readonly row = new Projection({
       select: () => this.isOnline,
-      write: async ({ value }) => {
-        await hooks.onWrite();
+      write: async ({ name, value }) => {
+        await hooks.onWrite(name, value);
         written.push(value);
       },
     });
@@ -68,7 +72,7 @@ async function startDevice() {
     await reached.promise;
     return () => (released.resolve(), advancing);
   }
-  return { host, device: host.existing('d', Device), hooks, written, advance, hold };
+  return { host, Device, device: host.existing('d', Device), hooks, written, advance, hold };
 }
 
 it("projects the sleep hook's change without waking the worker", async () => {
@@ -90,6 +94,24 @@ it.each([
   await release();
   await host.projected('d');
   expect(written).toEqual([true, false, true]);
+});
+
+it('leaves the other write slots free while woken workers wait for that write', async () => {
+  const { host, Device, hooks } = await startDevice(200);
+  // These take half of the slots.
+  const names = ['e', 'f', 'g', 'h'];
+  const awake = new Set(names);
+  const [reached, released] = [promiseWithResolvers<void>(), promiseWithResolvers<void>()];
+  hooks.onWrite = (name, isOnline) => {
+    if (isOnline || !awake.delete(name)) return undefined;
+    if (awake.size === 0) reached.resolve();
+    return released.promise;
+  };
+  const ping = (name: string) => host.ref(name, Device).call('ping');
+  await Promise.all([...names.map(ping), reached.promise]);
+  await Promise.all(names.map(ping));
+  await ping('other');
+  await expect(host.projected('other').finally(released.resolve)).resolves.toBeUndefined();
 });
 
 it('can be unregistered during that write', async () => {

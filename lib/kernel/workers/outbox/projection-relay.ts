@@ -1,10 +1,10 @@
 // Keeps one projection equal to the saved state. Before each revision, it notes what has changed in its `Position`. A
 // task then writes the latest values, so changes that pile up cost one write.
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { PROJECTION } from '../../../common/entries/index.js';
 import { completionOf } from '../../../common/runtime/completion.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
+import { withTimeout } from '../../../common/runtime/with-timeout.js';
 import type { ProjectionDefinition, ProjectionSource } from '../api/relay-definitions.interface.js';
 import { type EntryTable, tableOf } from '../collections/entry-table.js';
 import { type ListSlots, type MapKey, MapSlots, type Slot } from '../collections/slots.js';
@@ -57,6 +57,7 @@ export class ProjectionRelay {
     this.task = new RelayTask(parts, PROJECTION + name, () => this.read(), {
       limit: { key: this.limitKey, max: WRITES_AT_ONCE },
       timeoutMs: WRITE_TIMEOUT_MS,
+      predecessor: () => parts.owner.hosted.leftWrites?.get(this.writeKey),
     });
   }
 
@@ -106,9 +107,11 @@ export class ProjectionRelay {
   leaveWrite(): void {
     const { writing, writeKey } = this;
     if (!writing) return;
-    const writes = (this.parts.owner.hosted.leftWrites ??= new Map());
+    const { hosted } = this.parts.owner;
+    const writes = (hosted.leftWrites ??= new Map());
     const forget = (): boolean => writes.get(writeKey) === left && writes.delete(writeKey);
-    const left = writing.then(forget, forget);
+    // The next activation repeats the write, whatever its outcome.
+    const left = withTimeout(hosted.parts.runtime, WRITE_TIMEOUT_MS, KEY, () => writing).then(forget, forget);
     writes.set(writeKey, left);
   }
 
@@ -127,13 +130,6 @@ export class ProjectionRelay {
     const { lastId, ...entries } = this.entriesOf(position);
     const readAt = owner.context.now();
     return async (signal) => {
-      const left = owner.hosted.leftWrites?.get(this.writeKey);
-      if (left) {
-        // If that write hangs, only this attempt waits for it.
-        owner.hosted.leftWrites!.delete(this.writeKey);
-        if (!signal.aborted) await Promise.race([left, once(signal, 'abort')]);
-        signal.throwIfAborted();
-      }
       if (this.runningWrites >= WRITES_PER_WORKER)
         throw new Error(
           "its earlier writes have timed out, but haven't finished; look for a lock, and give the queries a timeout",
