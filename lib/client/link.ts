@@ -48,7 +48,10 @@ const SILENCE_MS = 35_000;
 /** A call can't wait for missed heartbeats, so after this much silence, the client pings and waits as long again. */
 const PROBE_MS = 4_000;
 
+const CLOSING = 2;
+
 interface Socket {
+  readonly readyState?: number;
   addEventListener(type: string, listener: (event: { readonly data: string }) => void): void;
   send(text: string): void;
   close(code: number): void;
@@ -95,6 +98,11 @@ export class Link {
 
   get isOpen(): boolean {
     return this.frameBytes > 0;
+  }
+
+  /** True while the socket silently discards frames, before its `close` event. */
+  get isClosing(): boolean {
+    return this.socket?.readyState === CLOSING;
   }
 
   /** Starts connecting, unless the link is already in use. */

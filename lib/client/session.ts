@@ -292,6 +292,7 @@ export class Session {
     const timeoutMs = deadline && deadline - Date.now();
     if (deadline && timeoutMs <= 0) return this.abandon(request);
     if (kind === 'cast' && this.parts.congestion.isLasting) return this.abandon(request);
+    if (link.isClosing) return;
     const isRepeat = (kind === 'call' ? request.wasSent : request.hasItems) === true;
     request.incarnation ??= this.incarnation;
     const frame = `["${kind}",${id},${this.id},${JSON.stringify(name)},${data},${isRepeat},${deadline && link.clock.now + timeoutMs},${JSON.stringify(request.incarnation)}]`;

@@ -18,6 +18,8 @@ const WAITING_BEAT_MS = 2_000;
 const CLOSE_MS = 250;
 /** The same for a client that is too slow. If it can read its replies in time, it won't resend their calls. */
 const SLOW_CLOSE_MS = 10_000;
+/** The most that is skipped to find that acknowledgment. A client that keeps sending must not cost any more time. */
+const MAX_SKIPPED_BYTES = 16 * 1024;
 /** How long a page that is being left can still send, because its own `pagehide` listeners may run after the client's. */
 const BYE_MS = 500;
 /** The most that is read ahead to find a pong, and the least that a frame counts toward that. */
@@ -50,6 +52,7 @@ export class ClientSocket {
   isEnded = false;
   private readonly received: Array<readonly [frame: Incoming, bytes: number]> = [];
   private receivedBytes = 0;
+  private skippedBytes = 0;
   private readonly rate: RateLimit;
   /** Set once the page has said that its user is leaving. */
   private byeTimer: NodeJS.Timeout | undefined;
@@ -131,13 +134,15 @@ export class ClientSocket {
   }
 
   private arrived(frame: Incoming | undefined, length = 0): void {
-    // A client that keeps sending while its socket closes must not cost any more time.
-    if (this.isEnded) return this.socket.pause();
+    const bytes = Math.max(length, MIN_FRAME_BYTES);
+    if (this.isEnded) {
+      this.skippedBytes += bytes;
+      return this.skippedBytes > MAX_SKIPPED_BYTES ? this.socket.pause() : undefined;
+    }
     if (!frame) {
       this.parts.meter.refused('malformed');
       return this.close(CloseCode.refused, 'malformed frame');
     }
-    const bytes = Math.max(length, MIN_FRAME_BYTES);
     this.receivedBytes += bytes;
     if (this.received.push([frame, bytes]) === 1) this.read();
     else this.throttle();

@@ -336,3 +336,19 @@ it('reports a cast that it could not send', async () => {
   await advance(5_000);
   expect(await firstValueFrom(from(client.status))).toMatchObject({ error: NOT_SENT });
 });
+
+it('keeps messages for the next socket while its socket is closing', async () => {
+  const { room, accept } = fakeGateway();
+  room.cast('first');
+  const closing = await accept();
+  await advance(0);
+  Object.assign(closing, { readyState: 2 });
+  room.cast('second');
+  void failureOf(room.call('third'));
+  await advance(0);
+  closing.dispatchEvent(new Event('close'));
+  const next = await accept();
+  await advance(0);
+  const names = [closing, next].map(({ sent }) => sent.slice(1).map((frame) => frame[3]));
+  expect(names).toEqual([['first'], ['second', 'third']]);
+});

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
@@ -57,6 +58,18 @@ it('closes a connection that has had no valid ticket for ten seconds', async () 
   vi.advanceTimersByTime(9_999);
   await present('invalid');
   vi.advanceTimersByTime(1);
+  expect(await closed).toBe(1008);
+});
+
+it("finds a close's acknowledgment behind a frame that was in flight", async () => {
+  const { socket, closed } = await connect();
+  socket.pause();
+  vi.advanceTimersByTime(10_000);
+  socket.send('["ping"]');
+  // The gateway reads that frame in the poll phase between these two.
+  await setImmediate();
+  await setImmediate();
+  socket.resume();
   expect(await closed).toBe(1008);
 });
 
