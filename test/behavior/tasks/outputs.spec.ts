@@ -237,6 +237,47 @@ describe('pipe()', () => {
     await eventually(() => expect(events).toEqual(['read', 'released', 'canceled']));
   });
 
+  it.each([
+    { aborts: true, reopens: true, isLate: false, items: ['new'] },
+    { aborts: true, reopens: true, isLate: true, items: ['new'] },
+    { aborts: true, reopens: false, isLate: true, items: ['start', 1, 2] },
+    { aborts: false, reopens: true, isLate: false, items: ['new', 2] },
+  ])(
+    'keeps only an aborted task out of a reopened output: %j',
+    async ({ aborts, reopens, isLate, items }) => {
+      const { scripts, ref, run } = await chatWith();
+      const [started, resumed, piped] = [gate(), gate(), gate()];
+      let failure: unknown;
+      async function* source() {
+        yield 1;
+        await resumed.opened;
+        yield 2;
+      }
+      scripts.step = async (step, answer) => {
+        started.open();
+        if (isLate) await resumed.opened;
+        failure = await answer.pipe(step, source(), { onRetry: null }).catch((error: Error) => error.message);
+        piped.open();
+      };
+      const read = () => run(({ answer }) => answer.read().filter((item) => item !== 'end'));
+      await ref.call('ask');
+      await started.opened;
+      if (!isLate) await eventually(async () => expect(await read()).toEqual(['start', 1]));
+      await run(({ turn, answer }) => {
+        resumed.open();
+        if (aborts) turn.abort(turn.pending()[0]!.key);
+        if (!reopens) return;
+        answer.close();
+        answer.open('new');
+      });
+      await piped.opened;
+      expect([await read(), failure]).toEqual([
+        items,
+        aborts && reopens ? expect.stringContaining('opened again') : undefined,
+      ]);
+    },
+  );
+
   it('requires a marker', async () => {
     const source = (async function* () {})();
     await expect(new TaskOutput().pipe({} as never, source, {} as never)).rejects.toThrow(

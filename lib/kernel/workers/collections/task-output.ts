@@ -1,5 +1,6 @@
 import { assertOptions } from '../api/assert-options.js';
 import type { StepContext } from '../api/task-context.interface.js';
+import { scopeStorage } from '../handlers/call-scope.js';
 import { OutputLog } from './output-log.js';
 import { OutputPipe } from './output-pipe.js';
 
@@ -79,10 +80,15 @@ export class TaskOutput<T> {
       );
     const { idempotencyKey: key, signal } = step;
     const marker = this.#copyOf([options.onRetry]);
+    const attempt = scopeStorage.getStore()?.step;
+    const hasPiped = (): boolean => log.batches.some((batch) => batch.step === key);
     const save = (items: unknown[]): Promise<void> =>
       step.withState(() => {
+        // The output now belongs to another task, and perhaps to another user.
+        if (attempt?.isAbandoned && (log.openedAt ?? -Infinity) > attempt.startedAt && !hasPiped())
+          throw new TypeError(`${table.place} was opened again, so an aborted task can't pipe into it`);
         if (this.#attempts.has(signal)) return log.write(items);
-        const isRetry = log.batches.some((batch) => batch.step === key);
+        const isRetry = hasPiped();
         if (!isRetry && items.length === 0) return log.write(items);
         log.write(isRetry ? [...marker, ...items] : items, key);
         return void this.#attempts.add(signal);

@@ -48,6 +48,10 @@ export interface Rollback {
 export interface CallingStep {
   /** Whether another activation may have run the step in the meantime. */
   readonly standing: 'current' | 'unknown' | 'replaced';
+  /** Monotonic time of the attempt's start. */
+  readonly startedAt: number;
+  /** True if the task was aborted, and only lets this attempt finish. False for a compensation. */
+  readonly isAbandoned: boolean;
 }
 
 /**

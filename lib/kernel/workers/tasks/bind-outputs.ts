@@ -30,6 +30,7 @@ export function bindOutputs(owner: OwningActivation, instance: object): void {
       writer: hashOf(parts.services.node, owner.fence).slice(0, WRITER_LENGTH),
       assertAccess: () => assertStateAccess(owner, place),
       isRevoked: () => isRevoked(owner, place),
+      now: () => parts.runtime.now(),
       after: (ms, task) => parts.runtime.after(ms, task),
     };
   }

@@ -9,6 +9,7 @@ import type { OperationRun } from './started-operation.js';
 export class StepAttempt implements CallingStep {
   /** Set while the step's function is running, which it can be after an abort. Resolves once it has settled. */
   unsettled: Promise<void> | undefined;
+  readonly startedAt: number;
   private readonly controller = new AbortController();
   /** Rejects the `withState` calls that are in progress. */
   private readonly accesses = new Set<(error: unknown) => void>();
@@ -21,6 +22,11 @@ export class StepAttempt implements CallingStep {
     private readonly step: StartedOperation,
   ) {
     this.earlierStalls = taskRun.owner.hosted.parts.services.stall.count;
+    this.startedAt = taskRun.owner.hosted.parts.runtime.now();
+  }
+
+  get isAbandoned(): boolean {
+    return this.taskRun.task.data.ending !== undefined && !this.taskRun.isUndoing;
   }
 
   get standing(): CallingStep['standing'] {
