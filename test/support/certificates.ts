@@ -20,9 +20,20 @@ export class Authority {
   /** The authority's own certificate, to pass as the `ca` option. */
   readonly cert: string;
 
-  constructor(name = 'test authority') {
+  constructor(name = 'test authority', days = 2) {
     const subject = ['-subj', `/CN=${name}`];
-    this.openssl('req', '-x509', ...NEW_KEY, '-keyout', 'ca.key', '-out', 'ca.crt', '-days', '2', ...subject);
+    this.openssl(
+      'req',
+      '-x509',
+      ...NEW_KEY,
+      '-keyout',
+      'ca.key',
+      '-out',
+      'ca.crt',
+      '-days',
+      `${days}`,
+      ...subject,
+    );
     this.cert = this.read('ca.crt');
   }
 

@@ -124,7 +124,7 @@ export const tls: Rule = (value) => {
     createSecureContext(value);
     return undefined;
   } catch (error) {
-    return `is invalid: ${messageOf(error)}`;
+    return `is invalid: ${messageOf(error)}; pass a matching key and cert as PEM text with line breaks, not as paths, and passphrase for an encrypted key`;
   }
 };
 

@@ -22,7 +22,8 @@ import {
 import type { Address } from '../../protocol/node-info.js';
 import type { DatabaseSockets } from '../database/database-sockets.js';
 import { NameLookups } from './name-lookups.js';
-import { ownCertificateProblem, type TlsProblem } from './tls-errors.js';
+import { OwnCertificate } from './own-certificate.js';
+import type { TlsProblem } from './tls-errors.js';
 import type { SwarmTlsOptions } from './tls-options.js';
 
 /**
@@ -49,6 +50,7 @@ export interface ServerListener {
 
 /** Creates client sockets and servers, using TLS if it's configured. */
 export class Sockets {
+  private certificate: OwnCertificate | undefined;
   /** Opens the connections that run through a database. */
   database: DatabaseSockets | undefined;
   private readonly lookups = new NameLookups();
@@ -63,7 +65,7 @@ export class Sockets {
    * or `undefined` if none is known.
    */
   get ownCertificateProblem(): TlsProblem | undefined {
-    return this.tls && ownCertificateProblem(this.tls);
+    return this.tls && (this.certificate ??= new OwnCertificate(this.tls)).problemAt(Date.now());
   }
 
   /** Opens a connection. With TLS, the peer's certificate must be valid for the name `as`. */

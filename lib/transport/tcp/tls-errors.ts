@@ -1,22 +1,14 @@
 // Turns TLS errors into a one-line explanation and a suggested fix.
-import { X509Certificate } from 'node:crypto';
-
-import type { SwarmTlsOptions } from './tls-options.js';
 
 /** Matches `node:tls` error codes and OpenSSL certificate verification codes. */
 const CODES =
   /^(ERR_SSL|ERR_TLS|CERT_|CRL_|ERROR_IN_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|HOSTNAME_MISMATCH|INVALID_|PATH_LENGTH|EPROTO)/;
 /** The error code for a valid certificate whose extended key usage doesn't allow this role. */
 const OTHER_PURPOSE = 'INVALID_PURPOSE';
-/**
- * The OID of the clientAuth extended key usage (RFC 5280, 4.2.1.12). A client certificate that lists usages
- * must include it.
- */
-const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
 const TRUST_REMEDY =
   'set tls on every node, each with a valid certificate from an authority that all nodes list in ca';
-const CLIENT_AUTH_REMEDY =
+export const CLIENT_AUTH_REMEDY =
   'public certificate authorities only issue server certificates: set tls.requestCert to false on every node, or use certificates with the serverAuth and clientAuth extended key usages';
 const SERVER_AUTH_REMEDY = 'give every node a certificate with the extended key usage serverAuth';
 
@@ -49,21 +41,6 @@ export function explainTlsError(error: Error & { code?: string }, role: 'dialler
       };
 }
 
-/**
- * Checks whether this node's own certificate is unusable as a client certificate. A peer that rejects the
- * certificate just closes the connection, so this check is the only way to explain the failure locally.
- * Returns `undefined` if the certificate is fine or `requestCert` is false.
- */
-export function ownCertificateProblem({ cert, requestCert = true }: SwarmTlsOptions): TlsProblem | undefined {
-  const first = Array.isArray(cert) ? cert[0] : cert;
-  if (!requestCert || first === undefined) return undefined;
-  if (isForClients(first)) return undefined;
-  return {
-    reason: "the peer rejected this node's certificate, which is not valid for client authentication",
-    remedy: CLIENT_AUTH_REMEDY,
-  };
-}
-
 /** Matches the errors that different OpenSSL versions report when the peer isn't using TLS. */
 const PLAINTEXT_PEER = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER_FAILURE/;
 
@@ -81,19 +58,4 @@ export function isTlsRecord(firstByte: number | undefined): boolean {
 export function describeSocketError(error: Error & { code?: string; reason?: unknown }): string {
   if (PLAINTEXT_PEER.test(error.code ?? '')) return TLS_MISMATCH;
   return isTlsError(error) && typeof error.reason === 'string' ? error.reason : error.message;
-}
-
-/**
- * True if the certificate allows client authentication. Also true if it can't be parsed, leaving the peer to
- * report the problem.
- */
-function isForClients(certificate: string | Buffer): boolean {
-  try {
-    // A certificate that lists no usages is valid for all of them. `keyUsage` is then undefined, despite its
-    // type.
-    const usages = new X509Certificate(certificate).keyUsage as readonly string[] | undefined;
-    return usages?.includes(CLIENT_AUTH) ?? true;
-  } catch {
-    return true;
-  }
 }

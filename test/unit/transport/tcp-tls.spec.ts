@@ -103,12 +103,10 @@ describe('TLS links', () => {
     it.each([{}, { maxVersion: 'TLSv1.2' as const }])('logs the fix on both sides: %j', async (version) => {
       const tls = { ...forServers, ...version };
       const [a, b] = [await open('a', tls), await open('b', tls)];
-      expect(await refused(a, b)).toBe(
-        "the peer rejected this node's certificate, which is not valid for client authentication",
-      );
+      expect(await refused(a, b)).toBe("this node's certificate is not valid for client authentication");
       await until(() => a.lines.length > 0 && b.lines.length > 0, 'told');
       expect(a.lines.join()).toContain(
-        `warn failed to link with 127.0.0.1:${b.info.port}: the peer rejected`,
+        `warn failed to link with 127.0.0.1:${b.info.port}: this node's certificate`,
       );
       expect(b.lines.join()).toContain(
         'its certificate is not valid for client authentication (INVALID_PURPOSE); public',
