@@ -1,10 +1,10 @@
 // Keeps one projection equal to the saved state. Before each revision, it notes what has changed in its `Position`. A
 // task then writes the latest values, so changes that pile up cost one write.
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { PROJECTION } from '../../../common/entries/index.js';
 import { completionOf } from '../../../common/runtime/completion.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
-import { withTimeout } from '../../../common/runtime/with-timeout.js';
 import type { ProjectionDefinition, ProjectionSource } from '../api/relay-definitions.interface.js';
 import { type EntryTable, tableOf } from '../collections/entry-table.js';
 import { type ListSlots, type MapKey, MapSlots, type Slot } from '../collections/slots.js';
@@ -54,11 +54,9 @@ export class ProjectionRelay {
     this.hasGap = this.table !== undefined && !this.table.projectedBy?.includes(name);
     // Each projection has a place of its own, so that a search index that hangs doesn't hold up a table.
     this.limitKey = `${PROJECTION}${type}.${name}`;
-    this.task = new RelayTask(parts, PROJECTION + name, () => this.read(), {
-      limit: { key: this.limitKey, max: WRITES_AT_ONCE },
-      timeoutMs: WRITE_TIMEOUT_MS,
-      predecessor: () => parts.owner.hosted.leftWrites?.get(this.writeKey),
-    });
+    const limit = { key: this.limitKey, max: WRITES_AT_ONCE };
+    const limits = () => ({ timeoutMs: WRITE_TIMEOUT_MS, ...(!this.leftWrite && { limit }) });
+    this.task = new RelayTask(parts, PROJECTION + name, () => this.awaitLeftWrite() ?? this.read(), limits);
   }
 
   get position(): Position {
@@ -107,16 +105,31 @@ export class ProjectionRelay {
   leaveWrite(): void {
     const { writing, writeKey } = this;
     if (!writing) return;
-    const { hosted } = this.parts.owner;
-    const writes = (hosted.leftWrites ??= new Map());
+    const writes = (this.parts.owner.hosted.leftWrites ??= new Map());
     const forget = (): boolean => writes.get(writeKey) === left && writes.delete(writeKey);
-    // The next activation repeats the write, whatever its outcome.
-    const left = withTimeout(hosted.parts.runtime, WRITE_TIMEOUT_MS, KEY, () => writing).then(forget, forget);
+    const left = writing.then(forget, forget);
     writes.set(writeKey, left);
   }
 
   private get writeKey(): string {
     return `${this.name}\n${this.parts.owner.name}`;
+  }
+
+  private get leftWrite(): Promise<unknown> | undefined {
+    return this.parts.owner.hosted.leftWrites?.get(this.writeKey);
+  }
+
+  /** Returns a round that only waits for the last activation's write, if that's running. It takes no write's place. */
+  private awaitLeftWrite(): Round | undefined {
+    const { leftWrite } = this;
+    if (!leftWrite) return undefined;
+    return async (signal) => {
+      // If that write hangs, only this attempt waits for it.
+      this.parts.owner.hosted.leftWrites!.delete(this.writeKey);
+      if (!signal.aborted) await Promise.race([leftWrite, once(signal, 'abort')]);
+      signal.throwIfAborted();
+      return () => this.track();
+    };
   }
 
   private read(): Round {

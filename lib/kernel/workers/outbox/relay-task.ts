@@ -21,11 +21,6 @@ const MAX_FACTOR = 20;
 /** Sends what was read, outside the mailbox. Resolves to the function that records the progress. */
 export type Round = (signal: AbortSignal) => Promise<() => void>;
 
-interface RoundLimits extends Pick<StepOptions, 'limit' | 'timeoutMs'> {
-  /** Returns what a round must wait for, before it counts toward `limit`. */
-  readonly predecessor?: () => Promise<unknown> | undefined;
-}
-
 export function isRelayTask(reminder: Pick<SavedReminder, 'pattern'>): boolean {
   return reminder.pattern.startsWith(TASK_PREFIX) && isRelayName(nameOf(reminder));
 }
@@ -38,16 +33,15 @@ export class RelayTask {
     private readonly parts: RelayParts,
     name: string,
     private readonly read: (key: string, attempt: number) => Round,
-    { predecessor, ...limits }: RoundLimits = {},
+    limits?: () => Pick<StepOptions, 'limit' | 'timeoutMs'>,
   ) {
     this.pattern = TASK_PREFIX + name;
-    const value = new DurableTask(async (task) => {
-      await predecessor?.();
-      await task.step('send', (step) => this.run(task.key, step), {
-        ...limits,
+    const value = new DurableTask((task) =>
+      task.step('send', (step) => this.run(task.key, step), {
+        ...limits?.(),
         retry: (_, attempt) => this.backoffAfter(attempt),
-      });
-    });
+      }),
+    );
     Object.defineProperty(parts.instance, taskKeyOf(name), { value });
   }
 
