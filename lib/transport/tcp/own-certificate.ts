@@ -16,36 +16,30 @@ const PEM_BLOCK = /-----BEGIN [^]+?-----END [A-Z\d ]+-----/g;
 const PEM_REMEDY = "pass each file's PEM text with its line breaks, not its path";
 
 export class OwnCertificate {
-  /** This node's certificate, and then its issuers, as far as `cert` and `ca` have them. */
-  private readonly chain: X509Certificate[] = [];
+  /** When the certificate or one of its issuers expires, or `Infinity` if that's unknown. */
+  readonly expiresAt: number;
+  private readonly own: X509Certificate | undefined;
   private readonly authorities: readonly X509Certificate[];
 
   constructor(private readonly tls: SwarmTlsOptions) {
+    this.own = leafOf(tls);
     this.authorities = certificatesIn(tls.ca);
-    // A renewed authority can be listed beside its former certificate.
-    const known = [...certificatesIn(tls.cert), ...this.authorities].toSorted((a, b) => endOf(b) - endOf(a));
-    const issuerOf = (issued: X509Certificate) => known.find((other) => issued.checkIssued(other));
-    for (let next = leafOf(tls); next && !this.chain.includes(next); next = issuerOf(next))
-      this.chain.push(next);
-  }
-
-  /** The time at which the first certificate of the chain expires. */
-  get expiresAt(): number {
-    return Math.min(...this.chain.map(endOf));
+    // Without `ca`, the system's authorities may offer a path that is unknown here.
+    const issuers = tls.ca ? [...certificatesIn(tls.cert), ...this.authorities] : [];
+    this.expiresAt = this.own ? expiryOf(this.own, issuers) : Infinity;
   }
 
   /** Returns why links must fail at this wall-clock time, if that's known. */
   problemAt(now: number): TlsProblem | undefined {
     const { key, pfx, ca, requestCert = true } = this.tls;
-    const [own] = this.chain;
+    const { own, expiresAt } = this;
     if (!pfx && !(own && key))
       return { reason: "tls.key or tls.cert is empty, or they don't match", remedy: PEM_REMEDY };
     if (ca && !pfx && this.authorities.length === 0)
       return { reason: 'tls.ca contains no certificate', remedy: PEM_REMEDY };
-    const invalid = this.chain.find((one) => now < Date.parse(one.validFrom) || now > endOf(one));
-    if (invalid)
+    if (own && (now < Date.parse(own.validFrom) || now > expiresAt))
       return {
-        reason: `${invalid === own ? '' : 'an issuer of '}this node's certificate is only valid from ${invalid.validFrom} to ${invalid.validTo}`,
+        reason: `this node's certificate chain is only valid from ${new Date(own.validFrom).toJSON()} to ${new Date(expiresAt).toJSON()}`,
         remedy: 'deploy a new certificate, or correct the clock',
       };
     // A certificate that lists no usages is valid for all of them. `keyUsage` is then undefined, despite its type.
@@ -59,8 +53,8 @@ export class OwnCertificate {
 }
 
 function leafOf(tls: SwarmTlsOptions): X509Certificate | undefined {
-  // Bun's sockets have no certificate until they connect.
-  if (process.versions['bun'] !== undefined) return certificatesIn(tls.cert)[0];
+  // Bun's sockets have no certificate until they connect, and with several keys, a socket only has the last one's.
+  if (process.versions['bun'] !== undefined || Array.isArray(tls.key)) return certificatesIn(tls.cert)[0];
   // Only a socket exposes the certificate of a `pfx`, or that the key has none. It never connects.
   const socket = new TLSSocket(new Socket(), { secureContext: createSecureContext(tls) });
   const raw = (socket.getCertificate() as Partial<PeerCertificate> | null)?.raw;
@@ -68,8 +62,12 @@ function leafOf(tls: SwarmTlsOptions): X509Certificate | undefined {
   return raw && new X509Certificate(raw);
 }
 
-function endOf({ validTo }: X509Certificate): number {
-  return Date.parse(validTo);
+/** A renewed or cross-signed issuer has several certificates, and the path that lasts longest counts. */
+function expiryOf(certificate: X509Certificate, known: readonly X509Certificate[]): number {
+  const end = Date.parse(certificate.validTo);
+  const others = known.filter(({ subject }) => subject !== certificate.subject);
+  const ends = others.filter((one) => certificate.checkIssued(one)).map((one) => expiryOf(one, others));
+  return ends.length > 0 ? Math.min(end, Math.max(...ends)) : end;
 }
 
 function certificatesIn(option: SwarmTlsOptions['ca']): X509Certificate[] {

@@ -35,6 +35,7 @@ it.each([
 
 it.each([
   ['bytes', { ca: [Buffer.from(brief.cert), new TextEncoder().encode(ours.cert)] }],
+  ['a spare key', { key: [valid.key, otherKey] }],
   ['CRLF', { ca: ours.cert.replaceAll('\n', '\r\n') }],
   ['a combined file', { cert: valid.key + valid.cert + ours.cert }],
   ['a public authority', { ...serverOnly, ca: undefined, requestCert: false }],
