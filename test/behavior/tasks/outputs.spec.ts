@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { Inject, type Provider } from '@nestjs/common';
 import { APP_GUARD, APP_INTERCEPTOR } from '@nestjs/core';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
@@ -277,6 +278,22 @@ describe('pipe()', () => {
       ]);
     },
   );
+
+  it('lets an aborted step pipe into an output that it has opened', async () => {
+    const { scripts, run } = await chatWith();
+    const [started, resumed] = [gate(), gate()];
+    scripts.step = async (step, answer) => {
+      await step.withState(() => answer.open());
+      started.open();
+      await resumed.opened;
+      await answer.pipe(step, Readable.from([1]), { onRetry: null });
+    };
+    await run(({ turn }) => turn.start(undefined, { key: 'old' }));
+    await started.opened;
+    expect(await run(({ turn }) => turn.abort('old'))).toBe(true);
+    resumed.open();
+    await eventually(async () => expect(await run(({ answer }) => answer.read())).toEqual([1]));
+  });
 
   it('requires a marker', async () => {
     const source = (async function* () {})();

@@ -37,8 +37,6 @@ export class OutputLog {
   owner: OutputOwner | undefined;
   /** Called for each write. */
   listener: ((batch: OutputBatch) => void) | undefined;
-  /** Monotonic time of this activation's last `open`. */
-  openedAt: number | undefined;
   readonly table: EntryTable<ListSlots>;
   private writes = 0;
 
@@ -65,7 +63,6 @@ export class OutputLog {
 
   open(items: readonly unknown[]): void {
     if (this.isOpen) throw new TypeError(`${this.table.place} is still open; call close() first`);
-    this.openedAt = this.owner?.now();
     this.table.clear();
     this.add({ items, isLast: false });
   }

@@ -1,6 +1,6 @@
 import { assertOptions } from '../api/assert-options.js';
 import type { StepContext } from '../api/task-context.interface.js';
-import { scopeStorage } from '../handlers/call-scope.js';
+import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
 import { OutputLog } from './output-log.js';
 import { OutputPipe } from './output-pipe.js';
 
@@ -20,6 +20,8 @@ export class TaskOutput<T> {
   readonly #log: OutputLog = new OutputLog(this);
   /** The signals of the attempts that have piped items. */
   readonly #attempts = new WeakSet<AbortSignal>();
+  /** The monotonic time and the actor of this activation's last `open()`. */
+  #opened: { readonly at: number; readonly by: object | undefined } | undefined;
 
   /** True from `open()` until `close()`. */
   get isOpen(): boolean {
@@ -32,7 +34,9 @@ export class TaskOutput<T> {
    * @throws TypeError if the output is still open
    */
   open(...items: T[]): void {
-    this.#writableLog?.open(this.#copyOf(items));
+    const log = this.#writableLog;
+    log?.open(this.#copyOf(items));
+    if (log?.owner) this.#opened = { at: log.owner.now(), by: scopeStorage.getStore()?.actor };
   }
 
   /**
@@ -80,13 +84,15 @@ export class TaskOutput<T> {
       );
     const { idempotencyKey: key, signal } = step;
     const marker = this.#copyOf([options.onRetry]);
-    const attempt = scopeStorage.getStore()?.step;
+    const scope = scopeStorage.getStore();
     const hasPiped = (): boolean => log.batches.some((batch) => batch.step === key);
     const save = (items: unknown[]): Promise<void> =>
       step.withState(() => {
-        // The output now belongs to another task, and perhaps to another user.
-        if (attempt?.isAbandoned && (log.openedAt ?? -Infinity) > attempt.startedAt && !hasPiped())
-          throw new TypeError(`${table.place} was opened again, so an aborted task can't pipe into it`);
+        // If the step's items are still there, that `open()` was rolled back.
+        if (scope && this.#isTakenFrom(scope) && !hasPiped())
+          throw new TypeError(
+            `${table.place} was opened again, so a failed or aborted task can't pipe into it`,
+          );
         if (this.#attempts.has(signal)) return log.write(items);
         const isRetry = hasPiped();
         if (!isRetry && items.length === 0) return log.write(items);
@@ -98,6 +104,12 @@ export class TaskOutput<T> {
     );
     // Even an attempt without items supersedes the earlier ones.
     if (!this.#attempts.has(signal)) await save([]);
+  }
+
+  /** True if a step's task is ending, and the output now belongs to other code, and perhaps to another user. */
+  #isTakenFrom({ step, actor }: CallScope): boolean {
+    const { at = -Infinity, by } = this.#opened ?? {};
+    return step?.isAbandoned === true && at > step.startedAt && by !== actor;
   }
 
   get #checkedLog(): OutputLog {

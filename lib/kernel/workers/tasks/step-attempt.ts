@@ -26,7 +26,7 @@ export class StepAttempt implements CallingStep {
   }
 
   get isAbandoned(): boolean {
-    return this.taskRun.task.data.ending !== undefined && !this.taskRun.isUndoing;
+    return this.taskRun.isStopping;
   }
 
   get standing(): CallingStep['standing'] {
