@@ -2,6 +2,7 @@
 // silently ignores an empty key and an unreadable `ca`, so nothing else can name these causes.
 import { X509Certificate } from 'node:crypto';
 import { Socket } from 'node:net';
+import { versions } from 'node:process';
 import { createSecureContext, type PeerCertificate, TLSSocket } from 'node:tls';
 
 import { CLIENT_AUTH_REMEDY, type TlsProblem } from './tls-errors.js';
@@ -54,7 +55,7 @@ export class OwnCertificate {
 
 function leafOf(tls: SwarmTlsOptions): X509Certificate | undefined {
   // Bun's sockets have no certificate until they connect, and with several keys, a socket only has the last one's.
-  if (process.versions['bun'] !== undefined || Array.isArray(tls.key)) return certificatesIn(tls.cert)[0];
+  if (versions['bun'] !== undefined || Array.isArray(tls.key)) return certificatesIn(tls.cert)[0];
   // Only a socket exposes the certificate of a `pfx`, or that the key has none. It never connects.
   const socket = new TLSSocket(new Socket(), { secureContext: createSecureContext(tls) });
   const raw = (socket.getCertificate() as Partial<PeerCertificate> | null)?.raw;
