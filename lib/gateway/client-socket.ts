@@ -18,7 +18,7 @@ const WAITING_BEAT_MS = 2_000;
 const CLOSE_MS = 250;
 /** The same for a client that is too slow. If it can read its replies in time, it won't resend their calls. */
 const SLOW_CLOSE_MS = 10_000;
-/** The most that is skipped to find that acknowledgment. A client that keeps sending must not cost any more time. */
+/** The most that is skipped to find the client's close frame. A client that keeps sending must not cost any more time. */
 const MAX_SKIPPED_BYTES = 16 * 1024;
 /** How long a page that is being left can still send, because its own `pagehide` listeners may run after the client's. */
 const BYE_MS = 500;

@@ -88,7 +88,7 @@ export class TaskOutput<T> {
     const hasPiped = (): boolean => log.batches.some((batch) => batch.step === key);
     const save = (items: unknown[]): Promise<void> =>
       step.withState(() => {
-        // If the step's items are still there, that `open()` was rolled back.
+        // If the step's items are still there, the last `open()` was rolled back.
         if (scope && this.#isTakenFrom(scope) && !hasPiped())
           throw new TypeError(
             `${table.place} was opened again, so a failed or aborted task can't pipe into it`,

@@ -119,7 +119,7 @@ export class ProjectionRelay {
     return this.parts.owner.hosted.leftWrites?.get(this.writeKey);
   }
 
-  /** Returns a round that only waits for the last activation's write, if that's running. It takes no write's place. */
+  /** Returns a round that only waits for the last activation's write, if that's running. It doesn't count toward `WRITES_AT_ONCE`. */
   private awaitLeftWrite(): Round | undefined {
     const { leftWrite } = this;
     if (!leftWrite) return undefined;
