@@ -75,6 +75,22 @@ class MergedChat extends Chat {
   }
 }
 
+@SwarmWorker()
+class ModeratedChat extends Chat {
+  readonly verdict = gate();
+  readonly resumed = gate();
+  failure: unknown;
+
+  @SwarmTask() readonly moderated = new DurableTask(async (task) => {
+    const model = task.step('model', async (step) => {
+      await this.resumed.opened;
+      this.failure = await this.answer.pipe(step, Readable.from(['old']), { onRetry: null }).catch(String);
+    });
+    const check = task.step('check', () => task.fail(new Error('flagged')));
+    await Promise.all([model, check]).finally(this.verdict.open);
+  });
+}
+
 function gate() {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));
@@ -278,6 +294,24 @@ describe('pipe()', () => {
       ]);
     },
   );
+
+  it('keeps a failed task out of a reopened output', async () => {
+    const { run } = await chatWith(ModeratedChat);
+    let worker!: ModeratedChat;
+    await run((chat) => {
+      worker = chat as ModeratedChat;
+      worker.answer.open();
+      worker.moderated.start();
+    });
+    await worker.verdict.opened;
+    await run(({ answer }) => {
+      answer.close();
+      answer.open('new');
+    });
+    worker.resumed.open();
+    await eventually(() => expect(worker.failure).toContain('opened again'));
+    expect(await run(({ answer }) => answer.read())).toEqual(['new']);
+  });
 
   it('lets an aborted step pipe into an output that it has opened', async () => {
     const { scripts, run } = await chatWith();
