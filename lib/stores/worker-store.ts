@@ -2,6 +2,7 @@
 // a row that the database rejects from failing the rest of its batch.
 import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { withProperties } from '../common/collections/with-properties.js';
+import { isPromise } from '../common/runtime/thenables.js';
 import { fromReadable, toReadable } from './json/readable-payload.js';
 import { columnsOfState, OUTBOX_TASK, remindersOfColumn, stateOfColumns } from './json/state-columns.js';
 import { type BatchedRequest, batchesOf, extraMsFor, MAX_BATCH_NAMES } from './request-batches.js';
@@ -218,7 +219,7 @@ export class WorkerStore {
     timeoutMs: number,
   ): Promise<Array<StoreOutcome<ClaimResult>>> {
     const converted = this.convert(requests, rowClaimOf);
-    const rows = converted instanceof Promise ? await converted : converted;
+    const rows = isPromise(converted) ? await converted : converted;
     const results = await this.run('claim', rows, timeoutMs, (batch) =>
       this.backend.claim(this.cluster, batch),
     );
@@ -228,7 +229,7 @@ export class WorkerStore {
   /** Persists each worker's state, provided that the requester still has the claim. */
   async save(requests: readonly SaveRequest[], timeoutMs: number): Promise<Array<StoreOutcome<SaveResult>>> {
     const converted = this.convert(requests, rowSaveOf);
-    const rows = converted instanceof Promise ? await converted : converted;
+    const rows = isPromise(converted) ? await converted : converted;
     const results = await this.run('save', rows, timeoutMs, (batch, limitMs) =>
       this.backend.save(this.cluster, batch, limitMs),
     );

@@ -1,5 +1,13 @@
 import { types } from 'node:util';
 
+/** The class of an async function's result. zone.js and some users of Bluebird replace the global one. */
+export const NativePromise = (async () => {})().constructor as PromiseConstructor;
+
+/** True for a native promise, and for an instance of the global `Promise`. */
+export function isPromise(value: unknown): value is Promise<unknown> {
+  return value instanceof NativePromise || value instanceof Promise;
+}
+
 /** True if the value is a promise or any other object with a `then` method. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';

@@ -38,6 +38,7 @@ import type { TombstoneQuery } from './tombstone-query.js';
 import type { Unregistrar } from './unregistrar.js';
 import { jitteredDelay, backoffMs } from '../../common/runtime/backoff.js';
 import { withProperties } from '../../common/collections/with-properties.js';
+import { isPromise } from '../../common/runtime/thenables.js';
 import type { NameClaim, StartSpec, WorkerStarts } from './worker-starts.js';
 
 /** How many redirects in a row a registration follows. After that, it waits for the nodes to agree on the owner. */
@@ -444,7 +445,7 @@ export class Registrar {
       withProperties(request, { groups: [], crashes: undefined, origin, isWanted } as const),
       deadline,
     );
-    if (row instanceof Promise) row.then(started, gaveUp);
+    if (isPromise(row)) row.then(started, gaveUp);
     else started(row);
   }
 

@@ -12,6 +12,7 @@ import { type RequestParts, sendRequest } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { withProperties } from '../../common/collections/with-properties.js';
+import { isPromise } from '../../common/runtime/thenables.js';
 import type { NameClaim, WorkerStarts } from './worker-starts.js';
 
 /** The delay before the name's current holder is looked up again, with ±50% jitter. */
@@ -88,7 +89,7 @@ export class Replacement {
     const { claim } = this;
     const isWanted = (): boolean => !this.holder && this.shouldPublishClaim === (claim !== undefined);
     const started = starts.startOrFindHolder(withProperties(spec, { isWanted, claim }), deadline);
-    const row = started instanceof Promise ? await started : started;
+    const row = isPromise(started) ? await started : started;
     if (row === 'elsewhere') return undefined;
     if (row.registration === spec.registration) return row;
     // Either the coordinator hasn't seen the old holder end, or this node hasn't seen the new holder's row.
@@ -120,7 +121,7 @@ export class Replacement {
     if (isOwn && this.unregistrar.canEndHere(holder)) {
       this.unregistrar.assertDeletable(holder);
       const ended = this.stops.endRegistration(holder, 'unregistered', 'replacement');
-      if (ended instanceof Promise) await ended;
+      if (isPromise(ended)) await ended;
       this.publishClaim();
       return void (await this.rowAcks.acknowledged(holder, this.deadline));
     }

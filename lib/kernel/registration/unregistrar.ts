@@ -29,6 +29,7 @@ import { cancellationWarning, summariesOf, type TaskSummary } from '../workers/t
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { INBOX, PROJECTION } from '../../common/entries/index.js';
+import { isPromise } from '../../common/runtime/thenables.js';
 import { BEGIN_ENDING, hasRelaysAt } from '../../protocol/relay-messages.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import { strandedMessagesError } from '../workers/stranded-messages.js';
@@ -417,7 +418,7 @@ export class Unregistrar {
       !isForced && this.hasRelays(row)
         ? this.stops.unregisterAfterRelays(row, deadline)
         : this.stops.endRegistration(row, 'unregistered', isForced ? 'force' : 'request');
-    if (result instanceof Promise) this.withinDeadline(row, deadline, result).then(ended, failed);
+    if (isPromise(result)) this.withinDeadline(row, deadline, result).then(ended, failed);
     else ended(result);
   }
 

@@ -10,6 +10,7 @@
 import { NodeUnavailableError, type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
 import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
 import { runSliced } from '../../common/runtime/slices.js';
+import { isPromise } from '../../common/runtime/thenables.js';
 import { RowStatus, type Row, UntrackReason } from '../registry/row.js';
 import { FrameKind, type TombstonesFrame } from '../../protocol/frame.js';
 import { alwaysHasState, type DieReason } from '../workers/api/worker-definition.interface.js';
@@ -119,7 +120,7 @@ export class WorkerStops {
     if (cause !== 'worker' && durability.storeFailureOf(row.name) !== undefined) return this.end(row, ending);
     // A stored worker's running handlers can still call `save()`.
     const isIdle = host.pause(row.name, SAVED_WITHIN_MS);
-    if (!(isIdle instanceof Promise)) return this.end(row, ending);
+    if (!isPromise(isIdle)) return this.end(row, ending);
     return isIdle.then(() => {
       // A conflict may have replaced the row in the meantime to renew its fencing token.
       const current = rows.get(row.name);

@@ -8,6 +8,7 @@ import {
   removeItem,
 } from '../../../common/collections/linked-list.js';
 import type { Runtime, Timer } from '../../../common/runtime/runtime.interface.js';
+import { isPromise } from '../../../common/runtime/thenables.js';
 import { isOnTime, overloadAtStart, overloadOnArrival, type Queue, recordWait } from './admission.js';
 import { Backlog } from './backlog.js';
 import { type MailboxMemory, MAX_MAILBOX_BYTES } from './mailbox-memory.js';
@@ -303,7 +304,7 @@ export class Mailbox implements Queue {
     this.latest = message.pattern;
     message.queuedIn = undefined;
     const work = this.owner.handle(message, now);
-    if (!(work instanceof Promise)) return this.handlerEnded();
+    if (!isPromise(work)) return this.handlerEnded();
     this.parts.mailboxScheduler.handlerSuspended();
     const item = { message, previous: undefined, next: undefined };
     appendItem((this.running ??= new LinkedList()), item);

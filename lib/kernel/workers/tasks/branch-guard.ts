@@ -5,6 +5,7 @@
 // enabled just while a task's function is running, and adds a handler to the promises that this function settles. It
 // patches nothing, so all other rejections take their usual course. Bun has no such hooks, so it gets a listener instead.
 import { promiseHooks } from 'node:v8';
+import { NativePromise } from '../../../common/runtime/thenables.js';
 import { scopeStorage } from '../handlers/call-scope.js';
 import type { TaskActor } from './task-scope.js';
 
@@ -48,9 +49,9 @@ export class BranchGuard {
 
   settled(promise: Promise<unknown>): void {
     // `then()` would run a subclass's constructor, and an error in a hook ends the process.
-    if (!this.actor.isOwnCode || Object.getPrototypeOf(promise) !== Promise.prototype) return;
+    if (!this.actor.isOwnCode || Object.getPrototypeOf(promise) !== NativePromise.prototype) return;
     isAddingHandler = true;
-    void Promise.prototype.then.call(promise, ignore, (error: unknown) => {
+    void NativePromise.prototype.then.call(promise, ignore, (error: unknown) => {
       if (this.rejected.has(error) || this.rejected.size < MAX_ERRORS) this.rejected.set(error, promise);
     });
     isAddingHandler = false;
