@@ -22,7 +22,7 @@ import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
 import type { ActivationInternals } from '../workers/activation-internals.interface.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
-import { type AuthorParts, checkClaim, isReplaced } from './change-author.js';
+import { type AuthorParts, checkClaim, isNameReused, isReplaced } from '../registration/change-author.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */
 const RETRY_MS = 25;
@@ -95,11 +95,11 @@ export class GroupChanges {
     registration: string | null = null,
     context?: WorkerContext,
   ): Promise<void> {
-    const change = { group, name, joins, registration };
     const { runtime, registerTimeoutMs, index, waiters, membership, placements, refs, self } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
     const author = ActivationContext.activationOf(context);
     const isOwn = author?.name === name;
+    const isBound = isOwn && !author.hosted.isPinned;
     // A `die` hook that woke its own worker would keep it from ever sleeping.
     const mayWake = !(isOwn && author.isEnded && !author.hasDied);
     // Saving the author's own groups verifies its claim.
@@ -110,7 +110,11 @@ export class GroupChanges {
     while (runtime.now() < deadline) {
       if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author)))
         return this.refuse(author, group);
+      if (isBound && isNameReused(this.parts, author)) return this.refuse(author, group);
       if (!isOwn && this.isAwaitedByDyingWorker(name)) return undefined;
+      // A ref stands for a name, unless that belongs to a local object.
+      const ofRef = index.rowsOf(name).some(({ isPinned }) => isPinned) ? registration : null;
+      const change = { group, name, joins, registration: isBound ? author.registration : ofRef };
       const changing = this.changeHere(change, self, deadline, isOwn);
       const isDone = changing && (await changing);
       // Without a store, a worker's own change ends with its activation's row.
@@ -175,7 +179,8 @@ export class GroupChanges {
     const isOutlived = (): boolean => !isOwn && !row.isPinned && this.outlived.has(row);
     const confirm = (isDone: boolean): boolean => isDone && !isOutlived();
     if (isOutlived()) return false;
-    if (row.isPinned && (registration ?? row.registration) !== row.registration) {
+    if ((registration ?? row.registration) !== row.registration) {
+      if (!row.isPinned) return false;
       // The ref's object has been replaced, so it's in no group.
       if (joins) throw new WorkerNotFoundError(name);
     } else if (incoming?.isCopy) {

@@ -13,6 +13,8 @@ import { type Row, RowStatus } from '../registry/row.js';
 import { FrameKind, type UnregisterFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
+import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
+import { type AuthorParts, checkClaim, maxFenceOf } from './change-author.js';
 import type { NameLookup } from './name-lookup.js';
 import { noOwnerError } from './no-owner-error.js';
 import type { RowAcks } from './row-acks.js';
@@ -38,6 +40,7 @@ const RELAYS_HINT =
   'it must first run, and finish its outbox and projections; see failingTasks(), or pass force to give them up';
 
 type UnregistrarParts = RequestParts &
+  AuthorParts &
   Pick<
     RegistrationParts,
     | 'self'
@@ -71,6 +74,8 @@ export interface UnregisterOptions {
   readonly type?: string | undefined;
   /** The fencing token of the worker's own stopped activation, if that is asking. It must not end a successor. */
   readonly maxFence?: number | undefined;
+  /** The worker's own running activation, if that is asking. It may turn out to have been replaced. */
+  readonly author?: OwningActivation | undefined;
   /** The workers that are waiting for the request. */
   readonly chain?: readonly string[] | undefined;
   /** True if a step is asking, which keeps no message from being handled. */
@@ -98,7 +103,7 @@ export class Unregistrar {
    */
   async unregister(
     name: string,
-    { registration, type, maxFence, chain = [], isStep, isForced = false }: UnregisterOptions = {},
+    { registration, type, maxFence, author, chain = [], isStep, isForced = false }: UnregisterOptions = {},
   ): Promise<boolean> {
     const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
@@ -116,7 +121,12 @@ export class Unregistrar {
       );
     /** The row from an earlier attempt whose reply was lost. */
     let unanswered: Row | undefined;
+    registration ??= author?.registration;
+    const checking = author && checkClaim(this.parts, author, deadline);
+    const claim = checking && (await checking);
+    if (claim instanceof Error) throw claim;
     for (;;) {
+      if (author) maxFence = claim === 'lost' ? -Infinity : maxFenceOf(author);
       const hasEnded = registration !== undefined && tombstones.has(registration);
       const found =
         this.rowOf(name, registration) ??
@@ -155,7 +165,10 @@ export class Unregistrar {
       } else if (rows.has(row) && this.canEndHere(row)) {
         if (!isForced) this.assertDeletable(row);
         if (isAwaited && this.endAfterHandler(row)) return true;
+        const stalls = membership.stall.isStalled ? Infinity : membership.stall.count;
         if (await this.endHereAsync(row, deadline, isForced)) return true;
+        // A worker that got the name during a later pause isn't the one that the caller meant.
+        if (membership.stall.count > stalls) registration = row.registration;
         if (awaitsRelays) begun = row.registration;
       } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
         if (!isForced && this.hadRelays(row)) throw noRelayHostError(row);

@@ -175,7 +175,7 @@ export class WorkerStops {
   }
 
   private end(row: Row, ending: Ending): Promise<EndResult> | EndResult {
-    const { host, rows, reroute, claimChecks } = this.parts;
+    const { host, rows, reroute, claimChecks, membership } = this.parts;
     const { reason, cause } = ending;
     const earlier = this.endings.get(row);
     if (cause === 'replacement' || !earlier)
@@ -189,8 +189,9 @@ export class WorkerStops {
     this.endings.set(row, promise);
     const commit = this.commitOf(row, ending);
     const staysStored = reason === 'failed' && this.isInStore(row);
+    const mayBeReused = cause === 'elsewhere' && !row.isPinned && membership.stall.isStalled;
     // `WorkerNotFoundError` would be wrong, or expose an ending that the store can still refuse.
-    if (staysStored || (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)))
+    if (staysStored || mayBeReused || (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)))
       rows.transition(row, 'delete');
     const isStale = cause === 'elsewhere' || staysStored;
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');

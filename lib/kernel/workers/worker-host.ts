@@ -202,7 +202,7 @@ export class WorkerHost {
       const hosted = this.hostedFor(spec);
       const former = this.activations.get(name);
       if (former && !former.isEnded) throw new WorkerStartError(name, "it's already running on this node");
-      activation = new Activation(name, spec.fence, hosted);
+      activation = new Activation(name, spec.registration, spec.fence, hosted);
     } catch (error) {
       return Promise.reject(error as Error);
     }

@@ -15,6 +15,7 @@ import type { StateField } from '../api/worker-definition.interface.js';
 /** An activation as seen by the objects that it owns. Implemented by `Activation`. */
 export interface OwningActivation extends ActingWorker, ActivationStatus, GateWaiter {
   readonly hosted: HostedType;
+  readonly registration: string;
   readonly fence: number;
   readonly hasDied: boolean;
   readonly context: WorkerContext;

@@ -6,6 +6,7 @@ import type { EntryLog } from '../../../common/entries/index.js';
 /** Describes an activation to start. */
 export interface ActivationSpec {
   readonly name: string;
+  readonly registration: string;
   readonly type: string;
   /** The serialized start arguments. */
   readonly args: Uint8Array | null;
@@ -40,7 +41,7 @@ export interface ActivationSpec {
   /**
    * An object passed to `registerLocal`, along with its handlers. Used instead of a new instance of `type`.
    */
-  readonly pinned?: { readonly definition: WorkerDefinition; readonly instance: object };
+  readonly pinned?: { readonly definition: WorkerDefinition; readonly instance: object } | undefined;
   /** Throws `WorkerStartError` if the start has been canceled. Set by `WorkerHost.startLater`. */
   readonly assertWanted?: () => void;
   /** Called right before the worker is constructed. See `MemoryPressure.admitStart`. */

@@ -264,6 +264,7 @@ describe('packState()', () => {
     await host.start({
       name: 'pin',
       type: 'Pinned',
+      registration: 'r1',
       args: null,
       fence: 1,
       pinned: { definition, instance: {} },

@@ -21,7 +21,7 @@ describe('WorkerHost', () => {
   });
 
   it('starts a worker synchronously unless a hook is async', async () => {
-    const spec = { name: 'lamp', type: 'Device', args: null, fence: 1 };
+    const spec = { name: 'lamp', type: 'Device', registration: 'r1', args: null, fence: 1 };
     const unpacked: string[] = [];
     const atOnce = hostOf({ end: () => void unpacked.push('at once') });
     const state = atOnce.encode(5);
@@ -412,7 +412,14 @@ describe('WorkerHost', () => {
       die: () => story.push('a pinned worker was ended'),
       handler: () => ({ accepts: 'message', invoke: (worker) => (seen = worker) }),
     };
-    await host.start({ name: 'pin', type: 'Pinned', args: null, fence: 1, pinned: { definition, instance } });
+    await host.start({
+      name: 'pin',
+      type: 'Pinned',
+      registration: 'r1',
+      args: null,
+      fence: 1,
+      pinned: { definition, instance },
+    });
     host.deliver(messageOf({ name: 'pin' }));
     await scheduler.advance(0);
     expect(seen).toBe(instance);
@@ -422,7 +429,7 @@ describe('WorkerHost', () => {
 
   it('rejects an unknown worker type', async () => {
     const { host } = hostOf();
-    const spec = { name: 'x', type: 'Nothing', args: null, fence: 1 };
+    const spec = { name: 'x', type: 'Nothing', registration: 'r1', args: null, fence: 1 };
     await expect(host.start(spec)).rejects.toMatchObject({ code: 'ERR_SWARM_UNKNOWN_WORKER_TYPE' });
   });
 

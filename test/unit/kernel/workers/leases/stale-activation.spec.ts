@@ -323,7 +323,7 @@ describe("a worker's outgoing messages and registry changes", () => {
       }),
     };
     const pinned = { definition, instance: {} };
-    await host.start({ name: 'pin', type: 'Pinned', args: null, fence: 1, pinned });
+    await host.start({ name: 'pin', type: 'Pinned', registration: 'r1', args: null, fence: 1, pinned });
     await start();
     send('outer', { kind: 'cast' });
     await scheduler.advance(0);
@@ -342,7 +342,7 @@ describe("a worker's outgoing messages and registry changes", () => {
       handler: () => ({ accepts: 'event', invoke: () => work.wait.then(() => said.push(allowed())) }),
     };
     const pinned = { definition, instance: {} };
-    await host.start({ name: 'pin', type: 'Pinned', args: null, fence: 1, pinned });
+    await host.start({ name: 'pin', type: 'Pinned', registration: 'r1', args: null, fence: 1, pinned });
     host.deliver(messageOf({ kind: 'cast', name: 'pin' }));
     await scheduler.advance(0);
     host.stop('pin', 'conflict');

@@ -22,7 +22,7 @@ function twoTypes() {
   const definitions = new Map(['A', 'B'].map((type) => [type, definition(type, { handler })]));
   const parts = hostOf({}, {}, { definitions });
   const start = (name: string, type: string): Promise<void> =>
-    Promise.resolve(parts.host.start({ name, type, args: null, fence: 1 }));
+    Promise.resolve(parts.host.start({ name, type, registration: 'r1', args: null, fence: 1 }));
   const send = (name: string, value: unknown): void => {
     parts.host.deliver(messageOf({ kind: 'cast', name, body: { value } }));
   };
@@ -106,7 +106,7 @@ describe('a closed dispatch gate', () => {
   it("doesn't affect registerLocal objects, and ignores unknown types", async () => {
     const { host, send, handled, handler, scheduler } = twoTypes();
     const pinned = { definition: definition('A', { handler }), instance: {} };
-    await host.start({ name: 'pin', type: 'A', args: null, fence: 1, pinned });
+    await host.start({ name: 'pin', type: 'A', registration: 'r1', args: null, fence: 1, pinned });
     host.allowMessagesUntil('A', -Infinity, false);
     host.allowMessagesUntil('C', -Infinity, false);
     send('pin', 1);
@@ -164,11 +164,11 @@ describe('labels', () => {
     const { host } = hostOf({}, {}, { definitions });
     expect(host.definition('Gpu')).toBe(definitions.get('Gpu'));
     expect(host.definition('Other')).toBeUndefined();
-    const start = host.start({ name: 'x', type: 'Gpu', args: null, fence: 1 });
+    const start = host.start({ name: 'x', type: 'Gpu', registration: 'r1', args: null, fence: 1 });
     await expect(start).rejects.toMatchObject({ code: 'ERR_SWARM_UNKNOWN_WORKER_TYPE' });
     expect(host.inspect().workers).toBe(0);
     const pinned = { definition: definitions.get('Gpu')!, instance: {} };
-    await host.start({ name: 'x', type: 'Gpu', args: null, fence: 1, pinned });
+    await host.start({ name: 'x', type: 'Gpu', registration: 'r1', args: null, fence: 1, pinned });
     expect(host.inspect().workers).toBe(1);
   });
 });

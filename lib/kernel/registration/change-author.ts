@@ -1,8 +1,8 @@
-// Keeps a replaced activation from changing groups, which would undo its successor's acknowledged changes.
+// Keeps a replaced activation from changing groups or unregistering its name, which would undo its successor's acknowledged changes.
 import { OperationTimeoutError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { withTimeout } from '../../common/runtime/with-timeout.js';
-import type { RegistrationParts } from '../registration/registration-parts.js';
+import type { RegistrationParts } from './registration-parts.js';
 import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
@@ -10,7 +10,7 @@ import type { OwningActivation } from '../workers/handlers/owning-activation.int
 
 export type AuthorParts = Pick<
   RegistrationParts,
-  'self' | 'runtime' | 'index' | 'durability' | 'claimChecks'
+  'self' | 'runtime' | 'index' | 'tombstones' | 'durability' | 'claimChecks'
 >;
 
 /**
@@ -28,6 +28,19 @@ export function isReplaced({ index }: AuthorParts, author: OwningActivation): bo
   const { name, fence, hosted, isEnded, endReason } = author;
   if (hosted.isPinned) return isEnded && (index.get(name)?.fence ?? fence) !== fence;
   return endReason === 'conflict' || endReason === 'no-quorum';
+}
+
+/** Returns true if the author's worker has been deleted, and another one has its name. */
+export function isNameReused({ index, tombstones }: AuthorParts, author: OwningActivation): boolean {
+  const row = index.get(author.name);
+  if (!row || row.registration === author.registration) return false;
+  // A wake through `ref()` has its own registration until it finds the stored one.
+  return tombstones.has(author.registration) || (author.isEnded && row.isRunning);
+}
+
+/** Returns the latest activation that the author's pending request may end. It follows a move, a restart, or sleep. */
+export function maxFenceOf({ fence, endReason }: OwningActivation): number {
+  return !endReason || endReason === 'conflict' || endReason === 'unregistered' ? fence : Infinity;
 }
 
 /** Verifies the author's claim while this node is in doubt. Unlike a stale read, a stale change lasts, so no outage skips that. */
