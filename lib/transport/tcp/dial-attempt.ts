@@ -8,7 +8,7 @@ import type { HandshakeMessage } from './handshake-message.js';
 import { hasToDial, checkHello } from '../../protocol/handshake-rules.js';
 import type { LinkBroker } from './link-broker.js';
 import { printable } from './printable-text.js';
-import { isTlsError, explainTlsError } from './tls-errors.js';
+import { isTlsError, explainTlsError, type LinkProblem } from './tls-errors.js';
 import { UnitKind } from './wire.js';
 
 /** What a `DialAttempt` needs from the transport that started it. */
@@ -161,8 +161,8 @@ export class DialAttempt {
       ? explainTlsError(error, 'dialler')
       : error.code === 'ECONNRESET'
         ? this.broker.sockets.ownCertificateProblem
-        : undefined;
-    if (problem) this.broker.untrusted(key, problem);
+        : descriptorProblem(error.code);
+    if (problem) this.broker.linkFailed(key, problem);
     this.end({ kind, message: problem?.reason ?? (error.message || `${error.code} ${key}`) });
     this.broker.deliverEvents();
   };
@@ -241,7 +241,7 @@ export class DialAttempt {
       return this.end({ kind: 'slow', message, hasReplied: this.hasReplied });
     if (kind === 'stranger') this.broker.stranger(addressKey(this.address), message);
     const problem = kind === 'ended' && silent ? this.broker.sockets.ownCertificateProblem : undefined;
-    if (problem) this.broker.untrusted(addressKey(this.address), problem);
+    if (problem) this.broker.linkFailed(addressKey(this.address), problem);
     this.end({
       kind: kind === 'garbage' || kind === 'stranger' ? 'rejected' : 'unreachable',
       message: problem?.reason ?? message,
@@ -262,4 +262,13 @@ export class DialAttempt {
     this.owner.done();
     return true;
   }
+}
+
+/** Without this report, the failure would look like a network partition. */
+function descriptorProblem(code: string | undefined): LinkProblem | undefined {
+  if (code !== 'EMFILE' && code !== 'ENFILE') return undefined;
+  return {
+    reason: `this node has no file descriptors left (${code})`,
+    remedy: 'raise the limit on open files, or accept fewer connections',
+  };
 }

@@ -6,7 +6,7 @@ import type { Sockets } from './sockets.js';
 import type { TcpLimits } from './tcp-limits.js';
 import type { SecretKeys } from './secret-proof.js';
 import type { TcpLink } from './tcp-link.js';
-import type { TlsProblem } from './tls-errors.js';
+import type { LinkProblem } from './tls-errors.js';
 
 /**
  * What the dialer and acceptor need from the transport, which owns the links and is the only path to the
@@ -32,8 +32,8 @@ export interface LinkBroker {
   garbage(from: string, reason: string): void;
   /** Called when authentication with a remote host fails. */
   stranger(from: string, reason: string): void;
-  /** Called when a certificate is rejected, or when only one side uses TLS. */
-  untrusted(from: string, problem: TlsProblem): void;
+  /** Called for a failure that an operator must fix, such as a rejected certificate. */
+  linkFailed(from: string, problem: LinkProblem): void;
   deliverEvents(): void;
   counted(counter: string): void;
 }

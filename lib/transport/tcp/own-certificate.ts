@@ -5,7 +5,7 @@ import { Socket } from 'node:net';
 import { versions } from 'node:process';
 import { createSecureContext, type PeerCertificate, TLSSocket } from 'node:tls';
 
-import { CLIENT_AUTH_REMEDY, type TlsProblem } from './tls-errors.js';
+import { CLIENT_AUTH_REMEDY, type LinkProblem } from './tls-errors.js';
 import type { SwarmTlsOptions } from './tls-options.js';
 
 /**
@@ -31,7 +31,7 @@ export class OwnCertificate {
   }
 
   /** Returns why links must fail at this wall-clock time, if that's known. */
-  problemAt(now: number): TlsProblem | undefined {
+  problemAt(now: number): LinkProblem | undefined {
     const { key, pfx, ca, requestCert = true } = this.tls;
     const { own, expiresAt } = this;
     if (!pfx && !(own && key))

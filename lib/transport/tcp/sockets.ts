@@ -23,7 +23,7 @@ import type { Address } from '../../protocol/node-info.js';
 import type { DatabaseSockets } from '../database/database-sockets.js';
 import { NameLookups } from './name-lookups.js';
 import { OwnCertificate } from './own-certificate.js';
-import type { TlsProblem } from './tls-errors.js';
+import type { LinkProblem } from './tls-errors.js';
 import type { SwarmTlsOptions } from './tls-options.js';
 
 /**
@@ -64,7 +64,7 @@ export class Sockets {
    * A problem with this node's own certificate that could explain why a peer closed the connection silently,
    * or `undefined` if none is known.
    */
-  get ownCertificateProblem(): TlsProblem | undefined {
+  get ownCertificateProblem(): LinkProblem | undefined {
     return this.tls && (this.certificate ??= new OwnCertificate(this.tls)).problemAt(Date.now());
   }
 

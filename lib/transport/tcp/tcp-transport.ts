@@ -223,7 +223,7 @@ export class TcpTransport implements Transport {
       failed: (from, error) => {
         const kind = failureOf(error);
         this.table.counted(`handshake-${kind}`);
-        if (kind === 'tls') this.table.untrusted(from, explainTlsError(error, 'acceptor'));
+        if (kind === 'tls') this.table.linkFailed(from, explainTlsError(error, 'acceptor'));
       },
     });
   }

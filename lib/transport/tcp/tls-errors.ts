@@ -12,8 +12,8 @@ export const CLIENT_AUTH_REMEDY =
   'public certificate authorities only issue server certificates: set tls.requestCert to false on every node, or use certificates with the serverAuth and clientAuth extended key usages';
 const SERVER_AUTH_REMEDY = 'give every node a certificate with the extended key usage serverAuth';
 
-/** Describes why a TLS connection failed and how to fix it. */
-export interface TlsProblem {
+/** Describes why a connection failed and how to fix it. */
+export interface LinkProblem {
   readonly reason: string;
   readonly remedy: string;
 }
@@ -28,7 +28,7 @@ export function isTlsError({ code = '' }: Error & { code?: string }): boolean {
  *
  * @param role this node's role in the failed connection
  */
-export function explainTlsError(error: Error & { code?: string }, role: 'dialler' | 'acceptor'): TlsProblem {
+export function explainTlsError(error: Error & { code?: string }, role: 'dialler' | 'acceptor'): LinkProblem {
   if (error.code !== OTHER_PURPOSE) return { reason: describeSocketError(error), remedy: TRUST_REMEDY };
   return role === 'acceptor'
     ? {
