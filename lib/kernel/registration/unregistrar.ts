@@ -14,7 +14,7 @@ import { FrameKind, type UnregisterFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
 import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
-import { type AuthorParts, checkClaim, maxFenceOf } from './change-author.js';
+import { maxFenceOf } from './change-author.js';
 import type { NameLookup } from './name-lookup.js';
 import { noOwnerError } from './no-owner-error.js';
 import type { RowAcks } from './row-acks.js';
@@ -40,7 +40,6 @@ const RELAYS_HINT =
   'it must first run, and finish its outbox and projections; see failingTasks(), or pass force to give them up';
 
 type UnregistrarParts = RequestParts &
-  AuthorParts &
   Pick<
     RegistrationParts,
     | 'self'
@@ -54,6 +53,7 @@ type UnregistrarParts = RequestParts &
     | 'durability'
     | 'storedNames'
     | 'roster'
+    | 'claimChecks'
     | 'refs'
     | 'typeLogger'
     | 'registerTimeoutMs'
@@ -67,6 +67,7 @@ type UnregistrarParts = RequestParts &
   };
 
 type TypedWorker = Pick<Row, 'type'> & Partial<Pick<Row, 'isPinned'>>;
+type EndTerms = { readonly isForced: boolean; readonly needsClaim?: boolean | undefined };
 
 export interface UnregisterOptions {
   /** If given, any other registration of the name is left alone. */
@@ -122,11 +123,8 @@ export class Unregistrar {
     /** The row from an earlier attempt whose reply was lost. */
     let unanswered: Row | undefined;
     registration ??= author?.registration;
-    const checking = author && checkClaim(this.parts, author, deadline);
-    const claim = checking && (await checking);
-    if (claim instanceof Error) throw claim;
     for (;;) {
-      if (author) maxFence = claim === 'lost' ? -Infinity : maxFenceOf(author);
+      if (author) maxFence = maxFenceOf(author);
       const hasEnded = registration !== undefined && tombstones.has(registration);
       const found =
         this.rowOf(name, registration) ??
@@ -166,10 +164,13 @@ export class Unregistrar {
         if (!isForced) this.assertDeletable(row);
         if (isAwaited && this.endAfterHandler(row)) return true;
         const stalls = membership.stall.isStalled ? Infinity : membership.stall.count;
-        if (await this.endHereAsync(row, deadline, isForced)) return true;
+        const needsClaim = author && this.parts.claimChecks?.isInDoubt;
+        if (await this.endHereAsync(row, deadline, { isForced, needsClaim })) return true;
         // A worker that got the name during a later pause isn't the one that the caller meant.
         if (membership.stall.count > stalls) registration = row.registration;
         if (awaitsRelays) begun = row.registration;
+        // A refused ending can leave the row as it was, without any I/O.
+        if (rows.has(row)) await jitteredDelay(this.parts, REQUEST_RETRY_MS);
       } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
         if (!isForced && this.hadRelays(row)) throw noRelayHostError(row);
         if (!isForced && !placements.isProvided(row.type)) await this.tasksWithoutHost(row);
@@ -219,7 +220,7 @@ export class Unregistrar {
     const ended = (hasEndedIt: boolean): void =>
       sendResponse(this.parts, from, id, { outcome: 'ok', row: hasEndedIt ? row : undefined });
     if (isAwaited && this.endAfterHandler(row)) return ended(true);
-    return this.endHere(row, deadline, isForced, from, ended, failed);
+    return this.endHere(row, deadline, { isForced }, from, ended, failed);
   }
 
   /**
@@ -402,9 +403,9 @@ export class Unregistrar {
     return timeoutMs > 0 && (await this.parts.call(name, call).catch(() => false)) === true;
   }
 
-  private endHereAsync(row: Row, deadline: number, isForced: boolean): Promise<boolean> {
+  private endHereAsync(row: Row, deadline: number, terms: EndTerms): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      this.endHere(row, deadline, isForced, undefined, resolve, reject);
+      this.endHere(row, deadline, terms, undefined, resolve, reject);
     });
   }
 
@@ -415,7 +416,7 @@ export class Unregistrar {
   private endHere(
     row: Row,
     deadline: number,
-    isForced: boolean,
+    { isForced, needsClaim }: EndTerms,
     requester: NodeId | undefined,
     done: (hasEndedIt: boolean) => void,
     failed: (error: unknown) => void,
@@ -430,7 +431,7 @@ export class Unregistrar {
     const result =
       !isForced && this.hasRelays(row)
         ? this.stops.unregisterAfterRelays(row, deadline)
-        : this.stops.endRegistration(row, 'unregistered', isForced ? 'force' : 'request');
+        : this.stops.endRegistration(row, 'unregistered', isForced ? 'force' : 'request', needsClaim);
     if (isPromise(result)) this.withinDeadline(row, deadline, result).then(ended, failed);
     else ended(result);
   }

@@ -46,6 +46,8 @@ interface Ending {
    * - `elsewhere`: the registration has already ended, and the activation is stale.
    */
   readonly cause: 'request' | 'force' | 'worker' | 'replacement' | 'elsewhere';
+  /** See `StoredNames.remove`. */
+  readonly needsClaim: boolean;
 }
 
 const CONFIRMED: EndingCommit = { outcome: 'confirmed', isUncertain: false };
@@ -102,11 +104,12 @@ export class WorkerStops {
     row: Row,
     reason: Ending['reason'],
     cause: Ending['cause'] = 'request',
+    needsClaim = cause === 'worker',
   ): Promise<EndResult> | EndResult {
     const { host, rows, cancelMove, durability } = this.parts;
     if (!rows.has(row)) return false;
     cancelMove(row);
-    const ending = { reason, cause };
+    const ending = { reason, cause, needsClaim };
     if (cause === 'worker' && this.defersOwnEnding(row, reason)) return false;
     if (cause === 'worker') host.prepareEnd(row.name);
     if (
@@ -175,7 +178,7 @@ export class WorkerStops {
   }
 
   private end(row: Row, ending: Ending): Promise<EndResult> | EndResult {
-    const { host, rows, reroute, claimChecks, membership } = this.parts;
+    const { host, rows, reroute, claimChecks } = this.parts;
     const { reason, cause } = ending;
     const earlier = this.endings.get(row);
     if (cause === 'replacement' || !earlier)
@@ -189,9 +192,8 @@ export class WorkerStops {
     this.endings.set(row, promise);
     const commit = this.commitOf(row, ending);
     const staysStored = reason === 'failed' && this.isInStore(row);
-    const mayBeReused = cause === 'elsewhere' && !row.isPinned && membership.stall.isStalled;
     // `WorkerNotFoundError` would be wrong, or expose an ending that the store can still refuse.
-    if (staysStored || mayBeReused || (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)))
+    if (staysStored || (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)))
       rows.transition(row, 'delete');
     const isStale = cause === 'elsewhere' || staysStored;
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
@@ -222,14 +224,17 @@ export class WorkerStops {
    * Returns the function that commits an ending, or `undefined` if nothing about the worker is saved. Call it before
    * the worker stops.
    */
-  private commitOf(row: Row, { reason, cause }: Ending): (() => Promise<EndingCommit>) | undefined {
+  private commitOf(
+    row: Row,
+    { reason, cause, needsClaim }: Ending,
+  ): (() => Promise<EndingCommit>) | undefined {
     const { storedNames, durability } = this.parts;
     if (storedNames && this.leavesStore(row, reason)) {
       const claim = durability.claimOf(row.name);
       // Without an activation, only the store knows of the messages.
       const isRequested = cause === 'request' || cause === 'replacement';
       const stays = isRequested && row.isSuspended ? hasWaitingMessages : undefined;
-      return () => storedNames.remove(row, claim, cause === 'worker', stays);
+      return () => storedNames.remove(row, claim, needsClaim, stays);
     }
     const needsWitness = cause !== 'elsewhere' && durability.hasReplicas(row);
     const mayHaveLeftover = storedNames !== undefined && !row.isPinned && reason !== 'failed';

@@ -2,6 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 describe.each([{ isStored: true }, { isReplicated: true }])('%j', (durability) => {
@@ -123,11 +124,48 @@ describe.each([{ isStored: true }, { isReplicated: true }])('%j', (durability) =
     expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
   });
 
-  it("sends a resumed node's call to the next worker", async () => {
-    const { swarm, host, call, failOver, reuse } = await start();
+  it.each(['worker', 'activation'])('keeps a resumed timer from replacing the next %s', async (next) => {
+    const { swarm, host, starts, call, failOver, reuse, notesAndGroups } = await start();
     await failOver();
-    await reuse();
+    await (next === 'worker' ? reuse() : call('add', 'second'));
     swarm.resume(host);
-    expect(await call('read', undefined, host)).toEqual(['second']);
+    const replace = () => host.kernel.registerLocal(NAME, workerType('Session'), {}, true);
+    const outcome = await swarm.settle(outcomeOf(starts[0]!.timer.runInAsyncScope(replace)));
+    expect(outcome).toBe('ERR_SWARM_ALREADY_REGISTERED');
+    expect((await notesAndGroups())[0]).toContain('second');
   });
+
+  if (durability.isStored)
+    it("finishes a resumed timer's deletion after a store outage", async () => {
+      const { swarm, host, unregisterInTimer, notesAndGroups } = await start();
+      swarm.database.isAway = true;
+      swarm.pause(host);
+      await swarm.advance(3_500);
+      swarm.resume(host);
+      void outcomeOf(unregisterInTimer());
+      await swarm.advance(40_000);
+      swarm.database.isAway = false;
+      expect(await notesAndGroups()).toEqual(['ERR_SWARM_WORKER_NOT_FOUND', undefined]);
+    });
+  else
+    it("waits before it repeats an ending that a rival's row prevents", async () => {
+      const { swarm, host, successor, third, starts, register, until } = await start();
+      await swarm.settle(third.kernel.unregister(NAME));
+      for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+      await swarm.advance(20_000);
+      await swarm.settle(host.kernel.register(NAME, 'Notebook', undefined, {}));
+      await register();
+      swarm.network.heal();
+      const { index, stops } = partsOf(host);
+      await until(() => index.rowsOf(NAME).length > 1);
+      const end = stops.endRegistration.bind(stops);
+      let attempts = 0;
+      stops.endRegistration = (...args) => {
+        // A loop of microtasks would keep the test from timing out.
+        expect(++attempts).toBeLessThan(100);
+        return end(...args);
+      };
+      const ended = starts[1]!.timer.runInAsyncScope(() => host.kernel.unregister(NAME));
+      expect(await swarm.settle(ended)).toBe(false);
+    });
 });
