@@ -36,6 +36,7 @@ import { BEGIN_ENDING, hasRelaysAt } from '../../protocol/relay-messages.js';
 import type { StoredWorkers } from '../durability/store/stored-workers.js';
 import { strandedMessagesError } from '../workers/stranded-messages.js';
 
+const RECHECK_MS = 500;
 const RELAYS_HINT =
   'it must first run, and finish its outbox and projections; see failingTasks(), or pass force to give them up';
 
@@ -124,6 +125,7 @@ export class Unregistrar {
     let unanswered: Row | undefined;
     registration ??= author?.registration;
     for (;;) {
+      if (begun !== undefined && author?.endReason === 'conflict') return this.untilEnded(author, deadline);
       if (author) maxFence = maxFenceOf(author);
       const hasEnded = registration !== undefined && tombstones.has(registration);
       const found =
@@ -197,6 +199,20 @@ export class Unregistrar {
       }
       if (runtime.now() >= deadline) throw timeoutError();
     }
+  }
+
+  /** Resolves to true if a successor finishes the ending in time. It doesn't unless the replaced author had saved that. */
+  private async untilEnded(
+    { name, registration, hosted }: OwningActivation,
+    deadline: number,
+  ): Promise<boolean> {
+    const { runtime, tombstones, storedNames } = this.parts;
+    storedNames?.nameSeen(name);
+    while (!tombstones.has(registration) && runtime.now() < deadline) {
+      if (hosted.isStored && (await storedNames?.find(name))?.registration !== registration) return true;
+      await jitteredDelay(this.parts, RECHECK_MS);
+    }
+    return tombstones.has(registration);
   }
 
   onUnregister(

@@ -1,4 +1,5 @@
 // Endings that a pause, a lost frame, or another activation interrupts (guarantee P15).
+import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it, vi } from 'vitest';
 import { dispatch } from '../../../lib/kernel/assembly/frame-dispatch.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
@@ -176,6 +177,24 @@ describe('unregistering a worker with a projection', () => {
       expect([await unregister(), remains()]).toEqual([true, [false, undefined]]);
     },
   );
+
+  it.each([true, false])('tells a replaced timer whether its ending was saved: %s', async (isSaved) => {
+    let timer: AsyncResource | undefined;
+    const { swarm, host, successor, world, remains, until } = await projected({
+      start: () => void (timer ??= new AsyncResource('timer')),
+    });
+    const unregister = () => outcomeOf(timer!.runInAsyncScope(() => host.kernel.unregister(NAME)));
+    world.isTableDown = true;
+    let ended = isSaved ? unregister() : undefined;
+    await swarm.advance(100);
+    swarm.pause(host);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    swarm.resume(host);
+    ended ??= unregister();
+    await swarm.advance(500);
+    world.isTableDown = false;
+    expect([await swarm.settle(ended), remains()[0]]).toEqual([isSaved, !isSaved]);
+  });
 
   it("keeps a sleeper that can't wake", async () => {
     const { swarm, third, world, remains, until } = await projected({ idleMs: 3_000 });
