@@ -38,7 +38,7 @@ export function isNameReused({ index, tombstones }: AuthorParts, author: OwningA
   return tombstones.has(author.registration) || (author.isEnded && row.isRunning);
 }
 
-/** Returns the latest activation that the author's pending request may end. It follows a move, a restart, or sleep. */
+/** Returns the highest fencing token that the author's pending `unregister` may stop. After a move, a restart, or sleep, there is no limit. */
 export function maxFenceOf({ fence, endReason }: OwningActivation): number {
   return !endReason || endReason === 'conflict' || endReason === 'unregistered' ? fence : Infinity;
 }

@@ -201,7 +201,7 @@ export class Unregistrar {
     }
   }
 
-  /** Resolves to true if a successor finishes the ending in time. It doesn't unless the replaced author had saved that. */
+  /** Resolves to true if a successor finishes the ending before the deadline. A successor knows only of an ending that was saved. */
   private async untilEnded(
     { name, registration, hosted }: OwningActivation,
     deadline: number,
