@@ -1,16 +1,26 @@
 // In WAL mode, SQLite keeps committing to a file that has been deleted or replaced, and those changes are gone after a restart.
 // This is the check that it makes in the other journal modes.
-import { statSync } from 'node:fs';
+import { fstatSync, readdirSync, statSync } from 'node:fs';
 import type { SqliteDatabase } from './sqlite-client.js';
 
-/** Returns a function that throws if the database's path no longer leads to its current file, or its log is gone. */
+/** Returns a function that throws if the database's path no longer leads to its current file, or to its log. */
 export function fileCheckOf(client: SqliteDatabase): () => void {
   const [main] = client.prepare('pragma database_list').all() as Array<{ readonly file?: string }>;
   const file = main?.file ?? '';
   const opened = inodeOf(file);
   // The database may be in memory or on a server.
   if (typeof opened !== 'number') return () => {};
-  const lacksLog = (): boolean => inodeOf(`${file}-wal`) === 'missing';
+  let ownLog: number | undefined;
+  const lacksLog = (): boolean => {
+    const log = inodeOf(`${file}-wal`) ?? ownLog;
+    if (log === ownLog) return false;
+    if (log === 'missing') return true;
+    // A new log is our own after a switch of the journal mode. Otherwise, another process has created it.
+    const open = openInodes();
+    if (open.includes(opened) && !open.includes(log)) return true;
+    ownLog = log;
+    return false;
+  };
   // Never reset, because the next process creates another log, which this one doesn't write to.
   let isLogLost = false;
   return () => {
@@ -29,10 +39,20 @@ function opensLog(client: SqliteDatabase): boolean {
   return row?.journal_mode === 'wal';
 }
 
+/** Returns the inodes of this process's open files, as far as the platform lists them. */
+function openInodes(): Array<number | undefined> {
+  const descriptors = ifPossible(() => readdirSync('/dev/fd')) ?? [];
+  return descriptors.map((descriptor) => ifPossible(() => fstatSync(Number(descriptor)).ino));
+}
+
 /** Returns `undefined` if the path can't be checked. An open file still works after the process has dropped its privileges. */
 function inodeOf(file: string): number | 'missing' | undefined {
+  return ifPossible(() => statSync(file, { throwIfNoEntry: false })?.ino ?? 'missing');
+}
+
+function ifPossible<T>(check: () => T): T | undefined {
   try {
-    return statSync(file, { throwIfNoEntry: false })?.ino ?? 'missing';
+    return check();
   } catch {
     return undefined;
   }

@@ -173,6 +173,18 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     database.close();
   });
 
+  it("doesn't acknowledge a save if the log was replaced since the last one", async () => {
+    const file = join(folder, 'other-log.db');
+    const database = await openSqlite(file);
+    const node = nodeStore(sqliteStore(database));
+    await node.claim([firstClaim('cart')], TIMEOUT_MS);
+    copyFileSync(`${file}-wal`, `${file}.new`);
+    renameSync(`${file}.new`, `${file}-wal`);
+    const save = { name: 'cart', fence: 1, node: 'a', revision: 1, state: encoded('kept') };
+    await expect(node.save([save], TIMEOUT_MS)).rejects.toThrow('its -wal file was deleted or moved');
+    database.close();
+  });
+
   it('keeps saving if the application switches the journal mode', async () => {
     const database = await openSqlite(join(folder, 'switched.db'));
     const node = nodeStore(sqliteStore(database));
