@@ -13,6 +13,11 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 }
 
+/** Starts a lazy thenable, such as a query builder, in the current context. Unlike that, the returned promise is safe to observe twice. */
+export function started<T>(result: T): T {
+  return isThenable(result) ? (NativePromise.resolve(result) as T) : result;
+}
+
 /**
  * Returns true if a function that must be synchronous has returned a promise. The caller reports that mistake, so the promise's
  * rejection is ignored. It would otherwise crash the process.

@@ -16,6 +16,7 @@ import { ApplicationConfig, ExternalContextCreator, type ModuleRef, type NestCon
 import { ExternalExceptionFilterContext } from '@nestjs/core/exceptions/external-exception-filter-context.js';
 import { PipesContextCreator } from '@nestjs/core/pipes/pipes-context-creator.js';
 import { decoratedParameters } from './handler-metadata.js';
+import { noteInterceptorErrors } from './interceptor-errors.js';
 import type { Provider } from './dependencies.js';
 
 /** The pipes that apply to a handler's parameters. */
@@ -82,6 +83,7 @@ export class NestEnhancers {
     this.contexts = ExternalContextCreator.fromContainer(this.container);
     // Leave Observables unconverted. Nest's conversion ignores deadlines and throws on an empty Observable.
     this.contexts.transformToResult = async (result: unknown) => result;
+    noteInterceptorErrors(this.contexts);
     this.pipes = new PipesContextCreator(this.container, this.config);
   }
 

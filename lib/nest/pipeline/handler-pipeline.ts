@@ -7,7 +7,8 @@ import { type CompiledParameters, compileParameters, type ParameterReader } from
 import { isThenable } from '../../common/runtime/thenables.js';
 import { MessageExecutionContext } from './message-execution-context.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
-import { resolveReply, limitToCall } from './handler-reply.js';
+import { resolveReply } from './handler-reply.js';
+import { MethodAttempt } from './method-attempt.js';
 import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 import type { HandlerEntry } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isAsyncIterable } from './handler-items.js';
@@ -157,7 +158,7 @@ function withGuards(
     method,
     (payload, given) => {
       const context = given as MessageContext;
-      const result = limitToCall(noteThrown(next, instances.get(context)!, payload, context), context);
+      const result = new MethodAttempt(context).run(() => next(instances.get(context)!, payload, context));
       // An interceptor can reply while the handler is still running, and can call the handler more than once.
       if (isThenable(result)) context.track(result);
       return isSerialized && context.audience ? beforeSerializer(result, context) : result;
@@ -172,21 +173,6 @@ function withGuards(
   };
 }
 
-/** Runs one attempt of a method, and notes its error before an interceptor can replace it. */
-function noteThrown(next: Invoke, instance: object, payload: unknown, context: MessageContext): unknown {
-  const note = (error: unknown): void => void (context.thrown = error);
-  // An interceptor may retry the method, and only the last attempt counts.
-  if (context.thrown !== undefined) note(undefined);
-  try {
-    const result = next(instance, payload, context);
-    if (types.isPromise(result)) result.catch(note);
-    return result;
-  } catch (error) {
-    note(error);
-    throw error;
-  }
-}
-
 function withFilters(
   cls: Type<object>,
   method: string,
@@ -199,7 +185,9 @@ function withFilters(
     try {
       return await next(instance, payload, context);
     } catch (error) {
-      (context as MessageContext).thrown ??= error;
+      const own = context as MessageContext;
+      // A slow reminder would time out in every attempt, so its running method's outcome decides.
+      if (!(own.reminder && own.unsettledCalls)) own.thrown ??= error ?? null;
       const host = new MessageExecutionContext(enhancers.contextType, cls, method, payload, context);
       const reply = handleError(error, host);
       // As in Nest, a filter that returns nothing has not handled the error.

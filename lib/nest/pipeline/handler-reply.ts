@@ -9,7 +9,7 @@ import { itemsOf, sendItems } from './handler-items.js';
  * resolves to its last value, or to `undefined` if it's empty. Any other value is returned synchronously. If the
  * caller asked for a stream, all items are sent to it instead.
  *
- * @param isLimited true if `limitToCall` has already been applied to the handler's own result
+ * @param isLimited true if `untilCallerGone` has already been applied to the handler's own result
  */
 export function resolveReply(result: unknown, given: SwarmContext, isLimited = false): unknown {
   if (result === null || typeof result !== 'object') return result;
@@ -25,24 +25,11 @@ export function resolveReply(result: unknown, given: SwarmContext, isLimited = f
 }
 
 /**
- * Prepares a handler's result for its interceptors. An Observable is cut off when the caller is gone, and a
- * streaming generator becomes an Observable.
- */
-export function limitToCall(result: unknown, context: MessageContext): unknown {
-  const { stream } = context;
-  const items = stream && itemsOf(result, context, stream);
-  if (items) return items;
-  if (isObservable(result)) return untilCallerGone(result, context);
-  if (isThenable(result)) return Promise.resolve(result).then((value) => limitToCall(value, context));
-  return result;
-}
-
-/**
  * Completes an Observable when the caller cancels or times out, because an endless Observable would block the
  * worker forever. Apply this only to the handler's own result, so that interceptor operators, such as a commit,
  * still run.
  */
-function untilCallerGone(source: Observable<unknown>, context: MessageContext): Observable<unknown> {
+export function untilCallerGone(source: Observable<unknown>, context: MessageContext): Observable<unknown> {
   const callerGone = new Observable<void>((subscriber) => context.onCallerGone(() => subscriber.next()));
   return source.pipe(takeUntil(callerGone));
 }

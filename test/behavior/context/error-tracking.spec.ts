@@ -28,6 +28,7 @@ import {
 import { optionProblems } from '../../../lib/nest/options/validate-options.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
+import { lazyQuery } from '../../support/lazy-query.js';
 import { aborted, collect, startCluster } from '../support/readers.js';
 
 const user = new AsyncLocalStorage<string>();
@@ -163,6 +164,31 @@ describe('onError', () => {
       report('hook', 'onWorkerStart', 'a'),
       report('hook', 'die', 'b'),
       report('hook', 'sleep', 'c'),
+    ]);
+  });
+
+  it('gets the error of a query that a hook or a job returns', async () => {
+    let runs = 0;
+    const query = lazyQuery(() => Promise.reject(++runs));
+    @SwarmWorker()
+    class Loader {
+      onWorkerStart() {
+        return query;
+      }
+    }
+    @Injectable()
+    class Jobs {
+      @SwarmCron('0 * * * *', { name: 'hourly' })
+      hourly() {
+        return query;
+      }
+    }
+    const { cluster, registry, reports } = await start([Loader, Jobs]);
+    await expect(registry(0).register('a', Loader)).rejects.toThrow('1');
+    await cluster.advance(3_600_000);
+    expect(reports).toMatchObject([
+      { error: 1, source: { kind: 'hook' } },
+      { error: 2, source: { kind: 'job' } },
     ]);
   });
 

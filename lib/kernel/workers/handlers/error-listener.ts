@@ -1,8 +1,8 @@
 // Passes the errors of application code to the module's `onError` option.
-import { types } from 'node:util';
 import { httpResponseOf } from '../../../common/errors/http-exception.js';
 import { stackOf } from '../../../common/errors/thrown.js';
 import type { KernelLogger } from '../../../common/runtime/runtime.interface.js';
+import { isThenable, started } from '../../../common/runtime/thenables.js';
 import { scopeStorage } from './call-scope.js';
 
 /** The code that threw. See `SwarmModuleOptions.onError`. */
@@ -42,9 +42,8 @@ function isClientsMistake(error: unknown): boolean {
 /** Runs `work`, and passes on its result or error. If it throws or its promise rejects, calls `failed` first. */
 export function watchFailure<T>(work: () => T, failed: (error: unknown) => void): T {
   try {
-    const result = work();
-    // Only observe native promises. Calling `then` on another thenable, such as a query builder, could run it twice.
-    if (types.isPromise(result)) result.then(undefined, failed);
+    const result = started(work());
+    if (isThenable(result)) result.then(undefined, failed);
     return result;
   } catch (error) {
     failed(error);

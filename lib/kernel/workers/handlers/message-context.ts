@@ -7,7 +7,7 @@ import { type CallScope, scopeStorage } from './call-scope.js';
 import { watchFailure } from './error-listener.js';
 import { handlerFailure } from './handler-failure.js';
 import type { HandlerWrapper } from './hosted-type.js';
-import { isThenable } from '../../../common/runtime/thenables.js';
+import { started } from '../../../common/runtime/thenables.js';
 import type { Message } from '../mailbox/message.js';
 import type { ItemSink } from '../mailbox/handler-stream.interface.js';
 import { toRemoteFailure } from './remote-failure.js';
@@ -46,6 +46,10 @@ export class MessageContext extends SwarmContext {
   declare isCutOff: boolean | undefined;
   /** What the handler's method has thrown, even if an interceptor or a filter has then handled it. */
   declare thrown: unknown;
+  /** Identifies the method's latest run, because an interceptor can retry it. */
+  declare lastAttempt: object | undefined;
+  /** True if the message is retried until its method succeeds, so that a fallback reply can't replace it. */
+  declare mustFinish: boolean | undefined;
   declare private id: string | undefined;
   declare private decodedCaller: SwarmCaller | undefined;
   declare private controller: AbortController | undefined;
@@ -183,11 +187,7 @@ export class MessageContext extends SwarmContext {
     instance: object,
     payload: unknown,
   ): unknown {
-    const start = (): unknown => {
-      const result = scopeStorage.run(scope, invoke, instance, payload, this);
-      // A lazy thenable, such as a query builder, must start in the handler's context.
-      return isThenable(result) ? Promise.resolve(result) : result;
-    };
+    const start = (): unknown => started(scopeStorage.run(scope, invoke, instance, payload, this));
     const handler = (): unknown => {
       if (wrapper) this.asyncContext = new AsyncResource('SwarmHandler');
       return this.owner.hosted.parts.onError ? watchFailure(start, (thrown) => this.report(thrown)) : start();

@@ -166,6 +166,7 @@ export class Inbox {
       this.marks.applied(delivery);
       return 'applied';
     };
+    context.mustFinish = true;
     const result = handler.invoke(instance, delivery.data, context);
     if (!isThenable(result)) return finish();
     return Promise.resolve(result)

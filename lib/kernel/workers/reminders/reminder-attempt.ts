@@ -165,6 +165,7 @@ export class ReminderAttempt implements ActingWorker {
     parts.observer?.dispatching(owner.name, definition.type, owner.fence, now);
     const rules = { root: 'data', instances: 'flatten', maxBytes: parts.maxPayloadBytes } as const;
     const payload = parts.codec.copy(reminder.data, rules);
+    if (handler.rollsBack) context.mustFinish = true;
     try {
       const result = context.run(scope, handler.invoke, instance, payload);
       this.hasAwaited = isThenable(result);
@@ -174,5 +175,6 @@ export class ReminderAttempt implements ActingWorker {
       await context.running;
       context.finish();
     }
+    if (context.mustFinish && context.thrown !== undefined) throw context.thrown;
   }
 }

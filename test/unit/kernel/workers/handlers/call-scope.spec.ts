@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { scopeStorage } from '../../../../../lib/kernel/workers/handlers/call-scope.js';
+import { lazyQuery } from '../../../../support/lazy-query.js';
 import { gate, hostOf } from '../support/host.js';
 
 const names = (): readonly string[] | undefined => scopeStorage.getStore()?.chain;
@@ -36,21 +37,25 @@ describe("a worker's call chain", () => {
     },
   );
 
-  it('is empty in timers that outlive onWorkerStart', async () => {
-    const seen: unknown[] = [];
-    const { start, scheduler, runtime } = hostOf({
-      async start() {
+  it.each(['a promise', 'a query'])(
+    'is empty in timers that outlive onWorkerStart, which returns %s',
+    async (what) => {
+      const seen: unknown[] = [];
+      const work = async () => {
         seen.push(names());
         runtime.after(
           10,
           AsyncLocalStorage.bind(() => void seen.push(names())),
         );
-      },
-    });
-    await start();
-    await scheduler.advance(100);
-    expect(seen).toEqual([['lamp'], []]);
-  });
+      };
+      const { start, scheduler, runtime } = hostOf({
+        start: what === 'a query' ? () => lazyQuery(work) : work,
+      });
+      await start();
+      await scheduler.advance(100);
+      expect(seen).toEqual([['lamp'], []]);
+    },
+  );
 
   it('is tracked without calling then() twice on a lazy thenable', async () => {
     let looks = 0;

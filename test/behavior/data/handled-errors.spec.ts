@@ -1,0 +1,188 @@
+// An interceptor or a filter can reply in place of a method. The method's own outcome still decides what is saved.
+import { setImmediate as nextTick } from 'node:timers/promises';
+import {
+  applyDecorators,
+  type CallHandler,
+  type NestInterceptor,
+  UseFilters,
+  UseInterceptors,
+} from '@nestjs/common';
+import { Ctx, MessagePattern } from '@nestjs/microservices';
+import { catchError, EMPTY, first, mergeMap, NEVER, of, race, startWith, throwError, timer } from 'rxjs';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import {
+  DurableOutbox,
+  type SwarmContext,
+  SwarmOutbox,
+  SwarmRegistry,
+  SwarmState,
+  SwarmWorker,
+} from '../../../lib/index.js';
+import { createTestWorker } from '../../../lib/testing/index.js';
+import { lazyQuery } from '../../support/lazy-query.js';
+import { collect } from '../support/readers.js';
+
+const down = new Error('down');
+const fail = () => throwError(() => down);
+const around = (
+  intercept: (next: CallHandler) => ReturnType<NestInterceptor['intercept']>,
+): NestInterceptor => ({
+  intercept: (_, next) => intercept(next),
+});
+const fallback = around((next) => next.handle().pipe(catchError(() => of('sorry'))));
+const impatient = around((next) => race(next.handle(), timer(0)));
+const unchanged = around((next) => next.handle());
+
+/** Starts an account whose deposit returns `results` in turn, and then succeeds. */
+async function start(enhancer: MethodDecorator, results: Array<() => unknown> = [], rollbackOnError = true) {
+  let runs = 0;
+  @SwarmWorker({ inbox: true, retryCalls: true, rollbackOnError })
+  class Account {
+    @SwarmState() private savedRuns: number[] = [];
+
+    @enhancer
+    @MessagePattern('deposit')
+    deposit(): unknown {
+      this.savedRuns.push(++runs);
+      return runs > results.length ? 'done' : results[runs - 1]!();
+    }
+
+    @MessagePattern('remind')
+    remind(@Ctx() { worker }: SwarmContext) {
+      worker.remind('deposit', { inMs: 1 });
+    }
+
+    @MessagePattern('saved')
+    saved() {
+      return this.savedRuns;
+    }
+  }
+  @SwarmWorker()
+  class Payer {
+    @SwarmOutbox() private readonly outbox = new DurableOutbox();
+    constructor(private readonly swarm: SwarmRegistry) {}
+
+    @MessagePattern('pay')
+    pay() {
+      this.outbox.send(this.swarm.ref('account', Account), 'deposit');
+    }
+
+    @MessagePattern('waiting')
+    waiting() {
+      return this.outbox.size;
+    }
+  }
+  const payer = await createTestWorker(Payer, { providers: [Account], logger: false });
+  onTestFinished(() => payer.close());
+  const account = payer.registry.ref('account', Account);
+  /** Returns the runs whose changes were saved. */
+  const deliver = async (way: string) => {
+    await (way === 'a reminder' ? account.call('remind') : payer.ref.call('pay'));
+    await payer.advance(10_000);
+    expect(await payer.ref.call('waiting')).toBe(0);
+    return account.call('saved');
+  };
+  return { account, deliver };
+}
+
+const FAILURES = Object.entries<() => unknown>({
+  'a promise': () => Promise.reject(down),
+  'a promise without a reason': () => Promise.reject(undefined),
+  'a query builder': () => lazyQuery(() => Promise.reject(down)),
+  'an Observable': fail,
+  'an Observable with a value': () => fail().pipe(startWith(1)),
+  "a promise's Observable": async () => fail(),
+});
+
+describe('a call', () => {
+  it.each(FAILURES)('is rolled back, and keeps its key unused, if %s fails', async (_, result) => {
+    const { account } = await start(UseInterceptors(fallback), [result]);
+    const deposit = () => account.call('deposit', undefined, { idempotencyKey: 'one' });
+    expect([await deposit(), await deposit()]).toEqual(['sorry', 'done']);
+    expect(await account.call('saved')).toEqual([2]);
+  });
+
+  it('is rolled back if its generator fails', async () => {
+    const { account } = await start(UseInterceptors(fallback), [
+      async function* () {
+        yield 1;
+        throw down;
+      },
+    ]);
+    expect(await collect(account.stream('deposit'))).toEqual([1, 'sorry']);
+    expect(await account.call('saved')).toEqual([]);
+  });
+
+  it("keeps a retry's acknowledged changes if the first attempt fails later", async () => {
+    const hedge = around((next) => race(next.handle(), next.handle()));
+    const { account } = await start(UseInterceptors(hedge), [
+      () => nextTick().then(() => Promise.reject(down)),
+    ]);
+    expect(await account.call('deposit')).toBe('done');
+    expect(await account.call('saved')).toEqual([1, 2]);
+  });
+});
+
+describe.each(['an outbox message', 'a reminder'])('%s', (way) => {
+  it.each(FAILURES)('is retried if %s fails', async (_, result) => {
+    const { deliver } = await start(UseInterceptors(fallback), [result]);
+    expect(await deliver(way)).toEqual([2]);
+  });
+
+  it('is retried if a filter handles its error', async () => {
+    const { deliver } = await start(UseFilters({ catch: () => 'sorry' }), [fail]);
+    expect(await deliver(way)).toEqual([2]);
+  });
+
+  it.each([
+    ['unsubscribes from', () => NEVER],
+    ['never subscribes to', () => new Promise((resolve) => setTimeout(resolve, 20, NEVER))],
+  ])('is retried if an interceptor %s its Observable', async (_, result) => {
+    const { deliver } = await start(UseInterceptors(impatient), [result]);
+    expect(await deliver(way)).toEqual([2]);
+  });
+
+  it.each([
+    ['before', fail, [1]],
+    ['after', (next: CallHandler) => next.handle().pipe(mergeMap(fail)), [2]],
+  ])('is retried if an inner interceptor fails %s the method', async (_, failing, saved) => {
+    let attempts = 0;
+    const transaction = around((next) => (++attempts === 1 ? failing(next) : next.handle()));
+    const { deliver } = await start(UseInterceptors(fallback, transaction));
+    expect(await deliver(way)).toEqual(saved);
+  });
+
+  it.each([
+    [
+      'takes only the first value',
+      around((next) => next.handle().pipe(first())),
+      NEVER.pipe(startWith(1)),
+      [1],
+    ],
+    ['gets no value', unchanged, EMPTY, [1]],
+    ['skips the method', around(() => of('cached')), NEVER, []],
+  ])('is done if an interceptor %s', async (_, interceptor, result, saved) => {
+    const { deliver } = await start(UseInterceptors(fallback, interceptor), [() => result]);
+    expect(await deliver(way)).toEqual(saved);
+  });
+});
+
+const timeLimit = around((next) => race(next.handle(), timer(0).pipe(mergeMap(fail))));
+
+it.each([
+  ['an outbox message', 'an interceptor', UseInterceptors(fallback, timeLimit)],
+  ['a reminder', 'an interceptor', UseInterceptors(fallback, timeLimit)],
+  [
+    'a reminder',
+    'a filter',
+    applyDecorators(UseFilters({ catch: () => 'sorry' }), UseInterceptors(timeLimit)),
+  ],
+])('lets the method of %s finish if %s handles its timeout', async (way, _, enhancer) => {
+  const { deliver } = await start(enhancer, [() => new Promise((resolve) => setTimeout(resolve, 20))]);
+  expect(await deliver(way)).toEqual([1]);
+});
+
+it("lets a filter handle a reminder's error without rollbackOnError", async () => {
+  const { deliver } = await start(UseFilters({ catch: () => 'sorry' }), [fail], false);
+  expect(await deliver('a reminder')).toEqual([1]);
+});
