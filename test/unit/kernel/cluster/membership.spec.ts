@@ -307,6 +307,24 @@ describe('a member', () => {
     ).toBe(7);
   });
 
+  it('is named in one warning if its link keeps going silent', async () => {
+    const swarm = new KernelSwarm();
+    const nodes = await swarm.form(2);
+    const count = (text: string): number =>
+      Math.max(...nodes.map(({ logger }) => logger.lines.filter((line) => line.includes(text)).length));
+    const closes = (): number =>
+      nodes.flatMap(({ logger }) => logger.lines).filter((line) => line.includes('was closed')).length;
+    const warnings: number[] = [];
+    for (let round = 0; round < 5; round++) {
+      const before = closes();
+      swarm.loses = () => closes() === before;
+      await swarm.until(() => closes() > before, 6_000);
+      await swarm.scheduler.advance(2_000);
+      warnings.push(count('keeps going silent'));
+    }
+    expect([warnings[0], warnings[4]]).toEqual([0, 1]);
+  });
+
   it('keeps its link after its process pauses briefly', async () => {
     const swarm = new KernelSwarm();
     const [a, b] = await swarm.form(2);
