@@ -3,6 +3,7 @@ import {
   Catch,
   ClassSerializerInterceptor,
   type ExceptionFilter,
+  type NestInterceptor,
   type PipeTransform,
   type Type,
 } from '@nestjs/common';
@@ -14,9 +15,9 @@ import {
 } from '@nestjs/common/constants.js';
 import { ApplicationConfig, ExternalContextCreator, type ModuleRef, type NestContainer } from '@nestjs/core';
 import { ExternalExceptionFilterContext } from '@nestjs/core/exceptions/external-exception-filter-context.js';
+import { InterceptorsConsumer } from '@nestjs/core/interceptors/interceptors-consumer.js';
 import { PipesContextCreator } from '@nestjs/core/pipes/pipes-context-creator.js';
 import { decoratedParameters } from './handler-metadata.js';
-import { noteInterceptorErrors } from './interceptor-errors.js';
 import type { Provider } from './dependencies.js';
 
 /** The pipes that apply to a handler's parameters. */
@@ -33,6 +34,12 @@ export interface ParameterPipes {
 export type InheritedConfig = boolean | { readonly pipes: 'gateway' };
 
 type Callback = (...args: unknown[]) => unknown;
+
+interface EnhancerOptions {
+  readonly only?: 'guards' | 'interceptors' | undefined;
+  /** Replaces the interceptors for one message. */
+  readonly wrap?: (interceptors: NestInterceptor[], args: unknown[]) => NestInterceptor[];
+}
 
 const ENHANCERS = [GUARDS_METADATA, INTERCEPTORS_METADATA, PIPES_METADATA, EXCEPTION_FILTERS_METADATA];
 
@@ -83,7 +90,6 @@ export class NestEnhancers {
     this.contexts = ExternalContextCreator.fromContainer(this.container);
     // Leave Observables unconverted. Nest's conversion ignores deadlines and throws on an empty Observable.
     this.contexts.transformToResult = async (result: unknown) => result;
-    noteInterceptorErrors(this.contexts);
     this.pipes = new PipesContextCreator(this.container, this.config);
   }
 
@@ -179,7 +185,7 @@ export class NestEnhancers {
     cls: Type<object>,
     method: string,
     callback: Callback,
-    only?: 'guards' | 'interceptors',
+    { only, wrap = (own) => own }: EnhancerOptions = {},
   ): Callback | undefined {
     const guards = only !== 'interceptors' && this.hasGuards(cls, method);
     const interceptors =
@@ -190,7 +196,13 @@ export class NestEnhancers {
     // Filters are applied separately, because Nest's wrapper logs unhandled errors and the worker host
     // already does that.
     const options = { guards, interceptors, filters: false };
-    return this.contexts.create(
+    const consumer = new InterceptorsConsumer();
+    const intercept: InterceptorsConsumer['intercept'] = (own, args, ...rest) =>
+      consumer.intercept(wrap(own, args), args, ...rest);
+    const contexts = Object.create(this.contexts, {
+      interceptorsConsumer: { value: { intercept } },
+    }) as ExternalContextCreator;
+    return contexts.create(
       provider.instance,
       callback,
       method,

@@ -8,7 +8,7 @@ import { isThenable } from '../../common/runtime/thenables.js';
 import { MessageExecutionContext } from './message-execution-context.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { resolveReply } from './handler-reply.js';
-import { MethodAttempt } from './method-attempt.js';
+import { InterceptedMessage } from './intercepted-message.js';
 import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 import type { HandlerEntry } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isAsyncIterable } from './handler-items.js';
@@ -35,7 +35,7 @@ export function compileHandler(
   isReadOnly = false,
 ): Invoke {
   const handle = handlerCall(cls, method, source, isReadOnly);
-  const invoke = withFilters(cls, method, source, withGuards(cls, method, source, handle));
+  const invoke = withFilters(cls, method, source, withGuards(cls, method, source, handle, { isReadOnly }));
   return isAsyncGenerator((cls.prototype as Record<string, Method>)[method]!)
     ? withCaller(cls, method, invoke)
     : invoke;
@@ -53,10 +53,15 @@ export function compileConditionalHandler(
   if (!source.enhancers.hasGuards(cls, method)) return undefined;
   const conditions = new WeakMap<SwarmContext, () => boolean>();
   const handle = handlerCall(cls, method, source, false);
-  const intercepted = withGuards(cls, method, source, handle, 'interceptors');
+  const intercepted = withGuards(cls, method, source, handle, { only: 'interceptors' });
   const conditional: Invoke = (instance, payload, context) =>
     conditions.get(context)!() ? intercepted(instance, payload, context) : undefined;
-  const invoke = withFilters(cls, method, source, withGuards(cls, method, source, conditional, 'guards'));
+  const invoke = withFilters(
+    cls,
+    method,
+    source,
+    withGuards(cls, method, source, conditional, { only: 'guards' }),
+  );
   return (proceeds, instance, payload, context) => {
     conditions.set(context, proceeds);
     return invoke(instance, payload, context);
@@ -113,10 +118,11 @@ function isAsyncGenerator(method: Method): boolean {
   return types.isGeneratorFunction(method) && types.isAsyncFunction(method);
 }
 
-/** A generator runs only while it's being read, so a cast or reminder would silently do nothing. */
+/** A generator runs only while it's being read, so a cast, a reminder, or an outbox message would silently do nothing. */
 function withCaller(cls: Type<object>, method: string, next: Invoke): Invoke {
   return (instance, payload, context) => {
-    if ((context as MessageContext).hasCaller) return next(instance, payload, context);
+    const { hasCaller, mustFinish } = context as MessageContext;
+    if (hasCaller && !mustFinish) return next(instance, payload, context);
     throw new TypeError(
       `${cls.name}.${method} is an async generator, so it can only be called with stream()`,
     );
@@ -146,11 +152,11 @@ function withGuards(
   method: string,
   { enhancers, provider }: EnhancerSource,
   next: Invoke,
-  only?: 'guards' | 'interceptors',
+  { only, isReadOnly = false }: { readonly only?: 'guards' | 'interceptors'; readonly isReadOnly?: boolean },
 ): Invoke {
   // Nest has only a placeholder instance and passes just the message's arguments to the callback. The
   // message's context is unique, so use it to look up the real instance.
-  const instances = new WeakMap<SwarmContext, object>();
+  const messages = new WeakMap<SwarmContext, InterceptedMessage>();
   const isSerialized = only !== 'guards' && enhancers.hasSerializer(cls, method);
   const guarded = enhancers.withGuardsAndInterceptors(
     provider,
@@ -158,18 +164,28 @@ function withGuards(
     method,
     (payload, given) => {
       const context = given as MessageContext;
-      const result = new MethodAttempt(context).run(() => next(instances.get(context)!, payload, context));
+      const message = messages.get(context)!;
+      const result = message.runMethod(() => next(message.instance, payload, context));
       // An interceptor can reply while the handler is still running, and can call the handler more than once.
       if (isThenable(result)) context.track(result);
       return isSerialized && context.audience ? beforeSerializer(result, context) : result;
     },
-    only,
+    {
+      only,
+      wrap: (interceptors, [, context]) => messages.get(context as SwarmContext)!.observe(interceptors),
+    },
   );
   if (!guarded)
     return (instance, payload, context) => resolveReply(next(instance, payload, context), context);
   return (instance, payload, context) => {
-    instances.set(context, instance);
-    return resolveReply(guarded(payload, context), context, true);
+    const message = new InterceptedMessage(instance, context as MessageContext, isReadOnly);
+    messages.set(context, message);
+    const reply = resolveReply(guarded(payload, context), context, true) as Promise<unknown>;
+    reply.then(
+      () => message.end(false),
+      () => message.end(true),
+    );
+    return reply;
   };
 }
 

@@ -5,14 +5,33 @@ import {
   type CallHandler,
   type NestInterceptor,
   UseFilters,
+  UseGuards,
   UseInterceptors,
 } from '@nestjs/common';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
-import { catchError, EMPTY, first, mergeMap, NEVER, of, race, startWith, throwError, timer } from 'rxjs';
+import {
+  catchError,
+  firstValueFrom,
+  lastValueFrom,
+  type Observable,
+  shareReplay,
+  Subject,
+  EMPTY,
+  first,
+  mergeMap,
+  NEVER,
+  of,
+  race,
+  startWith,
+  throwError,
+  timer,
+} from 'rxjs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   DurableOutbox,
   type SwarmContext,
+  ReadOnly,
+  SwarmFeed,
   SwarmOutbox,
   SwarmRegistry,
   SwarmState,
@@ -31,6 +50,8 @@ const around = (
 });
 const fallback = around((next) => next.handle().pipe(catchError(() => of('sorry'))));
 const impatient = around((next) => race(next.handle(), timer(0)));
+const timeLimit = around((next) => race(next.handle(), timer(0).pipe(mergeMap(fail))));
+const holding = around(async (next) => of(await lastValueFrom(next.handle())));
 const unchanged = around((next) => next.handle());
 
 /** Starts an account whose deposit returns `results` in turn, and then succeeds. */
@@ -82,7 +103,7 @@ async function start(enhancer: MethodDecorator, results: Array<() => unknown> = 
     expect(await payer.ref.call('waiting')).toBe(0);
     return account.call('saved');
   };
-  return { account, deliver };
+  return { account, payer, deliver };
 }
 
 const FAILURES = Object.entries<() => unknown>({
@@ -102,6 +123,58 @@ describe('a call', () => {
     expect(await account.call('saved')).toEqual([2]);
   });
 
+  it.each([
+    ['a commit fails', around((next) => next.handle().pipe(mergeMap(fail))), () => 1],
+    ['its Observable times out', timeLimit, () => NEVER],
+    [
+      'it times out before it returns an Observable',
+      timeLimit,
+      () => firstValueFrom(timer(20)).then(() => NEVER),
+    ],
+  ])('is rolled back if %s', async (_, interceptor, result) => {
+    const { account } = await start(UseInterceptors(fallback, interceptor), [result]);
+    expect(await account.call('deposit')).toBe('sorry');
+    expect(await account.call('saved')).toEqual([]);
+  });
+
+  it('keeps its changes if an interceptor ends a long poll without an error', async () => {
+    const { account } = await start(UseInterceptors(impatient), [() => NEVER]);
+    await account.call('deposit');
+    expect(await account.call('saved')).toEqual([1]);
+  });
+
+  it("doesn't start after its timeout", async () => {
+    let late!: CallHandler;
+    const slowBegin = around((next) => ((late = next), NEVER));
+    const { account } = await start(UseInterceptors(fallback, timeLimit, slowBegin), [], false);
+    expect(await account.call('deposit')).toBe('sorry');
+    await expect(lastValueFrom(late.handle())).rejects.toThrow("the handler didn't run");
+    expect(await account.call('saved')).toEqual([]);
+  });
+
+  it('keeps its turn after a timeout while an inner interceptor is subscribed', async () => {
+    let isDone = false;
+    const slow = () => timer(50).pipe(mergeMap(() => of((isDone = true))));
+    const { account } = await start(UseInterceptors(fallback, timeLimit, holding), [slow]);
+    await account.call('deposit');
+    expect([await account.call('saved'), isDone]).toEqual([[1], true]);
+  });
+
+  it('stops its items after a timeout although an inner interceptor is subscribed', async () => {
+    const items = new Subject();
+    const { account } = await start(UseInterceptors(timeLimit, holding), [() => items]);
+    await expect(collect(account.stream('deposit'))).rejects.toThrow('down');
+    expect(items.observed).toBe(false);
+  });
+
+  it("runs again if a cache subscribes to a failed call's Observable", async () => {
+    let cached: Observable<unknown>;
+    const cache = around((next) => (cached ??= next.handle().pipe(shareReplay(1))));
+    const { account } = await start(UseInterceptors(cache), [fail], false);
+    await expect(account.call('deposit')).rejects.toThrow('down');
+    expect(await account.call('deposit')).toBe('done');
+  });
+
   it('is rolled back if its generator fails', async () => {
     const { account } = await start(UseInterceptors(fallback), [
       async function* () {
@@ -115,7 +188,7 @@ describe('a call', () => {
 
   it("keeps a retry's acknowledged changes if the first attempt fails later", async () => {
     const hedge = around((next) => race(next.handle(), next.handle()));
-    const { account } = await start(UseInterceptors(hedge), [
+    const { account } = await start(UseInterceptors(hedge, holding, unchanged), [
       () => nextTick().then(() => Promise.reject(down)),
     ]);
     expect(await account.call('deposit')).toBe('done');
@@ -167,8 +240,6 @@ describe.each(['an outbox message', 'a reminder'])('%s', (way) => {
   });
 });
 
-const timeLimit = around((next) => race(next.handle(), timer(0).pipe(mergeMap(fail))));
-
 it.each([
   ['an outbox message', 'an interceptor', UseInterceptors(fallback, timeLimit)],
   ['a reminder', 'an interceptor', UseInterceptors(fallback, timeLimit)],
@@ -185,4 +256,41 @@ it.each([
 it("lets a filter handle a reminder's error without rollbackOnError", async () => {
   const { deliver } = await start(UseFilters({ catch: () => 'sorry' }), [fail], false);
   expect(await deliver('a reminder')).toEqual([1]);
+});
+
+it('keeps an outbox message to an async generator', async () => {
+  const { payer } = await start((_, __, descriptor: PropertyDescriptor) => {
+    const method = descriptor.value;
+    descriptor.value = async function* () {};
+    for (const key of Reflect.getMetadataKeys(method))
+      Reflect.defineMetadata(key, Reflect.getMetadata(key, method), descriptor.value);
+  });
+  await payer.ref.call('pay');
+  await payer.advance(10_000);
+  expect(await payer.ref.call('waiting')).toBe(1);
+  expect(JSON.stringify(await payer.tasks())).toContain('is an async generator');
+});
+
+it.each([
+  [
+    'a guard',
+    applyDecorators(UseGuards({ canActivate: () => false }), UseFilters({ catch: () => 'sorry' })),
+    'Forbidden',
+  ],
+  ['an inner interceptor', UseInterceptors(fallback, around(fail)), 'down'],
+])('fails a feed whose snapshot %s has refused', async (_, enhancer, reason) => {
+  @SwarmWorker()
+  class Room {
+    @SwarmFeed() readonly events = new Subject<string>();
+
+    @enhancer
+    @ReadOnly()
+    @MessagePattern('history')
+    history() {
+      return [];
+    }
+  }
+  const room = await createTestWorker(Room, { logger: false });
+  onTestFinished(() => room.close());
+  await expect(firstValueFrom(room.ref.feed('events', { snapshot: 'history' }))).rejects.toThrow(reason);
 });

@@ -44,10 +44,8 @@ export class MessageContext extends SwarmContext {
   declare reminder: SavedReminder | undefined;
   /** True if the handler was told to stop before it had finished, so its result may be partial. */
   declare isCutOff: boolean | undefined;
-  /** What the handler's method has thrown, even if an interceptor or a filter has then handled it. */
+  /** What the method or an enhancer has thrown, even if an interceptor or a filter has then handled it. */
   declare thrown: unknown;
-  /** Identifies the method's latest run, because an interceptor can retry it. */
-  declare lastAttempt: object | undefined;
   /** True if the message is retried until its method succeeds, so that a fallback reply can't replace it. */
   declare mustFinish: boolean | undefined;
   declare private id: string | undefined;

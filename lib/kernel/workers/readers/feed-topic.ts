@@ -68,6 +68,8 @@ export class FeedTopic extends Topic {
         returned = { value, body: isDeferred ? undefined : encodeOrSkip(value) };
       };
     return (value) => {
+      // A filter's reply is no snapshot, and the events must not follow a guard's refusal.
+      if (context?.thrown !== undefined) throw context.failure(context.thrown);
       if (isAsynchronous)
         throw new SwarmConfigurationError(
           [
