@@ -17,6 +17,14 @@ import { jsonPayloadPipe } from './json-payload.pipe.js';
 
 type Invoke = HandlerEntry['invoke'];
 
+/** A context's keys for its messages in the two steps of `compileConditionalHandler`. A WeakMap would double the cost of a guarded call. */
+const GUARDED = Symbol('guarded');
+const INTERCEPTED = Symbol('intercepted');
+type PipelineContext = MessageContext & {
+  [GUARDED]?: InterceptedMessage;
+  [INTERCEPTED]?: InterceptedMessage;
+};
+
 /** The provider and resolver used to look up a handler's enhancers. */
 export interface EnhancerSource {
   readonly enhancers: NestEnhancers;
@@ -156,15 +164,15 @@ function withGuards(
 ): Invoke {
   // Nest has only a placeholder instance and passes just the message's arguments to the callback. The
   // message's context is unique, so use it to look up the real instance.
-  const messages = new WeakMap<SwarmContext, InterceptedMessage>();
+  const key = only === 'guards' ? GUARDED : INTERCEPTED;
   const isSerialized = only !== 'guards' && enhancers.hasSerializer(cls, method);
   const guarded = enhancers.withGuardsAndInterceptors(
     provider,
     cls,
     method,
     (payload, given) => {
-      const context = given as MessageContext;
-      const message = messages.get(context)!;
+      const context = given as PipelineContext;
+      const message = context[key]!;
       const result = message.runMethod(() => next(message.instance, payload, context));
       // An interceptor can reply while the handler is still running, and can call the handler more than once.
       if (isThenable(result)) context.track(result);
@@ -172,14 +180,14 @@ function withGuards(
     },
     {
       only,
-      wrap: (interceptors, [, context]) => messages.get(context as SwarmContext)!.observe(interceptors),
+      wrap: (interceptors, [, context]) => (context as PipelineContext)[key]!.observe(interceptors),
     },
   );
   if (!guarded)
     return (instance, payload, context) => resolveReply(next(instance, payload, context), context);
   return (instance, payload, context) => {
     const message = new InterceptedMessage(instance, context as MessageContext, isReadOnly);
-    messages.set(context, message);
+    (context as PipelineContext)[key] = message;
     const reply = resolveReply(guarded(payload, context), context, true) as Promise<unknown>;
     reply.then(
       () => message.end(false),
@@ -201,9 +209,9 @@ function withFilters(
     try {
       return await next(instance, payload, context);
     } catch (error) {
-      const own = context as MessageContext;
-      // A slow reminder would time out in every attempt, so its running method's outcome decides.
-      if (!(own.reminder && own.unsettledCalls)) own.thrown ??= error ?? null;
+      const own = context as PipelineContext;
+      // A slow reminder would time out in every attempt, so its method's outcome decides.
+      if (!(own.reminder && own[INTERCEPTED]?.isRunning)) own.thrown ??= error ?? null;
       const host = new MessageExecutionContext(enhancers.contextType, cls, method, payload, context);
       const reply = handleError(error, host);
       // As in Nest, a filter that returns nothing has not handled the error.

@@ -1,13 +1,14 @@
-// Follows one message through its interceptors. They can replace an error, retry the method, or reply without waiting for it. So
-// the reply tells neither whether to save the method's changes (`MessageContext.thrown`), nor when the next message may start
-// (`MessageContext.track`).
+// Follows one message through its interceptors. They can replace an error, retry the method, or reply without waiting for it, so
+// the reply doesn't tell whether the message has failed. This class finds that out, and sets `MessageContext.thrown`.
 import type { NestInterceptor } from '@nestjs/common';
-import { defer, isObservable, type Observable, Subject, takeUntil, tap } from 'rxjs';
+import { defer, EMPTY, isObservable, type Observable, Subject, takeUntil, tap } from 'rxjs';
 import { isThenable } from '../../common/runtime/thenables.js';
 import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { itemsOf } from './handler-items.js';
 import { untilCallerGone } from './handler-reply.js';
+
+const TOO_LATE = 'the handler was canceled, because its message has already failed or timed out';
 
 /** One run of the method. */
 interface Attempt {
@@ -15,19 +16,24 @@ interface Attempt {
   isPending: boolean;
 }
 
+/** An interceptor's latest subscription to `next.handle()`. */
+interface Stage {
+  /** True after a value, the completion, or an error. One value is enough, because many interceptors use `firstValueFrom()`. */
+  isSettled: boolean;
+  isUnsubscribed: boolean;
+  error: unknown;
+}
+
 export class InterceptedMessage {
+  private readonly scope = scopeStorage.getStore();
+  /** Outermost first. */
+  private readonly stages: Stage[] = [];
   private latest: Attempt | undefined;
-  /** True once the method has succeeded. An Observable's first value is enough, because many interceptors use `firstValueFrom()`. */
   private hasResult = false;
-  /** An error that an interceptor has passed to an outer one since the latest attempt started. */
-  private error: unknown;
-  /** True if an interceptor has stopped waiting before it had a value. */
-  private isAbandoned = false;
-  /** The number of subscriptions that are waiting for the method. */
-  private waiting = 0;
-  private onIdle: (() => void) | undefined;
-  private stopItems: Subject<void> | undefined;
-  private outcome: 'succeeded' | 'failed' | undefined;
+  private hasReplied = false;
+  /** Set once the method must not run anymore, and counts the attempts since. */
+  private refusals: number | undefined;
+  private canceled: Subject<never> | undefined;
 
   constructor(
     readonly instance: object,
@@ -35,31 +41,29 @@ export class InterceptedMessage {
     private readonly isReadOnly: boolean,
   ) {}
 
+  /** True if work continues that no timeout can stop: the method's promise, or what an interceptor does with its result, such as a commit. */
+  get isRunning(): boolean {
+    return this.hasResult ? this.stages.some(({ isSettled }) => !isSettled) : this.latest?.isPending === true;
+  }
+
   /** Wraps the interceptors, outermost first, to see what each one gets from `next.handle()`. */
   observe(interceptors: readonly NestInterceptor[]): NestInterceptor[] {
-    return interceptors.map((interceptor, index) => {
-      const stage = { subscriptions: 0, isLast: index === interceptors.length - 1 };
-      return {
-        intercept: (host, next) =>
-          interceptor.intercept(host, { handle: () => this.watchStage(next.handle(), stage) }),
-      };
-    });
+    return interceptors.map((interceptor, index) => ({
+      intercept: (host, next) =>
+        interceptor.intercept(host, { handle: () => this.watchStage(next.handle(), index) }),
+    }));
   }
 
   /** Returns the method's result. An Observable is cut off when the caller is gone, and a streaming generator becomes an Observable. */
   runMethod(method: () => unknown): unknown {
     const { context } = this;
-    if (this.outcome === 'failed' && !this.isReadOnly) {
-      // It would overlap the next message, which may be this one's retry.
-      const error = new Error(
-        "the handler didn't run, because an interceptor called it after the message had failed or timed out",
-      );
-      context.log(error);
-      throw error;
+    if (this.refusals !== undefined) {
+      // An error lets a transaction roll back, but `retry()` would repeat it forever.
+      if (this.refusals++ > 0) return EMPTY;
+      throw new Error(TOO_LATE);
     }
     const attempt = (this.latest = { isPending: true });
     this.hasResult = false;
-    this.error = undefined;
     if (context.thrown !== undefined) context.thrown = undefined;
     try {
       return this.watchResult(method(), attempt);
@@ -70,57 +74,57 @@ export class InterceptedMessage {
 
   /** Called when the outermost interceptor has replied or thrown. */
   end(hasThrown: boolean): void {
-    const { context } = this;
-    this.noteIfUnfinished();
-    const isFailed = hasThrown || this.error !== undefined || context.thrown !== undefined;
-    this.outcome = isFailed ? 'failed' : 'succeeded';
-    if (this.waiting === 0 || this.isReadOnly) return;
-    // An inner interceptor is still subscribed, for example through `lastValueFrom()`. A stream may be endless.
-    if (context.stream) {
-      if (isFailed) this.stopItems?.next();
-    } else if (isFailed || this.isAbandoned || !this.hasResult)
-      context.track(new Promise<void>((resolve) => (this.onIdle = resolve)));
+    this.hasReplied = true;
+    this.noteFailure();
+    // Nobody would repeat a cast.
+    if (hasThrown && this.context.hasCaller) this.cancel();
   }
 
-  private get isRunning(): boolean {
-    return !this.hasResult && (this.latest?.isPending === true || this.waiting > 0);
+  private noteFailure(): void {
+    const { context, stages } = this;
+    // A timeout is a usual way to end a stream.
+    if (this.isRunning || context.stream) return;
+    const failed = stages.find(({ error }) => error !== undefined);
+    if (failed) context.thrown ??= failed.error;
+    if (!context.mustFinish) return;
+    if (!this.hasResult && stages.some(({ isSettled, isUnsubscribed }) => isUnsubscribed && !isSettled))
+      context.thrown ??= new Error('an interceptor stopped waiting before the handler had finished');
+    if (context.thrown !== undefined) this.cancel();
   }
 
-  private watchStage(
-    results: Observable<unknown>,
-    stage: { subscriptions: number; isLast: boolean },
-  ): Observable<unknown> {
+  /** Keeps the method from running beside this message's retry. An inner interceptor that uses promises never learns of a timeout. */
+  private cancel(): void {
+    if (this.isReadOnly) return;
+    this.refusals ??= 0;
+    if (this.stages.length > 0) (this.canceled ??= new Subject()).error(new Error(TOO_LATE));
+  }
+
+  private watchStage(results: Observable<unknown>, index: number): Observable<unknown> {
     return defer(() => {
       // A cache has kept this Observable, and subscribes to it again for a later message.
-      if (this.outcome && scopeStorage.getStore()?.isRunning) this.outcome = 'succeeded';
-      const number = ++stage.subscriptions;
-      let hasValue = false;
-      if (stage.isLast) this.waiting++;
+      if (this.refusals !== undefined && this.isInLaterMessage()) this.refusals = this.canceled = undefined;
+      const stage: Stage = { isSettled: false, isUnsubscribed: false, error: undefined };
+      this.stages.splice(index, Infinity, stage);
+      const settle = (): void => void (stage.isSettled = true);
+      const error = (thrown: unknown): void => {
+        settle();
+        stage.error = thrown ?? null;
+      };
       return results.pipe(
-        tap({
-          next: () => (hasValue = true),
-          unsubscribe: () => (this.isAbandoned ||= !hasValue),
-          error: (error: unknown) => {
-            if (number !== stage.subscriptions || this.outcome) return;
-            this.error = error ?? null;
-            // After a timeout, the running method's outcome decides.
-            if (!this.isRunning) this.context.thrown ??= this.error;
-          },
-          finalize: () => {
-            if (!stage.isLast || --this.waiting > 0 || !this.onIdle) return;
-            this.noteIfUnfinished();
-            this.onIdle();
-          },
-        }),
+        tap({ next: settle, complete: settle, error, unsubscribe: () => (stage.isUnsubscribed = true) }),
       );
     });
   }
 
+  private isInLaterMessage(): boolean {
+    const scope = scopeStorage.getStore();
+    return scope !== this.scope && scope?.isRunning === true;
+  }
+
   private watchResult(result: unknown, attempt: Attempt): unknown {
     const { context } = this;
-    const streamed = context.stream && itemsOf(result, context, context.stream);
     const items =
-      streamed?.pipe(takeUntil((this.stopItems ??= new Subject()))) ??
+      (context.stream && itemsOf(result, context, context.stream)) ??
       (isObservable(result) ? untilCallerGone(result, context) : undefined);
     if (!items && isThenable(result))
       return Promise.resolve(result).then(
@@ -130,13 +134,15 @@ export class InterceptedMessage {
         },
       );
     attempt.isPending = false;
+    if (!items) {
+      this.hasResult = true;
+      return result;
+    }
+    if (this.hasReplied) this.noteFailure();
     const succeed = (): void => void (this.hasResult = true);
-    if (!items) succeed();
-    else if (this.outcome) this.noteIfUnfinished();
-    return (
-      items?.pipe(
-        tap({ next: succeed, complete: succeed, error: (error: unknown) => this.failed(error, attempt) }),
-      ) ?? result
+    return items.pipe(
+      tap({ next: succeed, complete: succeed, error: (error: unknown) => this.failed(error, attempt) }),
+      takeUntil((this.canceled ??= new Subject())),
     );
   }
 
@@ -145,14 +151,5 @@ export class InterceptedMessage {
     // An attempt that has timed out can fail after its retry has been acknowledged.
     if (attempt === this.latest) this.context.thrown = error ?? null;
     return error;
-  }
-
-  /** Unlike a promise, an Observable does no more work once nothing waits for it. */
-  private noteIfUnfinished(): void {
-    const { context } = this;
-    if (this.hasResult || this.isRunning) return;
-    if (this.error !== undefined) context.thrown ??= this.error;
-    else if (this.isAbandoned && context.mustFinish)
-      context.thrown ??= new Error('an interceptor stopped waiting before the handler had finished');
   }
 }

@@ -22,6 +22,7 @@ import {
   NEVER,
   of,
   race,
+  retry,
   startWith,
   throwError,
   timer,
@@ -52,6 +53,7 @@ const fallback = around((next) => next.handle().pipe(catchError(() => of('sorry'
 const impatient = around((next) => race(next.handle(), timer(0)));
 const timeLimit = around((next) => race(next.handle(), timer(0).pipe(mergeMap(fail))));
 const holding = around(async (next) => of(await lastValueFrom(next.handle())));
+const again = around((next) => next.handle().pipe(retry(1)));
 const unchanged = around((next) => next.handle());
 
 /** Starts an account whose deposit returns `results` in turn, and then succeeds. */
@@ -143,21 +145,42 @@ describe('a call', () => {
     expect(await account.call('saved')).toEqual([1]);
   });
 
-  it("doesn't start after its timeout", async () => {
+  it("doesn't start after its timeout, and ends an inner retry", async () => {
     let late!: CallHandler;
     const slowBegin = around((next) => ((late = next), NEVER));
-    const { account } = await start(UseInterceptors(fallback, timeLimit, slowBegin), [], false);
-    expect(await account.call('deposit')).toBe('sorry');
-    await expect(lastValueFrom(late.handle())).rejects.toThrow("the handler didn't run");
+    const { account } = await start(UseInterceptors(timeLimit, slowBegin), [], false);
+    await expect(account.call('deposit')).rejects.toThrow('down');
+    await expect(lastValueFrom(late.handle())).rejects.toThrow('the handler was canceled');
+    expect(await lastValueFrom(late.handle(), { defaultValue: 'ended' })).toBe('ended');
     expect(await account.call('saved')).toEqual([]);
   });
 
-  it('keeps its turn after a timeout while an inner interceptor is subscribed', async () => {
-    let isDone = false;
-    const slow = () => timer(50).pipe(mergeMap(() => of((isDone = true))));
-    const { account } = await start(UseInterceptors(fallback, timeLimit, holding), [slow]);
+  it('still starts after a fallback has acknowledged it', async () => {
+    let late!: CallHandler;
+    const slowBegin = around((next) => ((late = next), NEVER));
+    const { account } = await start(UseInterceptors(fallback, timeLimit, slowBegin), [], false);
     await account.call('deposit');
-    expect([await account.call('saved'), isDone]).toEqual([[1], true]);
+    expect(await lastValueFrom(late.handle())).toBe('done');
+  });
+
+  it('is unsubscribed after its timeout although an inner interceptor is waiting', async () => {
+    const reply = new Subject();
+    const { account } = await start(UseInterceptors(timeLimit, holding), [() => reply], false);
+    await expect(account.call('deposit')).rejects.toThrow('down');
+    expect(reply.observed).toBe(false);
+  });
+
+  it("keeps a retry's changes if the first attempt's Observable hangs", async () => {
+    const { account } = await start(UseInterceptors(again, timeLimit, holding), [() => NEVER]);
+    expect(await account.call('deposit', undefined, { idempotencyKey: 'one' })).toBe('done');
+    expect(await account.call('saved')).toEqual([1, 2]);
+  });
+
+  it("keeps its changes if an inner interceptor's retry succeeds without the method", async () => {
+    let attempts = 0;
+    const cache = around((next) => (++attempts === 1 ? next.handle().pipe(mergeMap(fail)) : of('cached')));
+    const { account } = await start(UseInterceptors(again, cache));
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['cached', [1]]);
   });
 
   it('stops its items after a timeout although an inner interceptor is subscribed', async () => {
@@ -200,6 +223,12 @@ describe.each(['an outbox message', 'a reminder'])('%s', (way) => {
   it.each(FAILURES)('is retried if %s fails', async (_, result) => {
     const { deliver } = await start(UseInterceptors(fallback), [result]);
     expect(await deliver(way)).toEqual([2]);
+  });
+
+  it('is done if only its commit outlasts a timeout', async () => {
+    const slowCommit = around((next) => next.handle().pipe(mergeMap(() => NEVER)));
+    const { deliver } = await start(UseInterceptors(fallback, timeLimit, slowCommit));
+    expect(await deliver(way)).toEqual([1]);
   });
 
   it('is retried if a filter handles its error', async () => {
