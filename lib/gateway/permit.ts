@@ -1,6 +1,9 @@
 // Checks a grant against its worker's class, and turns it into the form that a ticket carries.
+import { types } from 'node:util';
 import type { Type } from '@nestjs/common';
+import { isObservable } from 'rxjs';
 import { SwarmConfigurationError } from '../common/errors/index.js';
+import { isThenable } from '../common/runtime/thenables.js';
 import { suggestionFor } from '../nest/options/option-suggestions.js';
 import { feedsOf } from '../nest/pipeline/worker-feeds.js';
 import { type HandlerMethod, workerMethodsOf } from '../nest/pipeline/worker-methods.js';
@@ -101,6 +104,11 @@ export class ClassPermits {
     const { create, expiresAt, data = {} } = grant;
     if (!['undefined', 'boolean', 'object'].includes(typeof create))
       yield 'create must be a boolean or { args }';
+    // These would otherwise allow creation, or let the client choose the payload.
+    for (const [key, value] of Object.entries({ create, data }))
+      if (isThenable(value) || isObservable(value))
+        yield `${key} is a promise or an Observable; await its value`;
+    if (types.isMap(data)) yield 'data must be an object, not a Map';
     if (expiresAt !== undefined && Number.isNaN(expiresAt?.getTime?.() ?? NaN))
       yield 'expiresAt must be a valid Date';
     for (const kind of ['call', 'cast', 'live', 'stream'] as const) {

@@ -211,6 +211,14 @@ describe('ticket()', () => {
     expect(() => site.ticket({ caller: { id: '' } })).toThrow(TypeError);
   });
 
+  it('refuses values that would widen a grant', async () => {
+    const site = await Site.start();
+    const ticket = (grant: object) => () => site.ticket(grant as never);
+    expect(ticket({ create: Promise.resolve(false) })).toThrow('create is a promise');
+    expect(ticket({ data: Promise.resolve({ echo: 1 }) })).toThrow('data is a promise');
+    expect(ticket({ data: new Map([['echo', 1]]) })).toThrow('not a Map');
+  });
+
   it("refuses a ticket that a client couldn't send", async () => {
     const site = await Site.start({ limits: { frameBytes: 2_048 } });
     expect(() => site.ticket({ data: { echo: 'x'.repeat(1_400) } })).toThrow(/the ticket is \d+ bytes/);
