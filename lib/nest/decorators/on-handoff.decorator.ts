@@ -74,7 +74,9 @@ export function OnHandoff<P extends keyof HandoffMethod>(
   key: string | symbol,
   descriptor: TypedPropertyDescriptor<M>,
 ) => void {
-  return (_target, _key, descriptor) => {
+  return (target, key, descriptor) => {
+    // Unlike the method's metadata, this survives a wrapper or an override, so that the bootstrap can warn.
+    Reflect.defineMetadata(`${HANDOFF_METADATA}:${phase}`, key, target);
     const method = descriptor.value as object;
     const others = (Reflect.getOwnMetadata(HANDOFF_METADATA, method) ?? []) as readonly string[];
     Reflect.defineMetadata(HANDOFF_METADATA, [phase, ...others], method);

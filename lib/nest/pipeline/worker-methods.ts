@@ -66,6 +66,16 @@ export function workerMethodsOf(cls: Type<object>): WorkerMethods {
   return { handlers, phases, hasStart: typeof prototype['onWorkerStart'] === 'function', problems };
 }
 
+/** Returns a warning for each hook whose method has been replaced by one without the decorator. */
+export function lostHookWarnings(cls: Type<object>): string[] {
+  const { phases } = workerMethodsOf(cls);
+  return HANDOFF_PHASES.flatMap((phase) => {
+    const key: unknown = Reflect.getMetadata(`${HANDOFF_METADATA}:${phase}`, cls.prototype as object);
+    if (typeof key !== 'string' || phases[phase] !== undefined) return [];
+    return `${cls.name}.${key} won't run as a hook, because it was overridden or wrapped; put @OnHandoff(${quote(phase)}) on it, above its other decorators`;
+  });
+}
+
 /**
  * Returns an error message for each static or symbol-keyed handler or hook. Nest's scanner skips those, which
  * would silently drop a handler or lose state on the first move.

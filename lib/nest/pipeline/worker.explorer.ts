@@ -5,6 +5,7 @@ import { applicationClasses, generatedNames, generatedNamesWarning } from './gen
 import { workerMethodsOf } from './worker-methods.js';
 import type { Provider } from '../internals/dependencies.js';
 import type { NestEnhancers } from '../internals/nest-enhancers.js';
+import { lostHookWarnings } from './worker-methods.js';
 import { lifecycleHooksWarning } from './unsupported-features.js';
 import { type ProvidedWorker, WorkerCompiler } from './worker-compiler.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
@@ -67,6 +68,7 @@ export class WorkerExplorer {
         if (hidden) definitions.set(hidden.type, hidden);
     }
     const warnings = workers.flatMap(({ cls }) => lifecycleHooksWarning(cls) ?? []);
+    warnings.push(...workers.flatMap(({ cls }) => lostHookWarnings(cls)));
     if (built.size > 0) warnings.push(generatedNamesWarning(built));
     return { definitions, problems, warnings, advice };
   }

@@ -116,6 +116,25 @@ describe('WorkerExplorer', () => {
     expect([...definitions.keys()]).toEqual(['Meter', 'Device']);
   });
 
+  it('warns about hooks that an override or a wrapper has removed', async () => {
+    const wrapped = (_: object, __: string, descriptor: PropertyDescriptor) =>
+      void (descriptor.value = () => {});
+    class Connected {
+      @OnHandoff('begin') pack(): void {}
+      @OnHandoff('end') unpack(): void {}
+    }
+    @SwarmWorker()
+    class Meter extends Connected {
+      override pack(): void {}
+      @OnHandoff('end') @wrapped override unpack(): void {}
+      @wrapped @OnHandoff('die') close(): void {}
+    }
+    expect((await explore({ providers: [Meter] })).warnings).toEqual([
+      expect.stringContaining("Meter.pack won't run as a hook"),
+      expect.stringContaining("Meter.close won't run as a hook"),
+    ]);
+  });
+
   it('finds the hook for each phase, even if one method serves several', async () => {
     @SwarmWorker()
     class Counter {

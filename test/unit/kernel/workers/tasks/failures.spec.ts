@@ -1,3 +1,4 @@
+import { EMPTY } from 'rxjs';
 import { describe, expect, it, vi } from 'vitest';
 import { StepFailedError } from '../../../../../lib/common/errors/index.js';
 import { seededRandom } from '../../../../../lib/common/runtime/virtual-runtime.js';
@@ -129,6 +130,7 @@ describe('a step that has run, but has no saved result', () => {
   const LARGE = 'x'.repeat(200_000);
   const effects: Record<string, (task: Parameters<Job>[0]) => unknown> = {
     "can't be serialized": () => never,
+    'is an Observable': () => EMPTY,
     'exceeds the limit of a task': () => LARGE + LARGE,
     'exceeds the limit of the state': () => LARGE,
     'waits for a nested step': (task) => task.step('inner', () => 1),
@@ -151,6 +153,13 @@ describe('a step that has run, but has no saved result', () => {
     await worker.begin();
     return { ...worker, keys, job };
   }
+
+  it("says that an Observable's request may be missing", async () => {
+    const worker = await stuck('is an Observable');
+    expect(worker.tasks()).toMatchObject([
+      { reason: expect.stringContaining('lastValueFrom(), and retry the task with repeat') },
+    ]);
+  });
 
   it.each(Object.keys(effects))('neither repeats nor compensates a step whose result %s', async (kind) => {
     const worker = await stuck(kind);
