@@ -43,7 +43,7 @@ export function compileHandler(
   isReadOnly = false,
 ): Invoke {
   const handle = handlerCall(cls, method, source, isReadOnly);
-  const invoke = withFilters(cls, method, source, withGuards(cls, method, source, handle, { isReadOnly }));
+  const invoke = withFilters(cls, method, source, withGuards(cls, method, source, handle));
   return isAsyncGenerator((cls.prototype as Record<string, Method>)[method]!)
     ? withCaller(cls, method, invoke)
     : invoke;
@@ -61,15 +61,10 @@ export function compileConditionalHandler(
   if (!source.enhancers.hasGuards(cls, method)) return undefined;
   const conditions = new WeakMap<SwarmContext, () => boolean>();
   const handle = handlerCall(cls, method, source, false);
-  const intercepted = withGuards(cls, method, source, handle, { only: 'interceptors' });
+  const intercepted = withGuards(cls, method, source, handle, 'interceptors');
   const conditional: Invoke = (instance, payload, context) =>
     conditions.get(context)!() ? intercepted(instance, payload, context) : undefined;
-  const invoke = withFilters(
-    cls,
-    method,
-    source,
-    withGuards(cls, method, source, conditional, { only: 'guards' }),
-  );
+  const invoke = withFilters(cls, method, source, withGuards(cls, method, source, conditional, 'guards'));
   return (proceeds, instance, payload, context) => {
     conditions.set(context, proceeds);
     return invoke(instance, payload, context);
@@ -160,7 +155,7 @@ function withGuards(
   method: string,
   { enhancers, provider }: EnhancerSource,
   next: Invoke,
-  { only, isReadOnly = false }: { readonly only?: 'guards' | 'interceptors'; readonly isReadOnly?: boolean },
+  only?: 'guards' | 'interceptors',
 ): Invoke {
   // Nest has only a placeholder instance and passes just the message's arguments to the callback. The
   // message's context is unique, so use it to look up the real instance.
@@ -186,7 +181,7 @@ function withGuards(
   if (!guarded)
     return (instance, payload, context) => resolveReply(next(instance, payload, context), context);
   return (instance, payload, context) => {
-    const message = new InterceptedMessage(instance, context as MessageContext, isReadOnly);
+    const message = new InterceptedMessage(instance, context as MessageContext);
     (context as PipelineContext)[key] = message;
     const reply = resolveReply(guarded(payload, context), context, true) as Promise<unknown>;
     reply.then(
@@ -211,7 +206,7 @@ function withFilters(
     } catch (error) {
       const own = context as PipelineContext;
       // A slow reminder would time out in every attempt, so its method's outcome decides.
-      if (!(own.reminder && own[INTERCEPTED]?.isRunning)) own.thrown ??= error ?? null;
+      if (!(own.reminder && own[INTERCEPTED]?.isRunning())) own.thrown ??= error ?? null;
       const host = new MessageExecutionContext(enhancers.contextType, cls, method, payload, context);
       const reply = handleError(error, host);
       // As in Nest, a filter that returns nothing has not handled the error.

@@ -1,14 +1,13 @@
 // Follows one message through its interceptors. They can replace an error, retry the method, or reply without waiting for it, so
 // the reply doesn't tell whether the message has failed. This class finds that out, and sets `MessageContext.thrown`.
+//
+// It only observes. Canceling a late method would break the interceptors that cache or retry it, and waiting could block the worker.
 import type { NestInterceptor } from '@nestjs/common';
-import { defer, EMPTY, isObservable, type Observable, Subject, takeUntil, tap } from 'rxjs';
+import { defer, isObservable, type Observable, tap } from 'rxjs';
 import { isThenable } from '../../common/runtime/thenables.js';
-import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { itemsOf } from './handler-items.js';
 import { untilCallerGone } from './handler-reply.js';
-
-const TOO_LATE = 'the handler was canceled, because its message has already failed or timed out';
 
 /** One run of the method. */
 interface Attempt {
@@ -20,30 +19,26 @@ interface Attempt {
 interface Stage {
   /** True after a value, the completion, or an error. One value is enough, because many interceptors use `firstValueFrom()`. */
   isSettled: boolean;
-  isUnsubscribed: boolean;
+  /** True if the interceptor unsubscribed before that. */
+  isAbandoned: boolean;
   error: unknown;
 }
 
 export class InterceptedMessage {
-  private readonly scope = scopeStorage.getStore();
   /** Outermost first. */
   private readonly stages: Stage[] = [];
   private latest: Attempt | undefined;
   private hasResult = false;
   private hasReplied = false;
-  /** Set once the method must not run anymore, and counts the attempts since. */
-  private refusals: number | undefined;
-  private canceled: Subject<never> | undefined;
 
   constructor(
     readonly instance: object,
     private readonly context: MessageContext,
-    private readonly isReadOnly: boolean,
   ) {}
 
-  /** True if work continues that no timeout can stop: the method's promise, or what an interceptor does with its result, such as a commit. */
-  get isRunning(): boolean {
-    return this.hasResult ? this.stages.some(({ isSettled }) => !isSettled) : this.latest?.isPending === true;
+  /** True if work continues that no timeout can stop: the method's promise, or what the stages do with its result, such as a commit. */
+  isRunning(stages = this.stages): boolean {
+    return this.hasResult ? stages.some(({ isSettled }) => !isSettled) : this.latest?.isPending === true;
   }
 
   /** Wraps the interceptors, outermost first, to see what each one gets from `next.handle()`. */
@@ -57,14 +52,9 @@ export class InterceptedMessage {
   /** Returns the method's result. An Observable is cut off when the caller is gone, and a streaming generator becomes an Observable. */
   runMethod(method: () => unknown): unknown {
     const { context } = this;
-    if (this.refusals !== undefined) {
-      // An error lets a transaction roll back, but `retry()` would repeat it forever.
-      if (this.refusals++ > 0) return EMPTY;
-      throw new Error(TOO_LATE);
-    }
     const attempt = (this.latest = { isPending: true });
     this.hasResult = false;
-    if (context.thrown !== undefined) context.thrown = undefined;
+    if (context.thrown !== undefined && !this.hasReplied) context.thrown = undefined;
     try {
       return this.watchResult(method(), attempt);
     } catch (error) {
@@ -74,51 +64,34 @@ export class InterceptedMessage {
 
   /** Called when the outermost interceptor has replied or thrown. */
   end(hasThrown: boolean): void {
-    this.hasReplied = true;
-    this.noteFailure();
-    // Nobody would repeat a cast.
-    if (hasThrown && this.context.hasCaller) this.cancel();
-  }
-
-  private noteFailure(): void {
     const { context, stages } = this;
+    this.hasReplied = true;
     // A timeout is a usual way to end a stream.
-    if (this.isRunning || context.stream) return;
+    if (this.isRunning() || context.stream) return;
     const failed = stages.find(({ error }) => error !== undefined);
     if (failed) context.thrown ??= failed.error;
-    if (!context.mustFinish) return;
-    if (!this.hasResult && stages.some(({ isSettled, isUnsubscribed }) => isUnsubscribed && !isSettled))
-      context.thrown ??= new Error('an interceptor stopped waiting before the handler had finished');
-    if (context.thrown !== undefined) this.cancel();
+    if (stages.some(({ isAbandoned }) => isAbandoned)) this.abandoned();
+    // An inner interceptor may yet run the method. A call with a key is rolled back, so that only its repeat changes the state.
+    if (hasThrown && context.hasCaller && stages.some(({ isSettled }) => !isSettled)) context.isCutOff = true;
   }
 
-  /** Keeps the method from running beside this message's retry. An inner interceptor that uses promises never learns of a timeout. */
-  private cancel(): void {
-    if (this.isReadOnly) return;
-    this.refusals ??= 0;
-    if (this.stages.length > 0) (this.canceled ??= new Subject()).error(new Error(TOO_LATE));
+  private abandoned(): void {
+    if (this.context.mustFinish)
+      this.context.thrown ??= new Error('an interceptor stopped waiting before the handler had finished');
   }
 
   private watchStage(results: Observable<unknown>, index: number): Observable<unknown> {
     return defer(() => {
-      // A cache has kept this Observable, and subscribes to it again for a later message.
-      if (this.refusals !== undefined && this.isInLaterMessage()) this.refusals = this.canceled = undefined;
-      const stage: Stage = { isSettled: false, isUnsubscribed: false, error: undefined };
+      const stage: Stage = { isSettled: false, isAbandoned: false, error: undefined };
       this.stages.splice(index, Infinity, stage);
       const settle = (): void => void (stage.isSettled = true);
       const error = (thrown: unknown): void => {
         settle();
-        stage.error = thrown ?? null;
+        if (!this.isRunning(this.stages.slice(index))) stage.error = thrown ?? null;
       };
-      return results.pipe(
-        tap({ next: settle, complete: settle, error, unsubscribe: () => (stage.isUnsubscribed = true) }),
-      );
+      const unsubscribe = (): void => void (stage.isAbandoned = !stage.isSettled);
+      return results.pipe(tap({ next: settle, complete: settle, error, unsubscribe }));
     });
-  }
-
-  private isInLaterMessage(): boolean {
-    const scope = scopeStorage.getStore();
-    return scope !== this.scope && scope?.isRunning === true;
   }
 
   private watchResult(result: unknown, attempt: Attempt): unknown {
@@ -138,11 +111,17 @@ export class InterceptedMessage {
       this.hasResult = true;
       return result;
     }
-    if (this.hasReplied) this.noteFailure();
-    const succeed = (): void => void (this.hasResult = true);
+    // Nothing will subscribe to this Observable.
+    if (this.hasReplied && !this.hasResult && this.stages.at(-1)?.isAbandoned) this.abandoned();
+    const succeed = (): void => {
+      this.hasResult = true;
+      if (attempt === this.latest || this.hasReplied || context.thrown === undefined) return;
+      // A parallel attempt has failed, but this one can still provide the reply.
+      context.thrown = undefined;
+      this.stages.length = 0;
+    };
     return items.pipe(
       tap({ next: succeed, complete: succeed, error: (error: unknown) => this.failed(error, attempt) }),
-      takeUntil((this.canceled ??= new Subject())),
     );
   }
 

@@ -71,7 +71,8 @@ export function lostHookWarnings(cls: Type<object>): string[] {
   const { phases } = workerMethodsOf(cls);
   return HANDOFF_PHASES.flatMap((phase) => {
     const key: unknown = Reflect.getMetadata(`${HANDOFF_METADATA}:${phase}`, cls.prototype as object);
-    if (typeof key !== 'string' || phases[phase] !== undefined) return [];
+    if (typeof key !== 'string' || phases[phase] !== undefined || Object.values(phases).includes(key))
+      return [];
     return `${cls.name}.${key} won't run as a hook, because it was overridden or wrapped; put @OnHandoff(${quote(phase)}) on it, above its other decorators`;
   });
 }

@@ -12,6 +12,7 @@ import { Ctx, MessagePattern } from '@nestjs/microservices';
 import {
   catchError,
   firstValueFrom,
+  from,
   lastValueFrom,
   type Observable,
   shareReplay,
@@ -128,11 +129,6 @@ describe('a call', () => {
   it.each([
     ['a commit fails', around((next) => next.handle().pipe(mergeMap(fail))), () => 1],
     ['its Observable times out', timeLimit, () => NEVER],
-    [
-      'it times out before it returns an Observable',
-      timeLimit,
-      () => firstValueFrom(timer(20)).then(() => NEVER),
-    ],
   ])('is rolled back if %s', async (_, interceptor, result) => {
     const { account } = await start(UseInterceptors(fallback, interceptor), [result]);
     expect(await account.call('deposit')).toBe('sorry');
@@ -145,14 +141,22 @@ describe('a call', () => {
     expect(await account.call('saved')).toEqual([1]);
   });
 
-  it("doesn't start after its timeout, and ends an inner retry", async () => {
-    let late!: CallHandler;
-    const slowBegin = around((next) => ((late = next), NEVER));
+  it('applies its key once if it starts after its timeout', async () => {
+    const connection = new Subject<void>();
+    let transaction!: Promise<unknown>;
+    const slowBegin = around((next) =>
+      from(
+        (transaction = lastValueFrom(connection, { defaultValue: 0 }).then(() =>
+          lastValueFrom(next.handle()),
+        )),
+      ),
+    );
     const { account } = await start(UseInterceptors(timeLimit, slowBegin), [], false);
-    await expect(account.call('deposit')).rejects.toThrow('down');
-    await expect(lastValueFrom(late.handle())).rejects.toThrow('the handler was canceled');
-    expect(await lastValueFrom(late.handle(), { defaultValue: 'ended' })).toBe('ended');
-    expect(await account.call('saved')).toEqual([]);
+    const deposit = () => account.call('deposit', undefined, { idempotencyKey: 'one' });
+    await expect(deposit()).rejects.toThrow('down');
+    connection.complete();
+    await transaction;
+    expect([await deposit(), await account.call('saved')]).toEqual(['done', [2]]);
   });
 
   it('still starts after a fallback has acknowledged it', async () => {
@@ -161,13 +165,6 @@ describe('a call', () => {
     const { account } = await start(UseInterceptors(fallback, timeLimit, slowBegin), [], false);
     await account.call('deposit');
     expect(await lastValueFrom(late.handle())).toBe('done');
-  });
-
-  it('is unsubscribed after its timeout although an inner interceptor is waiting', async () => {
-    const reply = new Subject();
-    const { account } = await start(UseInterceptors(timeLimit, holding), [() => reply], false);
-    await expect(account.call('deposit')).rejects.toThrow('down');
-    expect(reply.observed).toBe(false);
   });
 
   it("keeps a retry's changes if the first attempt's Observable hangs", async () => {
@@ -183,19 +180,18 @@ describe('a call', () => {
     expect([await account.call('deposit'), await account.call('saved')]).toEqual(['cached', [1]]);
   });
 
-  it('stops its items after a timeout although an inner interceptor is subscribed', async () => {
-    const items = new Subject();
-    const { account } = await start(UseInterceptors(timeLimit, holding), [() => items]);
-    await expect(collect(account.stream('deposit'))).rejects.toThrow('down');
-    expect(items.observed).toBe(false);
-  });
-
   it("runs again if a cache subscribes to a failed call's Observable", async () => {
     let cached: Observable<unknown>;
     const cache = around((next) => (cached ??= next.handle().pipe(shareReplay(1))));
     const { account } = await start(UseInterceptors(cache), [fail], false);
     await expect(account.call('deposit')).rejects.toThrow('down');
     expect(await account.call('deposit')).toBe('done');
+  });
+
+  it('keeps its changes if a parallel attempt fails first', async () => {
+    const hedge = around((next) => from(Promise.any([1, 2].map(() => lastValueFrom(next.handle())))));
+    const { account } = await start(UseInterceptors(hedge), [() => from(nextTick('done')), fail]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
   });
 
   it('is rolled back if its generator fails', async () => {
