@@ -13,7 +13,7 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 }
 
-/** Starts a lazy thenable, such as a query builder, in the current context. Unlike that, the returned promise is safe to observe twice. */
+/** Starts a lazy thenable, such as a query builder, in the current context. Calling `then` on the returned promise doesn't run it again. */
 export function started<T>(result: T): T {
   return isThenable(result) ? (NativePromise.resolve(result) as T) : result;
 }

@@ -17,7 +17,7 @@ import { jsonPayloadPipe } from './json-payload.pipe.js';
 
 type Invoke = HandlerEntry['invoke'];
 
-/** A context's keys for its messages in the two steps of `compileConditionalHandler`. A WeakMap would double the cost of a guarded call. */
+/** The properties that hold a context's `InterceptedMessage`, one for each step of `compileConditionalHandler`. A WeakMap would double the cost of a guarded call. */
 const GUARDED = Symbol('guarded');
 const INTERCEPTED = Symbol('intercepted');
 type PipelineContext = MessageContext & {

@@ -252,7 +252,7 @@ describe.each(['an outbox message', 'a reminder'])('%s', (way) => {
 
   it.each([
     [
-      'takes only the first value',
+      'unsubscribes after one value',
       around((next) => next.handle().pipe(first())),
       NEVER.pipe(startWith(1)),
       [1],
