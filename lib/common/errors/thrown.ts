@@ -67,26 +67,25 @@ export function isErrorLike(value: unknown): value is ErrorLike {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }
 
-/**
- * Returns an error's `name`, or its class name if `name` is just 'Error', as it is in many subclasses. May
- * throw.
- */
+/** Returns an error's `name`, or its class name if `name` is just 'Error', as it is in many subclasses. */
 export function errorNameOf(thrown: object): string {
-  const own: unknown = (thrown as { name?: unknown }).name;
-  if (typeof own === 'string' && own !== '' && own !== 'Error') return own;
-  const constructorName: unknown = (thrown.constructor as { name?: unknown } | undefined)?.name;
-  return typeof constructorName === 'string' && constructorName !== '' ? constructorName : 'Error';
+  return describeSafely(() => {
+    const own: unknown = (thrown as { name?: unknown }).name;
+    if (typeof own === 'string' && own !== '' && own !== 'Error') return own;
+    const constructorName: unknown = (thrown.constructor as { name?: unknown } | undefined)?.name;
+    return typeof constructorName === 'string' && constructorName !== '' ? constructorName : 'Error';
+  }, 'Error');
 }
 
 function replacementError(): Error {
   return new Error(`${INDESCRIBABLE} was thrown`);
 }
 
-function describeSafely(text: () => string): string {
+function describeSafely(text: () => string, fallback = INDESCRIBABLE): string {
   try {
     return text();
   } catch {
-    return INDESCRIBABLE;
+    return fallback;
   }
 }
 
