@@ -9,6 +9,7 @@ import {
 } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { withWholeTimeout } from '../../common/errors/whole-timeout.js';
+import { encodeArgs } from '../../common/payload/start-args.js';
 import type { NewWorker } from '../messaging/outgoing-call.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
@@ -132,10 +133,7 @@ export class Registrar {
     timeoutMs: number,
   ): Promise<Row> {
     const { codec, maxArgsBytes } = this.parts;
-    const encoded =
-      args === undefined
-        ? null
-        : codec.encode(args, { root: 'args', instances: 'refuse', maxBytes: maxArgsBytes });
+    const encoded = encodeArgs(codec, args, maxArgsBytes);
     const request = { name, type, args: encoded, registration, isAsleep: false, isDetour: false };
     return this.startOnOwner(request, deadline, timeoutMs);
   }

@@ -138,10 +138,10 @@ export class SwarmGroups {
     data?: unknown,
     options?: CallOptions,
   ): Promise<Array<MemberOutcome<R>>> {
-    return this.holder.run(async (kernel) => {
+    return this.holder.run(async (kernel, payload) => {
       assertName('the group', group);
       const propagator = propagatorOf(this.holder);
-      const call = outgoingCall(pattern, data, options);
+      const call = outgoingCall(pattern, payload, options);
       this.holder.optionWarnings.check('multiCall', pattern, data, options);
       if (call.idempotencyKey !== undefined)
         throw new TypeError(
@@ -156,7 +156,7 @@ export class SwarmGroups {
         const member = this.refs.of(outcome.row);
         return 'error' in outcome ? { member, error: outcome.error } : { member, value: outcome.value as R };
       });
-    });
+    }, data);
   }
 
   private change(how: 'join' | 'leave', group: string, member: string | WorkerRef | OwnRef): Promise<void> {

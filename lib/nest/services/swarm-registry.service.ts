@@ -84,9 +84,10 @@ export class SwarmRegistry {
   register(
     name: string,
     worker: Type<unknown> | string,
-    args?: unknown,
+    given?: unknown,
     options?: CallOptions,
   ): Promise<WorkerRef> {
+    const args = this.holder.argsFor(name, given);
     return this.holder.run(async (kernel) => {
       assertMayAct('change');
       assertName('the name', name);
@@ -111,9 +112,10 @@ export class SwarmRegistry {
   registerOrGet(
     name: string,
     worker: Type<unknown> | string,
-    args?: unknown,
+    given?: unknown,
     options?: CallOptions,
   ): Promise<WorkerRef> {
+    const args = this.holder.argsFor(name, given);
     return this.holder.run(async (kernel) => {
       assertMayAct('change');
       assertName('the name', name);
@@ -147,7 +149,8 @@ export class SwarmRegistry {
    * worker, it arrives as an ordinary ref that doesn't register the name.
    *
    * @param worker the worker's class or type name
-   * @param args the start arguments for `onWorkerStart`, ignored if the name is already registered
+   * @param args the start arguments for `onWorkerStart`, ignored if the name is already registered. The ref
+   * keeps this object for its later messages, so don't change it.
    * @throws InvalidNameError if the name or type is invalid
    * @throws SwarmConfigurationError if the class isn't a worker
    */

@@ -77,7 +77,7 @@ function dueTimeOf(inMs: unknown, at: unknown, now: number): Date {
     );
   if (at !== undefined) {
     if (types.isDate(at) && at.getTime() <= LATEST_MS) return new Date(at.getTime());
-    throw new RangeError(`at must be a valid Date before the year 10000, not ${String(at)}`);
+    throw new RangeError(`at must be a valid Date before 9999-12-31, not ${String(at)}`);
   }
   if (typeof inMs === 'number' && inMs >= 0 && now + inMs <= LATEST_MS)
     return new Date(Math.ceil(now + inMs));

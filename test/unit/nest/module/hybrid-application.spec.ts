@@ -34,6 +34,10 @@ type Kind = keyof typeof ERRORS;
 class Meter {
   private readonly values: unknown[] = [];
 
+  onWorkerStart(_: unknown, values: unknown[] = []): void {
+    this.values.push(...values);
+  }
+
   @MessagePattern('add')
   add(value: unknown): unknown[] {
     this.values.push(value);
@@ -112,6 +116,41 @@ it('sends early casts and calls in order, with their payloads as they were', asy
   reading.value++;
   await app.init();
   expect(await reply).toEqual([{ value: 1 }, { value: 2 }]);
+});
+
+it('sends early calls with their keys as they were', async () => {
+  const { app, meter } = await hybrid();
+  const options = {};
+  const replies = ['a', 'b'].map((idempotencyKey) =>
+    meter.call('add', 5, Object.assign(options, { idempotencyKey })),
+  );
+  await app.init();
+  expect(await Promise.all(replies)).toEqual([[5], [5, 5]]);
+});
+
+it('starts workers with their early arguments as they were', async () => {
+  const { app } = await hybrid();
+  const swarm = app.get(SwarmRegistry);
+  const args = [1];
+  const replies = [
+    swarm.register('a', Meter, args).then((ref) => ref.call('add', 2)),
+    swarm.registerOrGet('b', Meter, args).then((ref) => ref.call('add', 2)),
+    swarm.ref('c', Meter, args).call('add', 2),
+  ];
+  args.pop();
+  await app.init();
+  for (const reply of replies) expect(await reply).toEqual([1, 2]);
+});
+
+it('sends an early group call with its payload as it was', async () => {
+  const multiCall = vi.spyOn(KernelNode.prototype, 'multiCall');
+  onTestFinished(() => multiCall.mockRestore());
+  const { app } = await hybrid();
+  const payload = [1];
+  const replies = app.get(SwarmGroups).multiCall('meters', 'add', payload);
+  payload.pop();
+  await Promise.all([app.init(), replies]);
+  expect(multiCall.mock.calls.map(([, { data }]) => data)).toEqual([[1]]);
 });
 
 it('holds back registrations and publishes', async () => {
