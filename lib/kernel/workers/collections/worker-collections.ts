@@ -161,11 +161,13 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     return this.rejections?.has(thrown as Error) === true;
   }
 
-  /** @throws PayloadTooLargeError if the other state fields leave no room for the entries */
+  bytesAfter({ added = [], removed = [] }: Partial<JournalChanges> = {}): number {
+    return this.bytes + bytesIn(added) - bytesIn(removed);
+  }
+
+  /** @throws PayloadTooLargeError if these changes make too many entries */
   headEncoded(head: StateBytes, { added = [], removed = [] }: Partial<JournalChanges> = {}): void {
-    const size = head.length + this.bytes + bytesIn(added) - bytesIn(removed);
     const count = this.count + added.length - removed.length;
-    if (size > this.maxBytes) throw new PayloadTooLargeError(this.what, size, this.maxBytes);
     if (count > MAX_ENTRIES) throw new PayloadTooLargeError(this.what, count, MAX_ENTRIES, 'entries');
     this.headBytes = head.length;
   }

@@ -114,7 +114,7 @@ export class ClientKeys extends KeyRecords implements KeyPool {
 
   /** Limits the size of the keys' entries, which are less than twice as long as the keys. */
   setRoom(bytes: number): void {
-    this.capacity = bytes / 2;
+    this.capacity = Math.max(bytes, 0) / 2;
   }
 
   refusalOf(name: string, key: string): SwarmError | undefined {

@@ -15,6 +15,7 @@ import {
   summaryOf,
   VERSION,
 } from '../../../common/entries/index.js';
+import { PayloadTooLargeError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { warnAboutMismatches } from './field-mismatches.js';
 import { UnreadableStateError } from './unreadable-state.error.js';
@@ -31,6 +32,12 @@ export interface DecodedState {
 
 /** The rules for values that come from a revision, and have therefore passed the checks. */
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
+
+/**
+ * By how much a revision that adds none of the application's data may exceed `maxPayloadBytes`. Otherwise, a full worker couldn't
+ * save a backoff, a crash count, or its ending. It's enough for a failure of each task, and a frame has room for it.
+ */
+const HEADROOM_BYTES = 1024 * 1024;
 
 /** The serialized value of each state field. */
 export type Snapshot = ReadonlyMap<StateField, StateBytes>;
@@ -105,11 +112,33 @@ export class FieldSerializer {
       reminders,
       collections?.summary(journals),
       this.version,
+      this.headroom,
     );
+    this.assertFits(bytes, collections?.bytesAfter(journals) ?? 0);
     collections?.headEncoded(bytes, journals);
     if (this.owner.hosted.checksSharedObjects) this.warnAboutSharedObject();
     if (this.owner.hosted.packedStates !== undefined) this.checkPacks();
     return bytes;
+  }
+
+  /** A worker that has never saved has nothing to lose. */
+  private get headroom(): number {
+    return this.owner.durable?.revision ? HEADROOM_BYTES : 0;
+  }
+
+  /** A start may use the headroom too, because a deploy can add a field to a full worker. */
+  private assertFits(head: StateBytes, entryBytes: number): void {
+    const { owner } = this;
+    const { definition, parts } = owner.hosted;
+    const excess = head.length + entryBytes - parts.maxPayloadBytes;
+    if (excess <= 0) return;
+    const isStarting = !owner.hasStarted && !owner.isEnded;
+    if (excess <= this.headroom && (isStarting || !owner.fields!.addsData(head, entryBytes))) return;
+    throw new PayloadTooLargeError(
+      `the state of ${definition.type}`,
+      head.length + entryBytes,
+      parts.maxPayloadBytes,
+    );
   }
 
   /** Adds the changes that `encodeFields` was last called with to the entry log. */
@@ -307,8 +336,11 @@ export class FieldSerializer {
     reminders?: readonly SavedReminder[],
     summary?: CollectionsSummary,
     version = 0,
+    headroom = 0,
   ): StateBytes {
     const { definition, parts } = this.owner.hosted;
+    // A start may have left a single field above the limit.
+    const excess = (this.owner.durable?.fields.length ?? 0) - parts.maxPayloadBytes;
     const encode = (): StateBytes =>
       encodeFields(
         definition.type,
@@ -320,6 +352,7 @@ export class FieldSerializer {
         version,
         parts.codec,
         parts.maxPayloadBytes,
+        Math.max(headroom, excess),
       );
     // Entering a scope costs as much as serializing a small state, so only do it if a `pack` function will
     // run.

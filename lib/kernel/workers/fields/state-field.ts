@@ -1,5 +1,5 @@
 // Reads a worker's `@SwarmState()` fields from its instance, and restores them into the next instance.
-import { UnserializableError } from '../../../common/errors/index.js';
+import { PayloadTooLargeError, UnserializableError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import type { StateBytes } from '../../../common/payload/state-bytes.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
@@ -18,6 +18,7 @@ type Instance = Record<PropertyKey, unknown>;
  *
  * @param unknown saved values of fields that this version of the class doesn't declare, which are preserved
  * @param summary describes the collections, which aren't among `fields`
+ * @param headroom by how much the result may exceed `maxBytes`
  * @throws UnserializableError with the field's path, PayloadTooLargeError, or an error from a `pack` function
  */
 export function encodeFields(
@@ -30,15 +31,18 @@ export function encodeFields(
   version: number,
   codec: PayloadCodec,
   maxBytes: number,
+  headroom: number,
 ): StateBytes {
   const values: Record<string, unknown> = { ...unknown };
   for (const field of fields) values[field.name] = packed(type, field, (instance as Instance)[field.key]);
   if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
   markHead(values, version, summary);
-  const rules = { instances: 'refuse', maxBytes } as const;
+  const rules = { instances: 'refuse', maxBytes: maxBytes + headroom } as const;
   try {
     return codec.encodeState(values, { root: `the state of ${type}`, ...rules });
   } catch (error) {
+    if (error instanceof PayloadTooLargeError)
+      throw new PayloadTooLargeError(error.what, error.bytes, maxBytes);
     if (!(error instanceof UnserializableError)) throw error;
     // Serialize each field separately, so that the error's path starts with the field's name in the class.
     for (const field of fields) {

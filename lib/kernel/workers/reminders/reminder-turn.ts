@@ -74,6 +74,8 @@ export class ReminderTurn implements Outgoing {
     reminders.hasExclusiveTurn = false;
     reminders.requestTurn();
     if (!owner.isEnded) durable?.handlerEnded(this, owner.hosted.hasUnserializableFields);
+    // If that has failed, save the backoffs alone. The next rollback would undo them.
+    if (!owner.isEnded && owner.hosted.hasUnserializableFields) durable?.captureIfDue();
     owner.readers?.stateSettled();
   }
 
@@ -100,6 +102,7 @@ export class ReminderTurn implements Outgoing {
     this.owner.hosted.hasUnserializableFields = true;
     for (const reminder of this.attempted)
       this.reminders.failed(reminder, error, this.reminders.isOccurrencePending(reminder));
+    this.owner.fields?.saveSoon();
   }
 
   /**

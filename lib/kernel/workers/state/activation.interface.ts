@@ -52,7 +52,7 @@ export interface ActivationSpec {
 export interface PackedFields {
   readonly fields: Uint8Array;
   readonly revision: number;
-  /** How many bytes of `fields` don't count toward `maxPayloadBytes`, such as call records and lineage. */
+  /** How many bytes of `fields` don't count toward `maxPayloadBytes`, such as call records, lineage, and used headroom. */
   readonly recordBytes?: number;
   /** How much longer than usual the state may take to save or move, because of its entries. */
   readonly extraTimeMs?: number;

@@ -18,7 +18,11 @@ type Handler = (clerk: Clerk, ctx: SwarmContext) => unknown;
 export const SETTLE_MS = 100;
 
 /** A durable worker in virtual time with the task field `job`. Assign `code.job` to deploy another version. */
-export async function clerkWith(job: Job, more: Partial<WorkerDefinition> = {}) {
+export async function clerkWith(
+  job: Job,
+  more: Partial<WorkerDefinition> = {},
+  others: Parameters<typeof durableAccount>[0] = {},
+) {
   const code = { job };
   const handlers: Handler[] = [];
   const reported: Array<{ readonly error: unknown } & ErrorSource> = [];
@@ -28,7 +32,7 @@ export async function clerkWith(job: Job, more: Partial<WorkerDefinition> = {}) 
     return clerk;
   };
   const worker = await durableAccount(
-    { run: (clerk, _, ctx) => handlers.shift()!(clerk as Clerk, ctx) },
+    { ...others, run: (clerk, _, ctx) => handlers.shift()!(clerk as Clerk, ctx) },
     { create, tasks: [{ key: 'job', name: 'job' }], ...more },
     { onError: (error, source) => void reported.push({ error, ...source }) },
   );

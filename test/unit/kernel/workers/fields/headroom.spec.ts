@@ -1,0 +1,98 @@
+import { expect, it } from 'vitest';
+import { type Clerk, clerkWith, type Job } from '../support/task-worker.js';
+
+const LIMIT = 1 << 20;
+const forever = () => new Promise<never>(() => undefined);
+type Worker = Awaited<ReturnType<typeof clerkWith>>;
+
+/** Grows the state to its last byte. */
+async function fill(worker: Worker): Promise<void> {
+  const write = (length: number) => worker.run((clerk) => void (clerk.log = ['x'.repeat(length)]));
+  let length = LIMIT - 2048;
+  for (let step = 1024; step >= 1; step /= 2) if (!(await write(length + step)).error) length += step;
+}
+
+async function fullWith(job: Job, timeoutMs?: number): Promise<Worker> {
+  const worker = await clerkWith(job);
+  await worker.run((clerk) => clerk.job.start(null, { key: 'k', timeoutMs }));
+  await fill(worker);
+  return worker;
+}
+
+it('restarts a full worker whose step was running', async () => {
+  const worker = await fullWith((task) => task.step('call', forever));
+  await worker.crash();
+  expect(await worker.run((clerk) => ++clerk.savings)).toEqual({ value: 1 });
+});
+
+it.each<[string, Parameters<Worker['run']>[0]]>([
+  ['a field', (clerk) => void (clerk.log[0] += 'x')],
+  ['a huge field', (clerk) => clerk.log.push('x'.repeat(3 * LIMIT))],
+  ['a reminder', (_, { worker }) => worker.remind('run', { inMs: 60_000 })],
+  ['a task', (clerk) => clerk.job.start(null)],
+  ['a notification', (clerk) => clerk.job.notify('go', 1)],
+])('gives no headroom to %s', async (_, grow) => {
+  const worker = await fullWith((task) => task.step('call', forever));
+  await worker.crash();
+  expect((await worker.run(grow)).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
+});
+
+it.each([
+  [100, []],
+  [2_000, [{ status: 'stuck' }]],
+])("doesn't repeat a step whose result of %d bytes finds the state full", async (length, tasks) => {
+  const finish: Array<(result: string) => void> = [];
+  const worker = await fullWith(async (task) => {
+    await task.step('charge', () => new Promise((resolve) => finish.push(resolve)));
+    await task.sleep(5_000);
+  });
+  finish[0]!('x'.repeat(length));
+  await worker.advance(100);
+  await worker.run((clerk) => (clerk.log = []));
+  await worker.advance(600_000);
+  expect([finish.length, worker.tasks()]).toMatchObject([1, tasks]);
+});
+
+it("doesn't repeat a step whose last attempt fails on a full worker", async () => {
+  const fail: Array<(error: Error) => void> = [];
+  const worker = await fullWith((task) =>
+    task.step('charge', () => new Promise((_, reject) => fail.push(reject)), {
+      attempts: 1,
+      compensate() {},
+    }),
+  );
+  fail[0]!(new Error('declined'));
+  await worker.advance(100);
+  await worker.run((clerk) => (clerk.log = []));
+  await worker.advance(600_000);
+  expect([fail.length, worker.tasks()]).toEqual([1, []]);
+});
+
+it("saves a full worker's timeout, and compensates once it has room", async () => {
+  let refunds = 0;
+  const worker = await fullWith(async (task) => {
+    await task.step('charge', () => 1, { compensate: () => refunds++ });
+    await task.sleep(60_000);
+  }, 5_000);
+  await worker.advance(10_000);
+  expect(worker.savedTasks()[0]!.data.ending).toMatchObject({ reason: 'timeout' });
+  expect(worker.reasons().length).toBeLessThan(6);
+  await worker.run((clerk) => (clerk.log = []));
+  // A step without room is stuck, and is replayed within five minutes.
+  await worker.advance(300_000);
+  expect(refunds).toBe(1);
+});
+
+it.each<[string, (clerk: Clerk) => unknown]>([
+  ['throw', () => Promise.reject(new Error('down'))],
+  ["don't fit", (clerk) => clerk.log.push('x'.repeat(100))],
+])('keeps the backoff of reminders that %s', async (_title, handle) => {
+  let runs = 0;
+  const worker = await clerkWith(forever, {}, { due: (clerk) => ++runs < 100 && handle(clerk as Clerk) });
+  await worker.run((_, ctx) => ['a', 'b', 'c'].map((key) => ctx.worker.remind('due', { inMs: 2_000, key })));
+  await fill(worker);
+  await worker.advance(1_000);
+  // The first failed save is shared with the next reminder, which may undo its backoff once.
+  expect(runs).toBeLessThanOrEqual(4);
+  expect(worker.saved()['@reminders']!.map(({ failures }) => failures)).toEqual([1, 1, 1]);
+});
