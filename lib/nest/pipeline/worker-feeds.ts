@@ -7,7 +7,6 @@ import type { StateField, FeedDefinition } from '../../kernel/workers/api/worker
 import type { SwarmFeedOptions } from '../decorators/swarm-feed.decorator.js';
 import { type DecoratedField, FEED_METADATA } from '../decorators/worker-metadata.js';
 import { keepOpen } from './open-subject.js';
-import { subscribeInOrder } from './ordered-events.js';
 import { placeOf, prototypesOf } from './state-fields.js';
 
 /** Returns a class's feeds, including inherited ones, and an error message for each invalid use of `@SwarmFeed`. */
@@ -65,7 +64,10 @@ function feedOf(place: string, key: string, { immediate = false }: SwarmFeedOpti
           "the worker can't start",
         );
       const release = keepOpen(subject, failed);
-      const subscription = subscribeInOrder(subject, emit, failed);
+      // A BehaviorSubject or ReplaySubject emits its earlier values while it's being subscribed to.
+      let isReplaying = true;
+      const subscription = subject.subscribe({ next: (value) => isReplaying || emit(value), error: failed });
+      isReplaying = false;
       return () => {
         subscription.unsubscribe();
         release();
