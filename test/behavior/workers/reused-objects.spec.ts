@@ -89,3 +89,16 @@ it('gives each step the options that it was started with', async () => {
     'the step "charge 3" failed: attempt 3',
   ]);
 });
+
+it('encodes the arguments of a burst once', async () => {
+  const swarm = await start();
+  let reads = 0;
+  const args = {
+    get reads() {
+      return ++reads;
+    },
+  };
+  const calls = Array.from({ length: 100 }, () => swarm.ref('game', Game, args).call('read'));
+  await Promise.all(calls);
+  expect(reads).toBe(1);
+});
