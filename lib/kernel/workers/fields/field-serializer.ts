@@ -34,10 +34,10 @@ export interface DecodedState {
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
 
 /**
- * By how much a revision that adds none of the application's data may exceed `maxPayloadBytes`. Otherwise, a full worker couldn't
- * save a backoff, a crash count, or its ending. It's enough for a failure of each task, and a frame has room for it.
+ * By how much the swarm's records may take a revision beyond `maxPayloadBytes`. Otherwise, a full worker couldn't save a backoff,
+ * a crash count, or its ending. A frame has room for it.
  */
-const HEADROOM_BYTES = 1024 * 1024;
+export const HEADROOM_BYTES = 1024 * 1024;
 
 /** The serialized value of each state field. */
 export type Snapshot = ReadonlyMap<StateField, StateBytes>;
@@ -126,14 +126,15 @@ export class FieldSerializer {
     return this.owner.durable?.revision ? HEADROOM_BYTES : 0;
   }
 
-  /** A start may use the headroom too, because a deploy can add a field to a full worker. */
+  /** A start may use half of the headroom, because a deploy can add a field to a full worker. */
   private assertFits(head: StateBytes, entryBytes: number): void {
     const { owner } = this;
     const { definition, parts } = owner.hosted;
     const excess = head.length + entryBytes - parts.maxPayloadBytes;
     if (excess <= 0) return;
-    const isStarting = !owner.hasStarted && !owner.isEnded;
-    if (excess <= this.headroom && (isStarting || !owner.fields!.addsData(head, entryBytes))) return;
+    if (excess <= this.headroom / 2 && !owner.hasStarted && !owner.isEnded) return;
+    const journalBytes = entryBytes - (this.collections?.bytes ?? 0);
+    if (excess <= this.headroom && !owner.fields!.isOverfilledBy(head, journalBytes)) return;
     throw new PayloadTooLargeError(
       `the state of ${definition.type}`,
       head.length + entryBytes,

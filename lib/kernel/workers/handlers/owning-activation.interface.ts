@@ -39,7 +39,7 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
         encodeFields(): StateBytes;
         isSerializable(): boolean;
         assertRoom(bytes: number): void;
-        addsData(head: StateBytes, entryBytes: number): boolean;
+        isOverfilledBy(head: StateBytes, journalBytes: number): boolean;
         runReminders(): Promise<void> | void;
         saveSoon(): void;
         saveChanges(): void;

@@ -1,29 +1,67 @@
 // Tells the application's data in a revision from the swarm's own records, which may use `HEADROOM_BYTES`.
 import { ENDING, isInternalKey } from '../../../common/entries/index.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
-import { bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
+import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/index.js';
+import { HEADROOM_BYTES } from '../fields/field-serializer.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { isRelayTask } from '../outbox/relay-task.js';
-import { sizeOf } from '../tasks/journal-forms.js';
-import { isSavedTask, STEP_BYTES } from '../tasks/saved-task.js';
+import { isSavedTask, journalOf } from '../tasks/saved-task.js';
+import type { StateHolders } from './state-part.interface.js';
 
 const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
 
-/** Returns the size of the application's data in a revision's head. It decodes the head, so it's slow. */
-export function applicationBytesIn(codec: PayloadCodec, head: StateBytes): number {
-  const values = asStateObject(codec.decode(bytesOf(head)));
-  const internal = Object.fromEntries(Object.entries(values).filter(([name]) => isInternalKey(name)));
-  const given = ((values[REMINDERS] ?? []) as readonly SavedReminder[])
-    .filter((one) => !isRelayTask(one) && one.pattern !== ENDING)
-    .map((one) => [one.pattern, one.key, dataOf(codec, one)]);
-  return head.length - codec.encodeState(internal, RULES).length + codec.encodeState(given, RULES).length;
+interface Usage {
+  readonly data: number;
+  /** The bytes of the tasks' journals and outcomes. */
+  readonly results: number;
+  readonly reminders: number;
 }
 
-function dataOf(codec: PayloadCodec, reminder: SavedReminder): unknown {
-  if (!isSavedTask(reminder)) return reminder.data;
-  const { input, inbox, outcome, steps, open } = reminder.data;
-  const entries = steps
-    .slice(open ? 1 : 0)
-    .filter((one) => (one.kind === 'step' ? sizeOf(codec, one) > STEP_BYTES : one.kind !== 'undo'));
-  return [input, inbox, outcome, entries];
+/** Decoding a large head is slow, and a full worker may reject many changes to one revision. */
+const measured = new WeakMap<OwningActivation, Usage & { readonly revision: number }>();
+
+/**
+ * Returns true if a state that exceeds the limit has added more to the latest revision than it may.
+ *
+ * @param journalBytes by how much the long journals grow
+ */
+export function isOverfilled(
+  { owner, serializer, ownReminders, relays }: StateHolders,
+  head: StateBytes,
+  journalBytes: number,
+): boolean {
+  const { codec, maxPayloadBytes } = owner.hosted.parts;
+  const { fields, revision } = owner.durable!;
+  const { bytes = 0, committedBytes = 0 } = serializer.collections ?? {};
+  const size = fields.length + committedBytes;
+  if (!ownReminders && !relays) return head.length + bytes > size;
+  let before = measured.get(owner);
+  if (before?.revision !== revision) measured.set(owner, (before = { ...usageOf(codec, fields), revision }));
+  const after = areSameBytes(head, fields) ? before : usageOf(codec, head);
+  const data = after.data - before.data + bytes - committedBytes;
+  const results = after.results - before.results + journalBytes;
+  // A step can't be rolled back, and the state may have filled up while it was running.
+  if (results > 0 && size + data + results > maxPayloadBytes + HEADROOM_BYTES / 2) return true;
+  // A new reminder or task must also have room for its records.
+  return data > 0 && (after.reminders > before.reminders || size + data > maxPayloadBytes);
+}
+
+function usageOf(codec: PayloadCodec, head: StateBytes): Usage {
+  const sizeOf = (value: unknown): number => codec.encodeState(value, RULES).length;
+  const values = asStateObject(codec.decode(bytesOf(head)));
+  const internal = Object.fromEntries(Object.entries(values).filter(([name]) => isInternalKey(name)));
+  const reminders = ((values[REMINDERS] ?? []) as readonly SavedReminder[]).filter(
+    (one) => !isRelayTask(one) && one.pattern !== ENDING,
+  );
+  const given = reminders.map((one) => [
+    one.pattern,
+    one.key,
+    isSavedTask(one) ? [one.data.input, one.data.inbox] : one.data,
+  ]);
+  return {
+    data: head.length - sizeOf(internal) + sizeOf(given),
+    results: sizeOf(reminders.filter(isSavedTask).map((task) => [journalOf(task), task.data.outcome])),
+    reminders: reminders.length,
+  };
 }

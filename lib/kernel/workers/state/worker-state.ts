@@ -2,7 +2,7 @@
 // startup, and serializes it for moves, replicas, and the store. parts/ has the rules for each part of it.
 import { asFullState } from '../../../common/entries/index.js';
 import { NodeUnavailableError, PayloadTooLargeError, type SwarmError } from '../../../common/errors/index.js';
-import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
+import { bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import type { CallAttempt } from '../../../protocol/call-attempt.js';
 import type { SavedReminder } from '../../../stores/index.js';
 import { type CallScope, scopeStorage } from '../handlers/call-scope.js';
@@ -30,7 +30,7 @@ import { bindOutputs } from '../tasks/bind-outputs.js';
 import { canGuardStateFields, guardStateFields } from '../tasks/task-scope.js';
 import { type JournalEntries, plainJournalsOf } from '../tasks/journal-entries.js';
 import { Tasks } from '../tasks/tasks.js';
-import { applicationBytesIn } from './application-data.js';
+import { isOverfilled } from './application-data.js';
 import { journalsFor } from './reminders-part.js';
 import type { MergeStep, RivalState, StateHolders } from './state-part.interface.js';
 import { REVERSED_PARTS, STATE_PARTS } from './state-parts.js';
@@ -220,14 +220,8 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
       );
   }
 
-  /** True if this head and entries of this size have more of the application's data than the latest revision. */
-  addsData(head: StateBytes, entryBytes: number): boolean {
-    const { codec } = this.owner.hosted.parts;
-    const latest = this.durable!.fields;
-    const growth = areSameBytes(head, latest)
-      ? 0
-      : applicationBytesIn(codec, head) - applicationBytesIn(codec, latest);
-    return growth + entryBytes > (this.collections?.committedBytes ?? 0);
+  isOverfilledBy(head: StateBytes, journalBytes: number): boolean {
+    return isOverfilled(this, head, journalBytes);
   }
 
   isSerializable(): boolean {

@@ -37,10 +37,7 @@ it.each<[string, Parameters<Worker['run']>[0]]>([
   expect((await worker.run(grow)).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
 });
 
-it.each([
-  [100, []],
-  [2_000, [{ status: 'stuck' }]],
-])("doesn't repeat a step whose result of %d bytes finds the state full", async (length, tasks) => {
+it.each([100, 20_000])('saves a result of %d bytes that finds the state full', async (length) => {
   const finish: Array<(result: string) => void> = [];
   const worker = await fullWith(async (task) => {
     await task.step('charge', () => new Promise((resolve) => finish.push(resolve)));
@@ -50,7 +47,7 @@ it.each([
   await worker.advance(100);
   await worker.run((clerk) => (clerk.log = []));
   await worker.advance(600_000);
-  expect([finish.length, worker.tasks()]).toMatchObject([1, tasks]);
+  expect([finish.length, worker.tasks()]).toEqual([1, []]);
 });
 
 it("doesn't repeat a step whose last attempt fails on a full worker", async () => {
@@ -95,4 +92,34 @@ it.each<[string, (clerk: Clerk) => unknown]>([
   // The first failed save is shared with the next reminder, which may undo its backoff once.
   expect(runs).toBeLessThanOrEqual(4);
   expect(worker.saved()['@reminders']!.map(({ failures }) => failures)).toEqual([1, 1, 1]);
+});
+
+it('ends a sleep on a full worker, so that its task can make room', async () => {
+  const worker = await fullWith(async (task, clerk) => {
+    await task.sleep(5_000);
+    await task.update('prune', () => void (clerk.log = []));
+  });
+  await worker.advance(5_000);
+  expect([worker.saved().log.length, worker.tasks()]).toEqual([0, []]);
+});
+
+it('neither repeats nor compensates the steps whose results exceed the headroom', async () => {
+  const finish: Array<(result: string) => void> = [];
+  const worker = await clerkWith(async (task, clerk) => {
+    await task
+      .step('charge', () => new Promise((resolve) => finish.push(resolve)), { attempts: 1 })
+      .catch(() => task.update('refund', () => clerk.savings++));
+    await task.sleep(60_000);
+  });
+  await worker.run(({ job }) => Array.from({ length: 10 }, () => job.start(null)));
+  await fill(worker);
+  expect(finish).toHaveLength(10);
+  for (const resolve of finish) resolve('x'.repeat(100_000));
+  await worker.advance(1_000);
+  await worker.crash();
+  await worker.run((clerk) => (clerk.log = []));
+  await worker.advance(600_000);
+  const reason = expect.stringContaining('the step "charge" has run, but has no saved result');
+  expect(worker.tasks()).toMatchObject(Array.from({ length: 5 }, () => ({ status: 'stuck', reason })));
+  expect([finish.length, worker.saved().savings]).toEqual([10, 0]);
 });
