@@ -1,31 +1,26 @@
 // A message through `ref()` can wait for a save or for its node before it starts a worker. Its sender may change the
 // start arguments in the meantime, so they're encoded when it's sent, like its payload.
 import type { PayloadCodec } from './payload.interface.js';
+import { areSameBytes } from './state-bytes.js';
 
 class CapturedArgs {
-  constructor(readonly bytes: Uint8Array | null) {}
+  constructor(readonly bytes: Uint8Array) {}
 }
 
-export class StartArgsCapture {
-  /** The captures of the running code, by worker. Only the first message of a burst starts its worker. */
-  private readonly latest = new Map<string, { readonly args: unknown; captured: unknown }>();
+/** Shared by a burst of messages, because no queue limit counts their arguments. */
+let last: WeakRef<CapturedArgs> | undefined;
 
-  constructor(private readonly maxBytes: number) {}
-
-  /** Returns a value for `encodeArgs` that later changes to `args` don't affect. */
-  capture(codec: PayloadCodec, name: string, args: unknown): unknown {
-    const { latest } = this;
-    const known = latest.get(name);
-    if (known && known.args === args) return known.captured;
-    if (latest.size === 0) void Promise.resolve().then(() => latest.clear());
-    const entry = { args, captured: args };
-    latest.set(name, entry);
-    try {
-      entry.captured = new CapturedArgs(encodeArgs(codec, args, this.maxBytes));
-    } catch {
-      // An existing worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
-    }
-    return entry.captured;
+/** Returns a value for `encodeArgs` that later changes to `args` don't affect. */
+export function captureArgs(codec: PayloadCodec, args: object | null, maxBytes: number): unknown {
+  try {
+    const bytes = encodeArgs(codec, args, maxBytes)!;
+    let captured = last?.deref();
+    if (!captured || !areSameBytes(captured.bytes, bytes))
+      last = new WeakRef((captured = new CapturedArgs(bytes)));
+    return captured;
+  } catch {
+    // An existing worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
+    return args;
   }
 }
 

@@ -132,6 +132,7 @@ describe('a step that has run, but has no saved result', () => {
     "can't be serialized": () => never,
     'is an Observable': () => EMPTY,
     'exceeds the limit of a task': () => LARGE + LARGE,
+    'exceeds the limit of the state': () => LARGE,
     'waits for a nested step': (task) => task.step('inner', () => 1),
   };
 
@@ -148,6 +149,7 @@ describe('a step that has run, but has no saved result', () => {
     const worker = await clerkWith((task, clerk) =>
       job(() => effects[kind]!(task), { attempts: 1, ...options })(task, clerk, undefined),
     );
+    await worker.run((clerk) => void (clerk.notes = 'x'.repeat(900_000)));
     await worker.begin();
     return { ...worker, keys, job };
   }
