@@ -1,6 +1,6 @@
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
-import { OnHandoff, SwarmState, SwarmWorker } from '../../../lib/index.js';
+import { OnHandoff, SwarmList, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import { startCluster } from '../support/readers.js';
 
 const LIMIT = 128 * 1024;
@@ -10,10 +10,10 @@ async function fullWorker() {
   @SwarmWorker({ inbox: true })
   class Archive {
     @SwarmState() text = '';
-    @SwarmState() starts = '';
+    @SwarmState() starts = new SwarmList<string>();
 
     onWorkerStart() {
-      this.starts += 'x';
+      this.starts.push('x');
     }
 
     @MessagePattern('write')

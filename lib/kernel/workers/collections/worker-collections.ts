@@ -17,6 +17,7 @@ import type { OwningActivation } from '../handlers/owning-activation.interface.j
 import type { RevisionEntries } from '../revisions/revision-entries.interface.js';
 import { ChangeSet } from './change-set.js';
 import type { EntryTable, TableOwner } from './entry-table.js';
+import { START_HEADROOM_BYTES } from './headroom.js';
 import { Loans } from './loans.js';
 import type { MapKey, Slot } from './slots.js';
 
@@ -141,10 +142,16 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     // fields updates `headBytes`.
     if (bytes > 0 && roomForHead >= 0 && roomForHead < this.headBytes) this.owner.fields?.encodeFields();
     const size = this.headBytes + this.bytes + bytes;
-    if (bytes > 0 && size > this.maxBytes)
+    if (bytes > 0 && size > this.maxBytes && size > this.maxBytes + this.headroom)
       this.reject(new PayloadTooLargeError(this.what, size, this.maxBytes));
     if (this.count + entries > MAX_ENTRIES)
       this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
+  }
+
+  /** While the entries are loaded, there is no revision yet. A new worker's first one then enforces the limit. */
+  private get headroom(): number {
+    const { hosted, hasStarted, isEnded, durable } = this.owner;
+    return hosted.isDurable && !hasStarted && !isEnded && durable?.revision !== 0 ? START_HEADROOM_BYTES : 0;
   }
 
   private reject(error: Error): never {

@@ -19,6 +19,7 @@ import { PayloadTooLargeError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { warnAboutMismatches } from './field-mismatches.js';
 import { UnreadableStateError } from './unreadable-state.error.js';
+import { HEADROOM_BYTES, START_HEADROOM_BYTES } from '../collections/headroom.js';
 import { type JournalChanges, WorkerCollections } from '../collections/worker-collections.js';
 import { fieldWithDiscardedObject, type ReplacedValue } from './discarded-objects.js';
 
@@ -32,12 +33,6 @@ export interface DecodedState {
 
 /** The rules for values that come from a revision, and have therefore passed the checks. */
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
-
-/**
- * By how much the swarm's records may take a revision beyond `maxPayloadBytes`. Otherwise, a full worker couldn't save a backoff,
- * a crash count, or its ending. A frame has room for it.
- */
-export const HEADROOM_BYTES = 1024 * 1024;
 
 /** The serialized value of each state field. */
 export type Snapshot = ReadonlyMap<StateField, StateBytes>;
@@ -126,13 +121,13 @@ export class FieldSerializer {
     return this.owner.durable?.revision ? HEADROOM_BYTES : 0;
   }
 
-  /** A start may use half of the headroom, because a deploy can add a field to a full worker. */
   private assertFits(head: StateBytes, entryBytes: number): void {
     const { owner } = this;
     const { definition, parts } = owner.hosted;
     const excess = head.length + entryBytes - parts.maxPayloadBytes;
     if (excess <= 0) return;
-    if (excess <= this.headroom / 2 && !owner.hasStarted && !owner.isEnded) return;
+    if (excess <= Math.min(this.headroom, START_HEADROOM_BYTES) && !owner.hasStarted && !owner.isEnded)
+      return;
     const journalBytes = entryBytes - (this.collections?.bytes ?? 0);
     if (excess <= this.headroom && !owner.fields!.isOverfilledBy(head, journalBytes)) return;
     throw new PayloadTooLargeError(

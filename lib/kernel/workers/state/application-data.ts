@@ -3,7 +3,7 @@ import { ENDING, isInternalKey } from '../../../common/entries/index.js';
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
 import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/index.js';
-import { HEADROOM_BYTES } from '../fields/field-serializer.js';
+import { journalHeadroomOf } from '../collections/headroom.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { isRelayTask } from '../outbox/relay-task.js';
 import { isSavedTask, journalOf } from '../tasks/saved-task.js';
@@ -13,7 +13,7 @@ const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as cons
 
 interface Usage {
   readonly data: number;
-  /** The bytes of the tasks' journals and outcomes. */
+  /** The bytes of the tasks' journals. */
   readonly results: number;
   readonly reminders: number;
 }
@@ -41,10 +41,12 @@ export function isOverfilled(
   const after = areSameBytes(head, fields) ? before : usageOf(codec, head);
   const data = after.data - before.data + bytes - committedBytes;
   const results = after.results - before.results + journalBytes;
-  // A step can't be rolled back, and the state may have filled up while it was running.
-  if (results > 0 && size + data + results > maxPayloadBytes + HEADROOM_BYTES / 2) return true;
+  if (results > 0 && size + data + results > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes))
+    return true;
   // A new reminder or task must also have room for its records.
-  return data > 0 && (after.reminders > before.reminders || size + data > maxPayloadBytes);
+  return (
+    data + Math.min(results, 0) > 0 && (after.reminders > before.reminders || size + data > maxPayloadBytes)
+  );
 }
 
 function usageOf(codec: PayloadCodec, head: StateBytes): Usage {
@@ -57,11 +59,11 @@ function usageOf(codec: PayloadCodec, head: StateBytes): Usage {
   const given = reminders.map((one) => [
     one.pattern,
     one.key,
-    isSavedTask(one) ? [one.data.input, one.data.inbox] : one.data,
+    isSavedTask(one) ? [one.data.input, one.data.inbox, one.data.outcome] : one.data,
   ]);
   return {
     data: head.length - sizeOf(internal) + sizeOf(given),
-    results: sizeOf(reminders.filter(isSavedTask).map((task) => [journalOf(task), task.data.outcome])),
+    results: sizeOf(reminders.filter(isSavedTask).map(journalOf)),
     reminders: reminders.length,
   };
 }

@@ -65,19 +65,14 @@ it("doesn't repeat a step whose last attempt fails on a full worker", async () =
   expect([fail.length, worker.tasks()]).toEqual([1, []]);
 });
 
-it("saves a full worker's timeout, and compensates once it has room", async () => {
+it("compensates a full worker's task after its timeout", async () => {
   let refunds = 0;
   const worker = await fullWith(async (task) => {
     await task.step('charge', () => 1, { compensate: () => refunds++ });
     await task.sleep(60_000);
   }, 5_000);
   await worker.advance(10_000);
-  expect(worker.savedTasks()[0]!.data.ending).toMatchObject({ reason: 'timeout' });
-  expect(worker.reasons().length).toBeLessThan(6);
-  await worker.run((clerk) => (clerk.log = []));
-  // A step without room is stuck, and is replayed within five minutes.
-  await worker.advance(300_000);
-  expect(refunds).toBe(1);
+  expect([refunds, worker.reasons(), worker.tasks()]).toEqual([1, [], []]);
 });
 
 it.each<[string, (clerk: Clerk) => unknown]>([
@@ -114,7 +109,7 @@ it('neither repeats nor compensates the steps whose results exceed the headroom'
   await worker.run(({ job }) => Array.from({ length: 10 }, () => job.start(null)));
   await fill(worker);
   expect(finish).toHaveLength(10);
-  for (const resolve of finish) resolve('x'.repeat(100_000));
+  for (const resolve of finish) resolve('x'.repeat(24_000));
   await worker.advance(1_000);
   await worker.crash();
   await worker.run((clerk) => (clerk.log = []));
@@ -122,4 +117,18 @@ it('neither repeats nor compensates the steps whose results exceed the headroom'
   const reason = expect.stringContaining('the step "charge" has run, but has no saved result');
   expect(worker.tasks()).toMatchObject(Array.from({ length: 5 }, () => ({ status: 'stuck', reason })));
   expect([finish.length, worker.saved().savings]).toEqual([10, 0]);
+});
+
+it("remembers that a step has run, even if the next message doesn't fit either", async () => {
+  const finish: Array<(result: string) => void> = [];
+  const worker = await fullWith(async (task) => {
+    await task.step('charge', () => new Promise((resolve) => finish.push(resolve)));
+    if (finish.length === 1) worker.post((clerk) => clerk.log.push('more'));
+    await task.sleep(60_000);
+  });
+  finish[0]!('x'.repeat(200_000));
+  await worker.advance(100);
+  await worker.run((clerk) => (clerk.log = []));
+  await worker.advance(600_000);
+  expect([finish.length, worker.tasks()]).toMatchObject([1, [{ status: 'stuck' }]]);
 });

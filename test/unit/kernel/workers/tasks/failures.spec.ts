@@ -149,7 +149,7 @@ describe('a step that has run, but has no saved result', () => {
     const worker = await clerkWith((task, clerk) =>
       job(() => effects[kind]!(task), { attempts: 1, ...options })(task, clerk, undefined),
     );
-    await worker.run((clerk) => void (clerk.notes = 'x'.repeat(900_000)));
+    await worker.run((clerk) => void (clerk.notes = 'x'.repeat(1_000_000)));
     await worker.begin();
     return { ...worker, keys, job };
   }
