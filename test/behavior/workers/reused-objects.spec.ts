@@ -90,7 +90,7 @@ it('gives each step the options that it was started with', async () => {
   ]);
 });
 
-it('encodes the arguments of a burst once', async () => {
+it("encodes the arguments of a service's burst of calls once", async () => {
   const swarm = await start();
   let reads = 0;
   const args = {

@@ -148,7 +148,7 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
       this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
   }
 
-  /** While the entries are loaded, there is no revision yet. A new worker's first one then enforces the limit. */
+  /** Only a starting worker has headroom. While entries are loading, a new worker gets it too, but its first save enforces the limit. */
   private get headroom(): number {
     const { hosted, hasStarted, isEnded, durable } = this.owner;
     return hosted.isDurable && !hasStarted && !isEnded && durable?.revision !== 0 ? START_HEADROOM_BYTES : 0;

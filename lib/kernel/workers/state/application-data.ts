@@ -14,8 +14,8 @@ const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as cons
 interface Usage {
   readonly data: number;
   /** The bytes of the tasks' journals. */
-  readonly results: number;
-  readonly reminders: number;
+  readonly journals: number;
+  readonly reminderCount: number;
 }
 
 /** Decoding a large head is slow, and a full worker may reject many changes to one revision. */
@@ -40,12 +40,13 @@ export function isOverfilled(
   if (before?.revision !== revision) measured.set(owner, (before = { ...usageOf(codec, fields), revision }));
   const after = areSameBytes(head, fields) ? before : usageOf(codec, head);
   const data = after.data - before.data + bytes - committedBytes;
-  const results = after.results - before.results + journalBytes;
-  if (results > 0 && size + data + results > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes))
+  const journals = after.journals - before.journals + journalBytes;
+  if (journals > 0 && size + data + journals > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes))
     return true;
   // A new reminder or task must also have room for its records.
   return (
-    data + Math.min(results, 0) > 0 && (after.reminders > before.reminders || size + data > maxPayloadBytes)
+    data + Math.min(journals, 0) > 0 &&
+    (after.reminderCount > before.reminderCount || size + data > maxPayloadBytes)
   );
 }
 
@@ -63,7 +64,7 @@ function usageOf(codec: PayloadCodec, head: StateBytes): Usage {
   ]);
   return {
     data: head.length - sizeOf(internal) + sizeOf(given),
-    results: sizeOf(reminders.filter(isSavedTask).map(journalOf)),
-    reminders: reminders.length,
+    journals: sizeOf(reminders.filter(isSavedTask).map(journalOf)),
+    reminderCount: reminders.length,
   };
 }
