@@ -2,7 +2,9 @@
 // the mailbox, so a member's entry and its method's changes are saved in one revision, and are applied once.
 //
 // The backlog isn't saved. It's the difference between the two lists, which any activation can find again.
+import { PayloadTooLargeError } from '../../../common/errors/index.js';
 import type { Member } from '../../../common/presence/member-list.js';
+import { MAX_PRESENCE_BYTES } from '../../../common/presence/presence-limits.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { SavedMember, SavedMembers } from '../collections/saved-members.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
@@ -13,6 +15,9 @@ import { Message, type RunHandler, type Turn } from '../mailbox/message.js';
  * can be the fault of another handler that finished in the same tick.
  */
 const MAX_ROLLBACKS = 2;
+
+/** The room that a join needs. One that doesn't fit would also roll back the other handlers of its tick. */
+const JOIN_BYTES = 2 * MAX_PRESENCE_BYTES;
 
 /** A message and the handler to run it with. */
 interface MemberTurn {
@@ -25,6 +30,8 @@ export class MemberTurns implements Turn {
   private placeholder: Message | undefined;
   /** The members that are in only one of the two lists, oldest change first. */
   private readonly pending = new Set<string>();
+  /** True from when a join has found no room until there is some. */
+  private isFull = false;
   /** How often each member's latest join or leave has been rolled back. */
   private rollbacks = new Map<string, { readonly isJoin: boolean; readonly count: number }>();
 
@@ -54,11 +61,20 @@ export class MemberTurns implements Turn {
     }
   }
 
+  /** Called when the state may have become smaller. */
+  resumeJoins(): void {
+    if (!this.isFull || this.pending.size === 0 || !this.hasRoom()) return;
+    this.isFull = false;
+    this.requestTurn();
+  }
+
   runTurn(handle: RunHandler): Promise<void> | void {
+    this.resumeJoins();
     this.placeholder = undefined;
     const withoutMethod: string[] = [];
     let turn: MemberTurn | undefined;
     for (const id of this.pending) {
+      if (this.waitsForRoom(id)) continue;
       this.pending.delete(id);
       if (!this.differs(id)) continue;
       turn = this.turnFor(id);
@@ -66,7 +82,7 @@ export class MemberTurns implements Turn {
       withoutMethod.push(id);
     }
     if (withoutMethod.length > 0) this.applyAlone(withoutMethod);
-    this.requestTurn();
+    if (turn) this.requestTurn();
     return turn && handle(turn.handler, turn.message);
   }
 
@@ -75,6 +91,35 @@ export class MemberTurns implements Turn {
     if (this.rollbacksOf(id) > MAX_ROLLBACKS + 1) return;
     this.pending.add(id);
     this.requestTurn();
+  }
+
+  private waitsForRoom(id: string): boolean {
+    if (!this.live.has(id)) return false;
+    if (this.isFull || this.hasRoom()) return this.isFull;
+    const { definition, parts } = this.owner.hosted;
+    const what = `the state of ${definition.type} with room for a member`;
+    this.report(
+      new PayloadTooLargeError(what, parts.maxPayloadBytes + this.missingBytes, parts.maxPayloadBytes),
+    );
+    return (this.isFull = true);
+  }
+
+  private hasRoom(): boolean {
+    // Without saves, nothing else updates the size of the plain fields.
+    if (this.missingBytes > 0 && !this.owner.durable) this.owner.fields!.isSerializable();
+    return this.missingBytes <= 0;
+  }
+
+  private get missingBytes(): number {
+    const { hosted, fields } = this.owner;
+    return (
+      Math.min(JOIN_BYTES, Math.floor(hosted.parts.maxPayloadBytes / 8)) - fields!.collections!.freeBytes
+    );
+  }
+
+  private report(error: unknown): void {
+    const { hosted, name } = this.owner;
+    hosted.parts.handlerFailed(hosted.definition.type, name, '@SwarmPresence()', error);
   }
 
   private rollbacksOf(id: string): number {
@@ -99,18 +144,17 @@ export class MemberTurns implements Turn {
    * them in the conflict loses nothing.
    */
   private applyAlone(ids: readonly string[]): void {
-    const { durable, hosted, name, readers } = this.owner;
-    const failed = (error: unknown): void =>
-      hosted.parts.handlerFailed(hosted.definition.type, name, '@SwarmPresence()', error);
+    const { durable, readers } = this.owner;
     const applyAll = (): void => {
       for (const id of ids)
         try {
-          this.apply(id);
+          if (this.waitsForRoom(id)) this.pending.add(id);
+          else this.apply(id);
         } catch (error) {
-          failed(error);
+          this.report(error);
         }
     };
-    if (durable) durable.convert(applyAll, failed);
+    if (durable) durable.convert(applyAll, (error) => this.report(error));
     else applyAll();
     readers?.stateSettled();
   }

@@ -113,6 +113,7 @@ export class Topics {
     if (this.uncommitted.size > 0) this.uncommitted.clear();
     for (const topic of this.feeds.values()) topic.stateSettled();
     this.queries.stateSettled();
+    this.presence?.turns.resumeJoins();
   }
 
   /** Called after `commit` for a `save()`. If it returns a promise, the `save()` must wait for it. */
@@ -124,6 +125,8 @@ export class Topics {
   wake(): void {
     this.queries.wake();
     this.presence?.members.wake();
+    // The size of the plain fields is known only after a save.
+    this.presence?.turns.resumeJoins();
     if (this.hasWaitingEvents) this.saveEvents();
   }
 
