@@ -19,7 +19,7 @@ export function captureArgs(codec: PayloadCodec, args: object | null, maxBytes: 
       last = new WeakRef((captured = new CapturedArgs(bytes)));
     return captured;
   } catch {
-    // An existing worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
+    // A running worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
     return args;
   }
 }

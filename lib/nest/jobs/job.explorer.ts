@@ -20,9 +20,11 @@ export interface ExploredJobs extends DeclaredJobs {
   readonly warnings: readonly string[];
 }
 
+type InheritedMethod = DecoratedMethod & { readonly isOverridden?: boolean };
+
 /** A job method and the provider that it belongs to. */
 interface FoundMethod {
-  readonly method: DecoratedMethod;
+  readonly method: InheritedMethod;
   readonly provider: Provider;
   readonly cls: Type<object>;
   /** The class and method, such as `Reports.send`, even if the job has a custom name. */
@@ -39,7 +41,8 @@ export class JobExplorer {
   ) {}
 
   explore(option?: JobsOption): ExploredJobs {
-    const found = this.findMethods();
+    const all = this.findMethods();
+    const found = all.filter(({ method }) => !method.isOverridden);
     const problems = [...found.flatMap((method) => this.problemsOf(method)), ...nameProblems(found)];
     if (problems.length > 0) return { crons: [], singletons: [], problems, warnings: [] };
     const ofKind = (kind: DecoratedMethod['decorator']): FoundMethod[] =>
@@ -50,7 +53,7 @@ export class JobExplorer {
     };
     problems.push(...overrideProblems(declared, option, this.now));
     const jobs = problems.length > 0 ? declared : withOverrides(declared, option);
-    return { ...jobs, problems, warnings: this.generatedNameWarnings(found) };
+    return { ...jobs, problems, warnings: [...this.generatedNameWarnings(found), ...lostJobWarnings(all)] };
   }
 
   private findMethods(): FoundMethod[] {
@@ -118,18 +121,27 @@ function classOf({ instance, isNotMetatype, metatype }: Provider): Type<object> 
  * Returns a prototype's job methods, including inherited ones. As with Nest's handlers, an overriding method
  * needs its own decorator.
  */
-function instanceMethods(prototype: object): DecoratedMethod[] {
-  const methods: DecoratedMethod[] = [];
+function instanceMethods(prototype: object): InheritedMethod[] {
+  const methods: InheritedMethod[] = [];
   const overridden = new Set<string | symbol>();
   for (
     let level: object | null = prototype;
     level && level !== Object.prototype;
     level = Object.getPrototypeOf(level) as object | null
   ) {
-    methods.push(...methodsOn(level).filter(({ key }) => !overridden.has(key)));
+    methods.push(...methodsOn(level).map((one) => ({ ...one, isOverridden: overridden.has(one.key) })));
     for (const key of Reflect.ownKeys(level)) overridden.add(key);
   }
   return methods;
+}
+
+function lostJobWarnings(all: readonly FoundMethod[]): string[] {
+  return all
+    .filter(({ place }) => all.every((one) => one.place !== place || one.method.isOverridden))
+    .map(
+      ({ place, method }) =>
+        `${place} won't run as a job, because an override needs its own decorator; add ${method.decorator}, with { disabled: true } if it shouldn't run`,
+    );
 }
 
 function nameProblems(found: readonly FoundMethod[]): string[] {

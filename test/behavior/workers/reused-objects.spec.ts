@@ -15,9 +15,20 @@ import { startCluster } from '../support/readers.js';
 @SwarmWorker()
 class Game {
   private args: unknown;
+  private visits = 0;
 
   onWorkerStart(_: unknown, args: unknown) {
     this.args = args;
+  }
+
+  @MessagePattern('visit')
+  visit() {
+    this.visits++;
+  }
+
+  @MessagePattern('visits')
+  countVisits() {
+    return this.visits;
   }
 
   @MessagePattern('read')
@@ -55,6 +66,12 @@ class Lobby {
     }
   }
 
+  @MessagePattern('open')
+  async open() {
+    for (const args of [[() => 1], ['x'.repeat(70_000)]]) this.swarm.ref('game', Game, args).cast('visit');
+    await this.swarm.register('game', Game, 'valid');
+  }
+
   @MessagePattern('bill')
   bill() {
     this.billing.start(undefined, { key: 'bill', keepMs: 60_000 });
@@ -79,6 +96,12 @@ it.each([
   await expect(swarm.ref('game', Game, args).call('read')).rejects.toThrow(error);
   await swarm.register('game', Game, 'valid');
   expect(await swarm.ref('game', Game, args).call('read')).toBe('valid');
+});
+
+it('delivers a buffered cast with invalid arguments to a worker that has started since', async () => {
+  const swarm = await start();
+  await swarm.ref('lobby', Lobby).call('open');
+  await expect.poll(() => swarm.call('game', 'visits'), { timeout: 20_000 }).toBe(2);
 });
 
 it('gives each step the options that it was started with', async () => {

@@ -64,6 +64,16 @@ describe('job discovery', () => {
     expect(app.get(Reports).sent).toEqual([0, false]);
   });
 
+  it("warns about an override that lacks its job's decorator", async () => {
+    class Audited extends Reports {
+      override send(): void {}
+      @SwarmSingleton({ disabled: true })
+      override consume(): void {}
+    }
+    const { warnings } = await explore({ providers: [Audited] });
+    expect(warnings).toEqual([expect.stringContaining("Audited.send won't run as a job")]);
+  });
+
   it('finds jobs on controllers, values, factories, and base classes, and ignores aliases', async () => {
     class Base {
       @SwarmCron('* * * * *')
