@@ -7,6 +7,10 @@ class CapturedArgs {
   constructor(readonly bytes: Uint8Array) {}
 }
 
+class InvalidArgs {
+  constructor(readonly error: unknown) {}
+}
+
 /** Shared by a burst of messages, because no queue limit counts their arguments. */
 let last: WeakRef<CapturedArgs> | undefined;
 
@@ -18,14 +22,15 @@ export function captureArgs(codec: PayloadCodec, args: object | null, maxBytes: 
     if (!captured || !areSameBytes(captured.bytes, bytes))
       last = new WeakRef((captured = new CapturedArgs(bytes)));
     return captured;
-  } catch {
+  } catch (error) {
     // A running worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
-    return args;
+    return new InvalidArgs(error);
   }
 }
 
 /** @throws UnserializableError or PayloadTooLargeError */
 export function encodeArgs(codec: PayloadCodec, args: unknown, maxBytes: number): Uint8Array | null {
   if (args instanceof CapturedArgs) return args.bytes;
+  if (args instanceof InvalidArgs) throw args.error;
   return args === undefined ? null : codec.encode(args, { root: 'args', instances: 'refuse', maxBytes });
 }

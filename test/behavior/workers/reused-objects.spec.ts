@@ -98,6 +98,15 @@ it.each([
   expect(await swarm.ref('game', Game, args).call('read')).toBe('valid');
 });
 
+it("doesn't start a worker with what its oversized arguments contain later", async () => {
+  const { cluster, registry } = await startCluster(2, [Game, Lobby]);
+  await registry(0)
+    .ref('lobby', Lobby)
+    .call('enter', ['x'.repeat(70_000), 'b', 'c', 'd']);
+  await cluster.settled({ timeoutMs: 20_000 });
+  expect(['b', 'd'].filter((player) => registry(0).whereis(`game:${player}`))).toEqual(['d']);
+});
+
 it('delivers a buffered cast with invalid arguments to a worker that has started since', async () => {
   const swarm = await start();
   await swarm.ref('lobby', Lobby).call('open');
