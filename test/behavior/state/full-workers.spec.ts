@@ -1,6 +1,7 @@
-import { MessagePattern } from '@nestjs/microservices';
+import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
-import { OnHandoff, SwarmList, SwarmState, SwarmWorker } from '../../../lib/index.js';
+import { OnHandoff, type SwarmContext, SwarmList, SwarmState, SwarmWorker } from '../../../lib/index.js';
+import { PATIENCE_MS } from '../../e2e/support/patience.js';
 import { startCluster } from '../support/readers.js';
 
 const LIMIT = 128 * 1024;
@@ -48,4 +49,35 @@ it('deletes a full worker that must first save its ending', async () => {
 it('names the configured limit for a state that is far too large', async () => {
   const { ref } = await fullWorker();
   await expect(ref.call('write', 20 * LIMIT)).rejects.toMatchObject({ maxBytes: LIMIT });
+});
+
+it('lets a collection use the room that failed reminders have taken', async () => {
+  @SwarmWorker()
+  class Log {
+    @SwarmState() lines = new SwarmList<string>();
+
+    @MessagePattern('plan')
+    plan(@Ctx() { worker }: SwarmContext) {
+      for (let key = 0; key < 50; key++) worker.remind('fail', { inMs: 600_000, key: String(key) });
+    }
+
+    @MessagePattern('fail')
+    fail() {
+      throw new Error('down');
+    }
+
+    @MessagePattern('add')
+    add(length: number) {
+      this.lines.push('x'.repeat(length));
+      return this.lines.length;
+    }
+  }
+  const { cluster, registry } = await startCluster(1, [Log], { maxPayloadBytes: LIMIT });
+  const ref = registry(0).ref('log', Log);
+  await ref.call('plan');
+  const { message } = await ref.call('add', LIMIT - 100).catch((error) => error);
+  await ref.call('add', 2 * LIMIT - Number(/(\d+) bytes/.exec(message)![1]) - 300);
+  await cluster.advance(600_000, { timeoutMs: PATIENCE_MS });
+  expect(await ref.call('add', 100)).toBe(2);
+  await expect(ref.call('add', 200)).rejects.toThrow(`the limit is ${LIMIT}`);
 });

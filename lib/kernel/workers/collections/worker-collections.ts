@@ -148,10 +148,11 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
       this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
   }
 
-  /** Only a starting worker has headroom. While entries are loading, a new worker gets it too, but its first save enforces the limit. */
+  /** While entries are loading, a new worker gets a start's headroom too, but its first save enforces the limit. */
   private get headroom(): number {
-    const { hosted, hasStarted, isEnded, durable } = this.owner;
-    return hosted.isDurable && !hasStarted && !isEnded && durable?.revision !== 0 ? START_HEADROOM_BYTES : 0;
+    const { hosted, hasStarted, isEnded, durable, fields } = this.owner;
+    if (hosted.isDurable && !hasStarted && !isEnded && durable?.revision !== 0) return START_HEADROOM_BYTES;
+    return fields?.attemptBytes() ?? 0;
   }
 
   private reject(error: Error): never {

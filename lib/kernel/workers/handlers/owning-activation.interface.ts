@@ -40,6 +40,7 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
         encodeFields(): StateBytes;
         isSerializable(): boolean;
         assertRoom(bytes: number): void;
+        attemptBytes(): number;
         isOverfilledBy(head: StateBytes, journalBytes: number): boolean;
         runReminders(): Promise<void> | void;
         saveSoon(): void;

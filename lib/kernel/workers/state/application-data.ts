@@ -6,7 +6,7 @@ import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/in
 import { journalHeadroomOf } from '../collections/headroom.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { isRelayTask } from '../outbox/relay-task.js';
-import { isSavedTask, journalOf } from '../tasks/saved-task.js';
+import { isSavedTask, journalOf, openOf, withProgress } from '../tasks/saved-task.js';
 import type { StateHolders } from './state-part.interface.js';
 
 const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -16,10 +16,25 @@ interface Usage {
   /** The bytes of the tasks' journals. */
   readonly journals: number;
   readonly reminderCount: number;
+  readonly isUndoing: boolean;
+}
+
+interface SavedUsage extends Usage {
+  readonly revision: number;
+  /** The bytes that record the running, failed, and crashed attempts of reminders and tasks. */
+  readonly attempts: number;
 }
 
 /** Decoding a large head is slow, and a full worker may reject many changes to one revision. */
-const measured = new WeakMap<OwningActivation, Usage & { readonly revision: number }>();
+const measured = new WeakMap<OwningActivation, SavedUsage>();
+
+/**
+ * Returns how many bytes of the latest revision record attempts. They don't count toward the limit, or failures could
+ * prevent the retries that would clear them.
+ */
+export function attemptBytesOf({ owner, ownReminders }: StateHolders): number {
+  return ownReminders && owner.durable?.revision ? savedUsageOf(owner).attempts : 0;
+}
 
 /**
  * Returns true if a state that exceeds the limit has added more to the latest revision than it may.
@@ -32,16 +47,18 @@ export function isOverfilled(
   journalBytes: number,
 ): boolean {
   const { codec, maxPayloadBytes } = owner.hosted.parts;
-  const { fields, revision } = owner.durable!;
+  const { fields } = owner.durable!;
   const { bytes = 0, committedBytes = 0 } = serializer.collections ?? {};
-  const size = fields.length + committedBytes;
-  if (!ownReminders && !relays) return head.length + bytes > size;
-  let before = measured.get(owner);
-  if (before?.revision !== revision) measured.set(owner, (before = { ...usageOf(codec, fields), revision }));
+  if (!ownReminders && !relays) return head.length + bytes > fields.length + committedBytes;
+  const before = savedUsageOf(owner);
+  const size = fields.length + committedBytes - before.attempts;
   const after = areSameBytes(head, fields) ? before : usageOf(codec, head);
   const data = after.data - before.data + bytes - committedBytes;
   const journals = after.journals - before.journals + journalBytes;
-  if (journals > 0 && size + data + journals > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes))
+  if (
+    journals > 0 &&
+    size + data + journals > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes, after.isUndoing)
+  )
     return true;
   // A new reminder or task must also have room for its records.
   return (
@@ -50,21 +67,51 @@ export function isOverfilled(
   );
 }
 
-function usageOf(codec: PayloadCodec, head: StateBytes): Usage {
-  const sizeOf = (value: unknown): number => codec.encodeState(value, RULES).length;
+function savedUsageOf(owner: OwningActivation): SavedUsage {
+  const { fields, revision } = owner.durable!;
+  const known = measured.get(owner);
+  if (known?.revision === revision) return known;
+  const { codec } = owner.hosted.parts;
+  const { all, ...usage } = usageOf(codec, fields);
+  const attempts = Math.max(sizeOf(codec, all) - sizeOf(codec, all.map(withoutAttempts)), 0);
+  const saved = { ...usage, attempts, revision };
+  measured.set(owner, saved);
+  return saved;
+}
+
+function usageOf(codec: PayloadCodec, head: StateBytes): Usage & { readonly all: readonly SavedReminder[] } {
   const values = asStateObject(codec.decode(bytesOf(head)));
   const internal = Object.fromEntries(Object.entries(values).filter(([name]) => isInternalKey(name)));
-  const reminders = ((values[REMINDERS] ?? []) as readonly SavedReminder[]).filter(
-    (one) => !isRelayTask(one) && one.pattern !== ENDING,
-  );
+  const all = (values[REMINDERS] ?? []) as readonly SavedReminder[];
+  const reminders = all.filter((one) => !isRelayTask(one) && one.pattern !== ENDING);
+  const tasks = reminders.filter(isSavedTask);
   const given = reminders.map((one) => [
     one.pattern,
     one.key,
     isSavedTask(one) ? [one.data.input, one.data.inbox, one.data.outcome] : one.data,
   ]);
   return {
-    data: head.length - sizeOf(internal) + sizeOf(given),
-    journals: sizeOf(reminders.filter(isSavedTask).map(journalOf)),
+    data: head.length - sizeOf(codec, internal) + sizeOf(codec, given),
+    journals: sizeOf(codec, tasks.map(journalOf)),
+    all,
     reminderCount: reminders.length,
+    isUndoing: tasks.some(({ data }) => data.isUndoing),
   };
+}
+
+function withoutAttempts(reminder: SavedReminder): SavedReminder {
+  if (!isSavedTask(reminder)) {
+    const { occurrence: _, crashes: __, crashedIn: ___, isRunning: ____, ...rest } = reminder;
+    return rest;
+  }
+  const { crashedIn: _, ...data } = reminder.data;
+  const open = openOf(reminder).filter(({ failure }) => !failure);
+  return withProgress(
+    { ...reminder, data: { ...data, isRunning: false } },
+    { journal: journalOf(reminder), open },
+  );
+}
+
+function sizeOf(codec: PayloadCodec, value: unknown): number {
+  return codec.encodeState(value, RULES).length;
 }

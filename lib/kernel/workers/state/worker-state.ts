@@ -30,7 +30,7 @@ import { bindOutputs } from '../tasks/bind-outputs.js';
 import { canGuardStateFields, guardStateFields } from '../tasks/task-scope.js';
 import { type JournalEntries, plainJournalsOf } from '../tasks/journal-entries.js';
 import { Tasks } from '../tasks/tasks.js';
-import { isOverfilled } from './application-data.js';
+import { attemptBytesOf, isOverfilled } from './application-data.js';
 import { journalsFor } from './reminders-part.js';
 import type { MergeStep, RivalState, StateHolders } from './state-part.interface.js';
 import { REVERSED_PARTS, STATE_PARTS } from './state-parts.js';
@@ -212,12 +212,16 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   assertRoom(bytes: number): void {
     const { definition, parts } = this.owner.hosted;
     const size = (this.durable?.fields.length ?? 0) + (this.collections?.committedBytes ?? 0) + bytes;
-    if (size > parts.maxPayloadBytes)
+    if (size > parts.maxPayloadBytes && size - this.attemptBytes() > parts.maxPayloadBytes)
       throw new PayloadTooLargeError(
         `the state of ${definition.type} with room for a step's result`,
         size,
         parts.maxPayloadBytes,
       );
+  }
+
+  attemptBytes(): number {
+    return attemptBytesOf(this);
   }
 
   isOverfilledBy(head: StateBytes, journalBytes: number): boolean {

@@ -132,3 +132,43 @@ it("remembers that a step has run, even if the next message doesn't fit either",
   await worker.advance(600_000);
   expect([finish.length, worker.tasks()]).toMatchObject([1, [{ status: 'stuck' }]]);
 });
+
+/** Returns a worker that exceeds the limit only because its tasks have failed. */
+async function withFailedTasks() {
+  const service = { isDown: true, sent: 0 };
+  const worker = await clerkWith((task) =>
+    task.step('send', () => (service.isDown ? Promise.reject(new Error('x'.repeat(200))) : ++service.sent)),
+  );
+  await worker.run((clerk) => {
+    clerk.log = ['x'.repeat(LIMIT - 14_000)];
+    for (let task = 0; task < 50; task++) clerk.job.start(null);
+  });
+  await worker.advance(100);
+  return { worker, service };
+}
+
+it('retries the steps whose failures have filled the state', async () => {
+  const { worker, service } = await withFailedTasks();
+  service.isDown = false;
+  await worker.advance(10_000);
+  expect([service.sent, worker.tasks()]).toEqual([50, []]);
+});
+
+it("doesn't count failures against a handler's changes", async () => {
+  const { worker } = await withFailedTasks();
+  const write = (length: number) => worker.run((clerk) => clerk.log.push('x'.repeat(length)));
+  expect(await write(100)).toEqual({ value: 2 });
+  expect((await write(10_000)).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
+});
+
+it('compensates a task whose own updates have used up the headroom', async () => {
+  let refunds = 0;
+  const worker = await fullWith(async (task) => {
+    await task.step('charge', () => 1, { compensate: () => refunds++ });
+    await task.sleep(5_000);
+    await task.update('large', () => 'x'.repeat(LIMIT / 8 - 2_000));
+    for (let n = 0; n < 20; n++) await task.update(`small ${n}`, () => 'x'.repeat(200));
+  }, 10_000);
+  await worker.advance(15_000);
+  expect([refunds, worker.tasks()]).toEqual([1, []]);
+});
