@@ -108,9 +108,10 @@ export class WorkerStops {
   ): Promise<EndResult> | EndResult {
     const { host, rows, cancelMove, durability } = this.parts;
     if (!rows.has(row)) return false;
+    // A deferred ending moves with its worker. Canceling the move would leave the worker paused.
+    if (cause === 'worker' && this.defersOwnEnding(row, reason)) return false;
     cancelMove(row);
     const ending = { reason, cause, needsClaim };
-    if (cause === 'worker' && this.defersOwnEnding(row, reason)) return false;
     if (cause === 'worker') host.prepareEnd(row.name);
     if (
       cause === 'elsewhere' ||

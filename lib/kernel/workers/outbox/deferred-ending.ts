@@ -30,12 +30,18 @@ export class DeferredEnding implements Turn {
   readonly waiters = new Set<() => void>();
   /** A request from outside the running handler, which that handler's rollback must not undo. */
   private requested: Reason | undefined;
+  private isOwnRequest = false;
   private placeholder: Message | undefined;
 
   constructor(
     private readonly parts: RelayParts,
     private readonly inbox: Inbox | undefined,
   ) {}
+
+  /** True if only this activation knows that the worker has asked to end. Other requesters would ask its successor. */
+  get hasUnsavedRequest(): boolean {
+    return this.isOwnRequest && !this.isCertain;
+  }
 
   /** @param isOwn true if the ending is one of the worker's changes */
   request(reason: Reason, isOwn: boolean): void {
@@ -48,6 +54,7 @@ export class DeferredEnding implements Turn {
       if (runsHandler && scope?.isRunning && scope.worker === name) return;
     }
     this.requested ??= reason;
+    this.isOwnRequest ||= isOwn;
     this.requestTurn();
   }
 
@@ -83,6 +90,7 @@ export class DeferredEnding implements Turn {
     state.durable!.captureIfDue();
     if (this.requested) this.mark(this.requested);
     this.requested = undefined;
+    this.isOwnRequest = false;
     this.capture();
     const mark = fields[END];
     if (mark && !mark.isRetired) return this.retire(mark.reason);
