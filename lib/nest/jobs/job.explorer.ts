@@ -129,7 +129,7 @@ function instanceMethods(prototype: object): InheritedMethod[] {
     level && level !== Object.prototype;
     level = Object.getPrototypeOf(level) as object | null
   ) {
-    methods.push(...methodsOn(level).map((one) => ({ ...one, isOverridden: overridden.has(one.key) })));
+    for (const one of methodsOn(level)) methods.push({ ...one, isOverridden: overridden.has(one.key) });
     for (const key of Reflect.ownKeys(level)) overridden.add(key);
   }
   return methods;

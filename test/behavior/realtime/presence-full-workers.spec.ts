@@ -24,7 +24,7 @@ describe.each([
 
       @MessagePattern('fill')
       fill() {
-        this.notes.push('x'.repeat(LIMIT - 2_800));
+        this.notes.push('x'.repeat(LIMIT - 1_700));
       }
 
       @MessagePattern('clear')
@@ -55,6 +55,12 @@ describe.each([
     await room.call('clear');
     expect(await read()).toEqual({ greeted: hasMethod ? 'abcd' : '', size: 4 });
     expect(errors).toEqual([expect.stringContaining('with room for a member')]);
+  });
+
+  it('admits a member that fits while larger ones wait', async () => {
+    const { room, read } = await startRoom();
+    room.enter('e', 0);
+    expect(await read()).toEqual({ greeted: 'ae', size: 2 });
   });
 
   it('gives the room of a member that leaves to the next one that is still waiting', async () => {

@@ -169,6 +169,12 @@ export class EntryTable<S extends Slots = Slots> {
     this.store(before, this.slotOf(id, key, value, bytes, size), value);
   }
 
+  /** Returns the room that a new entry would take. */
+  sizeFor(key: MapKey, value: unknown): number {
+    const { codec, nextId } = this.owner;
+    return this.sizeOf(nextId, key, codec.encodeState(value, { ...this.rules, maxBytes: Infinity }));
+  }
+
   /** Adds all of these values to a list, or none. */
   append(values: readonly unknown[]): void {
     const { owner } = this;

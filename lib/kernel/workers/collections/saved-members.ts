@@ -48,6 +48,10 @@ export class SavedMembers {
     return slot && { id, user: (this.table.valueOf(slot) as Pick<Member, 'user'>).user };
   }
 
+  sizeOf({ id, user }: SavedMember): number {
+    return this.table.sizeFor(id, { user });
+  }
+
   /** @throws PayloadTooLargeError if the state is full */
   add({ id, user }: SavedMember): void {
     this.table.put(id, { user }, () => this.table.slots.get(id));

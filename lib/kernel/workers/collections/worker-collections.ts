@@ -142,10 +142,16 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     // fields updates `headBytes`.
     if (bytes > 0 && roomForHead >= 0 && roomForHead < this.headBytes) this.owner.fields?.encodeFields();
     const size = this.headBytes + this.bytes + bytes;
-    if (bytes > 0 && size > this.maxBytes && size > this.maxBytes + this.headroom)
+    if (bytes > 0 && this.excessAfter(bytes) > 0)
       this.reject(new PayloadTooLargeError(this.what, size, this.maxBytes));
     if (this.count + entries > MAX_ENTRIES)
       this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
+  }
+
+  /** Returns by how much the state would be too large if it grew by this much. It fits unless that's above 0. */
+  excessAfter(bytes: number): number {
+    const excess = this.headBytes + this.bytes + bytes - this.maxBytes;
+    return excess > 0 ? excess - this.headroom : excess;
   }
 
   /** While entries are loading, a new worker gets a start's headroom too, but its first save enforces the limit. */

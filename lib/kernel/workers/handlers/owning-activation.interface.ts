@@ -36,7 +36,7 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
           | { readonly hasClientKeys: boolean; retryFailed(message: Message, error: SwarmError): void }
           | undefined;
         readonly relays: { holds(message: Message): boolean } | undefined;
-        readonly collections: { readonly freeBytes: number } | undefined;
+        readonly collections: { excessAfter(bytes: number): number } | undefined;
         encodeFields(): StateBytes;
         isSerializable(): boolean;
         assertRoom(bytes: number): void;

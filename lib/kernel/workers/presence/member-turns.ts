@@ -16,8 +16,8 @@ import { Message, type RunHandler, type Turn } from '../mailbox/message.js';
  */
 const MAX_ROLLBACKS = 2;
 
-/** The room that a join needs. One that doesn't fit would also roll back the other handlers of its tick. */
-const JOIN_BYTES = 2 * MAX_PRESENCE_BYTES;
+/** Besides its entry, a join can lengthen two counters in the state. */
+const COUNTER_BYTES = 4;
 
 /** A message and the handler to run it with. */
 interface MemberTurn {
@@ -29,9 +29,11 @@ export class MemberTurns implements Turn {
   /** The message that holds the next change's place in the mailbox. Set only while it's queued. */
   private placeholder: Message | undefined;
   /** The members that are in only one of the two lists, oldest change first. */
-  private readonly pending = new Set<string>();
-  /** True from when a join has found no room until there is some. */
-  private isFull = false;
+  private pending = new Set<string>();
+  /** The joins that don't fit in the state, oldest first. Attempting one would roll back the other handlers of its tick. */
+  private readonly waiting = new Set<string>();
+  /** The room that the smallest of them needs. */
+  private neededBytes = Infinity;
   /** How often each member's latest join or leave has been rolled back. */
   private rollbacks = new Map<string, { readonly isJoin: boolean; readonly count: number }>();
 
@@ -44,6 +46,7 @@ export class MemberTurns implements Turn {
   memberChanged(id: string): void {
     // A rollback makes the nodes repeat their members, which must not reset the count.
     if (this.rollbacks.get(id)?.isJoin !== this.live.has(id)) this.rollbacks.delete(id);
+    if (!this.live.has(id)) this.waiting.delete(id);
     if (this.differs(id)) this.enqueue(id);
     else this.pending.delete(id);
   }
@@ -55,7 +58,7 @@ export class MemberTurns implements Turn {
     this.rollbacks = new Map();
     for (const id of ids) {
       if (!this.differs(id)) continue;
-      const count = (earlier.get(id)?.count ?? 0) + (pending.has(id) ? 0 : 1);
+      const count = (earlier.get(id)?.count ?? 0) + (pending.has(id) || this.waiting.has(id) ? 0 : 1);
       this.rollbacks.set(id, { isJoin: this.live.has(id), count });
       this.enqueue(id);
     }
@@ -63,26 +66,30 @@ export class MemberTurns implements Turn {
 
   /** Called when the state may have become smaller. */
   resumeJoins(): void {
-    if (!this.isFull || this.pending.size === 0 || !this.hasRoom()) return;
-    this.isFull = false;
+    if (this.waiting.size === 0 || this.excessAfter(this.neededBytes) > 0) return;
+    this.pending = new Set([...this.waiting, ...this.pending]);
+    this.waiting.clear();
+    this.neededBytes = Infinity;
     this.requestTurn();
   }
 
   runTurn(handle: RunHandler): Promise<void> | void {
+    // Without saves, the size of the plain fields is outdated until they're serialized.
+    if (!this.owner.durable && this.excessAfter(2 * MAX_PRESENCE_BYTES) > 0)
+      this.owner.fields!.isSerializable();
     this.resumeJoins();
     this.placeholder = undefined;
     const withoutMethod: string[] = [];
     let turn: MemberTurn | undefined;
     for (const id of this.pending) {
-      if (this.waitsForRoom(id)) continue;
       this.pending.delete(id);
-      if (!this.differs(id)) continue;
+      if (!this.differs(id) || this.waitsForRoom(id)) continue;
       turn = this.turnFor(id);
       if (turn) break;
       withoutMethod.push(id);
     }
     if (withoutMethod.length > 0) this.applyAlone(withoutMethod);
-    if (turn) this.requestTurn();
+    this.requestTurn();
     return turn && handle(turn.handler, turn.message);
   }
 
@@ -93,28 +100,24 @@ export class MemberTurns implements Turn {
     this.requestTurn();
   }
 
+  /** Returns true if the change is a join that doesn't fit, and adds it to the waiting ones. */
   private waitsForRoom(id: string): boolean {
-    if (!this.live.has(id)) return false;
-    if (this.isFull || this.hasRoom()) return this.isFull;
+    const live = this.live.get(id);
+    if (!live) return false;
+    const bytes = this.saved.sizeOf({ id, user: live.user }) + COUNTER_BYTES;
+    const excess = this.excessAfter(bytes);
+    if (excess <= 0) return false;
     const { definition, parts } = this.owner.hosted;
     const what = `the state of ${definition.type} with room for a member`;
-    this.report(
-      new PayloadTooLargeError(what, parts.maxPayloadBytes + this.missingBytes, parts.maxPayloadBytes),
-    );
-    return (this.isFull = true);
+    if (this.waiting.size === 0)
+      this.report(new PayloadTooLargeError(what, parts.maxPayloadBytes + excess, parts.maxPayloadBytes));
+    this.waiting.add(id);
+    this.neededBytes = Math.min(this.neededBytes, bytes);
+    return true;
   }
 
-  private hasRoom(): boolean {
-    // Without saves, nothing else updates the size of the plain fields.
-    if (this.missingBytes > 0 && !this.owner.durable) this.owner.fields!.isSerializable();
-    return this.missingBytes <= 0;
-  }
-
-  private get missingBytes(): number {
-    const { hosted, fields } = this.owner;
-    return (
-      Math.min(JOIN_BYTES, Math.floor(hosted.parts.maxPayloadBytes / 8)) - fields!.collections!.freeBytes
-    );
+  private excessAfter(bytes: number): number {
+    return this.owner.fields!.collections!.excessAfter(bytes);
   }
 
   private report(error: unknown): void {
@@ -148,8 +151,7 @@ export class MemberTurns implements Turn {
     const applyAll = (): void => {
       for (const id of ids)
         try {
-          if (this.waitsForRoom(id)) this.pending.add(id);
-          else this.apply(id);
+          if (!this.waitsForRoom(id)) this.apply(id);
         } catch (error) {
           this.report(error);
         }

@@ -6,7 +6,7 @@ import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/in
 import { journalHeadroomOf } from '../collections/headroom.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { isRelayTask } from '../outbox/relay-task.js';
-import { isSavedTask, journalOf, openOf, withProgress } from '../tasks/saved-task.js';
+import { isSavedTask, journalOf, lengthOf, openOf, withProgress } from '../tasks/saved-task.js';
 import type { StateHolders } from './state-part.interface.js';
 
 const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -16,7 +16,8 @@ interface Usage {
   /** The bytes of the tasks' journals. */
   readonly journals: number;
   readonly reminderCount: number;
-  readonly isUndoing: boolean;
+  /** The number of journal entries in the tasks that aren't compensating. */
+  readonly forwardEntries: number;
 }
 
 interface SavedUsage extends Usage {
@@ -55,9 +56,10 @@ export function isOverfilled(
   const after = areSameBytes(head, fields) ? before : usageOf(codec, head);
   const data = after.data - before.data + bytes - committedBytes;
   const journals = after.journals - before.journals + journalBytes;
+  const isUndoing = after.forwardEntries <= before.forwardEntries;
   if (
     journals > 0 &&
-    size + data + journals > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes, after.isUndoing)
+    size + data + journals > maxPayloadBytes + journalHeadroomOf(maxPayloadBytes, isUndoing)
   )
     return true;
   // A new reminder or task must also have room for its records.
@@ -95,7 +97,10 @@ function usageOf(codec: PayloadCodec, head: StateBytes): Usage & { readonly all:
     journals: sizeOf(codec, tasks.map(journalOf)),
     all,
     reminderCount: reminders.length,
-    isUndoing: tasks.some(({ data }) => data.isUndoing),
+    forwardEntries: tasks.reduce(
+      (sum, task) => sum + (task.data.isUndoing ? 0 : (task.data.entries ?? lengthOf(task))),
+      0,
+    ),
   };
 }
 

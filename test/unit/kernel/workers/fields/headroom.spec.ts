@@ -172,3 +172,20 @@ it('compensates a task whose own updates have used up the headroom', async () =>
   await worker.advance(15_000);
   expect([refunds, worker.tasks()]).toEqual([1, []]);
 });
+
+it("keeps another task out of a compensation's headroom", async () => {
+  const bank = { isDown: true, refunds: 0 };
+  const compensate = () => (bank.isDown ? Promise.reject(new Error('down')) : bank.refunds++);
+  const worker = await clerkWith(async (task) => {
+    await task.step('charge', () => 1, { compensate });
+    await task.sleep(5_000);
+    await task.update('large', () => 'x'.repeat(LIMIT / 8 - 2_000));
+    for (let n = 0; n < 60; n++) await task.update(`small ${n}`, () => 'x'.repeat(700));
+  });
+  await worker.run(({ job }) => [job.start(null, { timeoutMs: 3_000 }), job.start(null)]);
+  await fill(worker);
+  await worker.advance(6_000);
+  bank.isDown = false;
+  await worker.advance(30_000);
+  expect(bank.refunds).toBe(1);
+});
