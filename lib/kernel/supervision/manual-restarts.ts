@@ -199,7 +199,10 @@ export class ManualRestarts {
       const isRunning = rows.phaseOf(row) === 'running';
       // A move that has failed since has ended the pause, so new handlers may have started.
       const hasResumed = wasIdle && (!host.isPaused(name) || host.runsHandler(name));
-      const objection = isRunning && (this.objectionTo(row) ?? (isSaved ? hasResumed && CHANGING : UNSAVED));
+      // A restart would forget an unsaved `stop()`. A worker that hangs or needs a new instance can't save it, though.
+      const wantsToEnd = wasIdle && !isOwn && host.deferredEndingOf(name)?.hasUnsavedRequest;
+      const objection =
+        isRunning && (this.objectionTo(row) ?? (isSaved ? (hasResumed || wantsToEnd) && CHANGING : UNSAVED));
       if (objection) {
         this.resume(row);
         return objection;

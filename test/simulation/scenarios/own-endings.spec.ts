@@ -45,6 +45,19 @@ describe.each([
     expect([isDone, endings, await call('read')]).toEqual([true, 1, NOT_FOUND]);
   });
 
+  it('ends if a timer calls stop() while a restart has paused it', async () => {
+    const workers: WorkerContext[] = [];
+    const { swarm, host, call } = await startNotebook({
+      ...durability,
+      relays,
+      start: (_, worker) => void workers.push(worker),
+    });
+    await swarm.settle(host.kernel.restart(NAME, { pauseMs: 1_000 }));
+    workers[0]!.stop();
+    await swarm.advance(3_000);
+    expect(await call('read')).toBe(NOT_FOUND);
+  });
+
   it('restarts again if its start calls stop() and then throws', async () => {
     let starts = 0;
     const { swarm, host, call } = await startNotebook({
