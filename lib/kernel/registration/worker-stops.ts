@@ -132,11 +132,15 @@ export class WorkerStops {
     });
   }
 
+  /** True if the worker needs a running activation to end. One that fails loses its request, like its other unsaved changes. */
+  hasDeferredEnding({ type, isPinned }: Row): boolean {
+    return !isPinned && hasRelaysAt(this.parts.membership.members.self.info, type);
+  }
+
   /** Returns true if the worker's relays must finish first. An activation that has already stopped can't begin that. */
-  private defersOwnEnding({ name, type, isPinned }: Row, reason: Ending['reason']): boolean {
-    const { host, membership } = this.parts;
-    if (isPinned || !hasRelaysAt(membership.members.self.info, type)) return false;
-    const deferred = host.deferredEndingOf(name);
+  private defersOwnEnding(row: Row, reason: Ending['reason']): boolean {
+    if (!this.hasDeferredEnding(row)) return false;
+    const deferred = this.parts.host.deferredEndingOf(row.name);
     if (deferred?.isFinished) return false;
     deferred?.request(reason === 'stopped' ? reason : 'unregistered', true);
     return true;

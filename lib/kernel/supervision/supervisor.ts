@@ -123,7 +123,7 @@ export class Supervisor {
     // Take the pending request now, so that it doesn't carry over to the next activation.
     const request = rows.takeEndRequest(row);
     if (!rows.can(row, 'suspend')) return;
-    if (typeof request === 'string' && this.endsImmediately(row)) return this.apply(row, request);
+    if (typeof request === 'string' && !this.stops.hasDeferredEnding(row)) return this.apply(row, request);
     const reason = messageOf(error);
     const why = `"${row.name}" failed: ${reason}`;
     const policy = { ...this.policyOf(row.type) };
@@ -146,7 +146,7 @@ export class Supervisor {
     const { rows, typeLogger } = this.parts;
     const request = rows.takeEndRequest(row);
     if (!rows.can(row, 'suspend')) return;
-    if (typeof request === 'string' && this.endsImmediately(row)) return this.apply(row, request);
+    if (typeof request === 'string' && !this.stops.hasDeferredEnding(row)) return this.apply(row, request);
     if (this.parts.roster?.standsByFor(row.type)) return this.standBy(row);
     const reason = messageOf(error);
     // If the store has a different registration for the name, the next message will start that one.
@@ -259,11 +259,6 @@ export class Supervisor {
   private apply(row: Row, request: EndRequest): void {
     if (typeof request === 'string') void this.stops.endRegistration(row, request, 'worker');
     else this.workerFailed(row, request.error);
-  }
-
-  /** False if the worker needs a running activation to end. One that fails loses its request, like its other unsaved changes. */
-  private endsImmediately({ type, isPinned }: Row): boolean {
-    return isPinned || this.parts.host.definition(type)?.relays === undefined;
   }
 
   /** True if the restart limit would delete a worker's messages, its inbox's marks, or its unprojected changes. */

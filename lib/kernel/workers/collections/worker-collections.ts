@@ -148,7 +148,7 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
       this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
   }
 
-  /** Returns by how much the state would be too large if it grew by this much. It fits unless that's above 0. */
+  /** Returns the number of bytes above the limit after adding `bytes`, or at most 0 if they fit. */
   excessAfter(bytes: number): number {
     const excess = this.headBytes + this.bytes + bytes - this.maxBytes;
     return excess > 0 ? excess - this.headroom : excess;

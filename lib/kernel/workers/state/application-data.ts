@@ -30,7 +30,7 @@ interface SavedUsage extends Usage {
 const measured = new WeakMap<OwningActivation, SavedUsage>();
 
 /**
- * Returns how many bytes of the latest revision record attempts. They don't count toward the limit, or failures could
+ * Returns the size of the latest revision's records of attempts. They don't count toward the limit, or failures could
  * prevent the retries that would clear them.
  */
 export function attemptBytesOf({ owner, ownReminders }: StateHolders): number {
