@@ -23,6 +23,13 @@ async function fullWorker() {
       return this.starts.length;
     }
 
+    @MessagePattern('rotate')
+    rotate(entry: string) {
+      this.starts.shift();
+      this.starts.push(entry);
+      return [...this.starts];
+    }
+
     @OnHandoff('die')
     die(reason: string) {
       reasons.push(reason);
@@ -39,6 +46,13 @@ it('moves a full worker whose start adds to its state', async () => {
   const { cluster, ref, reasons } = await fullWorker();
   await cluster.stop(1);
   expect([await ref.call('write', 0), reasons]).toEqual([2, ['drained']]);
+});
+
+it('replaces an entry of an overfilled worker, unless the state would grow', async () => {
+  const { cluster, ref } = await fullWorker();
+  await cluster.stop(1);
+  await expect(ref.call('rotate', 'longer')).rejects.toThrow(`the limit is ${LIMIT}`);
+  expect(await ref.call('rotate', 'y')).toEqual(['x', 'y']);
 });
 
 it('deletes a full worker that must first save its ending', async () => {

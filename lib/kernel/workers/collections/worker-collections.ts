@@ -88,6 +88,10 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     return Math.max(this.maxBytes - this.headBytes - this.bytes, 0);
   }
 
+  private get savedBytes(): number {
+    return (this.owner.durable?.fields.length ?? 0) + this.committedBytes;
+  }
+
   get nextId(): number {
     return this.writes + 1;
   }
@@ -142,7 +146,8 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     // fields updates `headBytes`.
     if (bytes > 0 && roomForHead >= 0 && roomForHead < this.headBytes) this.owner.fields?.encodeFields();
     const size = this.headBytes + this.bytes + bytes;
-    if (bytes > 0 && this.excessAfter(bytes) > 0)
+    // A state that uses its headroom may refill what it has just freed, or a capped list could never rotate again.
+    if (bytes > 0 && this.excessAfter(bytes) > 0 && size > this.savedBytes)
       this.reject(new PayloadTooLargeError(this.what, size, this.maxBytes));
     if (this.count + entries > MAX_ENTRIES)
       this.reject(new PayloadTooLargeError(this.what, this.count + entries, MAX_ENTRIES, 'entries'));
