@@ -3,8 +3,10 @@ import type { Type } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
 import { DurableTask, SwarmState, SwarmTask, SwarmWorker, type WorkerRef } from '../../../lib/index.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import type { Node, World } from '../guarantees/world.js';
 import { swarmOf, worldOf } from '../harness/bank.js';
+import { startNotebook } from '../harness/notebook.js';
 
 const NAME = 'till';
 
@@ -93,3 +95,23 @@ it('fails no call if a drain begins after restart() has paused a worker with a l
     const [coins] = await Promise.all([till.call('add', 1), world.stop(host), waited, restarted]);
     expect(coins).toBe(1);
   }));
+
+it.each([
+  [1, 1, ['first']],
+  [Infinity, 3, 'ERR_SWARM_SHUTTING_DOWN'],
+])('tries to hand off a failed worker whose next %d starts throw', async (failures, failedMoves, outcome) => {
+  const workers: WorkerContext[] = [];
+  const { swarm, host, send } = await startNotebook({
+    isStored: true,
+    start(_, worker) {
+      if (workers.push(worker) > 1 && workers.length <= failures + 1) throw new Error('down');
+    },
+  });
+  let moves = 0;
+  host.kernel.onEvent(({ type }) => void (type === 'handoff-failed' && moves++));
+  workers[0]!.fail(new Error('broken'));
+  await swarm.advance(10);
+  const read = send('read', undefined, host);
+  await swarm.settle(swarm.stop(host));
+  expect([moves, await swarm.settle(read)]).toEqual([failedMoves, outcome]);
+});
