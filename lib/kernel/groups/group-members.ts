@@ -71,7 +71,6 @@ export class GroupMembers implements MemberSource {
     readonly outdated: OutdatedGroups,
   ) {}
 
-  /** True if group messages are waiting for a search that hasn't failed. */
   get isSearching(): boolean {
     return (
       !this.isUpgrading &&

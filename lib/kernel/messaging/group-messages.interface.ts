@@ -7,6 +7,8 @@ export type Standing = Row | 'unknown' | 'left' | 'ended';
 export interface MemberSource {
   /** Why members may be missing, or `undefined` if all are known. */
   readonly whyIncomplete: string | undefined;
+  /** True if group messages are waiting for a search that hasn't failed. */
+  readonly isSearching?: boolean;
   /** True if the search for missing members began beside a node of the previous release. */
   readonly isUpgrading?: boolean;
   /** Returns a group's members, including those that are starting, moving, or waiting for a restart. */

@@ -77,17 +77,16 @@ export class GroupMessages {
     const backlog: Backlog = backlogs.get(group) ?? { kept: [], reached: new Map(), awaited: new Map() };
     backlogs.set(group, backlog);
     const giveUp = (): void => this.run(this.release(group, message, source.whyIncomplete ?? IN_DOUBT));
-    const expire = (mayOutlast = message.isOneWay): void => {
-      if (mayOutlast && source.whyIncomplete === undefined)
-        kept.timer = this.runtime.after(MAX_DELAY_MS, () => expire(false));
-      else if (this.isPacing) kept.timer = this.runtime.after(RECHECK_MS, () => expire(false));
+    const limit = message.isOneWay ? this.runtime.now() + message.timeoutMs + MAX_DELAY_MS : -Infinity;
+    const expire = (): void => {
+      const leftMs = limit - this.runtime.now();
+      if (leftMs > 0 && source.whyIncomplete === undefined) kept.timer = this.runtime.after(leftMs, expire);
+      // The members that a publish wakes slow the search down, which must not cost the others their message.
+      else if (leftMs > 0 && source.isSearching) kept.timer = this.runtime.after(message.timeoutMs, expire);
+      else if (this.isPacing) kept.timer = this.runtime.after(RECHECK_MS, expire);
       else giveUp();
     };
-    const kept = {
-      message,
-      number: ++this.last,
-      timer: this.runtime.after(message.timeoutMs, () => expire()),
-    };
+    const kept = { message, number: ++this.last, timer: this.runtime.after(message.timeoutMs, expire) };
     backlog.kept.push(kept);
     this.bytes += message.bytes;
     const mayWait = ++this.size <= MAX_MESSAGES && this.bytes <= MAX_BYTES;

@@ -91,3 +91,16 @@ it("doesn't send a new member the messages from before its join", async () => {
   await finish();
   expect(handled).toEqual(['1', '2']);
 });
+
+it.each([
+  [60_000, ['1']],
+  [3_700_000, []],
+])('keeps a publish for an hour at most, if the search takes %d ms', async (ms, expected) => {
+  const { swarm, kernel, handled, finish } = await restart();
+  // The sweep would wake the member before the search finds it.
+  partsOf({ kernel }).memberSweep!.sweep = () => Promise.resolve();
+  kernel.publish('a', 'note', '1');
+  await swarm.advance(ms);
+  await finish();
+  expect(handled).toEqual(expected);
+});
