@@ -236,6 +236,7 @@ export class ManualRestarts {
     try {
       await this.parts.call(name, { pattern: REBUILD, data: undefined, timeoutMs: undefined, chain: [] });
     } catch (error) {
+      if (this.parts.host.definition(type)?.relays?.projections.length === 0) return;
       logger.warn(
         `"${name}" has restarted, but its projections may not be rebuilt: ${messageOf(error).replaceAll(REBUILD, 'rebuild')}. If you've edited its row, call projected() with rebuild`,
       );
