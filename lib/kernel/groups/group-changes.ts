@@ -43,6 +43,7 @@ type GroupChangesParts = RequestParts &
     | 'completeness'
     | 'tombstones'
     | 'waiters'
+    | 'idleWaiters'
     | 'host'
     | 'logger'
     | 'isStored'
@@ -65,6 +66,8 @@ interface GroupConflicts {
 }
 
 export class GroupChanges {
+  /** The number of this node's pending changes, which a drain waits for. */
+  size = 0;
   /** Limits each warning to once per type. */
   private readonly warnings = new WarningThrottle();
 
@@ -95,9 +98,27 @@ export class GroupChanges {
     registration: string | null = null,
     context?: WorkerContext,
   ): Promise<void> {
+    const { index, tombstones, idleWaiters } = this.parts;
+    const author = ActivationContext.activationOf(context);
+    const member = author?.name === name ? author : index.get(name);
+    this.size++;
+    try {
+      await this.change({ group, name, joins, registration }, author);
+    } catch (error) {
+      // Cleanup code often races with its worker's deletion, which ends the membership too.
+      const isDeleted = error instanceof WorkerNotFoundError && member && tombstones.has(member.registration);
+      if (joins || !isDeleted) throw error;
+    } finally {
+      if (--this.size === 0) idleWaiters.recheck();
+    }
+  }
+
+  private async change(
+    { group, name, joins, registration }: GroupChange,
+    author: ActivationInternals | undefined,
+  ): Promise<void> {
     const { runtime, registerTimeoutMs, index, waiters, membership, placements, refs, self } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
-    const author = ActivationContext.activationOf(context);
     const isOwn = author?.name === name;
     const isBound = isOwn && !author.hosted.isPinned;
     // A `die` hook that woke its own worker would keep it from ever sleeping.

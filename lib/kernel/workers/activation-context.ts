@@ -23,6 +23,10 @@ export class ActivationContext extends WorkerContext {
   private request: (() => void) | undefined;
   /** Set if `request` is the `stop()` of a handler that can still be rolled back, which withdraws it. */
   declare private requestedIn: Checkpoint | undefined;
+  /** The group changes since the worker fell asleep. They need its row, so that stays until they're done. */
+  declare lastChanges: Promise<unknown> | undefined;
+  /** True while the listeners of `signal` are running. */
+  declare private isAborting: boolean | undefined;
 
   constructor(private readonly source: ActivationInternals) {
     super();
@@ -167,7 +171,15 @@ export class ActivationContext extends WorkerContext {
       assertName('the group', group);
       return services[`${how}Group`](group, this);
     };
-    return logIfUnawaited(`worker.${how}() in "${this.name}"`, logger, eventLoopYielder.yieldIfDue(change()));
+    const what = `worker.${how}() in "${this.name}"`;
+    const changing = eventLoopYielder.yieldIfDue(change());
+    if (this.source.sleep?.isAsleep && !this.source.hasDied)
+      this.lastChanges = Promise.allSettled([this.lastChanges, changing]);
+    if (!this.isAborting) return logIfUnawaited(what, logger, changing);
+    // Node.js ends the process if a signal's listener returns a promise that rejects.
+    return changing.catch((error) =>
+      logger.error(`${what} failed in an abort listener: ${messageOf(error)}`),
+    );
   }
 
   private requestEnd(request: () => void, checkpoint?: Checkpoint): void {
@@ -181,6 +193,9 @@ export class ActivationContext extends WorkerContext {
 
   /** Aborts `signal`. Called when the activation stops. */
   abort(): void {
-    this.controller?.abort();
+    if (!this.controller) return;
+    this.isAborting = true;
+    this.controller.abort();
+    this.isAborting = false;
   }
 }

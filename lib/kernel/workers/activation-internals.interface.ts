@@ -5,6 +5,7 @@ import type { ActivationReaders } from './readers/activation-readers.js';
 
 /** Adds the parts that an activation creates on first use, which the folders below this one can't name. */
 export interface ActivationInternals extends OwningActivation {
+  readonly sleep: { readonly isAsleep: boolean } | undefined;
   /**
    * The worker's state. Set only if the worker has reminders or state fields, including fields saved by
    * another version of its class.

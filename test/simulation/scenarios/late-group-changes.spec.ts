@@ -320,3 +320,61 @@ it('saves a join from onWorkerStart again, although its loss leaves the revision
     ['new'],
   ]);
 });
+
+/** Starts a member of "g" that leaves the group when its first activation stops. */
+async function startLeaver(place: string, isStored = true) {
+  const workers: WorkerContext[] = [];
+  const outcomes: unknown[] = [];
+  async function change(): Promise<void> {
+    if (place === 'a listener that uses its name') return notebook.host.kernel.leaveGroup('g', NAME);
+    if (place === 'a listener after an await') await workers[0]!.leave('other');
+    return workers[0]!.leave('g');
+  }
+  const leave = () => void outcomeOf(change()).then((outcome) => outcomes.push(outcome));
+  const notebook = await startNotebook({
+    ...(isStored ? { isStored, idleMs: 600_000 } : { isReplicated: true }),
+    start: (_instance, worker) => void workers.push(worker),
+    ...(place === 'die' && { die: leave }),
+  });
+  if (place !== 'die') workers[0]!.signal.addEventListener('abort', leave);
+  await notebook.swarm.settle(notebook.third.kernel.joinGroup('g', NAME));
+  return { ...notebook, workers, outcomes };
+}
+
+it.each(['an abort listener', 'a listener after an await', 'die'])(
+  'saves an unawaited change from %s before the worker sleeps',
+  async (place) => {
+    const { swarm, host, third, call, workers, outcomes } = await startLeaver(place);
+    await swarm.settle(partsOf(host).host.sleepEarly(NAME));
+    await swarm.advance(1_000);
+    expect([outcomes, workers.length, partsOf(host).rows.get(NAME)]).toEqual([[undefined], 1, undefined]);
+    await call('read');
+    expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
+  },
+);
+
+const LISTENERS = ['an abort listener', 'a listener after an await', 'a listener that uses its name'];
+
+it.each(LISTENERS)('lets %s leave while the worker is deleted', async (place) => {
+  for (const isStored of [true, false]) {
+    const { swarm, third, outcomes } = await startLeaver(place, isStored);
+    await swarm.settle(third.kernel.unregister(NAME));
+    await swarm.advance(1_000);
+    expect(outcomes).toEqual([undefined]);
+  }
+});
+
+it.each(LISTENERS)('finishes the change of %s before the last node exits', async (place) => {
+  const { swarm, host, successor, third, outcomes } = await startLeaver(place);
+  for (const node of [third, successor, host]) await swarm.settle(swarm.stop(node));
+  expect([outcomes, swarm.database.table.get(NAME)]).toMatchObject([[undefined], { groups: '[]' }]);
+});
+
+it("logs the failure of an abort listener's change instead of rejecting", async () => {
+  const { swarm, workers, outcomes } = await startLeaver('an abort listener');
+  for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
+  workers[0]!.fail(new Error('on request'));
+  await swarm.advance(30_000);
+  expect(outcomes).toEqual([undefined]);
+  expect(swarm.story.join()).toContain(`worker.leave() in "${NAME}" failed in an abort listener`);
+});

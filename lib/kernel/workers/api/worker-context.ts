@@ -51,7 +51,8 @@ export abstract class WorkerContext<W = unknown> {
    * such as in a timer or socket callback, or before an external side effect that the worker must remember.
    *
    * Resolves immediately with `durability: 'moves'`, or with `'backup'` if there is no other node. Counts as
-   * activity for `idleMs`.
+   * activity for `idleMs`. In a move's `onWorkerStart` or `end` hook, it also resolves immediately, and the changes are
+   * saved only if the move succeeds.
    *
    * @throws NodeUnavailableError if this activation has stopped, another activation may be running, the save
    * isn't confirmed within the module's `callTimeoutMs`, or it was waiting for a handler that was then rolled back

@@ -146,7 +146,7 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     // fields updates `headBytes`.
     if (bytes > 0 && roomForHead >= 0 && roomForHead < this.headBytes) this.owner.fields?.encodeFields();
     const size = this.headBytes + this.bytes + bytes;
-    // A state that uses its headroom may refill what it has just freed, or a capped list could never rotate again.
+    // A state that uses its headroom may refill what it has just freed, for example to replace entries with a summary.
     if (bytes > 0 && this.excessAfter(bytes) > 0 && size > this.savedBytes)
       this.reject(new PayloadTooLargeError(this.what, size, this.maxBytes));
     if (this.count + entries > MAX_ENTRIES)

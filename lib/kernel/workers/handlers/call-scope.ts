@@ -25,7 +25,7 @@ export interface ActingWorker {
   /** @throws NodeUnavailableError if the activation is stale (see `whyStale`) */
   assertMayAct(effect: Effect, isDying: boolean): void;
   /** Calls `send` once the worker's state is saved, so that a cast or publish can't expose unsaved state. */
-  sendWhenSaved(send: SendCast, isDying: boolean): void;
+  sendWhenSaved(send: SendCast, isDying: boolean, to?: string): void;
 }
 
 /** Keeps a handler's remaining code from acting after its rollback. Implemented by `RolledBackHandler`. */
@@ -109,8 +109,8 @@ export class CallScope {
     this.actor.assertMayAct(effect, this.isDying);
   }
 
-  sendWhenSaved(send: SendCast): void {
-    this.actor.sendWhenSaved(send, this.isDying);
+  sendWhenSaved(send: SendCast, to?: string): void {
+    this.actor.sendWhenSaved(send, this.isDying, to);
   }
 }
 
@@ -144,10 +144,10 @@ export function isRevoked(owner: ActingWorker, what: string): boolean {
   return rollback !== undefined;
 }
 
-/** Calls `send` once the current worker's state is saved, or immediately outside of workers. */
-export function sendWhenSaved(send: SendCast): void {
+/** Calls `send` once the current worker's state is saved, or immediately outside of workers. `to` names a cast's receiver. */
+export function sendWhenSaved(send: SendCast, to?: string): void {
   const scope = scopeStorage.getStore();
-  if (scope) scope.sendWhenSaved(send);
+  if (scope) scope.sendWhenSaved(send, to);
   else send();
 }
 

@@ -65,11 +65,11 @@ export class ReadOnlyRun implements ActingWorker {
   }
 
   /** A cast doesn't wait for the handler that this run overlaps, which could take much longer. */
-  sendWhenSaved(send: SendCast): void {
+  sendWhenSaved(send: SendCast, _isDying: boolean, to?: string): void {
     const { owner } = this.parts;
     const { durable } = owner;
     if (this.scope.isRunning && durable) durable.sendWhenSaved(send, true);
-    else owner.sendWhenSaved(send, false);
+    else owner.sendWhenSaved(send, false, to);
   }
 
   /**

@@ -68,8 +68,8 @@ export class ReminderAttempt implements ActingWorker {
     this.owner.assertMayAct(effect, isDying);
   }
 
-  sendWhenSaved(send: SendCast): void {
-    this.owner.sendWhenSaved(send, false);
+  sendWhenSaved(send: SendCast, _isDying: boolean, to?: string): void {
+    this.owner.sendWhenSaved(send, false, to);
   }
 
   /** Aborts the handler's signal, because the node is shutting down. */

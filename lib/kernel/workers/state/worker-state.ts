@@ -69,7 +69,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   ownReminders: Reminders | undefined;
   /** Set while a handler that can be rolled back is running. That requires `concurrency: 1`. */
   checkpoint: Checkpoint | undefined;
-  /** The patterns of the unsaved reminders that other code has set or canceled during a handler. */
+  /** The patterns of the unsaved reminders that other code has set or canceled during a handler or a move. */
   private outsideReminders: Set<string> | undefined;
   /** Stops the worker as failed. Set while a `fail()` from a reminder's handler or a task waits for a save. */
   private failWorker: (() => void) | undefined;
@@ -296,6 +296,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   workerStays(): void {
     if (this.packedRevision === undefined) return;
     this.packedRevision = undefined;
+    if (!this.runsHandler) this.outsideReminders = undefined;
     this.durable?.captureIfDue();
   }
 
@@ -514,7 +515,8 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   reminderChanged(pattern: string, key: string): void {
     ReminderAttempt.current(this.owner)?.reminderChanged(pattern, key);
     if (!this.runsHandler) this.saveSoon();
-    else if (!this.isInHandler) (this.outsideReminders ??= new Set()).add(pattern);
+    if (this.runsHandler ? !this.isInHandler : this.isHandedOver)
+      (this.outsideReminders ??= new Set()).add(pattern);
   }
 
   /** True if the calling code is part of the running handler, and not, for example, a timer. */
@@ -614,6 +616,17 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
 
   /** Called when the activation stops. */
   end(endsRegistration: boolean): void {
+    const { name, hosted, endReason } = this.owner;
+    const { type } = hosted.definition;
+    if (
+      this.outsideReminders &&
+      (endReason === 'moved' || endReason === 'drained') &&
+      !this.durable?.isUnchanged()
+    )
+      hosted.parts.warnOnce(
+        `${type} moved without changes`,
+        `${type} "${name}" changed a reminder, a task, or its outbox outside a handler after a move had taken its state, so that change is lost. Send the results of background work to the worker as a message`,
+      );
     for (const part of REVERSED_PARTS) part.end(this, endsRegistration);
   }
 }
