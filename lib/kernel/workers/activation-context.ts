@@ -23,8 +23,8 @@ export class ActivationContext extends WorkerContext {
   private request: (() => void) | undefined;
   /** Set if `request` is the `stop()` of a handler that can still be rolled back, which withdraws it. */
   declare private requestedIn: Checkpoint | undefined;
-  /** The group changes since the worker fell asleep. They need its row, so that stays until they're done. */
-  declare lastChanges: Promise<unknown> | undefined;
+  /** Set by cleanup code while the worker is falling asleep. Its row stays until these changes have settled. */
+  declare pendingGroupChanges: Promise<unknown> | undefined;
   /** True while the listeners of `signal` are running. */
   declare private isAborting: boolean | undefined;
 
@@ -174,7 +174,7 @@ export class ActivationContext extends WorkerContext {
     const what = `worker.${how}() in "${this.name}"`;
     const changing = eventLoopYielder.yieldIfDue(change());
     if (this.source.sleep?.isAsleep && !this.source.hasDied)
-      this.lastChanges = Promise.allSettled([this.lastChanges, changing]);
+      this.pendingGroupChanges = Promise.allSettled([this.pendingGroupChanges, changing]);
     if (!this.isAborting) return logIfUnawaited(what, logger, changing);
     // Node.js ends the process if a signal's listener returns a promise that rejects.
     return changing.catch((error) =>

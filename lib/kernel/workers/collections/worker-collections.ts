@@ -88,7 +88,8 @@ export class WorkerCollections implements TableOwner, RevisionEntries {
     return Math.max(this.maxBytes - this.headBytes - this.bytes, 0);
   }
 
-  private get savedBytes(): number {
+  /** The size of the latest revision's fields and entries. */
+  get savedBytes(): number {
     return (this.owner.durable?.fields.length ?? 0) + this.committedBytes;
   }
 

@@ -211,7 +211,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   /** @throws PayloadTooLargeError if the latest revision can't grow by this much */
   assertRoom(bytes: number): void {
     const { definition, parts } = this.owner.hosted;
-    const size = (this.durable?.fields.length ?? 0) + (this.collections?.committedBytes ?? 0) + bytes;
+    const size = (this.collections?.savedBytes ?? this.durable?.fields.length ?? 0) + bytes;
     if (size > parts.maxPayloadBytes && size - this.attemptBytes() > parts.maxPayloadBytes)
       throw new PayloadTooLargeError(
         `the state of ${definition.type} with room for a step's result`,
@@ -283,7 +283,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     }
     this.packedRevision = durable.revision;
     const bytes = durable.replicaBytes(isAcknowledgedOnly, maxBytes);
-    const stateBytes = durable.fields.length + (collections?.committedBytes ?? 0);
+    const stateBytes = collections?.savedBytes ?? durable.fields.length;
     return {
       fields: bytesOf(bytes),
       revision: durable.revision,
@@ -624,7 +624,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
       !this.durable?.isUnchanged()
     )
       hosted.parts.warnOnce(
-        `${type} moved without changes`,
+        `${type} lost a late change`,
         `${type} "${name}" changed a reminder, a task, or its outbox outside a handler after a move had taken its state, so that change is lost. Send the results of background work to the worker as a message`,
       );
     for (const part of REVERSED_PARTS) part.end(this, endsRegistration);
