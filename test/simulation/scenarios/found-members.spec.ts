@@ -104,3 +104,34 @@ it.each([
   await finish();
   expect(handled).toEqual(expected);
 });
+
+/** Publishes twice to a member whose starts hang until `unblock`. */
+async function publishToSlowMember() {
+  const { swarm, kernel, handled, finish } = await restart();
+  const dropped: unknown[] = [];
+  kernel.onEvent((event) => void (event.type === 'message-dropped' && dropped.push(event.name)));
+  const { durability } = partsOf({ kernel });
+  const start = durability.start.bind(durability);
+  durability.start = () => new Promise(() => undefined);
+  for (const note of ['1', '2']) kernel.publish('a', 'note', note);
+  await finish();
+  return { swarm, handled, dropped, unblock: () => (durability.start = start) };
+}
+
+it.each([
+  [30_000, ['1', '2'], []],
+  [75_000, [], ['lamp', 'lamp']],
+])('keeps publishes for a minute at most, if a member wakes after %d ms', async (ms, ...expected) => {
+  const { swarm, handled, dropped, unblock } = await publishToSlowMember();
+  await swarm.advance(ms);
+  unblock();
+  await swarm.advance(30_000);
+  expect([handled, dropped]).toEqual(expected);
+});
+
+it("doesn't wait that long for a member while its node is leaving", async () => {
+  const { swarm, dropped } = await publishToSlowMember();
+  partsOf(swarm.nodes.at(-1)!).membership.announce('leaving');
+  await swarm.advance(4_000);
+  expect(dropped).toEqual(['lamp', 'lamp']);
+});
