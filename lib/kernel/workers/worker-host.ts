@@ -279,6 +279,12 @@ export class WorkerHost {
     );
   }
 
+  /** Returns the messages that wait for one of a worker's handlers to finish. */
+  blockedMessages(name: string): readonly Message[] {
+    const mailbox = this.activations.get(name)?.mailbox;
+    return mailbox?.isOccupied ? mailbox.waitingMessages : [];
+  }
+
   /**
    * Blocks a worker's messages until `resume`. Idempotent.
    *

@@ -67,7 +67,10 @@ export class SwarmGroups {
     return this.change('leave', group, member);
   }
 
-  /** Returns the members that this node knows, including those that are starting or moving, in no particular order. */
+  /**
+   * Returns the members that this node knows, including those that are starting or moving, in no particular order.
+   * In `onWorkerStart` and the handlers that it calls, it leaves out those that aren't running.
+   */
   members(group: string): WorkerRef[] {
     const { kernel } = this.holder;
     assertName('the group', group);

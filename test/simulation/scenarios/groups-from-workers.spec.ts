@@ -132,3 +132,62 @@ it("lets a deleted worker's die hook wait for the room that removes it", async (
   await swarm.advance(2_000);
   expect(isRemoved).toBe(true);
 });
+
+/** Makes a worker outside the group call it, 100 ms into a new member's start. That start then takes another second. */
+async function pollDuringStart(node: number, callAtMs: number | undefined) {
+  const { swarm, hooks, call, nameOn } = await startRoom(1);
+  const { kernel: sender } = swarm.nodes[2]!;
+  const sleep = (ms: number) => new Promise<void>((done) => partsOf(swarm.nodes[2]!).runtime.after(ms, done));
+  const room = nameOn(node);
+  await swarm.settle(sender.leaveGroup('room', room));
+  hooks['start'] = async (kernel, worker) => {
+    await worker.join('room');
+    if (callAtMs !== undefined)
+      await sleep(callAtMs).then(() => kernel.call(room, callOf('config', ['new'])));
+    await sleep(1_000);
+  };
+  hooks['poll'] = async (kernel) => {
+    await sleep(100);
+    const outcomes = await kernel.multiCall('room', callOf('hello', [room]));
+    const failed = outcomes.flatMap((one) => ('error' in one ? `${one.row.name}: ${one.error.name}` : []));
+    return { count: outcomes.length, failed };
+  };
+  const started = sender.register('new', 'Member', undefined, {});
+  const result = await call(room, 'poll');
+  await swarm.settle(started);
+  return result;
+}
+
+it.each([0, 1, 2].flatMap((node) => [40, 400].map((ms) => [node, ms] as const)))(
+  "doesn't wait for a member whose start calls the caller (on node %i, after %i ms)",
+  async (node, ms) => {
+    const failed = ['new: NodeUnavailableError'];
+    expect(await pollDuringStart(node, ms)).toEqual({ count: NAMES.length, failed });
+  },
+);
+
+it("waits for a member whose start doesn't call the caller", async () => {
+  expect(await pollDuringStart(0, undefined)).toEqual({ count: NAMES.length, failed: [] });
+});
+
+it('lists only the running members for a starting worker', async () => {
+  const { swarm, hooks } = await startRoom(1);
+  const { kernel: other } = swarm.nodes[2]!;
+  const lists: string[][] = [];
+  hooks['start'] = async (kernel, worker) => {
+    await worker.join('room');
+    await new Promise<void>((done) => partsOf({ kernel }).runtime.after(1_000, done));
+    lists.push(
+      kernel
+        .members('room')
+        .map(({ name }) => name)
+        .toSorted(),
+    );
+    await new Promise<void>((done) => partsOf({ kernel }).runtime.after(1_000, done));
+  };
+  const started = Promise.all(['a', 'b'].map((name) => other.register(name, 'Member', undefined, {})));
+  await swarm.advance(500);
+  expect(other.members('room')).toHaveLength(NAMES.length + 2);
+  await swarm.settle(started);
+  expect(lists).toEqual([NAMES.toSorted(), NAMES.toSorted()]);
+});

@@ -275,7 +275,7 @@ export class Mailbox implements Queue {
     }
   }
 
-  private get waitingMessages(): Message[] {
+  get waitingMessages(): Message[] {
     return (this.waiting?.slice(this.head) ?? []) as Message[];
   }
 
