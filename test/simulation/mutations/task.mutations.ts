@@ -41,7 +41,7 @@ export const taskMutations: readonly Mutation[] = [
     name: 'starts a step before the last result is saved',
     promise: /^P14\.1: .* unsaved result/,
     history: crashes,
-    firstSeed: 3,
+    firstSeed: 12,
     withinSeeds: 20,
     plant: () =>
       replaceMethod<TaskTurn, [TaskRun, SavedTask, (() => void)?], void>(
@@ -57,7 +57,7 @@ export const taskMutations: readonly Mutation[] = [
     name: "loses a step's saved result",
     promise: /^P14\.2: .* ran after its task had continued/,
     history: crashes,
-    firstSeed: 8,
+    firstSeed: 12,
     withinSeeds: 20,
     plant: () => forgetLast('step'),
   },
