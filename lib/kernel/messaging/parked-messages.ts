@@ -69,6 +69,10 @@ export class ParkedMessages implements MessageKeeper {
     return this.byName.has(name);
   }
 
+  of(name: string): Iterable<Message> {
+    return this.byName.get(name) ?? [];
+  }
+
   park(message: Message): void {
     const full = message.isRerouted ? undefined : this.fullFor(message);
     return full ? message.reply(full) : this.append(message);
@@ -94,7 +98,7 @@ export class ParkedMessages implements MessageKeeper {
   /** Parks messages ahead of the worker's other parked messages. */
   parkFirst(name: string, messages: readonly Message[]): void {
     for (const message of messages) this.hold(message);
-    this.byName.set(name, new Set([...messages, ...(this.byName.get(name) ?? [])]));
+    this.byName.set(name, new Set([...messages, ...this.of(name)]));
   }
 
   /** Fails those of a worker's parked messages that `isRefused` selects. */
@@ -108,7 +112,7 @@ export class ParkedMessages implements MessageKeeper {
 
   /** Removes some of a worker's parked messages, and returns them. */
   take(name: string, isTaken: (message: Message) => boolean): Message[] {
-    const taken = [...(this.byName.get(name) ?? [])].filter(isTaken);
+    const taken = [...this.of(name)].filter(isTaken);
     for (const message of taken) message.release();
     return taken;
   }
@@ -151,7 +155,7 @@ export class ParkedMessages implements MessageKeeper {
 
   close(error: () => SwarmError): void {
     for (const name of [...this.byName.keys()])
-      for (const message of [...(this.byName.get(name) ?? [])]) message.reply(error());
+      for (const message of [...this.of(name)]) message.reply(error());
   }
 
   fullFor(message: Message): MailboxFullError | undefined {

@@ -279,10 +279,9 @@ export class WorkerHost {
     );
   }
 
-  /** Returns the messages that wait for one of a worker's handlers to finish. */
-  blockedMessages(name: string): readonly Message[] {
-    const mailbox = this.activations.get(name)?.mailbox;
-    return mailbox?.isOccupied ? mailbox.waitingMessages : [];
+  /** Returns the messages in a worker's mailbox. */
+  queuedMessages(name: string): readonly Message[] {
+    return this.activations.get(name)?.mailbox.waitingMessages ?? [];
   }
 
   /**

@@ -115,7 +115,7 @@ async function publishToSlowMember() {
   durability.start = () => new Promise(() => undefined);
   for (const note of ['1', '2']) kernel.publish('a', 'note', note);
   await finish();
-  return { swarm, handled, dropped, unblock: () => (durability.start = start) };
+  return { swarm, kernel, handled, dropped, unblock: () => (durability.start = start) };
 }
 
 it.each([
@@ -133,5 +133,13 @@ it("doesn't wait that long for a member while its node is leaving", async () => 
   const { swarm, dropped } = await publishToSlowMember();
   partsOf(swarm.nodes.at(-1)!).membership.announce('leaving');
   await swarm.advance(4_000);
+  expect(dropped).toEqual(['lamp', 'lamp']);
+});
+
+it.each([3_000, 14_000, 25_000])('unregisters a member whose starts have hung for %d ms', async (ms) => {
+  const { swarm, kernel, dropped } = await publishToSlowMember();
+  await swarm.advance(ms);
+  expect(await swarm.settle(kernel.unregister('lamp'))).toBe(true);
+  await swarm.advance(5_000);
   expect(dropped).toEqual(['lamp', 'lamp']);
 });

@@ -134,16 +134,17 @@ it("lets a deleted worker's die hook wait for the room that removes it", async (
 });
 
 /** Makes a worker outside the group call it, 100 ms into a new member's start. That start then takes another second. */
-async function pollDuringStart(node: number, callAtMs: number | undefined) {
+async function pollDuringStart(node: number, callAtMs: number | undefined, caller = 'new') {
   const { swarm, hooks, call, nameOn } = await startRoom(1);
   const { kernel: sender } = swarm.nodes[2]!;
   const sleep = (ms: number) => new Promise<void>((done) => partsOf(swarm.nodes[2]!).runtime.after(ms, done));
   const room = nameOn(node);
   await swarm.settle(sender.leaveGroup('room', room));
   hooks['start'] = async (kernel, worker) => {
-    await worker.join('room');
-    if (callAtMs !== undefined)
-      await sleep(callAtMs).then(() => kernel.call(room, callOf('config', ['new'])));
+    if (worker.name === 'new') await worker.join('room');
+    if (worker.name !== caller) await kernel.register(caller, 'Member', undefined, {});
+    else if (callAtMs !== undefined)
+      await sleep(callAtMs).then(() => kernel.call(room, callOf('config', [caller])));
     await sleep(1_000);
   };
   hooks['poll'] = async (kernel) => {
@@ -165,6 +166,10 @@ it.each([0, 1, 2].flatMap((node) => [40, 400].map((ms) => [node, ms] as const)))
     expect(await pollDuringStart(node, ms)).toEqual({ count: NAMES.length, failed });
   },
 );
+
+it("doesn't wait for a member whose child's start calls the caller", async () => {
+  expect(await pollDuringStart(0, 40, 'child')).toMatchObject({ failed: ['new: NodeUnavailableError'] });
+});
 
 it("waits for a member whose start doesn't call the caller", async () => {
   expect(await pollDuringStart(0, undefined)).toEqual({ count: NAMES.length, failed: [] });
