@@ -62,7 +62,9 @@ export class Sleep {
   private checkIn(ms: number): void {
     const { calendar } = this.owner.hosted.parts.runtime;
     // A test that advances its calendar by exactly `idleMs` expects the worker to sleep.
-    const roundMs = calendar.isSteady ? 1 : Math.min(ROUND_MS, this.idleMs);
+    // `sleep` hooks that call each other's workers would deadlock in a shared round.
+    const roundMs =
+      calendar.isSteady || this.owner.hosted.definition.sleep ? 1 : Math.min(ROUND_MS, this.idleMs);
     const now = Math.floor(calendar.now());
     this.timer = calendar.after(Math.ceil((now + ms) / roundMs) * roundMs - now, () => {
       const leftMs = Math.ceil(this.activeAt + this.idleMs + this.extraMs - calendar.now());

@@ -1,12 +1,13 @@
 // A call through `ref()` wakes its worker from another node.
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Sleep } from '../../../lib/kernel/workers/sleep.js';
 import { type Frame, FrameKind } from '../../../lib/protocol/frame.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 import { type ListReply, storedLists } from '../harness/stored-lists.js';
 
 const LATENCY_MS = 20;
 
-async function withSleepers(idleMs: number, count = 1, retryCalls = false) {
+async function withSleepers(idleMs: number, count = 1, retryCalls = false, hook = 'sleep') {
   const frames: Frame[] = [];
   const seen = { starts: 0, sleptAt: [] as number[] };
   const swarm: SimulatedSwarm = new SimulatedSwarm({
@@ -16,7 +17,7 @@ async function withSleepers(idleMs: number, count = 1, retryCalls = false) {
     loses: (_random, _from, _to, frame) => (frames.push(frame), false),
     definitions(app) {
       const list = storedLists(app, { isLinearizable: false, retryCalls }).get('List')!;
-      const hooks = { start: () => void seen.starts++, sleep: () => void seen.sleptAt.push(swarm.now) };
+      const hooks = { start: () => void seen.starts++, [hook]: () => void seen.sleptAt.push(swarm.now) };
       return new Map([['List', { ...list, ...hooks, idleMs }]]);
     },
   });
@@ -89,8 +90,16 @@ it('reports the stored registration without an error', async () => {
   expect(responses).toMatchObject([{ row: { name }, error: null }]);
 });
 
-it('puts workers to sleep together, and none before its idleMs', async () => {
-  const { swarm, host, names, append, seen } = await withSleepers(1_000, 50);
+/** Uses 50 workers at intervals of 2 ms. Returns when they started to fall asleep, and how long after `idleMs`. */
+async function sleepTimes(hook: 'sleep' | 'die') {
+  const { swarm, host, names, append } = await withSleepers(1_000, 50, false, hook);
+  const times: number[] = [];
+  const fallAsleep = Sleep.prototype['fallAsleep'];
+  const spy = vi.spyOn(Sleep.prototype, 'fallAsleep').mockImplementation(function (this: Sleep, isEarly) {
+    times.push(swarm.now);
+    return fallAsleep.call(this, isEarly);
+  });
+  onTestFinished(() => spy.mockRestore());
   await swarm.settle(Promise.all(names.map((name) => append(name, 2))));
   const dueAt: number[] = [];
   for (const name of names) {
@@ -99,8 +108,18 @@ it('puts workers to sleep together, and none before its idleMs', async () => {
     await swarm.advance(2);
   }
   await swarm.advance(2_000);
-  const delays = dueAt.map((at, index) => seen.sleptAt[index]! - at);
+  return { times, delays: dueAt.map((at, index) => times[index]! - at) };
+}
+
+it('puts workers to sleep together, and none before its idleMs', async () => {
+  const { times, delays } = await sleepTimes('die');
   expect(Math.min(...delays)).toBeGreaterThanOrEqual(0);
   expect(Math.max(...delays)).toBeLessThan(52);
-  expect(new Set(seen.sleptAt.map((at) => Math.round(at / 10))).size).toBeLessThanOrEqual(4);
+  expect(new Set(times.map((at) => Math.round(at / 10))).size).toBeLessThanOrEqual(4);
+});
+
+it("runs each sleep hook at its own worker's time", async () => {
+  const { delays } = await sleepTimes('sleep');
+  expect(Math.min(...delays)).toBeGreaterThanOrEqual(0);
+  expect(Math.max(...delays)).toBeLessThan(3);
 });
