@@ -23,6 +23,8 @@ export const MEMBERS_TOPIC = 'sleeping-members';
 const JOINING = 'this node is still joining';
 const RETRY_MS = 20;
 const RETRY_MAX_MS = 500;
+/** After this many in a row, publishes stop waiting for a search. The members that they wake can make its statements time out. */
+const MAX_FAILURES = 3;
 /** How often a page of the sleepers is compared with the store. Their rows may have been deleted. */
 const REVIEW_MS = 1_000;
 
@@ -61,6 +63,7 @@ export class GroupMembers implements MemberSource {
   private readonly known = new Set<string>();
   private readonly searching = new Set<string>();
   private failure: string | undefined;
+  private failures = 0;
   private retries = 0;
   /** False until the registry was first complete. A node can be up without the rows of a peer that has just crashed. */
   private hasRegistry = false;
@@ -76,7 +79,7 @@ export class GroupMembers implements MemberSource {
       !this.isUpgrading &&
       this.searching.size > 0 &&
       this.whyIncomplete !== undefined &&
-      this.failure === undefined
+      this.failures < MAX_FAILURES
     );
   }
 
@@ -161,7 +164,7 @@ export class GroupMembers implements MemberSource {
       return [...this.sleepers.visibleRows()]
         .filter(({ type }) => query.types.includes(type))
         .map(storedMemberOf);
-    if (this.failure !== undefined) throw new Error(this.failure);
+    if (this.failures >= MAX_FAILURES) throw new Error(this.failure);
     return this.isUpgrading;
   }
 
@@ -195,8 +198,10 @@ export class GroupMembers implements MemberSource {
     try {
       isDone = await (source === this.parts.self ? this.searchStore(types) : this.askPeer(source, types));
       this.failure = undefined;
+      this.failures = 0;
     } catch (error) {
       this.failure = messageOf(error);
+      this.failures++;
     }
     for (const type of types) if (isDone) this.known.add(type);
     if (!isDone) await jitteredDelay(this.parts, backoffMs(RETRY_MS, this.retries++, RETRY_MAX_MS));

@@ -7,7 +7,7 @@ import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 const callOf = (data: string) => ({ pattern: 'note', data, timeoutMs: 15_000, chain: [] });
 
 /** Restarts the host of a worker in the groups "a" and "b". The search waits for `find`, and then for `finish`. */
-async function restart() {
+async function restart(timeouts = 0) {
   const handled: unknown[] = [];
   const member = workerType('Member', {
     fields: [{ key: 'count', name: 'count' }],
@@ -38,6 +38,10 @@ async function restart() {
   const gates = [1, 2].map(() => new Promise<void>((resolve) => void open.push(resolve)));
   storedMembers.marked = async function* (types) {
     await gates[0];
+    if (timeouts-- > 0)
+      await new Promise((_, reject) =>
+        partsOf(node).runtime.after(5_000, () => reject(new Error('no reply'))),
+      );
     yield* marked(types);
     await gates[1];
   };
@@ -142,4 +146,16 @@ it.each([3_000, 14_000, 25_000])('unregisters a member whose starts have hung fo
   expect(await swarm.settle(kernel.unregister('lamp'))).toBe(true);
   await swarm.advance(5_000);
   expect(dropped).toEqual(['lamp', 'lamp']);
+});
+
+it.each([
+  [2, ['1']],
+  [5, []],
+])('keeps a publish unless the search keeps timing out (%d times)', async (count, expected) => {
+  const { swarm, kernel, handled, finish } = await restart(count);
+  partsOf({ kernel }).memberSweep!.sweep = () => Promise.resolve();
+  kernel.publish('a', 'note', '1');
+  await finish();
+  await swarm.advance(40_000);
+  expect(handled).toEqual(expected);
 });
