@@ -91,9 +91,9 @@ export class GroupMembers implements MemberSource {
     return members;
   }
 
-  hasSleeper(name: string): boolean {
+  hasSleeper(name: string, registration?: string): boolean {
     const row = this.sleepers.get(name);
-    return row !== undefined && this.isAsleep(row);
+    return row !== undefined && row.registration === (registration ?? row.registration) && this.isAsleep(row);
   }
 
   groupNames(): string[] {

@@ -6,35 +6,44 @@ import type { Message } from '../workers/mailbox/message.js';
 import { ParkedMessages } from './parked-messages.js';
 import type { RouterParts } from './router.js';
 
-/** The interval between checks. The first one waits too, because the handler may return without awaiting its call. */
+/** The delay of the first check, because the handler may return without awaiting its call. Later ones back off. */
 const CHECK_MS = 50;
+const CHECK_MAX_MS = 400;
+/** When to assume that a member waits for another blocked start, such as its child's. No call chain shows that. */
+const SUSPECT_MS = 1_000;
 
 type Parts = Pick<RouterParts, 'self' | 'runtime' | 'index' | 'host'>;
 
 /** Watches the calls of one group call for as long as they're parked. */
-export function breakStartDeadlocks(parts: Parts, parked: ParkedMessages, calls: readonly Message[]): void {
-  if (calls.length === 0) return;
+export function breakStartDeadlocks(
+  parts: Parts,
+  parked: ParkedMessages,
+  calls: readonly Message[],
+  waitedMs = 0,
+): void {
+  if (!calls[0]) return;
+  const { chain, timeoutMs } = calls[0];
   const isStarting = (name: string): boolean => parts.index.get(name)?.status === RowStatus.starting;
-  parts.runtime.after(CHECK_MS, () => {
-    // A chain doesn't show who waits for a start, such as a parent that has registered the worker. Any starting member could.
-    if (waitersFor(parts, parked, calls[0]!.chain).some(isStarting)) {
-      const error = new NotHandledError(
-        parts.self,
-        'the member is starting, and may be waiting for the caller',
-      );
-      for (const call of calls) if (isParked(call) && isStarting(call.name)) call.reply(error);
-    }
-    breakStartDeadlocks(parts, parked, calls.filter(isParked));
+  const delayMs = Math.min(CHECK_MS + waitedMs, CHECK_MAX_MS);
+  parts.runtime.after(delayMs, () => {
+    const waiters = waitersFor(parts, parked, chain);
+    const suspectsAll = waitedMs >= Math.min(SUSPECT_MS, timeoutMs / 4) && [...waiters].some(isStarting);
+    for (const call of calls)
+      if (isParked(call) && isStarting(call.name) && (suspectsAll || waiters.has(call.name)))
+        call.reply(
+          new NotHandledError(parts.self, 'the member is starting, and may be waiting for the caller'),
+        );
+    breakStartDeadlocks(parts, parked, calls.filter(isParked), waitedMs + delayMs);
   });
 }
 
 /** Returns the callers, and the workers whose calls are queued here for them, directly or through other workers. */
-function waitersFor({ host }: Parts, parked: ParkedMessages, callers: readonly string[]): string[] {
+function waitersFor({ host }: Parts, parked: ParkedMessages, callers: readonly string[]): Set<string> {
   const waiters = new Set(callers);
   for (const name of waiters)
     for (const { chain, isAnswered } of [...host.queuedMessages(name), ...parked.of(name)])
       if (!isAnswered) for (const caller of chain) waiters.add(caller);
-  return [...waiters];
+  return waiters;
 }
 
 export function isParked({ keeper }: Message): boolean {

@@ -159,3 +159,14 @@ it.each([
   await swarm.advance(40_000);
   expect(handled).toEqual(expected);
 });
+
+it("gives a deleted member's successor only its own messages, without a delay", async () => {
+  const { swarm, kernel, handled, dropped, unblock } = await publishToSlowMember();
+  await swarm.settle(kernel.unregister('lamp'));
+  unblock();
+  const deletedAt = swarm.now;
+  const starter = { missing: { type: 'Member', args: undefined } };
+  await swarm.settle(kernel.call('lamp', { ...callOf('new'), starter }));
+  expect(swarm.now - deletedAt).toBeLessThan(500);
+  expect([handled, dropped]).toEqual([['new'], ['lamp', 'lamp']]);
+});
