@@ -94,8 +94,9 @@ it('reports the stored registration without an error', async () => {
 async function sleepTimes(hook: 'sleep' | 'die') {
   const { swarm, host, names, append } = await withSleepers(1_000, 50, false, hook);
   const times: number[] = [];
-  const fallAsleep = Sleep.prototype['fallAsleep'];
-  const spy = vi.spyOn(Sleep.prototype, 'fallAsleep').mockImplementation(function (this: Sleep, isEarly) {
+  const methods = Sleep.prototype as unknown as { fallAsleep: Sleep['fallAsleep'] };
+  const { fallAsleep } = methods;
+  const spy = vi.spyOn(methods, 'fallAsleep').mockImplementation(function (this: Sleep, isEarly) {
     times.push(swarm.now);
     return fallAsleep.call(this, isEarly);
   });
