@@ -23,7 +23,7 @@ export const MEMBERS_TOPIC = 'sleeping-members';
 const JOINING = 'this node is still joining';
 const RETRY_MS = 20;
 const RETRY_MAX_MS = 500;
-/** After this many in a row, publishes stop waiting for a search. The members that they wake can make its statements time out. */
+/** Publishes stop waiting after this many failed searches in a row. A single search can time out just because many members are waking. */
 const MAX_FAILURES = 3;
 /** How often a page of the sleepers is compared with the store. Their rows may have been deleted. */
 const REVIEW_MS = 1_000;

@@ -1,5 +1,5 @@
 // A handler's group call waits for a starting member, whose `onWorkerStart` may be calling that handler's worker. Neither call's
-// chain shows this deadlock, but both calls are queued on the handler's node. The member's call fails, so that its start continues.
+// chain shows this deadlock, but both calls are queued on the handler's node. The call to the member fails, so that both continue.
 import { RowStatus } from '../registry/row.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { Message } from '../workers/mailbox/message.js';
