@@ -121,8 +121,8 @@ export class GroupChanges {
     const deadline = runtime.now() + registerTimeoutMs;
     const isOwn = author?.name === name;
     const isBound = isOwn && !author.hosted.isPinned;
-    // A `die` hook that woke its own worker would keep it from ever sleeping.
-    const mayWake = !(isOwn && author.isEnded && !author.hasDied);
+    // Cleanup code that woke its own worker would keep it from ever sleeping.
+    const mayWake = !(isOwn && author.isEnded);
     // Saving the author's own groups verifies its claim.
     const checking = author && !isOwn && checkClaim(this.parts, author, deadline);
     const claim = checking && (await checking);

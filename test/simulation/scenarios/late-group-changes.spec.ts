@@ -154,7 +154,7 @@ it.each([
   ['sleep', true],
 ])('applies the changes of a listener that has outlived a %s (stored: %s)', async (event, isStored) => {
   const contexts: WorkerContext[] = [];
-  const { swarm, host, third, until } = await startNotebook({
+  const { swarm, host, third, call, until } = await startNotebook({
     isStored,
     ...(event === 'sleep' && { idleMs: 600_000 }),
     start: (_instance, worker) => void contexts.push(worker),
@@ -166,6 +166,7 @@ it.each([
   if (event === 'sleep') await swarm.settle(partsOf(host).host.sleepEarly(NAME));
   await until(() => first.signal.aborted);
   await swarm.advance(1_000);
+  if (event === 'sleep') await call('read');
   await swarm.settle(Promise.all([first.leave('g'), first.join('late')]));
   await swarm.advance(1_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['late']);
@@ -249,6 +250,18 @@ it.each(['joinGroup', 'leaveGroup'] as const)('%s wakes a worker that is falling
   );
   await call('read');
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(change === 'joinGroup' ? ['g'] : []);
+});
+
+it.each(['join', 'leave'] as const)("doesn't wake a worker for its own late %s", async (change) => {
+  let context: WorkerContext | undefined;
+  const { swarm, third } = await startNotebook({
+    isStored: true,
+    idleMs: 60_000,
+    start: (_instance, worker) => void (context = worker),
+  });
+  await swarm.advance(90_000);
+  expect(await swarm.settle(outcomeOf(context![change]('g')))).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+  expect(swarm.visibleRow(third, NAME)).toBeUndefined();
 });
 
 it.each([
