@@ -199,6 +199,22 @@ describe('an outbox', () => {
       expect(await bank.call('hub', 'read')).toHaveProperty('0.length', 600);
     }));
 
+  it.each([
+    ['keeps a few messages ahead of a later call', 150, 5_000, 4],
+    ['lets a call overtake a few slow messages', 2_000, 5_000, 1],
+    ['lets a call with a short timeout overtake a few messages', 150, 300, 1],
+  ])('%s', (_, handlerMs, timeoutMs, applied) =>
+    withBank(async (bank, world) => {
+      await Promise.all(upTo(4).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', [0]])));
+      await world.sleep(5_000);
+      bank.onCredit = (_cents, node) => node.sleep(handlerMs);
+      await Promise.all(upTo(4).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', [n]])));
+      await world.sleep(50);
+      const reply = await bank.swarm.ref('hub', 'Account').call('read', undefined, { timeoutMs });
+      expect(reply).toHaveProperty('0.length', 4 + applied);
+    }),
+  );
+
   it('waits for an ending receiver without an alarm or a failed call', () =>
     withBank(
       async (bank, world) => {

@@ -157,13 +157,14 @@ export class Mailbox implements Queue {
     return true;
   }
 
-  /** Makes a queued message the next one. Does nothing if it isn't queued. */
-  moveToFront(message: Message): void {
-    const { waiting, head } = this;
-    const at = waiting?.lastIndexOf(message) ?? -1;
-    if (at <= head) return;
-    waiting!.copyWithin(head + 1, head, at);
-    waiting![head] = message;
+  /** Puts a queued message in front of another, by default the next one. Does nothing if it isn't queued. */
+  moveToFront(message: Message, of?: Message): void {
+    const { waiting = [], head } = this;
+    const at = waiting.lastIndexOf(message);
+    const to = of ? waiting.lastIndexOf(of) : head;
+    if (at <= to) return;
+    waiting.copyWithin(to + 1, to, at);
+    waiting[to] = message;
   }
 
   /** Schedules queued messages to be handled after the caller has returned. */

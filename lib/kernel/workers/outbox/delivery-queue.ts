@@ -1,5 +1,5 @@
 // A delivery can wait, and a caller can't. So deliveries have a queue of their own, and only one of them is in the
-// worker's mailbox at a time.
+// worker's mailbox at a time. It keeps its place in the order of arrival, unless that queue has a backlog.
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Message } from '../mailbox/message.js';
@@ -7,6 +7,10 @@ import { type Overload, overloadError } from '../mailbox/overload.js';
 
 /** How long deliveries follow each other before the waiting callers are served. One per turn couldn't keep up with those. */
 const TURN_MS = 50;
+/** This many waiting deliveries are a backlog. */
+const BACKLOG_SIZE = 8;
+/** So is a wait of this share of a call's timeout. */
+const BACKLOG_WAIT_SHARE = 0.2;
 
 export class DeliveryQueue implements MailboxOwner {
   readonly concurrency = 1;
@@ -46,9 +50,11 @@ export class DeliveryQueue implements MailboxOwner {
     // The mailbox can also refuse it, or let it expire.
     if (!message.onReply(() => this.release(message))) return;
     this.current = message;
+    const later = this.arrivalsAfter(message, now);
     // Its wait so far says nothing about that of callers.
     message.since = now;
     if (!mailbox.push(message)) this.refuse(message, { reason: 'node', limit: mailbox.size, waitMs: 0 });
+    else if (later) mailbox.moveToFront(message, later[0] ?? message);
     else if (now < this.turnEnd) mailbox.moveToFront(message);
   }
 
@@ -67,6 +73,15 @@ export class DeliveryQueue implements MailboxOwner {
   }
 
   becameIdle(): void {}
+
+  /** Returns the messages in the worker's mailbox that must wait for a delivery, or `undefined` during a backlog. */
+  private arrivalsAfter(delivery: Message, now: number): Message[] | undefined {
+    const canWait = ({ kind, timeoutMs }: Message): boolean =>
+      kind !== 'call' || now - delivery.since < BACKLOG_WAIT_SHARE * timeoutMs;
+    if (this.mailbox.size >= BACKLOG_SIZE || !canWait(delivery)) return undefined;
+    const later = this.owner.mailbox.waitingMessages.filter(({ since }) => since > delivery.since);
+    return later.every(canWait) ? later : undefined;
+  }
 
   private release(message: Message): void {
     if (this.current !== message) return;
