@@ -18,8 +18,8 @@ const MAX_EARLY_MS = 100;
  *
  * @param why the known cause, if any. A cycle in the message's call chain takes precedence.
  */
-export function timeoutError(message: Message, why = ''): CallTimeoutError {
-  const { kind, name, pattern, chain, timeoutMs, hops } = message;
+export function timeoutError(message: Message, why = '', timeoutMs = message.timeoutMs): CallTimeoutError {
+  const { kind, name, pattern, chain, hops } = message;
   const dispute = hops > MAX_HOPS ? `the nodes disagreed about the worker's location (${hops} hops)` : '';
   const reason = describeCycle(chain, name) || why || dispute;
   return new CallTimeoutError(`the ${kind} "${pattern}" to "${name}"`, timeoutMs, reason);

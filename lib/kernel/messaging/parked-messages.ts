@@ -258,7 +258,8 @@ export class ParkedMessages implements MessageKeeper {
   }
 
   private expire(message: Message): void {
-    message.reply(timeoutError(message, message.delayReason));
+    const keptMs = message.kind === 'cast' ? Math.floor(message.deadline - message.since) : 0;
+    message.reply(timeoutError(message, message.delayReason, Math.max(keptMs, message.timeoutMs)));
   }
 
   private hold(message: Message): void {

@@ -133,6 +133,14 @@ it.each([
   expect([handled, dropped]).toEqual(expected);
 });
 
+it('reports how long a dropped publish has waited', async () => {
+  const { swarm, kernel } = await publishToSlowMember();
+  const reasons: string[] = [];
+  kernel.onEvent((event) => void (event.type === 'message-dropped' && reasons.push(event.reason)));
+  await swarm.advance(75_000);
+  expect(reasons[0]).toMatch(/ 6\d{4} ms/);
+});
+
 it("doesn't wait that long for a member while its node is leaving", async () => {
   const { swarm, dropped } = await publishToSlowMember();
   partsOf(swarm.nodes.at(-1)!).membership.announce('leaving');
