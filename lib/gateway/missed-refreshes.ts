@@ -4,7 +4,7 @@
 // A ticket is served only once the gateway has heard from a source that would know of its revocation. That's the store,
 // a peer that has its content, or the process that issued the ticket, so a new ticket works during a store outage.
 import { randomInt } from 'node:crypto';
-import { setTimeout as delay } from 'node:timers/promises';
+import { setImmediate as nextTick, setTimeout as delay } from 'node:timers/promises';
 import { keepLatest } from '../common/collections/keep-latest.js';
 import { messageOf } from '../common/errors/thrown.js';
 import { promiseWithResolvers } from '../common/runtime/promise-with-resolvers.js';
@@ -100,7 +100,6 @@ export class MissedRefreshes {
     const { parts } = this;
     const { pauses, self } = parts.kernel();
     const peers = (): string[] => parts.nodes().filter((node) => node !== self.id);
-    const hadPeers = peers().length > 0;
     const asked = new Set<string>();
     const heard = promiseWithResolvers<true>();
     const ask = async (node: string): Promise<void> => {
@@ -116,11 +115,13 @@ export class MissedRefreshes {
     };
     while (this.wasPaused) {
       if (peers().length === 0 && !parts.kernel().isOutdated) {
-        if (hadPeers) await this.syncBriefly();
+        await this.syncBriefly();
         break;
       }
       for (const node of peers()) if (!asked.has(node)) void ask(node);
       if (await Promise.race([heard.promise, delay(CATCH_UP_RETRY_MS, false)])) break;
+      // After another pause, let the failure detector's overdue timer end the stall first.
+      await nextTick();
     }
     this.knownPauses = pauses;
   }

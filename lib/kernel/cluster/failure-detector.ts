@@ -66,6 +66,8 @@ export class FailureDetector {
   private readonly recentDelays = new RecentMaximum();
   private readonly sentAt = new Map<number, number>();
   private detectedPauses = 0;
+  /** True if this node is known to have had a peer since its last pings. */
+  private hadPeers = false;
 
   constructor(private readonly parts: FailureDetectorParts) {}
 
@@ -146,10 +148,11 @@ export class FailureDetector {
     return runtime.now() - lastFrameAt > suspectAfterMs * SILENT_FACTOR + delayMs;
   }
 
-  /** The number of pauses longer than `suspectAfterMs`, including one that the next check has yet to detect. */
+  /** The number of pauses in which a peer may have declared this node down, including one that the next check has yet to detect. */
   get pauses(): number {
-    const { runtime, suspectAfterMs } = this.parts;
-    return this.detectedPauses + Number(runtime.now() - this.lastPingAt > suspectAfterMs);
+    const { runtime, suspectAfterMs, members } = this.parts;
+    this.hadPeers ||= members.peerCount > 0;
+    return this.detectedPauses + Number(this.hadPeers && runtime.now() - this.lastPingAt > suspectAfterMs);
   }
 
   /** Called when a link closes. An outage could otherwise start and end between two checks. */
@@ -196,7 +199,7 @@ export class FailureDetector {
     // `isSilent` allows for shorter delays. If those restarted the timeout, a busy node would never notice a crash.
     if (lateMs > suspectAfterMs) for (const member of members.peers()) member.lastHeardAt = now;
     const wasPaused = now - this.lastPingAt > suspectAfterMs;
-    if (wasPaused) this.detectedPauses++;
+    if (wasPaused) this.detectedPauses = this.pauses;
     if (wasPaused || this.isOffline) this.stalled(now);
     // After a delay, read the queued frames before reporting any member as quiet.
     const isInTime = lateMs < heartbeatMs / CHECKS_PER_HEARTBEAT;
@@ -208,6 +211,7 @@ export class FailureDetector {
       this.nextPingAt = now + heartbeatMs;
       this.pingAll();
       this.lastPingAt = now;
+      this.hadPeers = members.peerCount > 0;
       stall.pingsSent(now + suspectAfterMs);
       this.delayMs = this.delayMs < 1 ? 0 : this.delayMs * DELAY_DECAY;
     }

@@ -1,5 +1,6 @@
 // A gateway resumes from a pause, during which its peer has revoked Ann's ticket without it.
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { SwarmCluster } from '../../../lib/index.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
 import { partsOf } from '../../simulation/harness/notebook.js';
@@ -59,4 +60,16 @@ it('delivers the casts of a page that has been left in the meantime', async () =
   await raw.closed;
   answer();
   await eventually(async () => expect(await lines()).toContain('early'));
+});
+
+it("doesn't hold back replies on a node that had no peers", async () => {
+  const site = await Site.start();
+  const raw = await RawClient.open(site, site.ticket({ caller: { id: 'ben' } }));
+  const { detector } = partsOf(site.app.get(KernelHolder)).membership;
+  // The pauses follow each other without a break.
+  Object.defineProperty(detector, 'lastPingAt', { get: () => -Infinity, set() {} });
+  const waits = vi.spyOn(MissedRefreshes.prototype, 'catchingUp', 'get');
+  onTestFinished(() => waits.mockRestore());
+  await raw.request('call', 'recent');
+  expect(new Set(waits.mock.results.map(({ value }) => value))).toEqual(new Set([undefined]));
 });

@@ -97,3 +97,19 @@ it('waits for one current peer after a pause, but not for a silent one', async (
   await missed.catchingUp;
   expect([cutoffs.of('ann', 'room'), missed.catchingUp]).toEqual([7, undefined]);
 });
+
+it('reads the store after a pause if its peers were gone before the first frame', async () => {
+  const syncWithStore = vi.fn(async () => true);
+  const missed = new MissedRefreshes({
+    cutoffs: new TicketCutoffs(),
+    refreshes: { syncWithStore },
+    logger: new Logger(),
+    nodes: () => ['self'],
+    ask: vi.fn(),
+    storelessTypes: () => [],
+    kernel: () => ({ ...KERNEL, pauses: 1 }),
+    learned() {},
+  });
+  await missed.catchingUp;
+  expect(syncWithStore).toHaveBeenCalledOnce();
+});
