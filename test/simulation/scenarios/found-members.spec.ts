@@ -1,10 +1,11 @@
 // A new node keeps its group messages until it has searched the store. It finds some members long before the search ends.
 import { expect, it } from 'vitest';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
-import { partsOf } from '../harness/notebook.js';
+import { outcomeOf, partsOf } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const callOf = (data: string) => ({ pattern: 'note', data, timeoutMs: 15_000, chain: [] });
+const starter = { missing: { type: 'Member', args: undefined } };
 
 /** Restarts the host of a worker in the groups "a" and "b". The search waits for `find`, and then for `finish`. */
 async function restart(timeouts = 0) {
@@ -173,8 +174,46 @@ it("gives a deleted member's successor only its own messages, without a delay", 
   await swarm.settle(kernel.unregister('lamp'));
   unblock();
   const deletedAt = swarm.now;
-  const starter = { missing: { type: 'Member', args: undefined } };
   await swarm.settle(kernel.call('lamp', { ...callOf('new'), starter }));
   expect(swarm.now - deletedAt).toBeLessThan(500);
   expect([handled, dropped]).toEqual([['new'], ['lamp', 'lamp']]);
+});
+
+/** Like `publishToSlowMember`. `betweenWakes` waits until a start has timed out, and lets the next one succeed. */
+async function pausingMember() {
+  const member = await publishToSlowMember();
+  const betweenWakes = async (): Promise<void> => {
+    while (!partsOf(member).router['pausedWakes'].has('lamp')) await member.swarm.advance(10);
+    member.unblock();
+  };
+  return { ...member, betweenWakes };
+}
+
+it("doesn't give a deleted member's group call to its successor", async () => {
+  const { swarm, kernel, handled, betweenWakes } = await pausingMember();
+  const called = kernel.multiCall('a', { ...callOf('old'), timeoutMs: 60_000 });
+  await betweenWakes();
+  await swarm.settle(kernel.unregister('lamp').then(() => kernel.register('lamp', 'Member', undefined, {})));
+  expect([await swarm.settle(called), handled]).toMatchObject([[{ error: { statusCode: 404 } }], []]);
+});
+
+it.each(['call', 'cast'] as const)("doesn't recreate a deleted member for an expired %s", async (kind) => {
+  const { swarm, kernel, betweenWakes } = await pausingMember();
+  const message = { ...callOf('old'), timeoutMs: 50, starter };
+  if (kind === 'cast') kernel.cast('lamp', message);
+  await betweenWakes();
+  if (kind === 'call') await swarm.settle(outcomeOf(kernel.call('lamp', message)));
+  expect(await swarm.settle(kernel.unregister('lamp'))).toBe(true);
+  await swarm.advance(30_000);
+  expect(partsOf({ kernel }).index.get('lamp')).toBeUndefined();
+});
+
+it("doesn't delay a successor for the pause between its predecessor's wakes", async () => {
+  const { swarm, kernel, betweenWakes } = await pausingMember();
+  await betweenWakes();
+  const pausedAt = swarm.now;
+  await swarm.settle(kernel.leaveGroup('b', 'lamp'));
+  await swarm.settle(kernel.unregister('lamp'));
+  await swarm.settle(kernel.call('lamp', { ...callOf('new'), starter }));
+  expect(swarm.now - pausedAt).toBeLessThan(500);
 });
