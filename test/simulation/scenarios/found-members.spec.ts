@@ -189,8 +189,9 @@ async function pausingMember() {
   return { ...member, betweenWakes };
 }
 
-it("doesn't give a deleted member's group call to its successor", async () => {
+it.each(['during', 'after'])("doesn't give a successor a group call from %s a failed wake", async (when) => {
   const { swarm, kernel, handled, betweenWakes } = await pausingMember();
+  if (when === 'after') await betweenWakes();
   const called = kernel.multiCall('a', { ...callOf('old'), timeoutMs: 60_000 });
   await betweenWakes();
   await swarm.settle(kernel.unregister('lamp').then(() => kernel.register('lamp', 'Member', undefined, {})));

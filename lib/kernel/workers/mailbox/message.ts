@@ -170,6 +170,8 @@ export class Message implements MessageContent, Deadline {
   declare workerType: string | undefined;
   /** True if the message is a copy that this node sends again. */
   declare isResent: boolean | undefined;
+  /** Set on a group message whose member wasn't running. */
+  declare awaitsMember: true | undefined;
   /** Set if the call may be retried. */
   declare attempt: CallAttempt | undefined;
   /** The link over which the attempt or group message has arrived. */
