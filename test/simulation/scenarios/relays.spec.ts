@@ -215,6 +215,28 @@ describe('an outbox', () => {
     }),
   );
 
+  it.each([
+    ['behind a slow handler', 1_500, false],
+    ['across a restart', 700, true],
+  ])('keeps messages and casts in order %s', (_, handlerMs, isRestarted) =>
+    withBank(async (bank, world) => {
+      await Promise.all(upTo(3).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', [0]])));
+      await world.sleep(5_000);
+      bank.onCredit = (cents, node) => cents === 1 && node.sleep(handlerMs);
+      const hub = bank.swarm.ref('hub', 'Account');
+      hub.cast('credit', 1);
+      for (const n of upTo(3)) {
+        hub.cast('credit', 2 * n);
+        await world.sleep(50);
+        await bank.call(`sender-${n}`, 'pay', ['hub', [2 * n + 1]]);
+        await world.sleep(50);
+      }
+      if (isRestarted) await bank.swarm.restart('hub');
+      await world.sleep(5_000);
+      expect(await bank.call('hub', 'read')).toEqual([[0, 0, 0, ...upTo(7)], 0]);
+    }),
+  );
+
   it('waits for an ending receiver without an alarm or a failed call', () =>
     withBank(
       async (bank, world) => {

@@ -190,6 +190,8 @@ export class Message implements MessageContent, Deadline {
   declare isEvaluation: boolean | undefined;
   /** True if nobody is relying on the handler's changes, so a conflict may give them up. See `OwnLineage.compare`. */
   declare hasNoAuthor: boolean | undefined;
+  /** The message's position in the order of arrival, if its worker has an inbox. See `DeliveryQueue`. */
+  declare arrival: number | undefined;
   /** The message's ID, if it comes from an outbox. */
   declare deliveryId: string | undefined;
   /** Set if the message is a placeholder. It ends with its activation. */

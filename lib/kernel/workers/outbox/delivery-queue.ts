@@ -1,5 +1,5 @@
 // A delivery can wait, and a caller can't. So deliveries have a queue of their own, and only one of them is in the
-// worker's mailbox at a time. It keeps its place in the order of arrival, unless that queue has a backlog.
+// worker's mailbox at a time. It keeps its place in the order of arrival, but later messages can overtake a backlog.
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Message } from '../mailbox/message.js';
@@ -12,12 +12,19 @@ const BACKLOG_SIZE = 8;
 /** So is a wait of this share of a call's timeout. */
 const BACKLOG_WAIT_SHARE = 0.2;
 
+/** Dispatches without a delay, in which the worker could handle a later message. */
+class ImmediateMailbox extends Mailbox {
+  override schedule(): void {
+    this.handleNow();
+  }
+}
+
 export class DeliveryQueue implements MailboxOwner {
   readonly concurrency = 1;
   readonly mailbox: Mailbox;
   /** The delivery that is in the worker's mailbox, or running. */
   private current: Message | undefined;
-  /** The monotonic time until which the next delivery goes first. */
+  /** The monotonic time until which the next delivery keeps its place even in a backlog. */
   private turnEnd = -Infinity;
 
   /** @param missed called for a delivery that is refused or expires in this queue */
@@ -25,7 +32,7 @@ export class DeliveryQueue implements MailboxOwner {
     private readonly owner: OwningActivation,
     private readonly missed: (message: Message) => void,
   ) {
-    this.mailbox = new Mailbox(this, owner.hosted.parts);
+    this.mailbox = new ImmediateMailbox(this, owner.hosted.parts);
   }
 
   /** Replies that wait for a save count toward `mailboxLimit`, so deliveries leave half of it to callers. */
@@ -36,7 +43,9 @@ export class DeliveryQueue implements MailboxOwner {
 
   /** Called when the worker's mailbox dispatches a delivery. */
   run(message: Message, receive: () => Promise<void> | void): Promise<void> | void {
-    if (this.turnEnd <= message.since) this.turnEnd = this.owner.hosted.parts.runtime.now() + TURN_MS;
+    // The wait for earlier messages doesn't count toward a turn.
+    const leftMs = this.turnEnd - message.since;
+    this.turnEnd = this.owner.hosted.parts.runtime.now() + (leftMs > 0 ? leftMs : TURN_MS);
     const work = receive();
     return work ? work.finally(() => this.release(message)) : this.release(message);
   }
@@ -50,12 +59,24 @@ export class DeliveryQueue implements MailboxOwner {
     // The mailbox can also refuse it, or let it expire.
     if (!message.onReply(() => this.release(message))) return;
     this.current = message;
-    const later = this.arrivalsAfter(message, now);
+    const later = mailbox.waitingMessages.filter(({ arrival = 0 }) => arrival > message.arrival!);
+    const keepsPlace = now < this.turnEnd || !this.isBacklog(now - message.since, [message, ...later]);
     // Its wait so far says nothing about that of callers.
     message.since = now;
     if (!mailbox.push(message)) this.refuse(message, { reason: 'node', limit: mailbox.size, waitMs: 0 });
-    else if (later) mailbox.moveToFront(message, later[0] ?? message);
-    else if (now < this.turnEnd) mailbox.moveToFront(message);
+    else if (keepsPlace && later[0]) mailbox.moveToFront(message, later[0]);
+  }
+
+  /** Merges the waiting deliveries into the messages from the worker's mailbox, in the order of arrival. */
+  close(queued: readonly Message[]): Message[] {
+    const deliveries = [...queued.filter((one) => one === this.current), ...this.mailbox.close()].reverse();
+    const merged: Message[] = [];
+    for (const message of queued) {
+      while ((deliveries.at(-1)?.arrival ?? Infinity) < (message.arrival ?? 0))
+        merged.push(deliveries.pop()!);
+      if (message !== this.current) merged.push(message);
+    }
+    return merged.concat(deliveries.reverse());
   }
 
   expired(message: Message): void {
@@ -74,13 +95,9 @@ export class DeliveryQueue implements MailboxOwner {
 
   becameIdle(): void {}
 
-  /** Returns the messages in the worker's mailbox that must wait for a delivery, or `undefined` during a backlog. */
-  private arrivalsAfter(delivery: Message, now: number): Message[] | undefined {
-    const canWait = ({ kind, timeoutMs }: Message): boolean =>
-      kind !== 'call' || now - delivery.since < BACKLOG_WAIT_SHARE * timeoutMs;
-    if (this.mailbox.size >= BACKLOG_SIZE || !canWait(delivery)) return undefined;
-    const later = this.owner.mailbox.waitingMessages.filter(({ since }) => since > delivery.since);
-    return later.every(canWait) ? later : undefined;
+  private isBacklog(waitMs: number, waiting: readonly Message[]): boolean {
+    if (this.mailbox.size >= BACKLOG_SIZE) return true;
+    return waiting.some(({ kind, timeoutMs }) => kind === 'call' && waitMs >= BACKLOG_WAIT_SHARE * timeoutMs);
   }
 
   private release(message: Message): void {

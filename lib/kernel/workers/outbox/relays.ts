@@ -35,6 +35,7 @@ export class Relays {
   readonly projections: readonly ProjectionRelay[];
   readonly ending: DeferredEnding;
   private deliveries: DeliveryQueue | undefined;
+  private arrivals = 0;
   private held: HeldMessages | undefined;
   private waiters: ProjectionWaiters | undefined;
   /** True once this activation has had one of the application's messages. */
@@ -87,9 +88,10 @@ export class Relays {
   }
 
   /** Returns the queue in which a message waits before it enters the worker's mailbox, if it has one. */
-  queueFor({ pattern }: Message): Mailbox | undefined {
-    if (pattern !== DELIVER || !this.inbox) return undefined;
-    return this.deliveryQueue.mailbox;
+  queueFor(message: Message): Mailbox | undefined {
+    if (!this.inbox) return undefined;
+    message.arrival = ++this.arrivals;
+    return message.pattern === DELIVER ? this.deliveryQueue.mailbox : undefined;
   }
 
   /** Handles a dispatched message, or returns false if it should be handled as usual. */
@@ -171,11 +173,12 @@ export class Relays {
     return new RemoteError({ name: 'TypeError', message, statusCode: 409 });
   }
 
-  /** Returns the messages to pass on to the next activation. */
-  takeMessages(): Message[] {
+  /** Returns the messages to pass on to the next activation, including those from the worker's mailbox. */
+  takeMessages(queued: Message[]): Message[] {
     return [
       ...(this.waiters?.calls.keys() ?? []),
-      ...[this.held, this.deliveries].flatMap((queue) => queue?.mailbox.close() ?? []),
+      ...(this.held?.mailbox.close() ?? []),
+      ...(this.deliveries?.close(queued) ?? queued),
     ];
   }
 
