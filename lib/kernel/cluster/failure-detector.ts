@@ -12,7 +12,7 @@ import { RecentMaximum } from '../../common/collections/recent-maximum.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import { type ClockReading, FrameKind } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { RECONNECT_MS, type Transport } from '../../protocol/transport.interface.js';
+import { RECONNECT_MS, slowLimitMs, type Transport } from '../../protocol/transport.interface.js';
 import type { Member } from './member.js';
 import type { Members } from './members.js';
 import type { Stall } from './stall.js';
@@ -148,11 +148,16 @@ export class FailureDetector {
     return runtime.now() - lastFrameAt > suspectAfterMs * SILENT_FACTOR + delayMs;
   }
 
-  /** The number of pauses in which a peer may have declared this node down, including one that the next check has yet to detect. */
+  /** The number of pauses in which other nodes may have taken over, including one that the next check has yet to detect. */
   get pauses(): number {
+    return this.detectedPauses + Number(this.isOverdue);
+  }
+
+  /** True if other nodes may have stopped waiting for this one. A new node waits much longer than a peer. */
+  get isOverdue(): boolean {
     const { runtime, suspectAfterMs, members } = this.parts;
     this.hadPeers ||= members.peerCount > 0;
-    return this.detectedPauses + Number(this.hadPeers && runtime.now() - this.lastPingAt > suspectAfterMs);
+    return runtime.now() - this.lastPingAt > (this.hadPeers ? suspectAfterMs : slowLimitMs(suspectAfterMs));
   }
 
   /** Called when a link closes. An outage could otherwise start and end between two checks. */
@@ -162,7 +167,7 @@ export class FailureDetector {
 
   private stalled(now: number): void {
     this.nextPingAt = now;
-    this.parts.stall.detected(now);
+    this.parts.stall.detected(now, this.isOverdue || this.isOffline);
   }
 
   private newPing(): number {

@@ -47,7 +47,7 @@ interface Resync {
 }
 
 export class Stall {
-  /** Increases with every stall. */
+  /** Increases with every stall in which other nodes may have taken over. */
   count = 0;
   /** Monotonic time since which this node has been catching up, even across further stalls. */
   beganAt = Infinity;
@@ -82,8 +82,8 @@ export class Stall {
     return this.isStalled || (!isMember && this.unheard.has(incarnationKey(id, incarnation)));
   }
 
-  detected(now: number): void {
-    this.count++;
+  detected(now: number, mayBeTakenOver = true): void {
+    if (mayBeTakenOver) this.count++;
     const isNew = !this.resync;
     this.beganAt = Math.min(this.beganAt, now);
     const peers = Array.from(this.parts.members.peers(), ({ info }) => info);

@@ -70,7 +70,8 @@ export class OutdatedGroups {
   }
 
   private get areOwnInDoubt(): boolean {
-    return this.absences !== this.updatedAfter || this.parts.membership.stall.isStalled;
+    const { stall, detector } = this.parts.membership;
+    return this.absences !== this.updatedAfter || (stall.isStalled && detector.isOverdue);
   }
 
   suspectsIn(group: string): Iterable<Row> | undefined {
@@ -98,7 +99,9 @@ export class OutdatedGroups {
   /** A stalled node's copies of its peers' rows are outdated too. Only it can change the groups of its local objects. */
   hidesGroups(name?: string): boolean {
     const { membership, rows } = this.parts;
-    return membership.stall.isStalled && (name === undefined || !rows.get(name)?.isPinned);
+    return (
+      membership.stall.isStalled && this.areOwnInDoubt && (name === undefined || !rows.get(name)?.isPinned)
+    );
   }
 
   standingOf(group: string, row: Row, isMember: boolean): Standing {
@@ -164,6 +167,7 @@ export class OutdatedGroups {
     const { runtime, rows, index, resolved } = this.parts;
     const count = this.absences;
     resolved();
+    if (count === this.updatedAfter) return;
     const names: string[] = [];
     const visit = ({ name, groups, isPinned }: Row): void => {
       if (!isPinned && (groups.length > 0 || index.hasSeveralRows(name))) names.push(name);

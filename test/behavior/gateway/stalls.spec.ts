@@ -66,8 +66,9 @@ it("doesn't hold back replies on a node that had no peers", async () => {
   const site = await Site.start();
   const raw = await RawClient.open(site, site.ticket({ caller: { id: 'ben' } }));
   const { detector } = partsOf(site.app.get(KernelHolder)).membership;
+  const { runtime, suspectAfterMs } = detector['parts'];
   // The pauses follow each other without a break.
-  Object.defineProperty(detector, 'lastPingAt', { get: () => -Infinity, set() {} });
+  Object.defineProperty(detector, 'lastPingAt', { get: () => runtime.now() - 2 * suspectAfterMs, set() {} });
   const waits = vi.spyOn(MissedRefreshes.prototype, 'catchingUp', 'get');
   onTestFinished(() => waits.mockRestore());
   await raw.request('call', 'recent');
