@@ -237,6 +237,20 @@ describe('an outbox', () => {
     }),
   );
 
+  it('keeps up with a receiver that is busy with its reminders', () =>
+    withBank(async (bank, world) => {
+      let delivered = 0;
+      bank.onCredit = (cents, node, { worker }) => {
+        if (cents === 0) for (const n of upTo(200)) worker.remind('credit', { inMs: 1, key: `${n}` }, -1);
+        if (cents > 0) delivered++;
+        return cents < 0 && node.sleep(100);
+      };
+      await bank.call('hub', 'credit', 0);
+      await bank.call('a', 'pay', ['hub', upTo(500)]);
+      await world.sleep(8_000);
+      expect(delivered).toBe(500);
+    }));
+
   it('waits for an ending receiver without an alarm or a failed call', () =>
     withBank(
       async (bank, world) => {

@@ -42,6 +42,8 @@ export interface MailboxParts {
 export interface MailboxOwner {
   readonly concurrency: number;
   readonly limit: number;
+  /** True if `handle` only passes messages on to another mailbox, so a new one doesn't wait for the scheduler. */
+  readonly isImmediate?: boolean;
   /**
    * Returns true if the next message may be handled. Otherwise, the owner must call `schedule` or `handleNow`
    * once messages are allowed again.
@@ -157,21 +159,25 @@ export class Mailbox implements Queue {
     return true;
   }
 
-  /** Puts a queued message in front of another, by default the next one. Does nothing if it isn't queued. */
-  moveToFront(message: Message, of?: Message): void {
-    const { waiting = [], head } = this;
-    const at = waiting.lastIndexOf(message);
-    const to = of ? waiting.lastIndexOf(of) : head;
-    if (at <= to) return;
-    waiting.copyWithin(to + 1, to, at);
-    waiting[to] = message;
+  /** Makes a queued message the next one, after `ahead` others. Does nothing if it isn't queued. */
+  moveToFront(message: Message, ahead = 0): void {
+    const { waiting } = this;
+    const at = waiting?.lastIndexOf(message) ?? -1;
+    const to = this.head + ahead;
+    if (at > to) waiting!.splice(to, 0, ...waiting!.splice(at, 1));
+  }
+
+  /** Returns the queued message that has `ahead` others in front of it. */
+  peek(ahead: number): Message | undefined {
+    return this.waiting?.[this.head + ahead];
   }
 
   /** Schedules queued messages to be handled after the caller has returned. */
   schedule(): void {
     if (this.isScheduled || !this.canHandleNext) return;
     this.isScheduled = true;
-    this.parts.mailboxScheduler.add(this);
+    if (this.owner.isImmediate) this.handleWaiting(false);
+    else this.parts.mailboxScheduler.add(this);
   }
 
   /** Starts handling queued messages synchronously. */
@@ -182,12 +188,12 @@ export class Mailbox implements Queue {
   }
 
   /** Handles as many messages as currently allowed. Called by the scheduler. */
-  handleWaiting(): void {
+  handleWaiting(mayYield = true): void {
     const { runtime, mailboxScheduler: scheduler } = this.parts;
     for (let run = 0; this.canHandleNext; run++) {
       const now = runtime.now();
       if (!this.owner.mayDispatch(now, this.waiting![this.head]!)) break;
-      if (run === MAX_MESSAGES_PER_RUN || scheduler.mustYield(now)) {
+      if (run === MAX_MESSAGES_PER_RUN || (scheduler.mustYield(now) && mayYield)) {
         this.compact();
         // Go to the back of the line, so that a mailbox that is never empty can't starve the others.
         return run > 0 ? scheduler.add(this) : scheduler.yieldToEventLoop(this);

@@ -12,27 +12,23 @@ const BACKLOG_SIZE = 8;
 /** So is a wait of this share of a call's timeout. */
 const BACKLOG_WAIT_SHARE = 0.2;
 
-/** Dispatches without a delay, in which the worker could handle a later message. */
-class ImmediateMailbox extends Mailbox {
-  override schedule(): void {
-    this.handleNow();
-  }
-}
-
 export class DeliveryQueue implements MailboxOwner {
   readonly concurrency = 1;
+  readonly isImmediate = true;
   readonly mailbox: Mailbox;
   /** The delivery that is in the worker's mailbox, or running. */
   private current: Message | undefined;
   /** The monotonic time until which the next delivery keeps its place even in a backlog. */
   private turnEnd = -Infinity;
+  /** The number of messages that were in front of `current`. */
+  private ahead = 0;
 
   /** @param missed called for a delivery that is refused or expires in this queue */
   constructor(
     private readonly owner: OwningActivation,
     private readonly missed: (message: Message) => void,
   ) {
-    this.mailbox = new ImmediateMailbox(this, owner.hosted.parts);
+    this.mailbox = new Mailbox(this, owner.hosted.parts);
   }
 
   /** Replies that wait for a save count toward `mailboxLimit`, so deliveries leave half of it to callers. */
@@ -43,9 +39,10 @@ export class DeliveryQueue implements MailboxOwner {
 
   /** Called when the worker's mailbox dispatches a delivery. */
   run(message: Message, receive: () => Promise<void> | void): Promise<void> | void {
+    const now = this.owner.hosted.parts.runtime.now();
+    if (this.turnEnd <= message.since) this.turnEnd = now + TURN_MS;
     // The wait for earlier messages doesn't count toward a turn.
-    const leftMs = this.turnEnd - message.since;
-    this.turnEnd = this.owner.hosted.parts.runtime.now() + (leftMs > 0 ? leftMs : TURN_MS);
+    else if (this.ahead > 0) this.turnEnd += now - message.since;
     const work = receive();
     return work ? work.finally(() => this.release(message)) : this.release(message);
   }
@@ -59,12 +56,11 @@ export class DeliveryQueue implements MailboxOwner {
     // The mailbox can also refuse it, or let it expire.
     if (!message.onReply(() => this.release(message))) return;
     this.current = message;
-    const later = mailbox.waitingMessages.filter(({ arrival = 0 }) => arrival > message.arrival!);
-    const keepsPlace = now < this.turnEnd || !this.isBacklog(now - message.since, [message, ...later]);
+    this.ahead = this.placeOf(message, now);
     // Its wait so far says nothing about that of callers.
     message.since = now;
     if (!mailbox.push(message)) this.refuse(message, { reason: 'node', limit: mailbox.size, waitMs: 0 });
-    else if (keepsPlace && later[0]) mailbox.moveToFront(message, later[0]);
+    else mailbox.moveToFront(message, this.ahead);
   }
 
   /** Merges the waiting deliveries into the messages from the worker's mailbox, in the order of arrival. */
@@ -95,9 +91,25 @@ export class DeliveryQueue implements MailboxOwner {
 
   becameIdle(): void {}
 
-  private isBacklog(waitMs: number, waiting: readonly Message[]): boolean {
-    if (this.mailbox.size >= BACKLOG_SIZE) return true;
-    return waiting.some(({ kind, timeoutMs }) => kind === 'call' && waitMs >= BACKLOG_WAIT_SHARE * timeoutMs);
+  /** Returns how many messages of the worker's mailbox go first. During a turn, placeholders for its own work don't. */
+  private placeOf(delivery: Message, now: number): number {
+    const { mailbox } = this.owner;
+    const isInTurn = now < this.turnEnd;
+    if (!isInTurn && this.isBacklog(delivery, now)) return mailbox.size;
+    let place = 0;
+    for (let at = 0; at < mailbox.size; at++) {
+      const { arrival = 0, turn } = mailbox.peek(at)!;
+      if (arrival > delivery.arrival!) break;
+      if (!turn || !isInTurn) place = at + 1;
+    }
+    return place;
+  }
+
+  private isBacklog(delivery: Message, now: number): boolean {
+    const isTooLongFor = ({ kind, timeoutMs }: Message): boolean =>
+      kind === 'call' && now - delivery.since >= BACKLOG_WAIT_SHARE * timeoutMs;
+    if (this.mailbox.size >= BACKLOG_SIZE || isTooLongFor(delivery)) return true;
+    return this.owner.mailbox.waitingMessages.some(isTooLongFor);
   }
 
   private release(message: Message): void {
