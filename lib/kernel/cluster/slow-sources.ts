@@ -48,6 +48,9 @@ export class SlowSources {
       case 'unreachable':
         if (this.deadlines.has(key)) this.deadlines.set(key, -Infinity);
         return;
+      case 'rejected':
+        // The hello's roster revision has become outdated during the wait, so the next one may be accepted.
+        return outcome.refusal?.code === 'roster' ? undefined : this.delete(key);
       default:
         return this.delete(key);
     }
