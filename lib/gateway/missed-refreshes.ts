@@ -32,7 +32,7 @@ export interface MissedRefreshesParts {
   ask(node: string, query: CutoffList): Promise<unknown>;
   /** See `StoredRefreshes.storelessTypes`. */
   storelessTypes(): string[];
-  kernel(): Pick<KernelNode, 'self' | 'pauses' | 'isOutdated'>;
+  kernel(): Pick<KernelNode, 'self' | 'pauses' | 'stalls' | 'isOutdated'>;
   /** Called when `areKnownFor` may have become true for more tickets. */
   learned(): void;
 }
@@ -45,6 +45,7 @@ export class MissedRefreshes {
   private firstRound: 'pending' | 'running' | 'done' = 'pending';
   private syncTimer: NodeJS.Timeout | undefined;
   private hadUnlinkedClusters = false;
+  private checkedStalls = 0;
   private isClosed = false;
   /** The number of pauses whose refreshes this gateway has. */
   private knownPauses = 0;
@@ -83,7 +84,10 @@ export class MissedRefreshes {
 
   /** Unlinked nodes can pass on their refreshes only through the store, up to the moment when they stop. */
   unlinkedClustersChecked(isAny: boolean): void {
-    if (isAny || this.hadUnlinkedClusters) this.fetch();
+    // One may have come and gone during a stall.
+    const { stalls } = this.parts.kernel();
+    if (isAny || this.hadUnlinkedClusters || stalls > this.checkedStalls) this.fetch();
+    this.checkedStalls = stalls;
     this.hadUnlinkedClusters = isAny;
   }
 

@@ -148,13 +148,18 @@ export class FailureDetector {
     return runtime.now() - lastFrameAt > suspectAfterMs * SILENT_FACTOR + delayMs;
   }
 
-  /** The number of pauses in which other nodes may have taken over, including one that the next check has yet to detect. */
+  /** The number of pauses that other nodes may not have waited for, including one that the next check has yet to detect. */
   get pauses(): number {
     return this.detectedPauses + Number(this.isOverdue);
   }
 
+  /** True if the current stall may hide a takeover. Through a store, even a node that doesn't know this one can take over. */
+  get mayBeTakenOver(): boolean {
+    return this.parts.members.self.info.hasStore === true || this.isOverdue || this.isOffline;
+  }
+
   /** True if other nodes may have stopped waiting for this one. A new node waits much longer than a peer. */
-  get isOverdue(): boolean {
+  private get isOverdue(): boolean {
     const { runtime, suspectAfterMs, members } = this.parts;
     this.hadPeers ||= members.peerCount > 0;
     return runtime.now() - this.lastPingAt > (this.hadPeers ? suspectAfterMs : slowLimitMs(suspectAfterMs));
@@ -167,7 +172,7 @@ export class FailureDetector {
 
   private stalled(now: number): void {
     this.nextPingAt = now;
-    this.parts.stall.detected(now, this.isOverdue || this.isOffline);
+    this.parts.stall.detected(now, this.mayBeTakenOver);
   }
 
   private newPing(): number {

@@ -71,7 +71,7 @@ export class OutdatedGroups {
 
   private get areOwnInDoubt(): boolean {
     const { stall, detector } = this.parts.membership;
-    return this.absences !== this.updatedAfter || (stall.isStalled && detector.isOverdue);
+    return this.absences !== this.updatedAfter || (stall.isStalled && detector.mayBeTakenOver);
   }
 
   suspectsIn(group: string): Iterable<Row> | undefined {

@@ -1,15 +1,19 @@
-// A node without peers is paused. A new node would wait for it for some time, so nothing can have changed until then.
+// A node without peers is paused. A new node would wait for it for some time, so only a store can have changed until then.
 import { expect, it } from 'vitest';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { partsOf } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
-async function resumeAfter(pauseMs: number) {
+async function resumeAfter(pauseMs: number, hasDatabase = false) {
   const handled: unknown[] = [];
   const member = workerType('Member', {
     handler: () => ({ accepts: 'message', invoke: (_, data) => void handled.push(data) }),
   });
-  const swarm = new SimulatedSwarm({ seed: 1, definitions: () => new Map([['Member', member]]) });
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    hasDatabase,
+    definitions: () => new Map([['Member', member]]),
+  });
   await swarm.form(1);
   const node = swarm.nodes[0]!;
   for (const name of ['a', 'b', 'c']) {
@@ -37,4 +41,11 @@ it.each([
   expect(partsOf(node).groups.messages.isDirect('a')).toBe(count === 0);
   await swarm.advance(1_000);
   expect([node.kernel.pauses, partsOf(node).membership.stall.count]).toEqual([count, count]);
+});
+
+it('doubts its groups after a short pause if it has a store', async () => {
+  const { swarm, node } = await resumeAfter(5_000, true);
+  expect(partsOf(node).groups.messages.isDirect('a')).toBe(false);
+  await swarm.advance(1_000);
+  expect([node.kernel.pauses, node.kernel.stalls]).toEqual([0, 1]);
 });

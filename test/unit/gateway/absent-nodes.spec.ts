@@ -5,7 +5,7 @@ import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { Refreshes } from '../../../lib/gateway/refreshes.js';
 import { TicketCutoffs } from '../../../lib/nest/services/ticket-cutoffs.js';
 
-const KERNEL = { self: { id: 'self', status: 'up' } as never, pauses: 0, isOutdated: false };
+const KERNEL = { self: { id: 'self', status: 'up' } as never, pauses: 0, stalls: 0, isOutdated: false };
 
 it.each([
   ['a', 'b'],
@@ -98,18 +98,29 @@ it('waits for one current peer after a pause, but not for a silent one', async (
   expect([cutoffs.of('ann', 'room'), missed.catchingUp]).toEqual([7, undefined]);
 });
 
-it('reads the store after a pause if its peers were gone before the first frame', async () => {
+function loneGateway(kernel: Partial<typeof KERNEL>) {
   const syncWithStore = vi.fn(async () => true);
   const missed = new MissedRefreshes({
     cutoffs: new TicketCutoffs(),
     refreshes: { syncWithStore },
     logger: new Logger(),
     nodes: () => ['self'],
-    ask: vi.fn(),
+    ask: async () => ({ inForce: [] }),
     storelessTypes: () => [],
-    kernel: () => ({ ...KERNEL, pauses: 1 }),
+    kernel: () => ({ ...KERNEL, ...kernel }),
     learned() {},
   });
+  return { missed, syncWithStore };
+}
+
+it('reads the store after a pause if its peers were gone before the first frame', async () => {
+  const { missed, syncWithStore } = loneGateway({ pauses: 1 });
   await missed.catchingUp;
+  expect(syncWithStore).toHaveBeenCalledOnce();
+});
+
+it("reads the store once after a stall that its clients don't wait for", () => {
+  const { missed, syncWithStore } = loneGateway({ stalls: 1 });
+  for (let check = 0; check < 3; check++) missed.unlinkedClustersChecked(false);
   expect(syncWithStore).toHaveBeenCalledOnce();
 });
