@@ -65,14 +65,15 @@ export class DeliveryQueue implements MailboxOwner {
 
   /** Merges the waiting deliveries into the messages from the worker's mailbox, in the order of arrival. */
   close(queued: readonly Message[]): Message[] {
-    const deliveries = [...queued.filter((one) => one === this.current), ...this.mailbox.close()].reverse();
+    const deliveries = [...queued.filter((one) => one === this.current), ...this.mailbox.close()];
     const merged: Message[] = [];
+    let next = 0;
     for (const message of queued) {
-      while ((deliveries.at(-1)?.arrival ?? Infinity) < (message.arrival ?? 0))
-        merged.push(deliveries.pop()!);
+      while ((deliveries[next]?.arrival ?? Infinity) < (message.arrival ?? 0))
+        merged.push(deliveries[next++]!);
       if (message !== this.current) merged.push(message);
     }
-    return merged.concat(deliveries.reverse());
+    return merged.concat(deliveries.slice(next));
   }
 
   expired(message: Message): void {
