@@ -7,8 +7,8 @@ import { type Overload, overloadError } from '../mailbox/overload.js';
 
 /** How long deliveries follow each other before the waiting callers are served. One per turn couldn't keep up with those. */
 const TURN_MS = 50;
-/** This many waiting deliveries are a backlog. */
-const BACKLOG_SIZE = 8;
+/** More waiting deliveries than this are a backlog. */
+const BACKLOG_SIZE = 3;
 /** So is a wait of this share of a call's timeout. */
 const BACKLOG_WAIT_SHARE = 0.2;
 
