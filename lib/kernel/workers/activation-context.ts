@@ -121,7 +121,7 @@ export class ActivationContext extends WorkerContext {
   }
 
   stop(): void {
-    if (isRevoked(this.source, 'stop()')) return;
+    if (isRevoked(this.source, 'stop()') || this.source.fields?.tasks?.refusesStop()) return;
     if (hasStrandedMessages(this.source)) {
       const refusal = strandedMessagesError({ name: this.name, type: this.source.hosted.definition.type });
       // An error in a timer would end the process.

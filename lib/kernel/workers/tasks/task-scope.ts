@@ -25,6 +25,7 @@ export class TaskActor implements ActingWorker {
     private readonly owner: OwningActivation,
     readonly task: string,
     readonly key: string,
+    readonly id: string,
   ) {
     this.name = owner.name;
   }
