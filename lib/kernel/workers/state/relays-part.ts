@@ -1,7 +1,9 @@
 import { endingOf, OUTBOX, PROJECTION } from '../../../common/entries/index.js';
+import { OUTBOX_TASK } from '../../../stores/index.js';
 import type { DecodedState } from '../fields/field-serializer.js';
 import { UnreadableStateError } from '../fields/unreadable-state.error.js';
 import type { Position } from '../outbox/projection-position.js';
+import { SENDER } from '../outbox/relay-fields.js';
 import type { FoundState, MergeStep, RivalState, StateHolders, StatePart } from './state-part.interface.js';
 
 /** The outbox, the inbox, and the projections. Their data is in hidden fields and tasks, which the other parts handle. */
@@ -13,6 +15,14 @@ export class RelaysPart implements StatePart {
         `it's ending, but ${owner.hosted.definition.type} has no outbox, inbox, or projection to finish that. Restore the field, or unregister the worker with force`,
       );
     relays?.ending.stateReplaced(mark);
+    // A row's tasks have their own column, so they outlast a reset of its state.
+    if (!owner.hosted.isStored || head.values[SENDER.description!]) return;
+    const [first, ...others] = head.reminders?.filter(({ pattern }) => pattern === OUTBOX_TASK) ?? [];
+    if (!first) return;
+    const more = others.length > 0 ? ` and ${others.length} other receiver(s)` : '';
+    owner.hosted.parts.logger.error(
+      `"${owner.name}" has lost its outbox's waiting messages to "${first.key}"${more}, because its row's state was reset. Check the receivers, and send what they lack again`,
+    );
   }
 
   rollBack({ relays }: StateHolders, { values }: DecodedState): void {
