@@ -123,7 +123,7 @@ export function createClient(options: ClientOptions = {}): SwarmClient {
     }
     const session = sessions.get(url)!;
     const former = closed?.get(url);
-    session.formerSubject = former && (former.subject ?? former.formerSubject ?? '');
+    session.formerSubject = former?.subject ?? former?.formerSubject ?? (former?.isFetching ? '' : undefined);
     return session;
   }
 

@@ -76,7 +76,8 @@ export class Session {
   private incarnation = '';
   private wasOpen = false;
   private refusals = 0;
-  private isFetching = false;
+  /** True from the request for a ticket until it arrives. Before its first request, a session has had no user. */
+  isFetching = false;
   private isFlushScheduled = false;
   private isEnded = false;
   private idleTimer: ReturnType<typeof setTimeout> | undefined;

@@ -1,4 +1,4 @@
-import { act, Activity, createElement, StrictMode, useLayoutEffect, useState } from 'react';
+import { act, Activity, createElement, StrictMode, useEffect, useLayoutEffect, useState } from 'react';
 import { create, type ReactTestRenderer } from 'react-test-renderer';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { useFeed, useLive, useSeat, useStatus } from '../../../lib/client/react.js';
@@ -178,5 +178,14 @@ it("doesn't delay the next user's requests behind a hook's first ticket", async 
   await act(async () => client.close());
   expect(sockets).toHaveLength(0);
   await act(async () => room.cast('say'));
+  expect(sockets).toHaveLength(1);
+});
+
+it('subscribes a hook that was mounted together with close()', async () => {
+  const { client, room, sockets } = fakeGateway();
+  await render(() => {
+    useLive(room.live('inbox'));
+    useEffect(() => client.close(), []);
+  });
   expect(sockets).toHaveLength(1);
 });
