@@ -2,7 +2,7 @@ import { SwarmError } from './swarm.error.js';
 
 /**
  * Thrown when you use the swarm before the node has started, for example in a constructor or `onModuleInit`.
- * If a controller has message handlers, as in a hybrid application, calls and streams wait for the start instead,
+ * In an HTTP application with message handlers (a hybrid application), calls and streams wait for the start instead,
  * but only until their timeout if they come from the bootstrap.
  */
 export class NotStartedError extends SwarmError {

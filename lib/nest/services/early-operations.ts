@@ -22,6 +22,8 @@ interface EarlyOperationsParts {
   readonly codec: PayloadCodec;
   readonly logger: KernelLogger;
   readonly callTimeoutMs: number;
+  /** False for a microservice or an application context, which runs its hooks before it can get any message. */
+  isHybrid(): boolean;
 }
 
 export class EarlyOperations {
@@ -33,7 +35,7 @@ export class EarlyOperations {
 
   /** False for a worker that runs while its node joins, because its messages are tied to its handler. */
   get mustWait(): boolean {
-    return !this.isReleased && !scopeStorage.getStore();
+    return !this.isReleased && !scopeStorage.getStore() && this.parts.isHybrid();
   }
 
   /** Copies values until the node has its own codec. */

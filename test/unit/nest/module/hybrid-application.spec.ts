@@ -1,5 +1,5 @@
 import type { AddressInfo, Server } from 'node:net';
-import { Controller, Module } from '@nestjs/common';
+import { Controller, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import {
   ClientProxyFactory,
@@ -8,7 +8,8 @@ import {
   RpcException,
   Transport,
 } from '@nestjs/microservices';
-import { firstValueFrom, from, toArray } from 'rxjs';
+import { Test } from '@nestjs/testing';
+import { firstValueFrom, from, switchMap, timer, toArray } from 'rxjs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import {
   NotStartedError,
@@ -203,6 +204,42 @@ it('never sends a call or a stream that was canceled while it waited', async () 
 it('rejects a waiting call if the application closes instead', async () => {
   const { app, meter } = await hybrid();
   await Promise.all([expect(meter.call('add', 1)).rejects.toThrow(NotStartedError), app.close()]);
+});
+
+it.each<[string, (module: Type) => Promise<{ init(): Promise<unknown>; close(): Promise<void> }>]>([
+  ['a microservice', (module) => NestFactory.createMicroservice(module, { logger: false })],
+  ['an application context', (module) => NestFactory.createApplicationContext(module, { logger: false })],
+])("rejects a hook's call immediately in %s, which gets no early messages", async (_, create) => {
+  let outcome: unknown;
+  const hookOf = (swarm: SwarmRegistry) => ({
+    async onModuleInit() {
+      const call = () => swarm.ref('meter', Meter).call('add', 1);
+      outcome = await firstValueFrom(timer(0).pipe(switchMap(call))).catch((error: unknown) => error);
+    },
+  });
+  @Module({
+    imports: [SwarmModule.forRoot({ cluster: 'hybrid', discovery: [] })],
+    controllers: [Readings],
+    providers: [Meter, { provide: 'hook', inject: [SwarmRegistry], useFactory: hookOf }],
+  })
+  class AppModule {}
+  const app = await create(AppModule);
+  onTestFinished(() => app.close());
+  await app.init();
+  expect(outcome).toBeInstanceOf(NotStartedError);
+});
+
+it("holds back a call in a testing module's hybrid application", async () => {
+  const module = await Test.createTestingModule({
+    imports: [SwarmModule.forRoot({ cluster: 'hybrid', discovery: [] })],
+    controllers: [Readings],
+    providers: [Meter],
+  }).compile();
+  const app = module.createNestApplication({ logger: false });
+  onTestFinished(() => app.close());
+  const reply = app.get(SwarmRegistry).ref('meter', Meter).call('add', 1);
+  await app.init();
+  expect(await reply).toEqual([1]);
 });
 
 it("gives a client a worker's error as it would a controller's", async () => {
