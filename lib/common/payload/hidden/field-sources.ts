@@ -18,7 +18,7 @@ interface Trace {
   readonly root: Fields;
   readonly rulesOf: RulesOf;
   readonly reached: ReadonlyMap<unknown, unknown>;
-  readonly converted: ReadonlyMap<string, unknown>;
+  readonly converted: ReadonlyMap<string, ReadonlyMap<unknown, unknown>>;
   isData(form: Fields, key: string): boolean;
 }
 
@@ -52,6 +52,11 @@ export class FieldSources {
     if (!read.has(object)) read.set(object, rank);
   }
 
+  /** A field that class-transformer has masked loses ties, because the result has its masked value. */
+  noteConverted(object: Fields, key: string): void {
+    if (this.reads.get(key)?.get(object) === Rank.masked) this.reads.get(key)?.set(object, Rank.lowest);
+  }
+
   /** Notes which of the entity's own fields an object explains. A masked one at the top level then loses ties elsewhere. */
   enter({ form, keys, origin }: Place): void {
     const { root } = this.trace;
@@ -62,7 +67,9 @@ export class FieldSources {
       if (isHome) (this.homes ??= new Map()).set(key, form);
     }
     if (origin !== root) return;
-    this.maskedAtTop = keys.filter((key) => this.reads.get(key)?.get(root) === Rank.masked);
+    const isMasked = (key: string) =>
+      this.reads.get(key)?.get(root) === Rank.masked || this.trace.converted.get(key)?.get(root) === root;
+    this.maskedAtTop = keys.filter(isMasked);
     for (const key of this.maskedAtTop) this.reads.get(key)?.set(root, Rank.lowest);
   }
 
@@ -78,6 +85,7 @@ export class FieldSources {
     const isUnlisted =
       read.get(source) === Rank.lowest && this.trace.rulesOf(source).ruleOf(key) === 'hidden';
     if (isUnlisted && origin !== this.trace.root && this.homes?.get(key) === form) return this.trace.root;
+    if (isUnlisted && this.isComputed(place, key, source)) return undefined;
     return read.get(source) === Rank.public && !read.has(origin) && this.mirrors(place, key)
       ? undefined
       : source;
@@ -138,6 +146,14 @@ export class FieldSources {
           attempt(() => mapAt(index, this.idOf(one[key])).set(one, rank));
     }
     return byKey.get(key)?.get(this.idOf(form[key]));
+  }
+
+  /** True for a number that an object gains without any other field of its source, such as the total of one line. */
+  private isComputed({ form, keys, origin }: Place, key: string, source: Fields): boolean {
+    if (typeof form[key] !== 'number' || key in origin || !this.trace.reached.has(origin)) return false;
+    const isCopied = (name: string) =>
+      name !== key && name in source && !(name in origin && this.shares(origin, form, name));
+    return source !== this.trace.root && !keys.some(isCopied);
   }
 
   /** True if a decorated field is in its place, but was read from a duplicate, such as the entity's raw row. */

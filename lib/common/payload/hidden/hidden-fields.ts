@@ -137,7 +137,8 @@ export class HiddenFields {
       return this.convert(trace.run({ toJSON }), () => undefined, trace);
     if (kind === 'instance' && !declared) return value;
     if (hasToJson(value)) return toJSON();
-    // A stored copy isn't its own source.
+    // The entity's own data is its own source wherever the method has put it, but a stored copy isn't.
+    if (declared && kind === 'plain' && trace?.reached.has(value)) origin = value;
     if (origin === value && trace?.typesIn(value)) origin = undefined;
     if (kind === 'plain' && isRecordOf(value, origin))
       return this.visibleFields(value, Object.fromEntries(origin), declared && recordOf(declared), trace);

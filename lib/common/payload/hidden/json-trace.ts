@@ -67,6 +67,7 @@ export class JsonTrace implements FieldReader {
 
   transformed(object: Fields, name: string, value: unknown, isRenamed: boolean): void {
     for (const one of [value, object]) mapAt(this.converted, name).set(one, isRenamed ? {} : object);
+    if (!isRenamed) this.sources.noteConverted(object, name);
   }
 
   /** True if a field of the result is the application's data, which the method has neither built nor overwritten. */

@@ -317,3 +317,55 @@ it('forgets the @Type() of an object that has left its field', () => {
   bank.open = bank.closed.splice(0);
   expect(copy(bank)).toStrictEqual(bank.open);
 });
+
+it.each<[string, <T>(all: T[]) => T[]]>([
+  ['filters', (all) => all.slice(1)],
+  ['reorders', (all) => all.toReversed()],
+])('masks the plain items of a list with @Type() that toJSON() %s', (_, select) => {
+  class Bank {
+    @Type(() => Account) all = ['DE02', 'DE03'].map((iban) => ({ holder: 'Ada', bank: 'First', iban }));
+  }
+  const reply = replyOf(new Bank(), ({ all }) => ({ all: select(all) }));
+  expect(reply).toStrictEqual({ all: select([ACCOUNT, ACCOUNT]) });
+});
+
+class Line {
+  id = 1;
+  name = 'Lamp';
+  @Exclude() total = 500;
+}
+const order = () => ({ id: 1, lines: [new Line()] });
+
+it("keeps a computed total that equals the only line's hidden one", () => {
+  const reply = replyOf(order(), ({ id, lines }) => ({
+    id,
+    total: lines.reduce((sum, { total }) => sum + total, 0),
+  }));
+  expect(reply).toStrictEqual({ id: 1, total: 500 });
+});
+
+it('hides a number that toJSON() copies along with another field of its object', () => {
+  const reply = replyOf(order(), ({ id, lines }) => ({ id, name: lines[0]!.name, total: lines[0]!.total }));
+  expect(reply).toStrictEqual({ id: 1, name: 'Lamp' });
+});
+
+it('keeps a public field that equals one that class-transformer has masked in an envelope', () => {
+  class Invoice {
+    @Transform(({ value }) => `inv_${value}`) id = 7;
+  }
+  const entity = { invoice: new Invoice(), products: [{ id: 7 }] };
+  const reply = replyOf(entity, ({ invoice, products }) => ({
+    data: instanceToPlain({ invoice, products }),
+  }));
+  expect(reply).toStrictEqual({ data: { invoice: { id: 'inv_7' }, products: [{ id: 7 }] } });
+});
+
+it("keeps renamed plain data that equals the entity's field, which class-transformer has masked", () => {
+  class Paying extends Account {
+    @Exclude() payees = [{ iban: 'DE02' }];
+    toJSON() {
+      return { ...(instanceToPlain(this) as object), items: this.payees };
+    }
+  }
+  expect(copy(new Paying())).toStrictEqual({ ...ACCOUNT, items: [{ iban: 'DE02' }] });
+});
