@@ -21,13 +21,22 @@ interface Stage {
   isSettled: boolean;
   /** True if the interceptor unsubscribed before that. */
   isAbandoned: boolean;
+  /** True until the completion, an error, or the unsubscription. */
+  isOpen: boolean;
   error: unknown;
 }
 
 export class InterceptedMessage {
   /** Outermost first. */
   private readonly stages: Stage[] = [];
+  /** The index of the outermost interceptor that has run attempts in parallel. */
+  private forkIndex = Infinity;
+  /** The attempt whose error counts. That's the latest one, unless another has succeeded after its failure. */
   private latest: Attempt | undefined;
+  /** The last error of any attempt. */
+  private error: unknown;
+  /** True once any attempt has had a result. Unlike `hasResult`, a new attempt doesn't reset it. */
+  private hasSucceeded = false;
   private hasResult = false;
   private hasReplied = false;
 
@@ -70,6 +79,8 @@ export class InterceptedMessage {
     if (this.isRunning() || context.stream) return;
     const failed = stages.find(({ error }) => error !== undefined);
     if (failed) context.thrown ??= failed.error;
+    if (!this.hasSucceeded && this.forkIndex < Infinity && context.thrown === undefined)
+      context.thrown = this.error;
     if (stages.some(({ isAbandoned }) => isAbandoned)) this.abandoned();
     // An inner interceptor may yet run the method. A call with a key is rolled back, so that only its repeat changes the state.
     if (hasThrown && context.hasCaller && stages.some(({ isSettled }) => !isSettled)) context.isCutOff = true;
@@ -82,15 +93,23 @@ export class InterceptedMessage {
 
   private watchStage(results: Observable<unknown>, index: number): Observable<unknown> {
     return defer(() => {
-      const stage: Stage = { isSettled: false, isAbandoned: false, error: undefined };
-      this.stages.splice(index, Infinity, stage);
+      const stage: Stage = { isSettled: false, isAbandoned: false, isOpen: true, error: undefined };
+      const [previous] = this.stages.splice(index, Infinity, stage);
+      if (previous?.isOpen) this.forkIndex = Math.min(this.forkIndex, index);
       const settle = (): void => void (stage.isSettled = true);
-      const error = (thrown: unknown): void => {
+      const complete = (): void => {
         settle();
+        stage.isOpen = false;
+      };
+      const error = (thrown: unknown): void => {
+        complete();
         if (!this.isRunning(this.stages.slice(index))) stage.error = thrown ?? null;
       };
-      const unsubscribe = (): void => void (stage.isAbandoned = !stage.isSettled);
-      return results.pipe(tap({ next: settle, complete: settle, error, unsubscribe }));
+      const unsubscribe = (): void => {
+        stage.isAbandoned = !stage.isSettled;
+        stage.isOpen = false;
+      };
+      return results.pipe(tap({ next: settle, complete, error, unsubscribe }));
     });
   }
 
@@ -108,27 +127,32 @@ export class InterceptedMessage {
       );
     attempt.isPending = false;
     if (!items) {
-      this.hasResult = true;
+      this.succeeded(attempt);
       return result;
     }
     // Nothing will subscribe to this Observable.
     if (this.hasReplied && !this.hasResult && this.stages.at(-1)?.isAbandoned) this.abandoned();
-    const succeed = (): void => {
-      this.hasResult = true;
-      if (attempt === this.latest || this.hasReplied || context.thrown === undefined) return;
-      // A parallel attempt has failed, but this one can still provide the reply.
-      context.thrown = undefined;
-      this.stages.length = 0;
-    };
+    const succeed = (): void => this.succeeded(attempt);
     return items.pipe(
       tap({ next: succeed, complete: succeed, error: (error: unknown) => this.failed(error, attempt) }),
     );
   }
 
+  private succeeded(attempt: Attempt): void {
+    const { context, forkIndex } = this;
+    this.hasResult = this.hasSucceeded = true;
+    if (attempt === this.latest || this.hasReplied || context.thrown === undefined) return;
+    // A parallel attempt has failed, but this one can still provide the reply. The outer stages belong to both.
+    this.latest = attempt;
+    context.thrown = undefined;
+    this.stages.splice(forkIndex);
+  }
+
   private failed(error: unknown, attempt: Attempt): unknown {
     attempt.isPending = false;
+    this.error = error ?? null;
     // An attempt that has timed out can fail after its retry has been acknowledged.
-    if (attempt === this.latest) this.context.thrown = error ?? null;
+    if (attempt === this.latest) this.context.thrown = this.error;
     return error;
   }
 }

@@ -11,6 +11,7 @@ import {
 import { Ctx, MessagePattern } from '@nestjs/microservices';
 import {
   catchError,
+  concat,
   firstValueFrom,
   from,
   lastValueFrom,
@@ -19,6 +20,7 @@ import {
   Subject,
   EMPTY,
   first,
+  merge,
   mergeMap,
   NEVER,
   of,
@@ -29,6 +31,7 @@ import {
   timer,
 } from 'rxjs';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import {
   DurableOutbox,
   type SwarmContext,
@@ -55,6 +58,7 @@ const impatient = around((next) => race(next.handle(), timer(0)));
 const timeLimit = around((next) => race(next.handle(), timer(0).pipe(mergeMap(fail))));
 const holding = around(async (next) => of(await lastValueFrom(next.handle())));
 const again = around((next) => next.handle().pipe(retry(1)));
+const firstSuccess = around((next) => from(Promise.any([1, 2].map(() => lastValueFrom(next.handle())))));
 const unchanged = around((next) => next.handle());
 
 /** Starts an account whose deposit returns `results` in turn, and then succeeds. */
@@ -188,9 +192,82 @@ describe('a call', () => {
     expect(await account.call('deposit')).toBe('done');
   });
 
-  it('keeps its changes if a parallel attempt fails first', async () => {
-    const hedge = around((next) => from(Promise.any([1, 2].map(() => lastValueFrom(next.handle())))));
-    const { account } = await start(UseInterceptors(hedge), [() => from(nextTick('done')), fail]);
+  it.each([
+    ['Observable', () => from(nextTick('done'))],
+    ['promise', () => nextTick('done')],
+  ])('keeps its changes if a parallel attempt fails before its %s succeeds', async (_, result) => {
+    const { account } = await start(UseInterceptors(fallback, unchanged, firstSuccess, unchanged), [
+      result,
+      fail,
+    ]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
+  });
+
+  it.each([
+    [
+      'the commit fails after parallel attempts',
+      [fallback, around((next) => next.handle().pipe(mergeMap(fail))), firstSuccess],
+      [() => from(nextTick('done')), fail],
+    ],
+    [
+      'its remaining parallel attempt fails after a value',
+      [
+        around((next) =>
+          from(Promise.any([1, 2].map(() => lastValueFrom(next.handle()))).catch(() => 'sorry')),
+        ),
+      ],
+      [() => concat(from(nextTick(1)), fail()), fail],
+    ],
+    [
+      'one parallel attempt fails, and the other has no result',
+      [around((next) => merge(next.handle(), next.handle()).pipe(catchError(() => of('sorry'))))],
+      [() => nextTick().then(() => Promise.reject(down)), () => NEVER],
+    ],
+  ])('is rolled back if %s', async (_, interceptors, results) => {
+    const { account } = await start(UseInterceptors(...interceptors), results);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['sorry', []]);
+  });
+
+  it('is rolled back if its retry fails, although the abandoned attempt then succeeds', async () => {
+    const late = promiseWithResolvers<string>();
+    const retrying = around((next) =>
+      race(next.handle(), timer(0).pipe(mergeMap(fail))).pipe(
+        retry(1),
+        catchError(() => (late.resolve('done'), nextTick('sorry'))),
+      ),
+    );
+    const { account } = await start(UseInterceptors(retrying), [() => late.promise, fail]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['sorry', []]);
+  });
+
+  it.each([1, 2])(
+    'keeps its changes if parallel attempt %i provides the reply while the other hangs',
+    async (winner) => {
+      const { account } = await start(
+        UseInterceptors(fallback, firstSuccess),
+        [1, 2].map((run) => () => (run === winner ? nextTick('done') : NEVER)),
+      );
+      expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
+    },
+  );
+
+  it('keeps its changes if one of three parallel attempts succeeds before the last one hangs', async () => {
+    const hedge = around((next) => from(Promise.any([1, 2, 3].map(() => lastValueFrom(next.handle())))));
+    const { account } = await start(UseInterceptors(hedge), [() => 'done', fail, () => NEVER]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2, 3]]);
+  });
+
+  it('keeps its changes if a parallel attempt starts and fails between two of its values', async () => {
+    const rest = new Subject<string>();
+    const hedge = around(async (next) => {
+      const reply = lastValueFrom(next.handle());
+      await nextTick();
+      await expect(lastValueFrom(next.handle())).rejects.toBe(down);
+      rest.next('done');
+      rest.complete();
+      return from(reply);
+    });
+    const { account } = await start(UseInterceptors(hedge), [() => rest.pipe(startWith('half')), fail]);
     expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
   });
 
