@@ -1,6 +1,8 @@
 import type { Server } from 'node:http';
 import { performance } from 'node:perf_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
 import {
+  type BeforeApplicationShutdown,
   Inject,
   Injectable,
   Logger,
@@ -24,10 +26,14 @@ import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
 const CLOCK_CHECK_MS = 1_000;
+/** How long a shutdown waits for the frames that are held after a pause. Their casts have expired by then. */
+const HELD_FRAMES_MS = 5_000;
 
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
-export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationShutdown {
+export class GatewayLifecycle
+  implements OnApplicationBootstrap, BeforeApplicationShutdown, OnApplicationShutdown
+{
   readonly access: ClientAccess;
   readonly refreshes: Refreshes;
   readonly missed: MissedRefreshes;
@@ -103,6 +109,12 @@ export class GatewayLifecycle implements OnApplicationBootstrap, OnApplicationSh
         () => monitor.vitals().carrier!.isPaused,
         () => this.server?.sendAway(),
       );
+  }
+
+  /** Closing a connection discards its held frames, and a client doesn't resend casts. */
+  async beforeApplicationShutdown(): Promise<void> {
+    const catchingUp = this.server?.meter.connections ? this.missed.catchingUp : undefined;
+    if (catchingUp) await Promise.race([catchingUp, delay(HELD_FRAMES_MS, undefined, { ref: false })]);
   }
 
   onApplicationShutdown(): void {

@@ -1,4 +1,5 @@
 // A gateway resumes from a pause, during which its peer has revoked Ann's ticket without it.
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
 import { SwarmCluster } from '../../../lib/index.js';
@@ -31,7 +32,7 @@ async function resumeWith(id: string, { isLeft = false } = {}) {
   );
   raw.start('cast', 'say', 'late');
   await site.room.call('say', 'secret');
-  return { raw, answer, lines: async () => String(await site.room.call('recent')) };
+  return { site, peer, raw, answer, lines: async () => String(await site.room.call('recent')) };
 }
 
 it('neither serves a revoked ticket nor sends its client newer data', async () => {
@@ -60,6 +61,19 @@ it('delivers the casts of a page that has been left in the meantime', async () =
   await raw.closed;
   answer();
   await eventually(async () => expect(await lines()).toContain('early'));
+});
+
+it.each([
+  ['ben', true],
+  ['ann', false],
+])('checks the held casts of %s before it shuts down', async (id, isDelivered) => {
+  const { site, peer, answer } = await resumeWith(id);
+  const closing = site.close();
+  await site.app.get(KernelHolder).kernel.handOff();
+  await nextTick();
+  answer();
+  await closing;
+  expect(String(await peer.room.call('recent')).includes('early')).toBe(isDelivered);
 });
 
 it("doesn't hold back replies on a node that had no peers", async () => {
