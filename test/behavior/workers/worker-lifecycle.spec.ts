@@ -1,7 +1,8 @@
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { type CanActivate, type Type, UseGuards } from '@nestjs/common';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { firstValueFrom, lastValueFrom, Subject } from 'rxjs';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type DieReason,
   OnHandoff,
@@ -14,6 +15,7 @@ import {
   SwarmState,
   SwarmWorker,
 } from '../../../lib/index.js';
+import { SwarmNodeLifecycle } from '../../../lib/nest/module/node-lifecycle.js';
 import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
 
@@ -158,3 +160,37 @@ describe('a schema change', () => {
     await expect(createTestWorker(Invalid)).rejects.toThrow(problem);
   });
 });
+
+it.each([false, true])(
+  "doesn't stall a restart whose die hook unregisters the worker, with inbox: %s",
+  async (inbox) => {
+    const results: boolean[] = [];
+    @SwarmWorker({ inbox })
+    class Session {
+      @SwarmState() private visits = 0;
+      constructor(private readonly swarm: SwarmRegistry) {}
+
+      @MessagePattern('visit')
+      visit() {
+        return ++this.visits;
+      }
+
+      @OnHandoff('die')
+      async die(reason: DieReason) {
+        // The restart begins in the meantime.
+        await nextTick();
+        await nextTick();
+        const result = await this.swarm.unregister('session');
+        if (reason === 'failed') results.push(result);
+      }
+    }
+    const { cluster, registry } = await start(Session);
+    await registry.ref('session', Session).call('visit');
+    const errors = vi.spyOn(cluster.app(0).get(SwarmNodeLifecycle).logger, 'error');
+    await registry.restart('session');
+    await eventually(async () =>
+      expect([results, await registry.locate('session')]).toEqual([[true], undefined]),
+    );
+    expect(errors.mock.calls).toEqual([]);
+  },
+);
