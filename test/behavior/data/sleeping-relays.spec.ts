@@ -1,5 +1,5 @@
 import { MessagePattern } from '@nestjs/microservices';
-import { expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import {
   OnHandoff,
@@ -10,6 +10,7 @@ import {
   SwarmRegistry,
   SwarmState,
   SwarmWorker,
+  type WorkerContext,
 } from '../../../lib/index.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
 import { memoryStore } from '../../support/all-stores.js';
@@ -136,4 +137,45 @@ it("doesn't serve a read that is behind the worker's expiry", async () => {
   const read = device.call('read').catch((error: Error) => error.name);
   await release();
   expect([await read, await host.locate('d')]).toEqual(['WorkerNotFoundError', undefined]);
+});
+
+describe.each([1, 3])('a worker that casts to itself when it starts, on %i node(s)', (nodes) => {
+  it.each(['refresh', 'peek'] as const)('expires despite its %s', async (pattern) => {
+    @SwarmWorker({ inbox: true, idleMs: MINUTE, expireAfterMs: DAY })
+    class Cart {
+      @SwarmState() items = 0;
+      constructor(private readonly swarm: SwarmRegistry) {}
+      onWorkerStart({ name }: WorkerContext) {
+        this.swarm.ref(name, Cart).cast(pattern);
+      }
+      @MessagePattern('refresh') refresh() {
+        this.items++;
+      }
+      @ReadOnly() @MessagePattern('peek') peek() {}
+    }
+    const store = memoryStore();
+    const cluster = await SwarmTestCluster.create({
+      nodes,
+      module: (swarm) => ({
+        module: class {},
+        imports: [SwarmModule.forRoot({ ...swarm, store })],
+        providers: [Cart],
+      }),
+    });
+    onTestFinished(() => cluster.close());
+    const swarm = cluster.app(0).get(SwarmRegistry);
+    const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+    for (const name of names) await swarm.ref(name, Cart).call('refresh');
+    await cluster.advance(1.5 * DAY, { timeoutMs: 20_000 });
+    expect((await Promise.all(names.map((name) => swarm.locate(name)))).filter(Boolean)).toEqual([]);
+  });
+});
+
+it("handles another sender's cast that arrives during the worker's expiry", async () => {
+  const { host, Device, hooks, hold } = await startDevice();
+  const release = await hold('onStart', 1.5 * DAY);
+  hooks.onStart = () => undefined;
+  host.ref('d', Device).cast('ping');
+  await release();
+  expect(await host.existing('d', Device).call('read')).toBe(1);
 });

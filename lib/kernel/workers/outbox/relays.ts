@@ -14,6 +14,7 @@ import {
   WITHDRAW,
   type Withdrawal,
 } from '../../../protocol/relay-messages.js';
+import { NotHandledError } from '../api/not-handled.error.js';
 import type { RelayBacklog, RelayDefinitions } from '../api/relay-definitions.interface.js';
 import type { Mailbox } from '../mailbox/mailbox.js';
 import type { Message, RunHandler } from '../mailbox/message.js';
@@ -38,8 +39,9 @@ export class Relays {
   private arrivals = 0;
   private held: HeldMessages | undefined;
   private waiters: ProjectionWaiters | undefined;
-  /** True once this activation has had one of the application's messages. */
+  /** True once this activation has had one of the application's messages, other than the casts of its own start. */
   private isUsed = false;
+  private hasExpired = false;
 
   constructor(
     private readonly parts: RelayParts,
@@ -150,7 +152,7 @@ export class Relays {
 
   /** Called for each of the application's messages. Returns true if the worker is ending, and must not handle it. */
   holds(message: Message): boolean {
-    this.isUsed = true;
+    this.isUsed ||= !message.isFromOwnStart;
     if (!this.ending.isCertain) return false;
     const { owner } = this.parts;
     const cycle = message.chain.length > 0 && this.outbox?.callWaits(message.chain);
@@ -175,11 +177,18 @@ export class Relays {
 
   /** Returns the messages to pass on to the next activation, including those from the worker's mailbox. */
   takeMessages(queued: Message[]): Message[] {
-    return [
+    const messages = [
       ...(this.waiters?.calls.keys() ?? []),
       ...(this.held?.mailbox.close() ?? []),
       ...(this.deliveries?.close(queued) ?? queued),
     ];
+    if (!this.hasExpired) return messages;
+    // Only the expiry has caused these casts, which would create a successor that does the same.
+    const { name, hosted } = this.parts.owner;
+    const { runtime, services } = hosted.parts;
+    for (const cast of messages.filter(({ isFromOwnStart }) => isFromOwnStart))
+      runtime.defer(() => cast.reply(new NotHandledError(services.node, `"${name}" has expired`)));
+    return messages.filter(({ isFromOwnStart }) => !isFromOwnStart);
   }
 
   private get deliveryQueue(): DeliveryQueue {
@@ -191,6 +200,7 @@ export class Relays {
   private expire(revision: number): boolean {
     if (this.isUsed || this.parts.state.durable!.foundRevision !== revision) return false;
     this.ending.request('unregistered', true);
+    this.hasExpired = true;
     return true;
   }
 
