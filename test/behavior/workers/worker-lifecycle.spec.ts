@@ -6,11 +6,13 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type DieReason,
   OnHandoff,
+  Presence,
   ReadOnly,
   SwarmContext,
   SwarmFeed,
   SwarmGroups,
   SwarmModule,
+  SwarmPresence,
   SwarmRegistry,
   SwarmState,
   SwarmWorker,
@@ -194,3 +196,43 @@ it.each([false, true])(
     expect(errors.mock.calls).toEqual([]);
   },
 );
+
+it('warns once about each hook that returns an Observable, without subscribing', async () => {
+  const request = new Subject<void>();
+  @SwarmWorker()
+  class Room extends Subject<void> {
+    @SwarmPresence() readonly members = new Presence<number, string>();
+
+    onWorkerStart() {
+      return request;
+    }
+
+    onMemberJoin() {
+      return request;
+    }
+
+    @OnHandoff('die')
+    async die() {
+      return request;
+    }
+
+    @MessagePattern('size')
+    size() {
+      return this.members.size;
+    }
+  }
+  const { cluster, registry } = await start(Room);
+  const warnings = vi.spyOn(cluster.app(0).get(SwarmNodeLifecycle).logger, 'warn');
+  for (const name of ['a', 'b']) {
+    const room = registry.ref(name, Room);
+    room.enter('ann', 1);
+    await eventually(async () => expect(await room.call('size')).toBe(1));
+    await registry.unregister(name);
+  }
+  expect(warnings.mock.calls.map(([line]) => /^Room: (.+) returned an Observable/.exec(line)?.[1])).toEqual([
+    'onWorkerStart',
+    'onMemberJoin',
+    "@OnHandoff('die')",
+  ]);
+  expect(request.observed).toBe(false);
+});

@@ -7,6 +7,7 @@ import type { Member } from '../../../common/presence/member-list.js';
 import { MAX_PRESENCE_BYTES } from '../../../common/presence/presence-limits.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { SavedMember, SavedMembers } from '../collections/saved-members.js';
+import { checkedHookResult } from '../handlers/hook-result.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { Message, type RunHandler, type Turn } from '../mailbox/message.js';
 
@@ -138,7 +139,7 @@ export class MemberTurns implements Turn {
     const method = this.owner.hosted.definition[pattern];
     if (!method || this.rollbacksOf(id) >= MAX_ROLLBACKS) return undefined;
     const invoke: HandlerEntry['invoke'] = (instance, _, context) =>
-      method(instance, this.apply(id), context);
+      checkedHookResult(this.owner.hosted, pattern, method(instance, this.apply(id), context));
     return { message: this.messageFor(pattern), handler: { accepts: 'event', invoke } };
   }
 
