@@ -32,8 +32,6 @@ import { strandedMessagesError } from '../workers/stranded-messages.js';
 const REPLICATED_WITHIN_MS = 250;
 /** The maximum time that a stopping worker waits for its final state to reach the store. */
 const SAVED_WITHIN_MS = 5_000;
-/** The delay before a failed worker's backlog wakes it. Without it, a worker that casts to itself could restart in a busy loop. */
-const BACKLOG_WAKE_MS = 1_000;
 
 /** Whether a request has ended a registration. It's `unknown` if the reply to one of its attempts was lost. */
 export type EndResult = boolean | 'unknown';
@@ -205,8 +203,12 @@ export class WorkerStops {
     const isStale = cause === 'elsewhere' || staysStored;
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
     if (isReplaced) host.abandonHandlers(row.name);
-    let { completion } = stopped;
-    if (staysStored) completion = this.holdBacklog(row, stopped);
+    // Its own backlog would wake a failed worker immediately, which defeats the restart limit.
+    if (staysStored)
+      rejectMessages(
+        stopped.waiting,
+        () => new NotHandledError(row.node, `"${row.name}" has failed too often`),
+      );
     else if (!this.hasSuccessor(row))
       rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
     else if (stopped.waiting.length > 0) reroute(row.name, stopped.waiting);
@@ -220,29 +222,7 @@ export class WorkerStops {
       rows.transition(row, 'delete');
       return commit().then(committed);
     };
-    return completion ? completion.then(finish) : finish();
-  }
-
-  /**
-   * Rejects the backlog of a stored worker that has failed too often, except for the messages that their senders would
-   * use to start it again: those through `ref()`, and calls that are retried. Returns what the row's removal must wait for,
-   * because those messages then wake the worker.
-   */
-  private holdBacklog(
-    { name, node }: Row,
-    { waiting, completion }: StoppedWorker,
-  ): Promise<void> | undefined {
-    const { runtime, reroute } = this.parts;
-    const mayStart = ({ mayCreate, sentFor, attempt }: Message): boolean =>
-      mayCreate || sentFor !== undefined || attempt !== undefined;
-    const held = waiting.filter(mayStart);
-    rejectMessages(
-      waiting.filter((message) => !mayStart(message)),
-      () => new NotHandledError(node, `"${name}" has failed too often`),
-    );
-    if (held.length === 0) return completion;
-    reroute(name, held);
-    return new Promise((resolve) => void runtime.after(BACKLOG_WAKE_MS, () => resolve(completion)));
+    return stopped.completion ? stopped.completion.then(finish) : finish();
   }
 
   /**

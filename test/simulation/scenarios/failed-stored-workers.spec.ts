@@ -1,8 +1,7 @@
 // A stored worker that exceeds its restart limit stays in the store, so nobody may take it for deleted.
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
-import type { SimulatedNode } from '../harness/simulated-swarm.js';
+import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 const supervision = { restart: 'transient', maxRestarts: 0, withinMs: 60_000 } as const;
 
@@ -91,66 +90,4 @@ it("refuses the queued messages, so that a backlog can't keep restarting the wor
   await swarm.advance(10_000);
   expect([starts, await queued]).toEqual([1, 'ERR_SWARM_NODE_UNAVAILABLE']);
   expect(events).toContain('message-dropped');
-});
-
-describe('the queued messages through ref()', () => {
-  const starter = { missing: { type: 'Notebook', args: undefined } };
-
-  /** Starts a worker that fails 100 ms into the message "fail". */
-  async function breaking(more: Partial<WorkerDefinition> = {}) {
-    const notebook = await startNotebook({
-      isStored: true,
-      supervision,
-      handler: (pattern) => ({
-        accepts: 'message',
-        async invoke(instance, note, { worker }) {
-          const { notes } = instance as { notes: unknown[] };
-          if (pattern === 'add') notes.push(note);
-          if (pattern !== 'fail') return notes.join();
-          await new Promise<void>((resolve) => notebook.host.runtime.after(100, resolve));
-          return worker.fail(new Error('broken'));
-        },
-      }),
-      ...more,
-    });
-    const add = ({ kernel }: SimulatedNode, data: string, idempotencyKey?: string) =>
-      outcomeOf(
-        kernel.call(NAME, { pattern: 'add', data, timeoutMs: 5_000, chain: [], starter, idempotencyKey }),
-      );
-    return { ...notebook, add };
-  }
-
-  it('wake the worker, and stay ahead of later ones', async () => {
-    const { swarm, host, add } = await breaking();
-    host.kernel.cast(NAME, { pattern: 'fail', data: undefined, starter });
-    for (const data of ['a', 'b']) host.kernel.cast(NAME, { pattern: 'add', data, starter });
-    await swarm.advance(200);
-    expect(await swarm.settle(add(host, 'c'))).toBe('first,a,b,c');
-  });
-
-  it.each([undefined, 'key'])("include another node's calls, in order, with the key %s", async (key) => {
-    const { swarm, third, send, add } = await breaking();
-    void send('fail');
-    const replies = Promise.all([add(third, 'a', key), add(third, 'b')]);
-    expect(await swarm.settle(replies)).toEqual(['first,a', 'first,a,b']);
-  });
-
-  it("don't restart a worker that keeps failing more than once a second", async () => {
-    let starts = 0;
-    const { swarm, host } = await breaking({ start: () => void starts++ });
-    for (let count = 0; count < 100; count++)
-      host.kernel.cast(NAME, { pattern: 'fail', data: undefined, starter });
-    await swarm.advance(10_000);
-    expect(starts).toBeGreaterThan(5);
-    expect(starts).toBeLessThanOrEqual(11);
-  });
-
-  it('follow the worker if its node shuts down', async () => {
-    const { swarm, host, third, send, add } = await breaking();
-    void send('fail');
-    const reply = add(third, 'a');
-    await swarm.advance(200);
-    await swarm.settle(host.kernel.stop());
-    expect(await swarm.settle(reply)).toBe('first,a');
-  });
 });
