@@ -237,6 +237,25 @@ describe('an outbox', () => {
     }),
   );
 
+  it('keeps up with a receiver that is busy with slow calls', () =>
+    withBank(async (bank, world) => {
+      let delivered = 0;
+      bank.onCredit = (cents, node) => {
+        if (cents > 0) delivered++;
+        return node.sleep(cents > 0 ? 5 : 100);
+      };
+      const load = { isOn: true };
+      const callers = upTo(20).map(async () => {
+        while (load.isOn) await bank.call('hub', 'credit', 0);
+      });
+      await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', upTo(5)])));
+      await world.sleep(10_000);
+      const deliveredUnderLoad = delivered;
+      load.isOn = false;
+      await Promise.all(callers);
+      expect(deliveredUnderLoad).toBe(100);
+    }));
+
   it('keeps up with a receiver that is busy with its reminders', () =>
     withBank(async (bank, world) => {
       let delivered = 0;
