@@ -7,8 +7,10 @@ import { type Overload, overloadError } from '../mailbox/overload.js';
 
 /** How long deliveries follow each other before the waiting callers are served. One per turn couldn't keep up with those. */
 const TURN_MS = 50;
-/** A turn lasts at least this share of the wait before it, or long rounds of calls would starve the deliveries. */
+/** A turn grows to this share of the wait before it, or long rounds of calls would starve the deliveries. */
 const TURN_SHARE = 0.25;
+/** A call that arrives during a turn waits for its end. */
+const MAX_TURN_MS = 250;
 /** More waiting deliveries than this are a backlog. */
 const BACKLOG_SIZE = 3;
 /** So is a wait of this share of a call's timeout. */
@@ -43,7 +45,7 @@ export class DeliveryQueue implements MailboxOwner {
   run(message: Message, receive: () => Promise<void> | void): Promise<void> | void {
     const now = this.owner.hosted.parts.runtime.now();
     if (this.turnEnd <= message.since)
-      this.turnEnd = now + Math.max(TURN_MS, TURN_SHARE * (now - message.since));
+      this.turnEnd = now + Math.min(Math.max(TURN_MS, TURN_SHARE * (now - message.since)), MAX_TURN_MS);
     // The wait for earlier messages doesn't count toward a turn.
     else if (this.ahead > 0) this.turnEnd += now - message.since;
     const work = receive();
