@@ -102,7 +102,7 @@ export class Mail {
 
       @MessagePattern('letter')
       async letter(letter: Letter): Promise<void> {
-        this.desk.opened++;
+        if (!node.awaitsFormerHost(this.worker.name)) this.desk.opened++;
         await open(letter.id);
         this.received.push(letter.id);
         this.pass(letter);

@@ -5,7 +5,7 @@ import type { Node, World } from './world.js';
 /** One activation of an office. */
 export interface Desk {
   readonly node: Node;
-  /** The number of letters that it has opened. */
+  /** The number of letters that it has opened, except while its node's calls had to wait for the office's former host. */
   opened: number;
 }
 
