@@ -256,6 +256,19 @@ describe('an outbox', () => {
       expect(deliveredUnderLoad).toBe(100);
     }));
 
+  it('keeps a backlog ahead of later casts', () =>
+    withBank(async (bank, world) => {
+      await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', [0]])));
+      await world.sleep(5_000);
+      const handled: number[] = [];
+      bank.onCredit = (cents, node) => (handled.push(cents), node.sleep(15));
+      await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', upTo(5)])));
+      await world.sleep(50);
+      for (const _ of upTo(500)) bank.swarm.cast('hub', 'credit', 0);
+      await world.sleep(15_000);
+      expect([handled.length, handled.indexOf(0)]).toEqual([600, 100]);
+    }));
+
   it('keeps up with a receiver that is busy with its reminders', () =>
     withBank(async (bank, world) => {
       let delivered = 0;

@@ -1,5 +1,5 @@
 // A delivery can wait, and a caller can't. So deliveries have a queue of their own, and only one of them is in the
-// worker's mailbox at a time. It keeps its place in the order of arrival, but later messages can overtake a backlog.
+// worker's mailbox at a time. It keeps its place in the order of arrival, but later calls can overtake a backlog.
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Message } from '../mailbox/message.js';
@@ -101,14 +101,15 @@ export class DeliveryQueue implements MailboxOwner {
   private placeOf(delivery: Message, now: number): number {
     const { mailbox } = this.owner;
     const isInTurn = now < this.turnEnd;
-    if (!isInTurn && this.isBacklog(delivery, now)) return mailbox.size;
     let place = 0;
     for (let at = 0; at < mailbox.size; at++) {
       const { arrival = 0, turn } = mailbox.peek(at)!;
       if (arrival > delivery.arrival!) break;
       if (!turn || !isInTurn) place = at + 1;
     }
-    return place;
+    if (isInTurn || !this.isBacklog(delivery, now)) return place;
+    // Casts have no timeout, so they only go first if a call is behind them.
+    return Math.max(place, mailbox.waitingMessages.findLastIndex(({ kind }) => kind === 'call') + 1);
   }
 
   private isBacklog(delivery: Message, now: number): boolean {
