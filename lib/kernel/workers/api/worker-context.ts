@@ -141,7 +141,8 @@ export abstract class WorkerContext<W = unknown> {
    * Call it last. The handler is no longer rolled back or retried, `fail()` does nothing, and without a store, `save()`
    * throws.
    *
-   * Never throws, and does nothing if this activation has already stopped, or in a step whose task was canceled.
+   * Never throws, and does nothing if this activation has already stopped, or in a step that was interrupted or
+   * whose task is ending early.
    */
   abstract stop(): void;
 }

@@ -50,7 +50,7 @@ export interface CallingStep {
   readonly standing: 'current' | 'unknown' | 'replaced';
   /** Monotonic time of the attempt's start. */
   readonly startedAt: number;
-  /** True if the task has failed or was aborted, and only lets this attempt finish. False for a compensation. */
+  /** True if the attempt's signal is aborted, or its task is ending early, and only lets it finish. */
   readonly isAbandoned: boolean;
 }
 

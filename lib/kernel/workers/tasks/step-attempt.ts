@@ -26,7 +26,7 @@ export class StepAttempt implements CallingStep {
   }
 
   get isAbandoned(): boolean {
-    return this.taskRun.isStopping;
+    return this.controller.signal.aborted || this.taskRun.isStopping;
   }
 
   get standing(): CallingStep['standing'] {
