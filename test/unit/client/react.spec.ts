@@ -1,4 +1,14 @@
-import { act, Activity, createElement, StrictMode, useEffect, useLayoutEffect, useState } from 'react';
+import {
+  act,
+  Activity,
+  createElement,
+  startTransition,
+  StrictMode,
+  use,
+  useEffect,
+  useLayoutEffect,
+  useState,
+} from 'react';
 import { create, type ReactTestRenderer } from 'react-test-renderer';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { useFeed, useLive, useSeat, useStatus } from '../../../lib/client/react.js';
@@ -168,6 +178,25 @@ describe("the next user's seat", () => {
       client.close();
     });
     expect(await entered()).toEqual([['enter', "Ben's name"]]);
+  });
+
+  it('has the initial data of a deferred render if an effect calls close()', async () => {
+    const { client, room, route, accept } = fakeGateway();
+    let load!: (name: string) => void;
+    const ben = new Promise<string>((resolve) => (load = resolve));
+    const { results } = await render(() => {
+      const [next, setNext] = useState<Promise<string>>();
+      const name = next ? use(next) : "Ann's name";
+      useSeat(room, name);
+      useEffect(() => client.close(), [name]);
+      return setNext;
+    });
+    await act(accept);
+    route.mockResolvedValue(reply(201, { ticket: 'ben.1' }));
+    await act(async () => startTransition(() => results.at(-1)!(ben)));
+    await act(async () => load("Ben's name"));
+    const { sent } = await act(accept);
+    expect(sent.slice(1).map((frame) => [frame[0], frame[4]])).toEqual([['enter', "Ben's name"]]);
   });
 });
 
