@@ -9,35 +9,38 @@ import type { MessageContext } from '../../kernel/workers/handlers/message-conte
 import { itemsOf } from './handler-items.js';
 import { untilCallerGone } from './handler-reply.js';
 
-/** One run of the method. */
-interface Attempt {
-  /** True until the method's promise has settled. */
-  isPending: boolean;
+/** One attempt of the method, or one subscription of an interceptor to `next.handle()`, which is called a stage. */
+interface Run {
+  /**
+   * An attempt is `pending` until its promise has settled. One value is a success, because many interceptors use
+   * `firstValueFrom()`. A stage is `abandoned` if its interceptor unsubscribes while it's `waiting` for that value.
+   */
+  state: 'pending' | 'waiting' | 'succeeded' | 'failed' | 'abandoned';
+  /** True until a stage's completion, error, or unsubscription. */
+  isOpen?: boolean;
+  error?: unknown;
 }
 
-/** An interceptor's latest subscription to `next.handle()`. */
-interface Stage {
-  /** True after a value, the completion, or an error. One value is enough, because many interceptors use `firstValueFrom()`. */
-  isSettled: boolean;
-  /** True if the interceptor unsubscribed before that. */
-  isAbandoned: boolean;
-  /** True until the completion, an error, or the unsubscription. */
-  isOpen: boolean;
-  error: unknown;
+const hasSucceeded = ({ state }: Run): boolean => state === 'succeeded';
+const isUnsettled = ({ state }: Run): boolean => state === 'waiting' || state === 'abandoned';
+const hasError = ({ error }: Run): boolean => error !== undefined;
+
+/** Returns the one of several parallel runs whose outcome counts. A success may have provided the reply, so it wins. */
+function decisive(runs: readonly Run[]): Run | undefined {
+  return (
+    runs.find(hasSucceeded) ??
+    runs.find(({ state }) => state === 'pending') ??
+    runs.findLast(hasError) ??
+    runs.at(-1)
+  );
 }
 
 export class InterceptedMessage {
-  /** Outermost first. */
-  private readonly stages: Stage[] = [];
+  /** The stages of each interceptor, outermost first. A retry replaces the earlier ones, and a parallel attempt joins them. */
+  private readonly levels: Run[][] = [];
+  private attempts: Run[] = [];
   /** The index of the outermost interceptor that has run attempts in parallel. */
   private forkIndex = Infinity;
-  /** The attempt whose error counts. That's the latest one, unless another has succeeded after its failure. */
-  private latest: Attempt | undefined;
-  /** The last error of any attempt. */
-  private error: unknown;
-  /** True once any attempt has had a result. Unlike `hasResult`, a new attempt doesn't reset it. */
-  private hasSucceeded = false;
-  private hasResult = false;
   private hasReplied = false;
 
   constructor(
@@ -45,9 +48,14 @@ export class InterceptedMessage {
     private readonly context: MessageContext,
   ) {}
 
+  private get stages(): Run[] {
+    return this.levels.flatMap((runs) => decisive(runs) ?? []);
+  }
+
   /** True if work continues that no timeout can stop: the method's promise, or what the stages do with its result, such as a commit. */
   isRunning(stages = this.stages): boolean {
-    return this.hasResult ? stages.some(({ isSettled }) => !isSettled) : this.latest?.isPending === true;
+    const state = decisive(this.attempts)?.state;
+    return state === 'succeeded' ? stages.some(isUnsettled) : state === 'pending';
   }
 
   /** Wraps the interceptors, outermost first, to see what each one gets from `next.handle()`. */
@@ -60,10 +68,9 @@ export class InterceptedMessage {
 
   /** Returns the method's result. An Observable is cut off when the caller is gone, and a streaming generator becomes an Observable. */
   runMethod(method: () => unknown): unknown {
-    const { context } = this;
-    const attempt = (this.latest = { isPending: true });
-    this.hasResult = false;
-    if (context.thrown !== undefined && !this.hasReplied) context.thrown = undefined;
+    const attempt: Run = { state: 'pending' };
+    if (this.forkIndex < Infinity || this.hasReplied) this.attempts.push(attempt);
+    else this.attempts = [attempt];
     try {
       return this.watchResult(method(), attempt);
     } catch (error) {
@@ -75,15 +82,20 @@ export class InterceptedMessage {
   end(hasThrown: boolean): void {
     const { context, stages } = this;
     this.hasReplied = true;
+    this.noteFailure();
     // A timeout is a usual way to end a stream.
-    if (this.isRunning() || context.stream) return;
-    const failed = stages.find(({ error }) => error !== undefined);
+    if (this.isRunning(stages) || context.stream) return;
+    const failed = stages.find(hasError);
     if (failed) context.thrown ??= failed.error;
-    if (!this.hasSucceeded && this.forkIndex < Infinity && context.thrown === undefined)
-      context.thrown = this.error;
-    if (stages.some(({ isAbandoned }) => isAbandoned)) this.abandoned();
+    if (stages.some(({ state }) => state === 'abandoned')) this.abandoned();
     // An inner interceptor may yet run the method. A call with a key is rolled back, so that only its repeat changes the state.
-    if (hasThrown && context.hasCaller && stages.some(({ isSettled }) => !isSettled)) context.isCutOff = true;
+    if (hasThrown && context.hasCaller && stages.some(isUnsettled)) context.isCutOff = true;
+  }
+
+  /** Until the reply, another attempt can make up for an error. */
+  private noteFailure(): void {
+    const error = decisive(this.attempts)?.error;
+    if (this.hasReplied && error !== undefined) this.context.thrown ??= error;
   }
 
   private abandoned(): void {
@@ -92,28 +104,33 @@ export class InterceptedMessage {
   }
 
   private watchStage(results: Observable<unknown>, index: number): Observable<unknown> {
+    const { levels } = this;
     return defer(() => {
-      const stage: Stage = { isSettled: false, isAbandoned: false, isOpen: true, error: undefined };
-      const [previous] = this.stages.splice(index, Infinity, stage);
-      if (previous?.isOpen) this.forkIndex = Math.min(this.forkIndex, index);
-      const settle = (): void => void (stage.isSettled = true);
+      const stage: Run = { state: 'waiting', isOpen: true };
+      // An interceptor that has already passed on a result isn't retrying.
+      if (levels[index]?.some(({ isOpen }) => isOpen) || levels[index - 1]?.some(hasSucceeded))
+        this.forkIndex = Math.min(this.forkIndex, index);
+      if (index < this.forkIndex) levels.splice(index);
+      (levels[index] ??= []).push(stage);
+      const succeed = (): void => void (stage.state = 'succeeded');
       const complete = (): void => {
-        settle();
         stage.isOpen = false;
+        succeed();
       };
       const error = (thrown: unknown): void => {
-        complete();
+        stage.isOpen = false;
+        stage.state = 'failed';
         if (!this.isRunning(this.stages.slice(index))) stage.error = thrown ?? null;
       };
       const unsubscribe = (): void => {
-        stage.isAbandoned = !stage.isSettled;
         stage.isOpen = false;
+        if (stage.state === 'waiting') stage.state = 'abandoned';
       };
-      return results.pipe(tap({ next: settle, complete, error, unsubscribe }));
+      return results.pipe(tap({ next: succeed, complete, error, unsubscribe }));
     });
   }
 
-  private watchResult(result: unknown, attempt: Attempt): unknown {
+  private watchResult(result: unknown, attempt: Run): unknown {
     const { context } = this;
     const items =
       (context.stream && itemsOf(result, context, context.stream)) ??
@@ -125,34 +142,22 @@ export class InterceptedMessage {
           throw this.failed(error, attempt);
         },
       );
-    attempt.isPending = false;
-    if (!items) {
-      this.succeeded(attempt);
-      return result;
-    }
+    attempt.state = items ? 'waiting' : 'succeeded';
+    this.noteFailure();
+    if (!items) return result;
     // Nothing will subscribe to this Observable.
-    if (this.hasReplied && !this.hasResult && this.stages.at(-1)?.isAbandoned) this.abandoned();
-    const succeed = (): void => this.succeeded(attempt);
+    if (this.hasReplied && !this.attempts.some(hasSucceeded) && this.stages.at(-1)?.state === 'abandoned')
+      this.abandoned();
+    const succeed = (): void => void (attempt.state = 'succeeded');
     return items.pipe(
       tap({ next: succeed, complete: succeed, error: (error: unknown) => this.failed(error, attempt) }),
     );
   }
 
-  private succeeded(attempt: Attempt): void {
-    const { context, forkIndex } = this;
-    this.hasResult = this.hasSucceeded = true;
-    if (attempt === this.latest || this.hasReplied || context.thrown === undefined) return;
-    // A parallel attempt has failed, but this one can still provide the reply. The outer stages belong to both.
-    this.latest = attempt;
-    context.thrown = undefined;
-    this.stages.splice(forkIndex);
-  }
-
-  private failed(error: unknown, attempt: Attempt): unknown {
-    attempt.isPending = false;
-    this.error = error ?? null;
-    // An attempt that has timed out can fail after its retry has been acknowledged.
-    if (attempt === this.latest) this.context.thrown = this.error;
+  private failed(error: unknown, attempt: Run): unknown {
+    attempt.state = 'failed';
+    attempt.error = error ?? null;
+    this.noteFailure();
     return error;
   }
 }

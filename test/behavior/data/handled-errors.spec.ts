@@ -12,6 +12,7 @@ import { Ctx, MessagePattern } from '@nestjs/microservices';
 import {
   catchError,
   concat,
+  delayWhen,
   firstValueFrom,
   from,
   lastValueFrom,
@@ -271,6 +272,34 @@ describe('a call', () => {
     expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
   });
 
+  it.each([
+    ['before', fail],
+    ['after', () => nextTick().then(() => Promise.reject(down))],
+  ])('keeps its changes if a later parallel attempt fails %s the reply', async (_, result) => {
+    const { account } = await start(UseInterceptors(firstSuccess, unchanged), [() => 'done', result]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
+  });
+
+  it('keeps its changes if a delayed attempt fails during the commit of the first one', async () => {
+    let second!: Promise<unknown>;
+    const hedge = around((next) => {
+      second = nextTick().then(() => expect(lastValueFrom(next.handle())).rejects.toBe(down));
+      return next.handle();
+    });
+    const commit = around((next) => next.handle().pipe(delayWhen(() => from(second))));
+    const { account } = await start(UseInterceptors(commit, hedge), [() => 'done', fail]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['done', [1, 2]]);
+  });
+
+  it('is rolled back if one parallel attempt fails, and then the commit of the other', async () => {
+    const hedge = around((next) =>
+      from(Promise.any([1, 2].map(() => lastValueFrom(next.handle()))).catch(() => 'sorry')),
+    );
+    const commit = around((next) => next.handle().pipe(mergeMap(fail)));
+    const { account } = await start(UseInterceptors(hedge, commit), [() => nextTick('done'), fail]);
+    expect([await account.call('deposit'), await account.call('saved')]).toEqual(['sorry', []]);
+  });
+
   it('is rolled back if its generator fails', async () => {
     const { account } = await start(UseInterceptors(fallback), [
       async function* () {
@@ -302,6 +331,11 @@ describe.each(['an outbox message', 'a reminder'])('%s', (way) => {
     const slowCommit = around((next) => next.handle().pipe(mergeMap(() => NEVER)));
     const { deliver } = await start(UseInterceptors(fallback, timeLimit, slowCommit));
     expect(await deliver(way)).toEqual([1]);
+  });
+
+  it('is done if its first parallel attempt succeeds, and the second fails', async () => {
+    const { deliver } = await start(UseInterceptors(firstSuccess), [() => 'done', fail]);
+    expect(await deliver(way)).toEqual([1, 2]);
   });
 
   it('is retried if a filter handles its error', async () => {
