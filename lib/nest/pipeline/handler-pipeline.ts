@@ -183,7 +183,10 @@ function withGuards(
   return (instance, payload, context) => {
     const message = new InterceptedMessage(instance, context as MessageContext);
     (context as PipelineContext)[key] = message;
-    const reply = resolveReply(guarded(payload, context), context, true) as Promise<unknown>;
+    let reply = resolveReply(guarded(payload, context), context, true) as Promise<unknown>;
+    // Retrying after each early reply instead would never let the method finish.
+    if ((context as MessageContext).mustFinish)
+      reply = reply.then((value) => message.waitForMethod().then(() => value));
     reply.then(
       () => message.end(false),
       () => message.end(true),

@@ -1,9 +1,10 @@
 // Follows one message through its interceptors. They can replace an error, retry the method, or reply without waiting for it, so
 // the reply doesn't tell whether the message has failed. This class finds that out, and sets `MessageContext.thrown`.
 //
-// It only observes. Canceling a late method would break the interceptors that cache or retry it, and waiting could block the worker.
+// It never cancels a late method, because that would break the interceptors that cache or retry it.
 import type { NestInterceptor } from '@nestjs/common';
-import { defer, isObservable, type Observable, tap } from 'rxjs';
+import { defer, isObservable, type Observable, Subject, tap } from 'rxjs';
+import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
 import { isThenable } from '../../common/runtime/thenables.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { itemsOf } from './handler-items.js';
@@ -42,6 +43,8 @@ export class InterceptedMessage {
   /** The index of the outermost interceptor that has run attempts in parallel. */
   private forkIndex = Infinity;
   private hasReplied = false;
+  /** Notifies `waitWhile` of a run's new state. */
+  private changes: Subject<void> | undefined;
 
   constructor(
     readonly instance: object,
@@ -78,6 +81,32 @@ export class InterceptedMessage {
     }
   }
 
+  /** Waits for a method that an interceptor is still subscribed to, as it is after a `Promise.race()`. */
+  waitForMethod(): Promise<void> {
+    return this.waitWhile(() => {
+      const { stages, attempts } = this;
+      const isLost = stages.some((stage) => hasError(stage) || stage.state === 'abandoned');
+      return !isLost && stages.some(isUnsettled) && !attempts.some(hasSucceeded);
+    });
+  }
+
+  /** The wait is limited, because a stalled interceptor or Observable would block the worker forever. */
+  private async waitWhile(isWaiting: () => boolean): Promise<void> {
+    if (!isWaiting()) return;
+    const { promise, resolve } = promiseWithResolvers<void>();
+    const timer = this.context.afterCallTimeout(resolve);
+    const watch = (this.changes ??= new Subject()).subscribe(() => isWaiting() || resolve());
+    await promise;
+    timer.cancel();
+    watch.unsubscribe();
+  }
+
+  private update(run: Run, state: Run['state']): void {
+    run.state = state;
+    this.noteFailure();
+    this.changes?.next();
+  }
+
   /** Called when the outermost interceptor has replied or thrown. */
   end(hasThrown: boolean): void {
     const { context, stages } = this;
@@ -87,9 +116,10 @@ export class InterceptedMessage {
     if (this.isRunning(stages) || context.stream) return;
     const failed = stages.find(hasError);
     if (failed) context.thrown ??= failed.error;
-    if (stages.some(({ state }) => state === 'abandoned')) this.abandoned();
+    if (!stages.some(isUnsettled)) return;
+    this.abandoned();
     // An inner interceptor may yet run the method. A call with a key is rolled back, so that only its repeat changes the state.
-    if (hasThrown && context.hasCaller && stages.some(isUnsettled)) context.isCutOff = true;
+    if (hasThrown && context.hasCaller) context.isCutOff = true;
   }
 
   /** Until the reply, another attempt can make up for an error. */
@@ -112,7 +142,7 @@ export class InterceptedMessage {
         this.forkIndex = Math.min(this.forkIndex, index);
       if (index < this.forkIndex) levels.splice(index);
       (levels[index] ??= []).push(stage);
-      const succeed = (): void => void (stage.state = 'succeeded');
+      const succeed = (): void => this.update(stage, 'succeeded');
       const complete = (): void => {
         stage.isOpen = false;
         succeed();
@@ -121,10 +151,11 @@ export class InterceptedMessage {
         stage.isOpen = false;
         stage.state = 'failed';
         if (!this.isRunning(this.stages.slice(index))) stage.error = thrown ?? null;
+        this.changes?.next();
       };
       const unsubscribe = (): void => {
         stage.isOpen = false;
-        if (stage.state === 'waiting') stage.state = 'abandoned';
+        if (stage.state === 'waiting') this.update(stage, 'abandoned');
       };
       return results.pipe(tap({ next: succeed, complete, error, unsubscribe }));
     });
@@ -142,22 +173,19 @@ export class InterceptedMessage {
           throw this.failed(error, attempt);
         },
       );
-    attempt.state = items ? 'waiting' : 'succeeded';
-    this.noteFailure();
+    this.update(attempt, items ? 'waiting' : 'succeeded');
     if (!items) return result;
-    // Nothing will subscribe to this Observable.
-    if (this.hasReplied && !this.attempts.some(hasSucceeded) && this.stages.at(-1)?.state === 'abandoned')
-      this.abandoned();
-    const succeed = (): void => void (attempt.state = 'succeeded');
+    // The message ends without waiting for this Observable.
+    if (this.hasReplied && !this.attempts.some(hasSucceeded)) this.abandoned();
+    const succeed = (): void => this.update(attempt, 'succeeded');
     return items.pipe(
       tap({ next: succeed, complete: succeed, error: (error: unknown) => this.failed(error, attempt) }),
     );
   }
 
   private failed(error: unknown, attempt: Run): unknown {
-    attempt.state = 'failed';
     attempt.error = error ?? null;
-    this.noteFailure();
+    this.update(attempt, 'failed');
     return error;
   }
 }

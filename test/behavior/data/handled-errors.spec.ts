@@ -60,6 +60,8 @@ const timeLimit = around((next) => race(next.handle(), timer(0).pipe(mergeMap(fa
 const holding = around(async (next) => of(await lastValueFrom(next.handle())));
 const again = around((next) => next.handle().pipe(retry(1)));
 const firstSuccess = around((next) => from(Promise.any([1, 2].map(() => lastValueFrom(next.handle())))));
+/** Replies at once, and stays subscribed. */
+const early = around((next) => from(Promise.race([lastValueFrom(next.handle()), 'accepted'])));
 const unchanged = around((next) => next.handle());
 
 /** Starts an account whose deposit returns `results` in turn, and then succeeds. */
@@ -336,6 +338,25 @@ describe.each(['an outbox message', 'a reminder'])('%s', (way) => {
   it('is done if its first parallel attempt succeeds, and the second fails', async () => {
     const { deliver } = await start(UseInterceptors(firstSuccess), [() => 'done', fail]);
     expect(await deliver(way)).toEqual([1, 2]);
+  });
+
+  const slowBegin = around((next) => nextTick().then(() => next.handle()));
+
+  it.each([
+    ['method has started', slowBegin, () => 'done', [1]],
+    ['method has started and failed', slowBegin, fail, [2]],
+    ['Observable has failed', unchanged, () => timer(0).pipe(mergeMap(fail)), [2]],
+    ['endless Observable has a value', unchanged, () => concat(timer(0), NEVER), [1]],
+  ])('is applied once if an interceptor replies before its %s', async (_, inner, result, saved) => {
+    const { deliver } = await start(UseInterceptors(early, inner), [result]);
+    expect(await deliver(way)).toEqual(saved);
+  });
+
+  it('is retried if an inner interceptor fails after an early reply', async () => {
+    let attempts = 0;
+    const transaction = around((next) => (++attempts === 1 ? nextTick().then(fail) : next.handle()));
+    const { deliver } = await start(UseInterceptors(early, transaction));
+    expect(await deliver(way)).toEqual([1]);
   });
 
   it('is retried if a filter handles its error', async () => {

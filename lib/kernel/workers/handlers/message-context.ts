@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CallTimeoutError, type RemoteError } from '../../../common/errors/index.js';
 import { onAbort } from '../../../common/runtime/on-abort.js';
+import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import { Header } from '../../../protocol/envelope.js';
 import { streamRequestOf } from '../../../protocol/stream-request.js';
 import { type CallScope, scopeStorage } from './call-scope.js';
@@ -205,6 +206,11 @@ export class MessageContext extends SwarmContext {
     this.unsettledCalls = (this.unsettledCalls ?? 0) + 1;
     work.then(settled, settled);
     this.running = Promise.allSettled([this.running, work]).then(() => undefined);
+  }
+
+  afterCallTimeout(listener: () => void): Timer {
+    const { runtime, services } = this.owner.hosted.parts;
+    return runtime.after(services.callTimeoutMs, listener);
   }
 
   /** Called when the handler has returned. Once its tracked work has settled too, `signal` is never aborted. */
