@@ -36,6 +36,15 @@ function decisive(runs: readonly Run[]): Run | undefined {
   );
 }
 
+/** Adds a parallel run, and drops those that can't become decisive, because an interceptor can resubscribe forever. */
+function joined(runs: readonly Run[], run: Run): Run[] {
+  const outcome = runs.find(hasSucceeded) ?? runs.findLast(hasError);
+  return [
+    ...runs.filter((one) => one === outcome || one.state === 'pending' || one.state === 'waiting'),
+    run,
+  ];
+}
+
 export class InterceptedMessage {
   /** The stages of each interceptor, outermost first. A retry replaces the earlier ones, and a parallel attempt joins them. */
   private readonly levels: Run[][] = [];
@@ -43,7 +52,7 @@ export class InterceptedMessage {
   /** The index of the outermost interceptor that has run attempts in parallel. */
   private forkIndex = Infinity;
   private hasReplied = false;
-  /** Notifies `waitWhile` of a run's new state. */
+  /** Notifies `waitForMethod` of a run's new state. */
   private changes: Subject<void> | undefined;
 
   constructor(
@@ -72,8 +81,7 @@ export class InterceptedMessage {
   /** Returns the method's result. An Observable is cut off when the caller is gone, and a streaming generator becomes an Observable. */
   runMethod(method: () => unknown): unknown {
     const attempt: Run = { state: 'pending' };
-    if (this.forkIndex < Infinity || this.hasReplied) this.attempts.push(attempt);
-    else this.attempts = [attempt];
+    this.attempts = this.forkIndex < Infinity || this.hasReplied ? joined(this.attempts, attempt) : [attempt];
     try {
       return this.watchResult(method(), attempt);
     } catch (error) {
@@ -81,17 +89,16 @@ export class InterceptedMessage {
     }
   }
 
-  /** Waits for a method that an interceptor is still subscribed to, as it is after a `Promise.race()`. */
-  waitForMethod(): Promise<void> {
-    return this.waitWhile(() => {
+  /**
+   * Waits for a method that an interceptor is still subscribed to, as it is after a `Promise.race()`. The wait is
+   * limited, because a stalled interceptor or Observable would block the worker forever.
+   */
+  async waitForMethod(): Promise<void> {
+    const isWaiting = (): boolean => {
       const { stages, attempts } = this;
       const isLost = stages.some((stage) => hasError(stage) || stage.state === 'abandoned');
       return !isLost && stages.some(isUnsettled) && !attempts.some(hasSucceeded);
-    });
-  }
-
-  /** The wait is limited, because a stalled interceptor or Observable would block the worker forever. */
-  private async waitWhile(isWaiting: () => boolean): Promise<void> {
+    };
     if (!isWaiting()) return;
     const { promise, resolve } = promiseWithResolvers<void>();
     const timer = this.context.afterCallTimeout(resolve);
@@ -141,7 +148,7 @@ export class InterceptedMessage {
       if (levels[index]?.some(({ isOpen }) => isOpen) || levels[index - 1]?.some(hasSucceeded))
         this.forkIndex = Math.min(this.forkIndex, index);
       if (index < this.forkIndex) levels.splice(index);
-      (levels[index] ??= []).push(stage);
+      levels[index] = joined(levels[index] ?? [], stage);
       const succeed = (): void => this.update(stage, 'succeeded');
       const complete = (): void => {
         stage.isOpen = false;

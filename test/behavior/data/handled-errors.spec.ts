@@ -451,3 +451,10 @@ it.each([
   onTestFinished(() => room.close());
   await expect(firstValueFrom(room.ref.feed('events', { snapshot: 'history' }))).rejects.toThrow(reason);
 });
+
+it('retries an outbox message whose method never starts after an early reply', async () => {
+  let attempts = 0;
+  const stalled = around((next) => (++attempts === 1 ? NEVER : next.handle()));
+  const { deliver } = await start(UseInterceptors(early, stalled));
+  expect([await deliver('an outbox message'), attempts]).toEqual([[1], 2]);
+});
