@@ -6,6 +6,7 @@ import type { NestInterceptor } from '@nestjs/common';
 import { defer, isObservable, type Observable, Subject, tap } from 'rxjs';
 import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
 import { isThenable } from '../../common/runtime/thenables.js';
+import { type CallScope, scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
 import type { MessageContext } from '../../kernel/workers/handlers/message-context.js';
 import { itemsOf } from './handler-items.js';
 import { untilCallerGone } from './handler-reply.js';
@@ -52,6 +53,9 @@ export class InterceptedMessage {
   /** The index of the outermost interceptor that has run attempts in parallel. */
   private forkIndex = Infinity;
   private hasReplied = false;
+  private readonly scope = scopeStorage.getStore();
+  /** A later handler that has subscribed to this rolled-back message's failed method, as it does through a cache. */
+  private borrower: CallScope | undefined;
   /** Notifies `waitForMethod` of a run's new state. */
   private changes: Subject<void> | undefined;
 
@@ -83,7 +87,9 @@ export class InterceptedMessage {
     const attempt: Run = { state: 'pending' };
     this.attempts = this.forkIndex < Infinity || this.hasReplied ? joined(this.attempts, attempt) : [attempt];
     try {
-      return this.watchResult(method(), attempt);
+      // Nest has restored this message's async context, in which a borrower's changes would be discarded.
+      const result = this.borrower?.isRunning ? scopeStorage.run(this.borrower, method) : method();
+      return this.watchResult(result, attempt);
     } catch (error) {
       throw this.failed(error, attempt);
     }
@@ -143,6 +149,10 @@ export class InterceptedMessage {
   private watchStage(results: Observable<unknown>, index: number): Observable<unknown> {
     const { levels } = this;
     return defer(() => {
+      // A first subscription is still this message's, even if a queue makes it during another handler.
+      const isRepeat = this.scope?.rollback && levels[index]?.at(-1)?.state === 'failed';
+      const subscriber = isRepeat ? scopeStorage.getStore() : undefined;
+      if (subscriber?.isRunning && subscriber.actor === this.scope!.actor) this.borrower = subscriber;
       const stage: Run = { state: 'waiting', isOpen: true };
       // An interceptor that has already passed on a result isn't retrying.
       if (levels[index]?.some(({ isOpen }) => isOpen) || levels[index - 1]?.some(hasSucceeded))

@@ -21,6 +21,7 @@ import {
   Subject,
   EMPTY,
   first,
+  map,
   merge,
   mergeMap,
   NEVER,
@@ -193,6 +194,45 @@ describe('a call', () => {
     const { account } = await start(UseInterceptors(cache), [fail], false);
     await expect(account.call('deposit')).rejects.toThrow('down');
     expect(await account.call('deposit')).toBe('done');
+  });
+
+  it.each([
+    ['promise', (add: () => number) => nextTick().then(add)],
+    ['Observable', (add: () => number) => timer(0).pipe(map(add))],
+  ])("keeps its %s's changes if a cache subscribes to a rolled-back call's Observable", async (_, later) => {
+    let cached: Observable<unknown>;
+    let runs = 0;
+    const cache = around((next) => (cached ??= next.handle().pipe(shareReplay(1))));
+    @SwarmWorker({ rollbackOnError: true })
+    class Counter {
+      @SwarmState() private count = 0;
+
+      @UseInterceptors(cache, unchanged)
+      @MessagePattern('add')
+      add(): unknown {
+        return ++runs === 1 ? fail() : later(() => ++this.count);
+      }
+
+      @MessagePattern('read')
+      read() {
+        return this.count;
+      }
+    }
+    const counter = await createTestWorker(Counter, { logger: false });
+    onTestFinished(() => counter.close());
+    await expect(counter.ref.call('add')).rejects.toThrow('down');
+    expect([await counter.ref.call('add'), await counter.ref.call('read')]).toEqual([1, 1]);
+  });
+
+  it('has its changes discarded if a queue starts it during a later call', async () => {
+    let queued: Observable<unknown> | undefined;
+    const queue = around((next) =>
+      queued ? concat(queued, next.handle()) : ((queued = next.handle()), fail()),
+    );
+    const { account } = await start(UseInterceptors(queue));
+    await expect(account.call('deposit')).rejects.toThrow('down');
+    await expect(account.call('deposit')).rejects.toThrow('restarting');
+    expect(await account.call('saved')).toEqual([]);
   });
 
   it.each([
