@@ -237,24 +237,28 @@ describe('an outbox', () => {
     }),
   );
 
-  it('keeps up with a receiver that is busy with slow calls', () =>
+  it.each([
+    [20, 5, 10_000],
+    [30, 30, 40_000],
+  ])('keeps up with %i slow callers, if a message takes %i ms', (callerCount, messageMs, withinMs) =>
     withBank(async (bank, world) => {
       let delivered = 0;
       bank.onCredit = (cents, node) => {
         if (cents > 0) delivered++;
-        return node.sleep(cents > 0 ? 5 : 100);
+        return node.sleep(cents > 0 ? messageMs : 100);
       };
       const load = { isOn: true };
-      const callers = upTo(20).map(async () => {
+      const callers = upTo(callerCount).map(async () => {
         while (load.isOn) await bank.call('hub', 'credit', 0);
       });
       await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', upTo(5)])));
-      await world.sleep(10_000);
+      await world.sleep(withinMs);
       const deliveredUnderLoad = delivered;
       load.isOn = false;
       await Promise.all(callers);
       expect(deliveredUnderLoad).toBe(100);
-    }));
+    }),
+  );
 
   it('keeps a backlog ahead of later casts', () =>
     withBank(async (bank, world) => {

@@ -9,8 +9,10 @@ import { type Overload, overloadError } from '../mailbox/overload.js';
 const TURN_MS = 50;
 /** A turn grows to this share of the wait before it, or long rounds of calls would starve the deliveries. */
 const TURN_SHARE = 0.25;
-/** A call that arrives during a turn waits for its end. */
-const MAX_TURN_MS = 250;
+/** Calls wait for a turn's end, and one stall shouldn't lengthen it. So it's limited to this much per caller in a round. */
+const TURN_MS_PER_CALLER = 25;
+/** Smaller rounds count as this many callers. */
+const MIN_CALLERS = 10;
 /** More waiting deliveries than this are a backlog. */
 const BACKLOG_SIZE = 3;
 /** So is a wait of this share of a call's timeout. */
@@ -44,8 +46,7 @@ export class DeliveryQueue implements MailboxOwner {
   /** Called when the worker's mailbox dispatches a delivery. */
   run(message: Message, receive: () => Promise<void> | void): Promise<void> | void {
     const now = this.owner.hosted.parts.runtime.now();
-    if (this.turnEnd <= message.since)
-      this.turnEnd = now + Math.min(Math.max(TURN_MS, TURN_SHARE * (now - message.since)), MAX_TURN_MS);
+    if (this.turnEnd <= message.since) this.turnEnd = now + this.turnMsAfter(now - message.since);
     // The wait for earlier messages doesn't count toward a turn.
     else if (this.ahead > 0) this.turnEnd += now - message.since;
     const work = receive();
@@ -96,6 +97,11 @@ export class DeliveryQueue implements MailboxOwner {
   }
 
   becameIdle(): void {}
+
+  private turnMsAfter(waitMs: number): number {
+    const callers = Math.max(Math.min(this.ahead, this.owner.mailbox.size), MIN_CALLERS);
+    return Math.min(Math.max(TURN_MS, TURN_SHARE * waitMs), TURN_MS_PER_CALLER * callers);
+  }
 
   /** Returns how many messages of the worker's mailbox go first. During a turn, placeholders for its own work don't. */
   private placeOf(delivery: Message, now: number): number {
