@@ -273,6 +273,25 @@ describe('an outbox', () => {
       expect([handled.length, handled.indexOf(0)]).toEqual([600, 100]);
     }));
 
+  it.each([
+    ['lets a call and its casts overtake a backlog', 100, 'fulfilled', 6_500],
+    ['keeps a backlog ahead of casts whose call would be too late', 500, 'rejected', 5_000],
+  ])('%s', (_, castCount, status, withinMs) =>
+    withBank(async (bank, world) => {
+      await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', [0]])));
+      await world.sleep(5_000);
+      let delivered = 0;
+      bank.onCredit = (cents, node) => ((delivered += Math.sign(cents)), node.sleep(cents > 0 ? 40 : 20));
+      await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', upTo(5)])));
+      await world.sleep(50);
+      const hub = bank.swarm.ref('hub', 'Account');
+      for (const _ of upTo(castCount)) hub.cast('credit', 0);
+      const outcome = Promise.allSettled([hub.call('read')]);
+      await world.sleep(withinMs);
+      expect([delivered, await outcome]).toMatchObject([100, [{ status }]]);
+    }),
+  );
+
   it('keeps up with a receiver that is busy with its reminders', () =>
     withBank(async (bank, world) => {
       let delivered = 0;

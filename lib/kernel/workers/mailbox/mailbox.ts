@@ -332,8 +332,9 @@ export class Mailbox implements Queue {
       this.owner.expired(message);
       return false;
     }
-    // A placeholder has no time of arrival.
-    const hasWaited = message.since > 0 ? now - message.since >= BACKLOG_WAIT_MS : this.backlog !== undefined;
+    // A placeholder has no time of arrival, and an outbox message can go ahead of older ones.
+    const since = this.backlog ? Math.min(message.since, this.oldestSince) : message.since;
+    const hasWaited = since > 0 ? now - since >= BACKLOG_WAIT_MS : this.backlog !== undefined;
     if (!hasWaited && !this.backlog?.isOverloaded && !message.overload) {
       // The worker has caught up, even if its next call always arrives before it's idle.
       this.backlog = undefined;

@@ -1,5 +1,6 @@
 // A delivery can wait, and a caller can't. So deliveries have a queue of their own, and only one of them is in the
 // worker's mailbox at a time. It keeps its place in the order of arrival, but later calls can overtake a backlog.
+import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Message } from '../mailbox/message.js';
@@ -17,6 +18,8 @@ const MIN_CALLERS = 10;
 const BACKLOG_SIZE = 3;
 /** So is a wait of this share of a call's timeout. */
 const BACKLOG_WAIT_SHARE = 0.2;
+/** How often an overtaken delivery checks its place. The mailbox needs about this long for its first estimates. */
+const REVIEW_MS = 500;
 
 export class DeliveryQueue implements MailboxOwner {
   readonly concurrency = 1;
@@ -28,6 +31,7 @@ export class DeliveryQueue implements MailboxOwner {
   private turnEnd = -Infinity;
   /** The number of messages that were in front of `current`. */
   private ahead = 0;
+  private reviewTimer: Timer | undefined;
 
   /** @param missed called for a delivery that is refused or expires in this queue */
   constructor(
@@ -62,15 +66,19 @@ export class DeliveryQueue implements MailboxOwner {
     // The mailbox can also refuse it, or let it expire.
     if (!message.onReply(() => this.release(message))) return;
     this.current = message;
-    this.ahead = this.placeOf(message, now);
+    const isOvertaken = now >= this.turnEnd && this.isBacklog(message, now);
+    this.ahead = this.placeOf(message, now, isOvertaken);
     // Its wait so far says nothing about that of callers.
     message.since = now;
-    if (!mailbox.push(message)) this.refuse(message, { reason: 'node', limit: mailbox.size, waitMs: 0 });
-    else mailbox.moveToFront(message, this.ahead);
+    if (!mailbox.push(message))
+      return this.refuse(message, { reason: 'node', limit: mailbox.size, waitMs: 0 });
+    mailbox.moveToFront(message, this.ahead);
+    if (isOvertaken && this.ahead > 0) this.reviewLater(message);
   }
 
   /** Merges the waiting deliveries into the messages from the worker's mailbox, in the order of arrival. */
   close(queued: readonly Message[]): Message[] {
+    this.reviewTimer?.cancel();
     const deliveries = [...queued.filter((one) => one === this.current), ...this.mailbox.close()];
     const merged: Message[] = [];
     let next = 0;
@@ -104,18 +112,32 @@ export class DeliveryQueue implements MailboxOwner {
   }
 
   /** Returns how many messages of the worker's mailbox go first. During a turn, placeholders for its own work don't. */
-  private placeOf(delivery: Message, now: number): number {
+  private placeOf(delivery: Message, now: number, isOvertaken: boolean): number {
     const { mailbox } = this.owner;
-    const isInTurn = now < this.turnEnd;
     let place = 0;
-    for (let at = 0; at < mailbox.size; at++) {
-      const { arrival = 0, turn } = mailbox.peek(at)!;
-      if (arrival > delivery.arrival!) break;
-      if (!turn || !isInTurn) place = at + 1;
+    let isEarlier = true;
+    let startsAt = now;
+    for (let at = 0; at < mailbox.size && (isEarlier || isOvertaken); at++) {
+      const message = mailbox.peek(at)!;
+      if (message === delivery) break;
+      isEarlier &&= (message.arrival ?? 0) < delivery.arrival!;
+      if (isEarlier && (!message.turn || now >= this.turnEnd)) place = at + 1;
+      if (startsAt > message.deadline) continue;
+      // Casts have no timeout, so they only go first if that gets a call behind them its reply in time.
+      if (isOvertaken && message.kind === 'call') place = at + 1;
+      startsAt += mailbox.backlog?.handlerMs(message, 1) ?? 0;
     }
-    if (isInTurn || !this.isBacklog(delivery, now)) return place;
-    // Casts have no timeout, so they only go first if a call is behind them.
-    return Math.max(place, mailbox.waitingMessages.findLastIndex(({ kind }) => kind === 'call') + 1);
+    return place;
+  }
+
+  private reviewLater(delivery: Message): void {
+    const { mailbox, hosted } = this.owner;
+    const { runtime } = hosted.parts;
+    this.reviewTimer = runtime.after(REVIEW_MS, () => {
+      if (delivery.queuedIn !== mailbox) return;
+      mailbox.moveToFront(delivery, this.placeOf(delivery, runtime.now(), true));
+      this.reviewLater(delivery);
+    });
   }
 
   private isBacklog(delivery: Message, now: number): boolean {
@@ -128,6 +150,7 @@ export class DeliveryQueue implements MailboxOwner {
   private release(message: Message): void {
     if (this.current !== message) return;
     this.current = undefined;
+    this.reviewTimer?.cancel();
     this.mailbox.handleNow();
   }
 }
