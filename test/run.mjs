@@ -64,7 +64,8 @@ async function fullSuite(specs) {
           options: patient,
           env: COMPILED,
         }),
-      () => simulate(values.all ? 400 : 30),
+      // The scenarios include the first 30 seeds.
+      () => values.all && simulate(400),
       () =>
         values.all && background.node('guarantees', 'test/simulation/guarantees/search.mjs', '--seeds', '10'),
     ),
