@@ -69,7 +69,7 @@ export class SwarmGroups {
 
   /**
    * Returns the members that this node knows, including those that are starting or moving, in no particular order.
-   * In `onWorkerStart` and the handlers that it calls, it leaves out those that aren't running.
+   * In a worker's handlers and hooks, it leaves out those that aren't running, because their starts may be waiting for that worker.
    */
   members(group: string): WorkerRef[] {
     const { kernel } = this.holder;

@@ -196,3 +196,28 @@ it('lists only the running members for a starting worker', async () => {
   await swarm.settle(started);
   expect(lists).toEqual([NAMES.toSorted(), NAMES.toSorted()]);
 });
+
+it.each([0, 1, 2])(
+  "lets a handler call each of members() while a member's start calls it (on node %i)",
+  async (node) => {
+    const { swarm, hooks, call, nameOn } = await startRoom(1);
+    const { kernel: sender, runtime } = swarm.nodes[2]!;
+    const sleep = (ms: number) => new Promise<void>((done) => runtime.after(ms, done));
+    const room = nameOn(node);
+    await swarm.settle(sender.leaveGroup('room', room));
+    hooks['start'] = async (kernel, worker) => {
+      await worker.join('room');
+      await sleep(50).then(() => kernel.call(room, callOf('config', [worker.name])));
+    };
+    hooks['hello'] = (_, { name }) => name;
+    hooks['poll'] = async (kernel) => {
+      await sleep(100);
+      return Promise.all(
+        kernel.members('room').map(({ name }) => kernel.call(name, callOf('hello', [room]))),
+      );
+    };
+    const started = sender.register('new', 'Member', undefined, {});
+    expect(await call(room, 'poll')).toHaveLength(NAMES.length - 1);
+    await swarm.settle(started);
+  },
+);
