@@ -98,16 +98,23 @@ export class GroupChanges {
     registration: string | null = null,
     context?: WorkerContext,
   ): Promise<void> {
-    const { index, tombstones, idleWaiters } = this.parts;
+    const { index, tombstones, idleWaiters, logger } = this.parts;
     const author = ActivationContext.activationOf(context);
-    const member = author?.name === name ? author : index.get(name);
+    const row = index.get(name);
+    const member = author?.name === name ? author : row;
     this.size++;
     try {
       await this.change({ group, name, joins, registration }, author);
     } catch (error) {
       // Cleanup code often races with its worker's deletion, which ends the membership too.
       const isDeleted = error instanceof WorkerNotFoundError && member && tombstones.has(member.registration);
-      if (joins || !isDeleted) throw error;
+      if (!joins && isDeleted) return;
+      // An outage stops workers, and an error in their cleanup listeners would then end the process too.
+      const isLeftover = author?.name === name && author.isEnded && !scopeStorage.getStore()?.isRunning;
+      if (!row || !isLeftover) throw error;
+      logger.error(
+        `"${name}" may not have ${joins ? 'joined' : 'left'} the group "${group}": ${messageOf(error)}`,
+      );
     } finally {
       if (--this.size === 0) idleWaiters.recheck();
     }

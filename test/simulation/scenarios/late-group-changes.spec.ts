@@ -389,5 +389,52 @@ it("logs the failure of an abort listener's change instead of rejecting", async 
   workers[0]!.fail(new Error('on request'));
   await swarm.advance(30_000);
   expect(outcomes).toEqual([undefined]);
-  expect(swarm.story.join()).toContain(`worker.leave() in "${NAME}" failed in an abort listener`);
+  expect(swarm.story.join()).toContain(`"${NAME}" may not have left the group "g"`);
+});
+
+it("logs even an immediate failure of an abort listener's change", async () => {
+  const { swarm, workers } = await startLeaver('an abort listener');
+  const first = workers[0]!;
+  let outcome: Promise<unknown> | undefined;
+  first.signal.addEventListener('abort', () => void (outcome = outcomeOf(first.leave(''))));
+  first.fail(new Error('on request'));
+  await swarm.advance(1_000);
+  expect([await outcome, swarm.story.join()]).toEqual([
+    undefined,
+    expect.stringContaining(`worker.leave() in "${NAME}" failed in an abort listener`),
+  ]);
+});
+
+it.each(['restarting', 'arriving', 'falling asleep', 'waking'])(
+  "logs a stopped activation's change that an outage fails while its worker is %s",
+  async (phase) => {
+    const workers: WorkerContext[] = [];
+    const { swarm, host, until } = await startNotebook({
+      isStored: true,
+      idleMs: 600_000,
+      start: (_instance, worker) => void workers.push(worker),
+      ...(phase === 'falling asleep' && { die: () => new Promise<void>(() => undefined) }),
+    });
+    const first = workers[0]!;
+    if (phase === 'restarting') first.fail(new Error('on request'));
+    else if (phase === 'arriving') await swarm.settle(swarm.boot(7003, { weight: 100 }).started);
+    else void partsOf(host).host.sleepEarly(NAME);
+    await until(() => first.signal.aborted);
+    if (phase === 'waking') await swarm.advance(1_000);
+    for (const { key } of swarm.nodes) swarm.database.stall(key);
+    if (phase === 'waking') void outcomeOf(host.kernel.register(NAME, 'Notebook', undefined, {}));
+    await swarm.advance(100);
+    expect(await swarm.settle(outcomeOf(first.join('g')))).toBeUndefined();
+    expect(swarm.story.join()).toContain(`"${NAME}" may not have joined the group "g"`);
+  },
+);
+
+it('rejects the change of a running activation that an outage fails', async () => {
+  let context: WorkerContext | undefined;
+  const { swarm } = await startNotebook({
+    isStored: true,
+    start: (_instance, worker) => void (context = worker),
+  });
+  for (const { key } of swarm.nodes) swarm.database.stall(key);
+  expect(await swarm.settle(outcomeOf(context!.join('g')))).toBe('ERR_SWARM_OPERATION_TIMEOUT');
 });
