@@ -13,6 +13,8 @@ export interface MemberSource {
   readonly isUpgrading?: boolean;
   /** Returns a group's members, including those that are starting, moving, or waiting for a restart. */
   of(group: string): Row[];
+  /** True if this is a stored member that hasn't run since a full cluster restart. */
+  hasSleeper?(name: string): boolean;
   readonly outdated?: {
     /** Returns the other rows that may be in the group, or `undefined` if no row is in doubt. */
     suspectsIn(group: string): Iterable<Row> | undefined;

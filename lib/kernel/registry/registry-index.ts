@@ -2,7 +2,7 @@
 // visible one, using a rule that gives the same result on every node (guarantee P6).
 import { GroupLeaves } from './group-leaves.js';
 import type { Crashes } from '../../protocol/row-content.js';
-import type { Row } from './row.js';
+import { type Row, RowStatus } from './row.js';
 
 /** Receives changes to the index. */
 export interface IndexListener {
@@ -104,6 +104,7 @@ export class RegistryIndex {
 
   add(row: Row): void {
     if (row.isPrepared) row.lacksPredecessor = !this.hasPredecessor(row.name);
+    else if (row.status <= RowStatus.starting) row.lacksPredecessor = !this.visible.has(row.name);
     // A local object's row can arrive before the removal of the one that it has replaced.
     const before = row.isPinned ? this.get(row.name) : undefined;
     this.insert(row);
@@ -153,6 +154,7 @@ export class RegistryIndex {
   replace(previous: Row, row: Row): void {
     if (this.get(row.name) === previous && !this.shadowed.has(row.name)) {
       if (row.isPrepared) row.lacksPredecessor = !previous.isListed;
+      else if (row.status <= RowStatus.starting) row.lacksPredecessor = previous.lacksPredecessor;
       this.unlist(previous);
       this.leaves.rowRemoved(previous, row);
       return this.show(row);

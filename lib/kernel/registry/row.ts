@@ -128,8 +128,8 @@ export class Row implements RowContent {
   }
 
   /**
-   * True if this row belongs to a move's target, and it arrived before any row from the move's source.
-   * Lookups skip such a row, because the move can still fail.
+   * True if this row arrived before any other row of its name, and hasn't run since. If it belongs to a move's target,
+   * lookups skip it, because the move can still fail. Otherwise, its worker is new or was asleep.
    */
   get lacksPredecessor(): boolean {
     return (this.packed & LACKS_PREDECESSOR) !== 0;
@@ -244,7 +244,8 @@ export class Row implements RowContent {
 
   update(status: RowStatus, groups: readonly string[]): void {
     this.hashSum = (this.hashSum - hashOfStatus(this.status) + hashOfStatus(status)) | 0;
-    this.packed = (this.packed & ~STATUS) | status;
+    this.packed =
+      (this.packed & ~(status === RowStatus.running ? STATUS | LACKS_PREDECESSOR : STATUS)) | status;
     if (groups !== this.groups) this.setGroups(groups);
   }
 

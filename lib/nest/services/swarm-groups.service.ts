@@ -69,7 +69,8 @@ export class SwarmGroups {
 
   /**
    * Returns the members that this node knows, including those that are starting or moving, in no particular order.
-   * In a worker's handlers and hooks, it leaves out those that aren't running, because their starts may be waiting for that worker.
+   * In a handler, it leaves out new and waking members until they have started, because their starts may be waiting for that handler.
+   * In `onWorkerStart` and the handlers that it calls, it leaves out all that aren't running.
    */
   members(group: string): WorkerRef[] {
     const { kernel } = this.holder;

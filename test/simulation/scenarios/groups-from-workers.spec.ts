@@ -221,3 +221,21 @@ it.each([0, 1, 2])(
     await swarm.settle(started);
   },
 );
+
+it.each(['crashes', 'fails'])('lists a restarting member for a handler, if it %s', async (cause) => {
+  const { swarm, hooks, call, nameOn } = await startRoom(1);
+  const [room, member] = [nameOn(2), nameOn(0)];
+  const { runtime } = swarm.nodes[2]!;
+  hooks['start'] = () => new Promise<void>((done) => runtime.after(1_000, done));
+  hooks['count'] = (kernel) => kernel.members('room').length;
+  hooks['fail'] = (_, worker) => worker.fail(new Error('broken'));
+  if (cause === 'crashes') swarm.crash(swarm.nodes[0]!);
+  else await expect(call(member, 'fail')).rejects.toThrow('(failed)');
+  const counts = new Set<unknown>();
+  let wasStarting = false;
+  for (const end = swarm.now + 3_000; swarm.now < end; await swarm.advance(20)) {
+    wasStarting ||= partsOf(swarm.nodes[2]!).index.get(member)?.statusName === 'starting';
+    counts.add(await call(room, 'count'));
+  }
+  expect([wasStarting, [...counts]]).toEqual([true, [NAMES.length]]);
+});

@@ -172,7 +172,7 @@ export class Message implements MessageContent, Deadline {
   declare isResent: boolean | undefined;
   /** Set on a group message whose member wasn't running. */
   declare awaitsMember: true | undefined;
-  /** Set on a cast that a worker has sent to itself while starting. */
+  /** Set on a cast or a publish that a worker has sent to itself while starting. */
   declare isFromOwnStart: true | undefined;
   /** Set if the call may be retried. */
   declare attempt: CallAttempt | undefined;
