@@ -2,8 +2,7 @@ import { SwarmError } from './swarm.error.js';
 
 /**
  * Thrown when you use the swarm before the node has started, for example in a constructor or `onModuleInit`.
- * In an HTTP application with message handlers (a hybrid application), calls and streams wait for the start instead,
- * but only until their timeout if they come from the bootstrap.
+ * In a hybrid application, the calls and streams of a controller's message handlers wait for the start instead.
  */
 export class NotStartedError extends SwarmError {
   readonly code = 'ERR_SWARM_NOT_STARTED';

@@ -1,5 +1,6 @@
-// Holds back the operations that arrive before the node has started. A hybrid application needs that, because
-// `startAllMicroservices()` delivers a broker's backlog before `listen()` runs the bootstrap hooks.
+// Holds back the operations of a controller's message handlers until the node has started. A hybrid application needs that,
+// because `startAllMicroservices()` delivers a broker's backlog before `listen()` runs the bootstrap hooks. Other code
+// doesn't wait, because the bootstrap may be waiting for it.
 import { AsyncResource } from 'node:async_hooks';
 import { NotStartedError } from '../../common/errors/index.js';
 import { messageOf } from '../../common/errors/thrown.js';
@@ -7,13 +8,11 @@ import type { PayloadCodec } from '../../common/payload/payload.interface.js';
 import { onAbort } from '../../common/runtime/on-abort.js';
 import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import { scopeStorage } from '../../kernel/workers/handlers/call-scope.js';
+import { isInRpcHandler, trackRpcHandlers } from '../internals/rpc-handlers.js';
 
 const MAX_WAITING = 100_000;
-/** Longer than platforms wait for a start. Only a bootstrap that waits for an operation unnoticed should get here. */
+/** Longer than platforms wait for a start. Only a bootstrap that waits for a message handler should get here. */
 const MAX_WAIT_MS = 600_000;
-/** The stack frames of Nest's hooks and factories, and of the usual functions in main.ts. */
-const BOOTSTRAP_FRAME =
-  /^ +at (async )?(\S*\.)?(onModuleInit|onApplicationBootstrap|callModule\w+Hook|InstanceLoader\.\w+|bootstrap|main) /m;
 /** The node checks the size when it sends the message. */
 const DATA_RULES = { root: 'data', instances: 'flatten', maxBytes: Infinity } as const;
 
@@ -22,12 +21,11 @@ interface EarlyOperationsParts {
   readonly codec: PayloadCodec;
   readonly logger: KernelLogger;
   readonly callTimeoutMs: number;
-  /** False for a microservice or an application context, which runs its hooks before it can get any message. */
-  isHybrid(): boolean;
 }
 
 export class EarlyOperations {
   private readonly waiting = new Set<() => void>();
+  private readonly stopTracking = trackRpcHandlers();
   private isReleased = false;
   private hasWarned = false;
 
@@ -35,7 +33,7 @@ export class EarlyOperations {
 
   /** False for a worker that runs while its node joins, because its messages are tied to its handler. */
   get mustWait(): boolean {
-    return !this.isReleased && !scopeStorage.getStore() && this.parts.isHybrid();
+    return !this.isReleased && !scopeStorage.getStore() && isInRpcHandler();
   }
 
   /** Copies values until the node has its own codec. */
@@ -43,18 +41,9 @@ export class EarlyOperations {
     return this.parts.codec;
   }
 
-  /**
-   * Runs an operation with a copy of `data` once the node has started. If it comes from the bootstrap, which may be waiting
-   * for the result, rejects with `NotStartedError` after the timeout.
-   */
-  run<T>(
-    operation: (data: unknown) => Promise<T>,
-    data?: unknown,
-    timeoutMs = this.parts.callTimeoutMs,
-    signal?: AbortSignal,
-  ): Promise<T> {
-    const { runtime } = this.parts;
-    const mayBlockBootstrap = isCalledByBootstrap();
+  /** Runs an operation with a copy of `data` once the node has started. */
+  run<T>(operation: (data: unknown) => Promise<T>, data?: unknown, signal?: AbortSignal): Promise<T> {
+    const { runtime, callTimeoutMs } = this.parts;
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const remove = this.add(data, (copy) => {
@@ -74,7 +63,7 @@ export class EarlyOperations {
         this.warnOnce();
         timer = runtime.after(MAX_WAIT_MS, fail);
       };
-      let timer = runtime.after(timeoutMs, mayBlockBootstrap ? fail : keepWaiting);
+      let timer = runtime.after(callTimeoutMs, keepWaiting);
       const stopListening = signal && onAbort(signal, fail);
     });
   }
@@ -92,9 +81,10 @@ export class EarlyOperations {
     });
   }
 
-  /** Runs the operations in order. If the node has failed to start, they fail like any later ones. */
+  /** Runs the operations in order. Call it once. If the node has failed to start, they fail like any later ones. */
   release(): void {
     this.isReleased = true;
+    this.stopTracking();
     for (const resume of this.waiting) resume();
     this.waiting.clear();
   }
@@ -103,7 +93,7 @@ export class EarlyOperations {
     if (this.hasWarned) return;
     this.hasWarned = true;
     this.parts.logger.warn(
-      'Calls are waiting for the swarm to start. If your startup code awaits one, move it after app.listen() or app.init()',
+      'Message handlers are waiting for the swarm to start. If your startup code awaits one, move it after app.listen() or app.init()',
     );
   }
 
@@ -114,14 +104,4 @@ export class EarlyOperations {
     this.waiting.add(resume);
     return () => void this.waiting.delete(resume);
   }
-}
-
-/** Nest has no context for its bootstrap, but a stack trace lists the functions that are awaiting the caller. */
-function isCalledByBootstrap(): boolean {
-  const { stackTraceLimit } = Error;
-  // Unlike an assignment, this doesn't throw if the built-in classes are frozen.
-  Reflect.set(Error, 'stackTraceLimit', 50);
-  const trace = new Error('trace');
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return BOOTSTRAP_FRAME.test(String(trace.stack));
 }
