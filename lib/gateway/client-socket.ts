@@ -1,5 +1,5 @@
 // One client's WebSocket, with its flow control. A client that sends too fast, or doesn't read, isn't read from, so TCP
-// makes it wait, and the gateway holds at most what one read has delivered, unless it has to read ahead for a pong.
+// makes it wait, and the gateway holds at most what one read has delivered, unless it has to read ahead.
 import type { WebSocket } from 'ws';
 import { CLIENT_PROTOCOL, CloseCode } from '../client/protocol.js';
 import type { GatewayMeter } from '../nest/monitoring/gateway-meter.js';
@@ -22,7 +22,7 @@ const SLOW_CLOSE_MS = 10_000;
 const MAX_SKIPPED_BYTES = 16 * 1024;
 /** How long a page that is being left can still send, because its own `pagehide` listeners may run after the client's. */
 const BYE_MS = 500;
-/** The most that is read ahead to find a pong, and the least that a frame counts toward that. */
+/** The most that is read ahead for a pong or after a pause, and the least that a frame counts toward that. */
 const READ_AHEAD_BYTES = 4 * 1024 * 1024;
 const MIN_FRAME_BYTES = 256;
 /** The share of a frame that a small cast or update costs. They come at a screen's rate, and must not hold up the rest. */
@@ -129,7 +129,11 @@ export class ClientSocket {
   };
 
   private throttle(): void {
-    if (this.receivedBytes > (this.sendQueue.pacer.awaitsPong ? READ_AHEAD_BYTES : 0)) this.socket.pause();
+    const { receivedBytes, sendQueue, parts } = this;
+    const isFull =
+      receivedBytes > READ_AHEAD_BYTES ||
+      (receivedBytes > 0 && !sendQueue.pacer.awaitsPong && !parts.missed.catchingUp);
+    if (isFull) this.socket.pause();
     else if (this.socket.isPaused) this.socket.resume();
   }
 
@@ -143,6 +147,9 @@ export class ClientSocket {
       this.parts.meter.refused('malformed');
       return this.close(CloseCode.refused, 'malformed frame');
     }
+    // A cast that is on time must not expire while this node catches up, because its client has forgotten it.
+    if (frame.kind === 'cast' && this.parts.missed.catchingUp && frame.deadline > this.sendQueue.time)
+      frame = { ...frame, deadline: Infinity };
     this.receivedBytes += bytes;
     if (this.received.push([frame, bytes]) === 1) this.read();
     else this.throttle();

@@ -26,8 +26,7 @@ import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
 const CLOCK_CHECK_MS = 1_000;
-/** How long a shutdown waits for the frames that are held after a pause. Their casts have expired by then. */
-const HELD_FRAMES_MS = 5_000;
+const HELD_FRAMES_CHECK_MS = 50;
 
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
@@ -103,7 +102,8 @@ export class GatewayLifecycle
     );
     this.server.attach(httpServer);
     this.holder.monitor.gateway = this.server.meter;
-    const { monitor } = holder.kernel;
+    const { monitor, leaving } = holder.kernel;
+    leaving.addEventListener('abort', () => void this.awaitHeldFrames());
     if (monitor.vitals().carrier)
       this.isolation = new Isolation(
         () => monitor.vitals().carrier!.isPaused,
@@ -111,10 +111,9 @@ export class GatewayLifecycle
       );
   }
 
-  /** Closing a connection discards its held frames, and a client doesn't resend casts. */
-  async beforeApplicationShutdown(): Promise<void> {
-    const catchingUp = this.server?.meter.connections ? this.missed.catchingUp : undefined;
-    if (catchingUp) await Promise.race([catchingUp, delay(HELD_FRAMES_MS, undefined, { ref: false })]);
+  /** A pause can also come in the middle of the drain. */
+  beforeApplicationShutdown(): Promise<void> {
+    return this.awaitHeldFrames();
   }
 
   onApplicationShutdown(): void {
@@ -131,6 +130,17 @@ export class GatewayLifecycle
       this.clock = { checkedAt: now, isWrong: unfit?.isReplaced === true && unfit.faults.includes('clock') };
     }
     return this.clock.isWrong;
+  }
+
+  /**
+   * Keeps a leaving node in service while frames are held after a pause, because a client doesn't resend their casts.
+   * The drain's timeout ends the wait.
+   */
+  private async awaitHeldFrames(): Promise<void> {
+    while (this.server?.meter.connections && this.missed.catchingUp) {
+      this.holder.kernel.serveRequestsFor(2 * HELD_FRAMES_CHECK_MS);
+      await delay(HELD_FRAMES_CHECK_MS);
+    }
   }
 
   private nodes(): string[] {

@@ -1,12 +1,13 @@
 // A gateway resumes from a pause, during which its peer has revoked Ann's ticket without it.
-import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { ClientSocket } from '../../../lib/gateway/client-socket.js';
 import { MissedRefreshes } from '../../../lib/gateway/missed-refreshes.js';
+import { SendQueue } from '../../../lib/gateway/send-queue.js';
 import { SwarmCluster } from '../../../lib/index.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
 import { partsOf } from '../../simulation/harness/notebook.js';
 import { eventually } from '../../support/eventually.js';
-import { RawClient } from './support/raw-client.js';
+import { RawClient, SESSION } from './support/raw-client.js';
 import { Site } from './support/site.js';
 
 /** Opens a feed for the caller. The node has caught up on return, but its gateway's queries wait for `answer()`. */
@@ -64,16 +65,34 @@ it('delivers the casts of a page that has been left in the meantime', async () =
 });
 
 it.each([
-  ['ben', true],
-  ['ann', false],
-])('checks the held casts of %s before it shuts down', async (id, isDelivered) => {
+  ['ben', 'shuts down', true],
+  ['ann', 'shuts down', false],
+  ['ben', 'drains', true],
+  ['ann', 'drains', false],
+])('checks the held casts of %s before it %s', async (id, how, isDelivered) => {
   const { site, peer, answer } = await resumeWith(id);
-  const closing = site.close();
-  await site.app.get(KernelHolder).kernel.handOff();
-  await nextTick();
+  const waits = vi.spyOn(site.app.get(KernelHolder).kernel, 'serveRequestsFor');
+  const stopped = how === 'drains' ? site.app.get(SwarmCluster).drain() : site.close();
+  await Promise.race([stopped, eventually(() => expect(waits.mock.calls.length).toBeGreaterThan(2))]);
   answer();
-  await closing;
-  expect(String(await peer.room.call('recent')).includes('early')).toBe(isDelivered);
+  await stopped;
+  expect(String(await peer.room.call('recent')).match(/early|late/g)).toEqual(
+    isDelivered ? ['early', 'late'] : null,
+  );
+});
+
+it("doesn't count the wait for a peer toward a cast's deadline", async () => {
+  const { raw, answer, lines } = await resumeWith('ben');
+  raw.send('cast', 100, SESSION, 'say', 'expired', false, 0, '');
+  raw.start('cast', 'say', 'last');
+  const arrivals = vi.spyOn(ClientSocket.prototype as never, 'arrived');
+  const time = vi.spyOn(SendQueue.prototype, 'time', 'get');
+  onTestFinished(() => void vi.restoreAllMocks());
+  raw.socket.ping();
+  await eventually(() => expect(arrivals).toHaveBeenCalledWith(expect.objectContaining({ kind: 'socket' })));
+  time.mockReturnValue(7_200_000);
+  answer();
+  await eventually(async () => expect(await lines()).toMatch(/early,ben:late,ben:last$/));
 });
 
 it("doesn't hold back replies on a node that had no peers", async () => {
