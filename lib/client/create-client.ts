@@ -73,7 +73,7 @@ export function createClient(options: ClientOptions = {}): SwarmClient {
     },
     received(id, kind, value) {
       for (const session of sessions.values()) if (session.receive(id, kind, value)) return;
-      // A cast is forgotten once it has been sent.
+      // A cast has no callback for its error.
       if (kind !== 'error') return;
       if ((value as Failure).code === NOT_SENT.code) parts.congestion.castWasLate();
       report(value as Failure);

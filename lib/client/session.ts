@@ -54,7 +54,9 @@ export interface SessionParts {
 export class Session {
   /** The IDs of the members that the current user has entered, including those that have left but may still be listed. */
   readonly ownMembers = new Set<unknown>();
-  private readonly requests = new Map<number, Request>();
+  private requests = new Map<number, Request>();
+  /** The casts that have been sent, and could be sent again in time. */
+  private readonly sentCasts = new Map<number, Request>();
   /** The session's ID on the current connection, or 0. */
   private id = 0;
   /** True once the gateway has accepted the ticket. Requests wait for that, so a refusal leaves no doubt about them. */
@@ -105,10 +107,7 @@ export class Session {
     const { timeoutMs } = spec;
     const id = this.parts.nextId();
     const request: Request = { ...spec, id, deadline: timeoutMs ? Date.now() + timeoutMs : 0, isDue: true };
-    if (timeoutMs) request.timer = setTimeout(() => this.abandon(request), timeoutMs);
-    clearTimeout(this.idleTimer);
-    this.requests.set(id, request);
-    this.scheduleFlush();
+    this.add(request);
     return request;
   }
 
@@ -128,7 +127,7 @@ export class Session {
     const request = this.requests.get(id);
     if (request) this.receiveReply(request, kind, value);
     else if (id === this.id) this.receiveNotice(kind, value);
-    else return false;
+    else return kind === 'error' && this.resendCast(id, value as Failure);
     return true;
   }
 
@@ -156,6 +155,22 @@ export class Session {
       else this.finish(request, failure);
     }
     this.parts.report(failure);
+  }
+
+  private add(request: Request): void {
+    if (request.deadline)
+      request.timer = setTimeout(() => this.abandon(request), request.deadline - Date.now());
+    clearTimeout(this.idleTimer);
+    this.requests.set(request.id, request);
+    this.scheduleFlush();
+  }
+
+  /** The gateway refuses the casts that cross the end of their session, and does so before it opens the next one. */
+  private resendCast(id: number, { code }: Failure): boolean {
+    const cast = this.sentCasts.get(id);
+    if (!cast || this.isOpen || code !== NOT_SENT.code) return false;
+    this.add({ ...cast, isDue: true, wasSent: false });
+    return true;
   }
 
   private receiveReply(request: Request, kind: NoticeKind, value: unknown): void {
@@ -191,6 +206,7 @@ export class Session {
       this.isOpen = this.wasOpen = true;
       this.refusals = 0;
       this.since = value;
+      this.requests = new Map([...this.requests].sort(([a], [b]) => a - b));
       this.isUnchecked = false;
       this.parts.report();
       this.flush();
@@ -251,6 +267,7 @@ export class Session {
     if (hasChanged) {
       this.incarnation = '';
       this.ownMembers.clear();
+      this.sentCasts.clear();
       for (const request of [...this.requests.values()]) if (request.deadline) this.abandon(request);
     }
     this.scheduleFlush();
@@ -302,7 +319,13 @@ export class Session {
     link.send(frame);
     request.isDue = false;
     request.wasSent = true;
-    if (kind === 'cast') this.remove(request);
+    if (kind !== 'cast') return;
+    this.remove(request);
+    for (const cast of this.sentCasts.values()) {
+      if (cast.deadline > Date.now()) break;
+      this.sentCasts.delete(cast.id);
+    }
+    this.sentCasts.set(id, request);
   }
 
   /** Fails a request that got no reply. If a call has been sent, it may have been handled, whatever the reason is. */

@@ -147,7 +147,7 @@ export class ClientSocket {
       this.parts.meter.refused('malformed');
       return this.close(CloseCode.refused, 'malformed frame');
     }
-    // A cast that is on time must not expire while this node catches up, because its client has forgotten it.
+    // A cast that is on time must not expire while this node catches up, because its client couldn't resend it in time.
     if (frame.kind === 'cast' && this.parts.missed.catchingUp && frame.deadline > this.sendQueue.time)
       frame = { ...frame, deadline: Infinity };
     this.receivedBytes += bytes;

@@ -1,8 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
+import type { Grant } from '../../../lib/gateway/index.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
 import { eventually } from '../../support/eventually.js';
 import { RawClient, SESSION } from './support/raw-client.js';
-import { tenants } from './support/room.js';
+import { type Room, tenants } from './support/room.js';
 import { SECRET, Site, User, watch } from './support/site.js';
 
 const inMs = (ms: number): Date => new Date(Date.now() + ms);
@@ -128,5 +129,45 @@ describe('a renewal', () => {
   it("fails the subscriptions with the route's refusal", async () => {
     const { lines } = await renewing(() => 401);
     await eventually(() => expect(lines.error).toMatchObject({ status: 401, code: 'ERR_SWARM_NO_TICKET' }));
+  });
+});
+
+describe('casts in flight', () => {
+  /** Casts between two calls, to a session that the gateway has just ended. */
+  async function castAcross(end: (user: User) => unknown, next: Partial<Grant<Room>> = {}) {
+    const site = await Site.start();
+    const user = new User(site);
+    await user.room.call('say', 0);
+    user.route = () => site.ticket(next);
+    user.sockets[0]!.pause();
+    await end(user);
+    user.room.cast('say', 1);
+    const reply = user.room.call('say', 2).catch(() => {});
+    user.room.cast('say', 3);
+    await Promise.resolve();
+    user.sockets[0]!.resume();
+    await reply;
+    await user.room.call('say', 4);
+    return site.room.call('recent');
+  }
+  const refresh = ({ site }: User) => site.gateway.refresh('ann');
+  const all = [0, 1, 2, 3, 4].map((n) => `ann:${n}`);
+
+  it('arrive once and in order after a refresh', async () => {
+    expect(await castAcross(refresh)).toEqual(all);
+  });
+
+  it('arrive once and in order after a change of the grant', async () => {
+    const next = { live: [] };
+    const renew = (user: User) => user.sockets[0]!.send(JSON.stringify(['renew', 2, user.route()]));
+    expect(await castAcross(renew, next)).toEqual(all);
+  });
+
+  it("don't arrive if the new grant lacks them", async () => {
+    expect(await castAcross(refresh, { cast: [] })).toEqual(['ann:0', 'ann:2', 'ann:4']);
+  });
+
+  it("aren't sent as another user", async () => {
+    expect(await castAcross(refresh, { caller: { id: 'ben' } })).toEqual(['ann:0', 'ben:4']);
   });
 });

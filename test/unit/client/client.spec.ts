@@ -352,3 +352,21 @@ it('keeps messages for the next socket while its socket is closing', async () =>
   const names = [closing, next].map(({ sent }) => sent.slice(1).map((frame) => frame[3]));
   expect(names).toEqual([['first'], ['second', 'third']]);
 });
+
+it.each([
+  ['resends a cast that an ended session has refused', 'ann.2', 0, 2],
+  ["doesn't resend a cast whose refusal comes after another user's ticket", 'ben.1', 0, 1],
+  ["doesn't resend a refused cast after its deadline", 'ann.2', 5_000, 1],
+])('%s', async (_, ticket, delayMs, sends) => {
+  const { room, route, accept } = fakeGateway();
+  room.live('stats').subscribe({});
+  room.cast('say');
+  const socket = await accept();
+  route.mockResolvedValue(reply(201, { ticket }));
+  socket.notify([socket.idsOf('open')[0], 'expired']);
+  await advance(delayMs);
+  const refusal = [socket.idsOf('cast')[0], 'error', { status: 503, code: 'ERR_SWARM_NOT_SENT' }];
+  socket.notify(refusal, [socket.idsOf('open')[1], 'opened']);
+  await advance(0);
+  expect(socket.idsOf('cast')).toHaveLength(sends);
+});
