@@ -27,6 +27,8 @@ import { Tickets } from './tickets.js';
 
 const CLOCK_CHECK_MS = 1_000;
 const HELD_FRAMES_CHECK_MS = 50;
+/** How long a shutdown waits for held frames after the workers have left, when the drain's timeout may no longer apply. */
+const HELD_FRAMES_MS = 5_000;
 
 /** Builds the gateway once the node has started. An application without an HTTP server can still issue tickets. */
 @Injectable()
@@ -113,7 +115,7 @@ export class GatewayLifecycle
 
   /** A pause can also come in the middle of the drain. */
   beforeApplicationShutdown(): Promise<void> {
-    return this.awaitHeldFrames();
+    return Promise.race([this.awaitHeldFrames(), delay(HELD_FRAMES_MS, undefined, { ref: false })]);
   }
 
   onApplicationShutdown(): void {
@@ -132,10 +134,7 @@ export class GatewayLifecycle
     return this.clock.isWrong;
   }
 
-  /**
-   * Keeps a leaving node in service while frames are held after a pause, because a client doesn't resend their casts.
-   * The drain's timeout ends the wait.
-   */
+  /** Keeps a draining node in service while frames are held after a pause, because a client doesn't resend their casts. */
   private async awaitHeldFrames(): Promise<void> {
     while (this.server?.meter.connections && this.missed.catchingUp) {
       this.holder.kernel.serveRequestsFor(2 * HELD_FRAMES_CHECK_MS);
