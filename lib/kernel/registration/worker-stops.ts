@@ -22,6 +22,7 @@ import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { StoppedWorker } from '../workers/state/activation.interface.js';
 import { hasRelaysAt } from '../../protocol/relay-messages.js';
+import { protocolHas } from '../../protocol/versions.js';
 import type { StoredWorker } from '../../stores/index.js';
 import { strandedMessagesError } from '../workers/stranded-messages.js';
 
@@ -203,12 +204,7 @@ export class WorkerStops {
     const isStale = cause === 'elsewhere' || staysStored;
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
     if (isReplaced) host.abandonHandlers(row.name);
-    // Its own backlog would wake a failed worker immediately, which defeats the restart limit.
-    if (staysStored)
-      rejectMessages(
-        stopped.waiting,
-        () => new NotHandledError(row.node, `"${row.name}" has failed too often`),
-      );
+    if (staysStored) this.passOnBacklog(row, stopped.waiting);
     else if (!this.hasSuccessor(row))
       rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
     else if (stopped.waiting.length > 0) reroute(row.name, stopped.waiting);
@@ -223,6 +219,25 @@ export class WorkerStops {
       return commit().then(committed);
     };
     return stopped.completion ? stopped.completion.then(finish) : finish();
+  }
+
+  /**
+   * Rejects the backlog of a stored worker that has failed too often, except for the messages whose senders would start
+   * it again: those through `ref()`, and calls that are retried. They wake it without a delay, because they would
+   * otherwise outlast an `unregister()` in that time, and create a successor.
+   */
+  private passOnBacklog({ name, node }: Row, waiting: readonly Message[]): void {
+    const { transport, reroute } = this.parts;
+    const wakes = ({ kind, from, mayCreate, sentFor, attempt, isFromOwnStart }: Message): boolean => {
+      // Each start would repeat its cast, so the wakes would never end.
+      if (isFromOwnStart) return false;
+      if (mayCreate || sentFor !== undefined || attempt !== undefined) return true;
+      // An older node doesn't say which calls come through `ref()`.
+      return kind === 'call' && !protocolHas(transport.protocolOf(from) ?? Infinity, 'Call.sentFor');
+    };
+    const rejected = waiting.filter((message) => !wakes(message));
+    reroute(name, waiting.filter(wakes));
+    rejectMessages(rejected, () => new NotHandledError(node, `"${name}" has failed too often`));
   }
 
   /**

@@ -5,7 +5,7 @@ import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-de
 import { withRelays } from '../../../lib/kernel/workers/outbox/relay-fields.js';
 import type { Frame } from '../../../lib/protocol/frame.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
-import { namesWhere, type SimulatedNode, SimulatedSwarm } from './simulated-swarm.js';
+import { namesWhere, type SimulatedNode, SimulatedSwarm, type SimulationOptions } from './simulated-swarm.js';
 
 export const NAME = namesWhere(1, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7001)[0]!;
 
@@ -14,7 +14,10 @@ export function partsOf({ kernel }: Pick<SimulatedNode, 'kernel'>): Assembly {
 }
 
 /** Starts the worker on the first of three nodes, and adds the note "first" unless it's to stay unused. */
-export async function startNotebook(more: Partial<WorkerDefinition>, { isUnused = false } = {}) {
+export async function startNotebook(
+  more: Partial<WorkerDefinition>,
+  { isUnused = false, ...options }: Partial<SimulationOptions> & { isUnused?: boolean } = {},
+) {
   const plain = workerType('Notebook', {
     fields: [{ key: 'notes', name: 'notes' }],
     create: () => ({ notes: [] }),
@@ -35,6 +38,7 @@ export async function startNotebook(more: Partial<WorkerDefinition>, { isUnused 
     hasDatabase: plain.isStored === true,
     definitions: () => new Map([['Notebook', plain.relays ? withRelays(plain, plain.relays) : plain]]),
     loses: (_random, _from, _to, frame) => links.lose(frame),
+    ...options,
   });
   await swarm.form(3);
   const [host, successor, third] = swarm.nodes as [SimulatedNode, SimulatedNode, SimulatedNode];

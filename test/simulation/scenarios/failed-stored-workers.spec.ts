@@ -1,7 +1,8 @@
 // A stored worker that exceeds its restart limit stays in the store, so nobody may take it for deleted.
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import type { SimulatedNode, SimulationOptions } from '../harness/simulated-swarm.js';
 
 const supervision = { restart: 'transient', maxRestarts: 0, withinMs: 60_000 } as const;
 
@@ -90,4 +91,95 @@ it("refuses the queued messages, so that a backlog can't keep restarting the wor
   await swarm.advance(10_000);
   expect([starts, await queued]).toEqual([1, 'ERR_SWARM_NODE_UNAVAILABLE']);
   expect(events).toContain('message-dropped');
+});
+
+describe('the queued messages through ref()', () => {
+  const starter = { missing: { type: 'Notebook', args: undefined } };
+
+  /** Starts a worker that fails 100 ms into the message "fail". */
+  async function breaking(more: Partial<WorkerDefinition> = {}, options: Partial<SimulationOptions> = {}) {
+    const handler: WorkerDefinition['handler'] = (pattern) => ({
+      accepts: 'message',
+      async invoke(instance, note, { worker }) {
+        const { notes } = instance as { notes: unknown[] };
+        if (pattern === 'add') notes.push(note);
+        if (pattern !== 'fail') return notes.join();
+        await new Promise<void>((resolve) => notebook.host.runtime.after(100, resolve));
+        return worker.fail(new Error('broken'));
+      },
+    });
+    const notebook = await startNotebook({ isStored: true, supervision, handler, ...more }, options);
+    const add = ({ kernel }: SimulatedNode, data: string, idempotencyKey?: string) =>
+      outcomeOf(
+        kernel.call(NAME, { pattern: 'add', data, timeoutMs: 5_000, chain: [], starter, idempotencyKey }),
+      );
+    const cast = (pattern: string, data?: string) =>
+      notebook.host.kernel.cast(NAME, { pattern, data, starter });
+    return { ...notebook, add, cast };
+  }
+
+  it('wake the worker, and stay ahead of later ones', async () => {
+    const { swarm, host, add, cast } = await breaking();
+    cast('fail');
+    for (const data of ['a', 'b']) cast('add', data);
+    await swarm.advance(101);
+    expect(await swarm.settle(add(host, 'c'))).toBe('first,a,b,c');
+  });
+
+  it.each([
+    [undefined, undefined],
+    ['key', undefined],
+    [undefined, 'key'],
+  ])("include another node's calls, in order, with the keys %s and %s", async (one, other) => {
+    const { swarm, third, send, add } = await breaking();
+    void send('fail');
+    const replies = Promise.all([add(third, 'a', one), add(third, 'b', other)]);
+    expect(await swarm.settle(replies)).toEqual(['first,a', 'first,a,b']);
+  });
+
+  it('include the calls of the previous release', async () => {
+    const { swarm, third, send, add } = await breaking({}, { isReleased: (index) => index === 2 });
+    void send('fail');
+    expect(await swarm.settle(add(third, 'a'))).toBe('first,a');
+  });
+
+  it("don't outlast an unregister() that follows the failure", async () => {
+    const { swarm, third, call, cast } = await breaking();
+    cast('fail');
+    cast('add', 'a');
+    await swarm.advance(200);
+    expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+    await swarm.advance(5_000);
+    expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+  });
+
+  it('restart a worker that keeps failing only once each', async () => {
+    let starts = 0;
+    const { swarm, call, cast } = await breaking({ start: () => void starts++ });
+    for (let count = 0; count < 20; count++) cast('fail');
+    await swarm.advance(10_000);
+    expect(starts).toBe(20);
+    expect(await call('read')).toBe('first');
+  });
+
+  it("don't include the casts of the worker's own start", async () => {
+    let starts = 0;
+    const { swarm, host, cast } = await breaking({
+      start() {
+        if (starts++ > 0) for (const pattern of ['fail', 'fail']) cast(pattern);
+      },
+    });
+    await swarm.settle(host.kernel.restart(NAME));
+    await swarm.advance(10_000);
+    expect(starts).toBe(2);
+  });
+
+  it('follow the worker if its node shuts down', async () => {
+    const { swarm, host, third, send, add } = await breaking();
+    void send('fail');
+    const reply = add(third, 'a');
+    await swarm.advance(110);
+    await swarm.settle(host.kernel.stop());
+    expect(await swarm.settle(reply)).toBe('first,a');
+  });
 });
