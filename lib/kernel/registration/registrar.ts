@@ -59,6 +59,8 @@ const RETRY_MAX_MS = 500;
  * doubles each time. The row may never arrive if its worker has just fallen asleep.
  */
 const MISSING_ROW_RETRY_MS = 5;
+/** How long to wait for a reply that is only a precaution. The node may be unreachable for seconds. */
+const PROMPT_REPLY_MS = 250;
 
 type StartRequest = Pick<StartSpec, 'name' | 'type' | 'args' | 'registration'> & {
   readonly isAsleep: boolean;
@@ -121,21 +123,22 @@ export class Registrar {
   async register(name: string, type: string, args: unknown, timeoutMs: number): Promise<Row> {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const registration = this.newRegistration();
-    const row = await this.startOrGet(name, { type, args }, registration, deadline, timeoutMs);
-    return this.assertOwnRegistration(row, registration);
+    const request = this.requestFor(name, { type, args }, registration);
+    const known = this.parts.index.get(name);
+    if (known?.isRunning && known.node !== this.parts.self) await this.catchUpWith(known, deadline);
+    return this.assertOwnRegistration(await this.startOnOwner(request, deadline, timeoutMs), registration);
   }
 
-  private async startOrGet(
-    name: string,
-    { type, args }: NewWorker,
-    registration: string,
-    deadline: number,
-    timeoutMs: number,
-  ): Promise<Row> {
+  /** Waits for a reply from a row's host. If it has removed the row, that change arrives first. */
+  private async catchUpWith({ name, node }: Row, deadline: number): Promise<void> {
+    const until = Math.min(deadline, this.parts.runtime.now() + PROMPT_REPLY_MS);
+    await sendRequest(this.parts, node, { kind: FrameKind.Locate, name }, until).catch(() => undefined);
+  }
+
+  private requestFor(name: string, { type, args }: NewWorker, registration: string): StartRequest {
     const { codec, maxArgsBytes } = this.parts;
     const encoded = encodeArgs(codec, args, maxArgsBytes);
-    const request = { name, type, args: encoded, registration, isAsleep: false, isDetour: false };
-    return this.startOnOwner(request, deadline, timeoutMs);
+    return { name, type, args: encoded, registration, isAsleep: false, isDetour: false };
   }
 
   /**
@@ -322,7 +325,11 @@ export class Registrar {
       try {
         if (missing) this.requested.set(name, this.newRegistration());
         found = missing
-          ? await this.startOrGet(name, missing, this.requested.get(name)!, deadline, timeoutMs)
+          ? await this.startOnOwner(
+              this.requestFor(name, missing, this.requested.get(name)!),
+              deadline,
+              timeoutMs,
+            )
           : await this.findOrWake(name, deadline);
       } catch (error) {
         throw withWholeTimeout(error, timeoutMs);

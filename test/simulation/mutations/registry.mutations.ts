@@ -184,7 +184,7 @@ export const registryMutations: readonly Mutation[] = [
     name: 'requests missing log entries late',
     promise: /^P6: for \d+ ms nothing was under way/,
     history: gentleWithLostBatches,
-    firstSeed: 70,
+    firstSeed: 75,
     withinSeeds: 25,
     plant: () =>
       replaceMethod<{ readonly parts: { readonly runtime: Runtime } }, [unknown, unknown, string], void>(

@@ -135,6 +135,20 @@ describe.each([{ isStored: true }, { isReplicated: true }])('%j', (durability) =
     expect((await notesAndGroups())[0]).toContain('second');
   });
 
+  it("registers the name on a node that hasn't seen the deletion yet", async () => {
+    const { swarm, host, third, register } = await start();
+    swarm.pause(third);
+    await swarm.settle(host.kernel.unregister(NAME));
+    const old = swarm.visibleRow(third, NAME)!;
+    const registered = third.kernel.register(NAME, 'Notebook', undefined, {});
+    swarm.resume(third);
+    expect((await swarm.settle(registered)).registration).not.toBe(old.registration);
+    swarm.pause(host);
+    const since = swarm.now;
+    expect(await outcomeOf(register())).toBe('ERR_SWARM_ALREADY_REGISTERED');
+    expect(swarm.now - since).toBeLessThan(300);
+  });
+
   if (durability.isStored)
     it("finishes a resumed timer's deletion after a store outage", async () => {
       const { swarm, host, unregisterInTimer, notesAndGroups } = await start();
