@@ -34,6 +34,8 @@ export interface StallParts {
 interface Resync {
   /** Monotonic time when the stall was detected. */
   readonly since: number;
+  /** Monotonic time since which other nodes may have taken over. */
+  readonly unsafeSince: number;
   readonly formerPeers: readonly NodeInfo[];
   /**
    * The former peers that have yet to respond to a new ping. Frames that queued up during the stall don't count,
@@ -74,6 +76,11 @@ export class Stall {
     return this.resync !== undefined || this.parts.runtime.now() > this.safeUntil;
   }
 
+  /** True if a monotonic time lies in the current stall, including the moments before it was detected. */
+  includes(time: number): boolean {
+    return this.isStalled && time >= (this.resync?.unsafeSince ?? this.safeUntil);
+  }
+
   /** Returns true if the node may have acknowledged changes without this one, while this one was stalled. */
   hasMissed(id: NodeId, incarnation: number): boolean {
     const { members } = this.parts;
@@ -90,6 +97,7 @@ export class Stall {
     const formerPeers = this.resync?.formerPeers ?? peers;
     this.resync = {
       since: now,
+      unsafeSince: this.resync?.unsafeSince ?? Math.min(this.safeUntil, now),
       formerPeers,
       digests: new Map(),
       awaited: new Set(peers.map(({ id }) => id)),

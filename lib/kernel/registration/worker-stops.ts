@@ -89,6 +89,8 @@ export class WorkerStops {
   private readonly endings = new Map<Row, Promise<void>>();
   /** Those of their rows whose registration is ending. */
   private readonly deleted = new WeakSet<Row>();
+  /** The workers that are stopping because their registration has ended elsewhere, by name. Excludes local objects. */
+  private readonly stale = new Map<string, { readonly row: Row; readonly ending: Ending }>();
 
   /** @param fellAsleep called once an idle worker has stopped and its row is removed */
   constructor(
@@ -177,16 +179,36 @@ export class WorkerStops {
    */
   registrationGone(row: Row, isNameTaken = false): void {
     this.outlived.add(row);
-    const hasRival = this.parts.index
-      .rowsOf(row.name)
-      .some(
-        (other) => other.registration !== row.registration && other.occupiesName && other.fence > row.fence,
-      );
-    void this.endRegistration(row, isNameTaken || hasRival ? 'conflict' : 'unregistered', 'elsewhere');
+    const reason = isNameTaken || this.hasRival(row) ? 'conflict' : 'unregistered';
+    void this.endRegistration(row, reason, 'elsewhere');
+  }
+
+  /** True until a stale activation has stopped, even if its row is gone. The name's next activation here would wait for it. */
+  hasStaleActivation(name: string): boolean {
+    return this.stale.has(name);
+  }
+
+  private hasRival({ name, registration, fence }: Row): boolean {
+    return this.parts.index
+      .rowsOf(name)
+      .some((other) => other.registration !== registration && other.occupiesName && other.fence > fence);
+  }
+
+  /**
+   * Removes the row of a stale activation that is still stopping, once another worker has its name. The row no longer
+   * prevents a second activation, and would hide that worker from this node.
+   */
+  releaseIfReused(name: string): void {
+    const { rows, runtime } = this.parts;
+    const stale = this.stale.get(name);
+    if (!stale) return;
+    const { row, ending } = stale;
+    // Deferred because the index may be in the middle of a change.
+    runtime.defer(() => rows.has(row) && this.hasRival(row) && this.untrack(row, ending));
   }
 
   private end(row: Row, ending: Ending): Promise<EndResult> | EndResult {
-    const { host, rows, reroute, claimChecks } = this.parts;
+    const { self, host, rows, reroute, claimChecks, membership } = this.parts;
     const { reason, cause } = ending;
     const earlier = this.endings.get(row);
     if (cause === 'replacement' || !earlier)
@@ -208,11 +230,24 @@ export class WorkerStops {
     const stopped = host.stop(row.name, reason, true, isStale ? 'stale' : commit ? 'pending' : 'unneeded');
     if (isReplaced) host.abandonHandlers(row.name);
     if (staysStored) this.passOnBacklog(row, stopped.waiting);
-    else if (!this.hasSuccessor(row))
-      rejectMessages(stopped.waiting, () => new WorkerNotFoundError(row.name));
-    else if (stopped.waiting.length > 0) reroute(row.name, stopped.waiting);
+    else {
+      const isHeld = this.hasSuccessor(row);
+      const isOutlived = cause === 'elsewhere' && !row.isPinned;
+      if (isOutlived) this.stale.set(row.name, { row, ending });
+      // What this node has sent since it resumed is meant for whichever worker has the name now.
+      const continues = ({ from, since }: Message): boolean =>
+        isHeld || (isOutlived && from === self && membership.stall.includes(since));
+      const rerouted = stopped.waiting.filter(continues);
+      rejectMessages(
+        stopped.waiting.filter((message) => !continues(message)),
+        () => new WorkerNotFoundError(row.name),
+      );
+      if (rerouted.length > 0) reroute(row.name, rerouted);
+      this.releaseIfReused(row.name);
+    }
     const committed = (result: EndingCommit): EndResult => {
       this.endings.delete(row);
+      if (this.stale.get(row.name)?.row === row) this.stale.delete(row.name);
       resolve();
       return this.committed(row, ending, stopped, result);
     };
@@ -376,6 +411,12 @@ export class WorkerStops {
     if (!rows.isStopping(row)) return false;
     const phase = rows.phaseOf(row);
     if (phase !== 'ending') return phase !== 'saving';
+    // The row of the name's next worker may still be on its way.
+    if (
+      this.stale.get(row.name)?.row === row &&
+      (this.parts.membership.stall.isStalled || this.hasRival(row))
+    )
+      return true;
     return index
       .rowsOf(row.name)
       .some(({ status, registration }) => status === RowStatus.claiming && registration !== row.registration);

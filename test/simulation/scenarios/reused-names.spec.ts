@@ -135,6 +135,36 @@ describe.each([{ isStored: true }, { isReplicated: true }])('%j', (durability) =
     expect((await notesAndGroups())[0]).toContain('second');
   });
 
+  it.each([false, true])(
+    "sends a resumed node's messages to the next worker (slow die hook: %s)",
+    async (isSlow) => {
+      const { swarm, host, send, hold, failOver, reuse } = await start();
+      await failOver();
+      await reuse();
+      if (isSlow) hold('die');
+      swarm.resume(host);
+      host.kernel.cast(NAME, { pattern: 'add', data: 'third' });
+      const replies = [];
+      for (let count = 0; count < 40; count++) {
+        replies.push(send('read', undefined, host));
+        await swarm.advance(1);
+      }
+      expect(await swarm.settle(Promise.all(replies), 500)).toEqual(replies.map(() => ['second', 'third']));
+    },
+  );
+
+  it("changes the next worker's groups while the old one's die hook is running", async () => {
+    const { swarm, host, third, holds, hold, until, failOver, reuse } = await start();
+    await failOver();
+    await reuse();
+    hold('die');
+    swarm.resume(host);
+    await until(() => !holds.die);
+    await swarm.settle(host.kernel.joinGroup('more', NAME), 500);
+    await swarm.advance(100);
+    expect(swarm.visibleRow(third, NAME)?.groups).toEqual(['new', 'more']);
+  });
+
   it("registers the name on a node that hasn't seen the deletion yet", async () => {
     const { swarm, host, third, register } = await start();
     swarm.pause(third);
