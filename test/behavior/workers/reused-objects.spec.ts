@@ -72,6 +72,18 @@ class Lobby {
     await this.swarm.register('game', Game, 'valid');
   }
 
+  @MessagePattern('burst')
+  burst() {
+    let reads = 0;
+    const args = {
+      get reads() {
+        return ++reads;
+      },
+    };
+    for (let count = 0; count < 100; count++) this.swarm.ref('game', Game, args).cast('visit');
+    return reads;
+  }
+
   @MessagePattern('bill')
   bill() {
     this.billing.start(undefined, { key: 'bill', keepMs: 60_000 });
@@ -133,4 +145,9 @@ it("encodes the arguments of a service's burst of calls once", async () => {
   const calls = Array.from({ length: 100 }, () => swarm.ref('game', Game, args).call('read'));
   await Promise.all(calls);
   expect(reads).toBe(1);
+});
+
+it("encodes the arguments of a handler's burst of casts once", async () => {
+  const swarm = await start();
+  expect(await swarm.ref('lobby', Lobby).call('burst')).toBe(1);
 });
