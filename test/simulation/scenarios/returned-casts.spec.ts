@@ -70,6 +70,20 @@ it.each([10, 20, 50])('keeps a cast that is sent %i ms after an expiry', async (
   if (ms > 5) expect(hasExpired).toBe(true);
 });
 
+it('lets a cast that is queued behind an expiry prevent it', async () => {
+  const { swarm, host, third, call, cast } = await start({ isStored: true, relays });
+  const workers = partsOf(host).host;
+  await swarm.settle(host.kernel.restart(NAME));
+  await swarm.advance(500);
+  void workers.pause(NAME, 1_000);
+  const data = workers.stateOf(NAME)!.foundRevision;
+  const expiry = third.kernel.call(NAME, { pattern: EXPIRE, data, timeoutMs: 5_000, chain: [] });
+  cast('second');
+  await swarm.advance(50);
+  workers.resume(NAME);
+  expect([await swarm.settle(expiry), await call('read')]).toEqual([false, ['first', 'second']]);
+});
+
 it.each([8, 9, 10])('keeps the order if the worker moves while it is ending (seed %i)', async (seed) => {
   const latencyMs = (random: () => number) => (random() < 0.1 ? 25 : 1) * random();
   const { swarm, host, call, cast, dropped } = await start({ isStored: true, relays }, 300, {
