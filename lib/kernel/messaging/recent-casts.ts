@@ -4,6 +4,9 @@ import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { ReplyTarget } from '../workers/mailbox/message.js';
 import type { WorkerStarter } from './outgoing-call.js';
 
+/** An interval ends early at this many names, which still takes much longer than a cast's return. */
+const MAX_NAMES = 50_000;
+
 /** The casts of one interval. */
 class Generation {
   readonly starters = new Map<string, WorkerStarter>();
@@ -26,6 +29,7 @@ export class RecentCasts {
 
   add(name: string, serial: number, starter: WorkerStarter): void {
     if (!this.recent && !this.older) this.runtime.after(this.intervalMs, () => this.forgetOlder());
+    if (this.recent?.starters.size === MAX_NAMES) [this.older, this.recent] = [this.recent, undefined];
     (this.recent ??= new Generation(serial)).starters.set(name, starter);
   }
 

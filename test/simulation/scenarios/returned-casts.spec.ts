@@ -1,5 +1,6 @@
 // A cast through `ref()` reaches a worker that has ended, because its node doesn't know that yet.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Router } from '../../../lib/kernel/messaging/router.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { EXPIRE } from '../../../lib/protocol/relay-messages.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
@@ -54,6 +55,20 @@ describe.each([
     await swarm.advance(2_000);
     expect([await call('read'), dropped.length]).toEqual([NOT_FOUND, 4]);
   });
+});
+
+it("detects a host that doesn't return casts", async () => {
+  const mutation = vi
+    .spyOn(Router.prototype as unknown as { returnCast(): boolean }, 'returnCast')
+    .mockReturnValue(false);
+  onTestFinished(() => mutation.mockRestore());
+  const { swarm, host, call, cast, until, dropped } = await start({ isStored: true }, 400);
+  const { rows, stops } = partsOf(host);
+  void host.kernel.unregister(NAME);
+  await until(() => stops.isBeingDeleted(rows.get(NAME)!));
+  cast('second');
+  await swarm.advance(1_000);
+  expect([await call('read'), dropped.length]).toEqual([NOT_FOUND, 1]);
 });
 
 it.each([10, 20, 50])('keeps a cast that is sent %i ms after an expiry', async (ms) => {
