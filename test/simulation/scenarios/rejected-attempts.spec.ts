@@ -10,19 +10,27 @@ const FORBIDDEN = 'forbidden';
 const LONGEST_BACKOFF_MS = 5 * 60_000;
 
 /** Starts a worker whose database rejects any save with the word "forbidden". */
-async function constrained(job: Job, charge = (): string => FORBIDDEN) {
-  const create = () => ({ notes: [] as unknown[], job: new DurableTask(job) });
+async function constrained(job: Job, charge = (): string => FORBIDDEN, concurrency = 1) {
+  let latest!: { notes: unknown[]; job: DurableTask<undefined> };
+  const create = () => (latest = { notes: [], job: new DurableTask(job) });
   const notebook = await startNotebook({
-    ...{ create, isStored: true, tasks: [{ key: 'job', name: 'job' }] },
+    ...{
+      create,
+      concurrency,
+      isStored: true,
+      ...(concurrency === 1 && { tasks: [{ key: 'job', name: 'job' }] }),
+    },
     handler: (pattern) => ({
       accepts: 'message',
       async invoke(instance, data, { worker }) {
-        const self = instance as ReturnType<typeof create>;
+        const self = instance as typeof latest;
         if (pattern === 'add') self.notes.push(data);
+        if (pattern === 'count') self.notes[1] = Number(self.notes[1] ?? 0) + 1;
         if (pattern === 'start') self.job.start(undefined);
         if (pattern === 'remind') worker.remind(data as string, { inMs: 100 });
         if (pattern.startsWith('charge')) self.notes.push(charge());
         if (pattern === 'charge and save') await worker.save();
+        if (pattern === 'charge early') worker.save().catch(() => undefined);
         return [...self.notes];
       },
     }),
@@ -31,7 +39,12 @@ async function constrained(job: Job, charge = (): string => FORBIDDEN) {
   swarm.database.rejects = ({ state, reminders }) => `${state}${reminders}`.includes(FORBIDDEN);
   const failing = async () => (await swarm.settle(host.kernel.monitor.taskSearch().failingInStore())).tasks;
   const errors = () => swarm.story.filter((line) => line.includes(REJECTED));
-  return { ...notebook, failing, errors };
+  /** Sends a call every 2 ms, so that every save includes one. */
+  const flood = (pattern: string): void => {
+    void notebook.send(pattern);
+    notebook.third.runtime.after(2, () => flood(pattern));
+  };
+  return { ...notebook, failing, errors, flood, notes: () => latest.notes };
 }
 
 describe('a task', () => {
@@ -111,6 +124,46 @@ describe('a task', () => {
     expect(saved.join()).not.toContain(REJECTED);
   });
 
+  it("isn't blamed if a rejected call shares the save of each result", async () => {
+    let charges = 0;
+    const { swarm, host, send, call, failing } = await constrained((task) =>
+      task.step('charge', () => {
+        if (++charges < 5) void send('add', FORBIDDEN, host);
+      }),
+    );
+    const saved: unknown[] = [];
+    const { rejects } = swarm.database;
+    swarm.database.rejects = (save) => saved.push(save.reminders) > 0 && rejects!(save);
+    await call('start');
+    await swarm.advance(10_000);
+    expect([charges, saved.join().includes(REJECTED), await failing()]).toEqual([5, false, []]);
+  });
+
+  it('backs off while healthy calls share its saves', async () => {
+    let charges = 0;
+    const { swarm, call, flood } = await constrained((task) =>
+      task.step('charge', () => `${FORBIDDEN} ${++charges}`).then(() => task.sleep(1)),
+    );
+    await call('start');
+    flood('count');
+    await swarm.advance(2_500);
+    expect(charges).toBeGreaterThan(2);
+    expect(charges).toBeLessThan(6);
+  });
+
+  it('backs off if each run is rejected at another point of its step', async () => {
+    let runs = 0;
+    const { swarm, call, notes } = await constrained((task) =>
+      task.step('write', async ({ withState }) => {
+        for (let at = ++runs % 5; at >= 0; at--) await withState(() => notes().push(at || FORBIDDEN));
+      }),
+    );
+    await call('start');
+    await swarm.advance(60_000);
+    expect(runs).toBeGreaterThan(4);
+    expect(runs).toBeLessThan(10);
+  });
+
   it("doesn't repeat a sleep whose end is rejected", async () => {
     let receipts = 0;
     const { swarm, call } = await constrained(async (task) => {
@@ -128,14 +181,12 @@ describe('a task', () => {
   });
 });
 
-it.each(['charge', 'charge and save'])(
-  'backs off if the changes of the reminder "%s" are rejected',
-  async (pattern) => {
+describe.each([1, 4])('a reminder with a concurrency of %i', (concurrency) => {
+  const idle: Job = async () => undefined;
+
+  it.each(['charge', 'charge and save'])('backs off if the changes of "%s" are rejected', async (pattern) => {
     let charges = 0;
-    const { swarm, call, errors } = await constrained(
-      async () => undefined,
-      () => `${FORBIDDEN} ${++charges}`,
-    );
+    const { swarm, call, errors } = await constrained(idle, () => `${FORBIDDEN} ${++charges}`, concurrency);
     await call('remind', pattern);
     await swarm.advance(120_000);
     expect(charges).toBeGreaterThan(5);
@@ -145,5 +196,19 @@ it.each(['charge', 'charge and save'])(
     swarm.database.rejects = undefined;
     await swarm.advance(LONGEST_BACKOFF_MS);
     expect(await call('read')).toEqual(['first', `${FORBIDDEN} ${charges}`]);
-  },
-);
+  });
+
+  it("isn't blamed if a rejected call follows each attempt", async () => {
+    let charges = 0;
+    const charge = () => {
+      if (++charges < 5) void send('add', FORBIDDEN, host);
+      return 'paid';
+    };
+    // The early save is still running when the attempt ends, so the attempt's end and the call would share the next.
+    const { swarm, host, send, call, errors } = await constrained(idle, charge, concurrency);
+    await call('remind', 'charge early');
+    await swarm.advance(10_000);
+    expect(errors()).toEqual([]);
+    expect(charges).toBeGreaterThan(1);
+  });
+});

@@ -1,33 +1,53 @@
-// Counts how often the store has rejected the same change of a reminder or a task. The rejected activation can't save a failure,
+// Counts how often the store has rejected the changes of a reminder or a task. The rejected activation can't save a failure,
 // so the next one does. Without its backoff, every restart would repeat the side effects.
+//
+// A save can also include other code's changes, so a rejection only makes its reminders and operations suspects. A suspect's
+// changes are then saved alone, and only the rejection of such a save is its failure.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
+import type { HostedType } from '../handlers/hosted-type.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 const MAX_RECORDS = 10_000;
 /** The failure's reason. It's saved, so it omits the database's message, which can quote the rejected data. */
 export const REJECTED = "the database keeps rejecting its changes; see the node's log";
 
-/**
- * Called for each unsaved change of an activation that has stopped.
- *
- * @param id identifies a task, or an occurrence of a reminder
- * @param change identifies a task's change across its runs
- */
-export function countIfRejected({ name, hosted, durable }: OwningActivation, id: string, change = ''): void {
-  if (!durable?.isInvalid) return;
-  const key = `${name}\n${id}`;
-  const { earlier, latest = new Map<string, number>() } = hosted.rejections?.get(key) ?? {};
-  latest.set(change, (earlier?.get(change) ?? 0) + 1);
-  keepLatest((hosted.rejections ??= new Map()), key, { earlier, latest }, MAX_RECORDS);
+/** The rejections of a task, or of an occurrence of a reminder. */
+interface Rejections {
+  /** The number of failures of each suspect operation. A reminder has only the operation `''`. */
+  readonly failures: Map<string, number>;
+  /** The operations whose latest failure isn't counted yet. */
+  readonly blamed: Set<string>;
 }
 
-/**
- * Returns how often in a row a change has failed, or 0 if none has since the last call. Its first rejection doesn't count,
- * because a save can also include other code's changes.
- */
-export function takeFailures({ name, hosted: { rejections } }: OwningActivation, id: string): number {
-  const latest = rejections?.get(`${name}\n${id}`)?.latest;
-  if (!latest) return 0;
-  rejections.set(`${name}\n${id}`, { earlier: latest });
-  return Math.max(...latest.values()) - 1;
+const records = new WeakMap<HostedType, Map<string, Rejections>>();
+
+/** @param id identifies a task, or an occurrence of a reminder */
+export function rejectionsOf({ name, hosted }: OwningActivation, id: string): Rejections | undefined {
+  return records.get(hosted)?.get(`${name}\n${id}`);
+}
+
+/** Called for each unsaved change of an activation that has stopped. */
+export function countIfRejected(owner: OwningActivation, id: string, operation = ''): void {
+  const { name, hosted, durable } = owner;
+  if (!durable?.isInvalid) return;
+  const record: Rejections = rejectionsOf(owner, id) ?? { failures: new Map(), blamed: new Set() };
+  if (!record.failures.has(operation)) record.failures.set(operation, 0);
+  if (durable.blocker?.soleAuthor === id) record.blamed.add(operation);
+  if (!records.has(hosted)) records.set(hosted, new Map());
+  keepLatest(records.get(hosted)!, `${name}\n${id}`, record, MAX_RECORDS);
+}
+
+/** Returns how often a change has failed, or 0 if none has since the last call. */
+export function takeFailures(owner: OwningActivation, id: string): number {
+  const record = rejectionsOf(owner, id);
+  if (!record) return 0;
+  const { failures, blamed } = record;
+  let most = 0;
+  for (const operation of blamed) {
+    const count = failures.get(operation)! + 1;
+    failures.set(operation, count);
+    most = Math.max(most, count);
+  }
+  blamed.clear();
+  return most;
 }

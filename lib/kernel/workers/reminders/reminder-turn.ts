@@ -25,6 +25,8 @@ const MAX_TURN_MS = 100;
 export class ReminderTurn implements Outgoing {
   private readonly reminders: Reminders;
   private readonly limit: number;
+  /** True if the turn's only reminder is saved alone. See rejected-attempts.ts. */
+  private readonly wasRejected: boolean;
   private readonly attempted: SavedReminder[] = [];
   /** Reminders that were saved with the `isRunning` marker, and haven't run yet. Latest first. */
   private marked: SavedReminder[] = [];
@@ -39,7 +41,8 @@ export class ReminderTurn implements Outgoing {
     private readonly state: TurnState,
   ) {
     this.reminders = state.reminders;
-    this.limit = Math.ceil(this.reminders.size / SHARE);
+    this.wasRejected = this.reminders.wasRejected(this.reminders.peek());
+    this.limit = this.wasRejected ? 1 : Math.ceil(this.reminders.size / SHARE);
     this.saved = state.records && new Set(this.reminders.kept);
   }
 
@@ -52,7 +55,7 @@ export class ReminderTurn implements Outgoing {
     this.takeSuspects();
     if (durable && this.marked.length > 0) await this.saveMarkers(durable);
     // The call that set a reminder is retried if its revision is lost, and then sets one with another message ID.
-    else if (state.records && durable?.isSaved === false)
+    else if ((state.records || this.wasRejected) && durable?.isSaved === false)
       await new Promise<void>((resolve) => durable.whenSaved(resolve));
     const startedAt = state.now();
     for (let now = startedAt; now - startedAt < MAX_TURN_MS; now = state.now()) {
@@ -73,7 +76,9 @@ export class ReminderTurn implements Outgoing {
     owner.leaveHandler();
     reminders.hasExclusiveTurn = false;
     reminders.requestTurn();
-    if (!owner.isEnded) durable?.handlerEnded(this, owner.hosted.hasUnserializableFields);
+    const soleAuthor = this.wasRejected && !owner.isEnded && reminders.soleAuthorFor(this.attempted[0]);
+    if (!owner.isEnded) durable?.handlerEnded(this, owner.hosted.hasUnserializableFields || this.wasRejected);
+    if (soleAuthor) durable!.blockUntilSaved(owner, soleAuthor);
     // If that has failed, save the backoffs alone. The next rollback would undo them.
     if (!owner.isEnded && owner.hosted.hasUnserializableFields) durable?.captureIfDue();
     owner.readers?.stateSettled();
@@ -115,7 +120,7 @@ export class ReminderTurn implements Outgoing {
     const suspects: SavedReminder[] = [];
     for (let next = reminders.peek(); next && suspects.length < this.limit; next = reminders.peek()) {
       const runsAlone = next.crashes !== undefined;
-      if (!reminders.needsMarker(next) || (runsAlone && suspects.length > 0)) break;
+      if (!reminders.needsMarker(next) || !this.admits(next) || (runsAlone && suspects.length > 0)) break;
       reminders.take(next);
       suspects.push(next);
       if (runsAlone) break;
@@ -143,7 +148,12 @@ export class ReminderTurn implements Outgoing {
     }
     const next = reminders.peek();
     if (!next || reminders.needsMarker(next) || this.saved?.has(next) === false) return undefined;
+    if (!this.admits(next)) return undefined;
     reminders.take(next);
     return next;
+  }
+
+  private admits(reminder: SavedReminder): boolean {
+    return this.wasRejected || !this.reminders.wasRejected(reminder);
   }
 }

@@ -16,7 +16,7 @@ import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message, type Turn } from '../mailbox/message.js';
 import { countCrashes } from './crash-count.js';
 import { correctedReminder } from './misdated-reminder.js';
-import { countIfRejected, REJECTED, takeFailures } from './rejected-attempts.js';
+import { countIfRejected, REJECTED, rejectionsOf, takeFailures } from './rejected-attempts.js';
 import {
   afterCrash,
   afterFailure,
@@ -367,6 +367,20 @@ export class Reminders implements Turn {
   /** Called if the activation stops before these reminders' attempts are saved. */
   unsaved(attempted: Iterable<SavedReminder>): void {
     for (const reminder of attempted) countIfRejected(this.owner, occurrenceIdOf(reminder));
+  }
+
+  /** True if the store has rejected a save that included this reminder's attempt. */
+  wasRejected(reminder: SavedReminder | undefined): boolean {
+    const { owner } = this;
+    return !!reminder && owner.hosted.isStored && rejectionsOf(owner, occurrenceIdOf(reminder)) !== undefined;
+  }
+
+  /** Returns a running reminder's ID if it was rejected before, and a capture would now add only its own changes to a save. */
+  soleAuthorFor(running: SavedReminder | undefined): string | undefined {
+    const { durable, mailbox } = this.owner;
+    if (!running || !this.wasRejected(running) || mailbox.runningHandlers > 1) return undefined;
+    const id = occurrenceIdOf(running);
+    return durable!.hasNothingToSave || durable!.blocker?.soleAuthor === id ? id : undefined;
   }
 
   /**

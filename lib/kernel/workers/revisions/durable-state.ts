@@ -154,6 +154,8 @@ export class DurableState implements SavedStateSource {
   isRejected = false;
   /** See `reject()`. */
   declare isInvalid: true | undefined;
+  /** Set while no message may start. See `blockUntilSaved()`. */
+  declare blocker: { readonly revision: number; readonly soleAuthor: string | undefined } | undefined;
   /** Monotonic time when the wait for the next save began, or `Infinity` if every revision is saved. */
   private waitingSince = Infinity;
   /** Set while messages are waiting. */
@@ -246,6 +248,11 @@ export class DurableState implements SavedStateSource {
   /** Like `isSaved`, but ignores changes that haven't been serialized yet. */
   private get isLatestRevisionSaved(): boolean {
     return this.savedRevision === this.revision;
+  }
+
+  /** True if no earlier change would share the save of the next one. */
+  get hasNothingToSave(): boolean {
+    return this.isLatestRevisionSaved && !this.isCapturePending;
   }
 
   get waitingCount(): number {
@@ -445,8 +452,20 @@ export class DurableState implements SavedStateSource {
     this.isInvalid ??= isInvalid;
   }
 
+  /**
+   * Holds back all messages until the latest revision is saved, so that no later handler's changes share its save.
+   *
+   * @param soleAuthor the ID of a task or a reminder, if the unsaved revisions have only its changes
+   */
+  blockUntilSaved(worker: { wake(): void }, soleAuthor?: string): void {
+    if (this.isLatestRevisionSaved) return;
+    this.blocker = { revision: this.revision, soleAuthor };
+    this.sendOrEnqueue([{ send: () => worker.wake(), fail() {} }], false);
+  }
+
   markSaved(revision: number): void {
     if (revision <= this.savedRevision) return;
+    if (this.blocker && revision >= this.blocker.revision) this.blocker = undefined;
     this.isRejected = false;
     this.savedRevision = revision;
     this.lineage?.revisionSaved(revision, this.foundRevision);

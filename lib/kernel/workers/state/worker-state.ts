@@ -154,9 +154,9 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     return this.packedRevision !== undefined && this.owner.isPaused;
   }
 
-  /** True if the worker must not handle messages: it has called `fail()`, or has a rival. */
+  /** True if the worker must not handle messages: it has called `fail()`, is waiting for a save, or has a rival. */
   get blocksMessages(): boolean {
-    if (this.failWorker !== undefined) return true;
+    if (this.failWorker !== undefined || this.durable?.blocker) return true;
     return this.lineage !== undefined && this.owner.hosted.parts.services.isContested(this.owner.name);
   }
 
@@ -466,7 +466,9 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     if (!isDeferred) {
       // A capture that throws would also roll back.
       if (owner.isEnding) this.encodeFields();
+      const soleAuthor = this.ownReminders?.soleAuthorFor(ReminderAttempt.current(owner)?.reminder);
       durable.capture(true);
+      if (soleAuthor) durable.blockUntilSaved(owner, soleAuthor);
       this.setCheckpoint();
     }
     const queriesUpdated = isDeferred ? undefined : owner.readers?.saved();
