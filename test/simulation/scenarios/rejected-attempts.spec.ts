@@ -164,6 +164,23 @@ describe('a task', () => {
     expect(runs).toBeLessThan(10);
   });
 
+  it.each<[string, (reminders: string) => boolean]>([
+    ["step's error", () => false],
+    ['backoff', (reminders) => reminders.includes(REJECTED)],
+  ])('backs off if its %s is rejected too', async (_, isRejected) => {
+    let charges = 0;
+    const { swarm, call } = await constrained((task) =>
+      task.step('charge', () => Promise.reject(new Error(`${FORBIDDEN} ${++charges}`))),
+    );
+    const { rejects } = swarm.database;
+    swarm.database.rejects = (save) => rejects!(save) || isRejected(save.reminders ?? '');
+    await call('start');
+    await swarm.advance(60_000);
+    expect(charges).toBeGreaterThan(4);
+    expect(charges).toBeLessThan(10);
+    expect(await call('add', 'second')).toEqual(['first', 'second']);
+  });
+
   it("doesn't repeat a sleep whose end is rejected", async () => {
     let receipts = 0;
     const { swarm, call } = await constrained(async (task) => {

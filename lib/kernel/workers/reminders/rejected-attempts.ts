@@ -17,6 +17,8 @@ interface Rejections {
   readonly failures: Map<string, number>;
   /** The operations whose latest failure isn't counted yet. */
   readonly blamed: Set<string>;
+  /** When a task's latest backoff ends, in monotonic time. The store may reject its record too. */
+  backoffUntil?: number;
 }
 
 const records = new WeakMap<HostedType, Map<string, Rejections>>();
