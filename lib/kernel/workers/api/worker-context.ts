@@ -142,7 +142,8 @@ export abstract class WorkerContext<W = unknown> {
    * throws.
    *
    * Never throws, and does nothing if this activation has already stopped, or in a step that was interrupted or
-   * whose task is ending early.
+   * whose task is ending early. It does take effect in a listener of that step's `signal`, and in a callback that
+   * runs after the step has returned. Pending compensations are then deleted with the worker.
    */
   abstract stop(): void;
 }

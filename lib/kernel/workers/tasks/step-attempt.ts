@@ -84,7 +84,8 @@ export class StepAttempt implements CallingStep {
     this.timer?.cancel();
   }
 
-  private withState(access: () => unknown): Promise<unknown> {
+  /** See `StepContext.withState`. */
+  withState(access: () => unknown): Promise<unknown> {
     const { signal } = this.controller;
     const accessed = new Promise((resolve, reject) => {
       signal.throwIfAborted();
