@@ -208,10 +208,14 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     this.journalChanges = undefined;
   }
 
+  get savedBytes(): number {
+    return this.collections?.savedBytes ?? this.durable?.fields.length ?? 0;
+  }
+
   /** @throws PayloadTooLargeError if the latest revision can't grow by this much */
   assertRoom(bytes: number): void {
     const { definition, parts } = this.owner.hosted;
-    const size = (this.collections?.savedBytes ?? this.durable?.fields.length ?? 0) + bytes;
+    const size = this.savedBytes + bytes;
     if (size > parts.maxPayloadBytes && size - this.attemptBytes() > parts.maxPayloadBytes)
       throw new PayloadTooLargeError(
         `the state of ${definition.type} with room for a step's result`,

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
 import { type Clerk, clerkWith, type Job } from '../support/task-worker.js';
 
 const LIMIT = 1 << 20;
@@ -131,6 +132,34 @@ it("remembers that a step has run, even if the next message doesn't fit either",
   await worker.run((clerk) => (clerk.log = []));
   await worker.advance(600_000);
   expect([finish.length, worker.tasks()]).toMatchObject([1, [{ status: 'stuck' }]]);
+});
+
+/** Each field still fits by itself. */
+const overfill = (clerk: Clerk) => void (clerk.savings = 'x'.repeat(50_000) as never);
+
+it.each<[string, (task: TaskContext, clerk: Clerk) => Promise<unknown>]>([
+  ['an update', (task, clerk) => task.update('grow', () => overfill(clerk))],
+  ['withState()', (task, clerk) => task.step('grow', (step) => step.withState(() => overfill(clerk)))],
+  ['a result', (task) => task.step('grow', () => 'x'.repeat(200_000))],
+])("doesn't interrupt a parallel step if %s doesn't fit", async (kind, grow) => {
+  const finish: Array<(result: string) => void> = [];
+  const worker = await clerkWith((task, clerk) =>
+    Promise.all([
+      task.step('charge', () => new Promise((resolve) => finish.push(resolve))),
+      grow(task, clerk),
+    ]),
+  );
+  await worker.run((clerk) => void (clerk.log = ['x'.repeat(LIMIT - 20_000)]));
+  await worker.begin();
+  await worker.advance(10_000);
+  expect(worker.reasons()[0]).toContain('the state of');
+  finish[0]!('paid');
+  await worker.run((clerk) => (clerk.log = []));
+  await worker.advance(600_000);
+  expect([finish.length, worker.tasks()]).toMatchObject([
+    1,
+    kind === 'a result' ? [{ status: 'stuck' }] : [],
+  ]);
 });
 
 /** Returns a worker that exceeds the limit only because its tasks have failed. */
