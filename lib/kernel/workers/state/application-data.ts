@@ -4,6 +4,7 @@ import type { PayloadCodec } from '../../../common/payload/payload.interface.js'
 import { areSameBytes, bytesOf, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { asStateObject, REMINDERS, type SavedReminder } from '../../../stores/index.js';
 import { journalHeadroomOf } from '../collections/headroom.js';
+import type { StateValues } from '../fields/state-field.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import { isRelayTask } from '../outbox/relay-task.js';
 import { isSavedTask, journalOf, lengthOf, openOf, withProgress } from '../tasks/saved-task.js';
@@ -22,6 +23,7 @@ interface Usage {
 
 interface SavedUsage extends Usage {
   readonly revision: number;
+  readonly internal: StateValues;
   /** The bytes that record the running, failed, and crashed attempts of reminders and tasks. */
   readonly attempts: number;
 }
@@ -42,18 +44,17 @@ export function attemptBytesOf({ owner, ownReminders }: StateHolders): number {
  *
  * @param journalBytes by how much the long journals grow
  */
-export function isOverfilled(
-  { owner, serializer, ownReminders, relays }: StateHolders,
-  head: StateBytes,
-  journalBytes: number,
-): boolean {
+export function isOverfilled(state: StateHolders, head: StateBytes, journalBytes: number): boolean {
+  const { owner, serializer, ownReminders, relays } = state;
   const { codec, maxPayloadBytes } = owner.hosted.parts;
   const { fields } = owner.durable!;
   const { bytes = 0, committedBytes = 0 } = serializer.collections ?? {};
   if (!ownReminders && !relays) return head.length + bytes > fields.length + committedBytes;
   const before = savedUsageOf(owner);
   const size = fields.length + committedBytes - before.attempts;
-  const after = areSameBytes(head, fields) ? before : usageOf(codec, head);
+  const after = areSameBytes(head, fields)
+    ? before
+    : usageOf(codec, head, internalAfter(state, before, head));
   const data = after.data - before.data + bytes - committedBytes;
   const journals = after.journals - before.journals + journalBytes;
   const isUndoing = after.forwardEntries <= before.forwardEntries;
@@ -69,22 +70,39 @@ export function isOverfilled(
   );
 }
 
+/** Returns the swarm's own values in a new head. If only the reminders can have changed, that needs no decoding. */
+function internalAfter(state: StateHolders, before: SavedUsage, head: StateBytes): StateValues {
+  if (state.relays || state.journals || state.serializer.collections)
+    return internalOf(state.owner.hosted.parts.codec, head);
+  const { [REMINDERS]: _, ...others } = before.internal;
+  const { kept } = state.reminders;
+  return kept.length > 0 ? { ...others, [REMINDERS]: kept } : others;
+}
+
+function internalOf(codec: PayloadCodec, head: StateBytes): StateValues {
+  const values = asStateObject(codec.decode(bytesOf(head)));
+  return Object.fromEntries(Object.entries(values).filter(([name]) => isInternalKey(name)));
+}
+
 function savedUsageOf(owner: OwningActivation): SavedUsage {
   const { fields, revision } = owner.durable!;
   const known = measured.get(owner);
   if (known?.revision === revision) return known;
   const { codec } = owner.hosted.parts;
-  const { all, ...usage } = usageOf(codec, fields);
+  const internal = internalOf(codec, fields);
+  const { all, ...usage } = usageOf(codec, fields, internal);
   const attempts = Math.max(sizeOf(codec, all) - sizeOf(codec, all.map(withoutAttempts)), 0);
-  const saved = { ...usage, attempts, revision };
+  const saved = { ...usage, attempts, revision, internal };
   measured.set(owner, saved);
   return saved;
 }
 
-function usageOf(codec: PayloadCodec, head: StateBytes): Usage & { readonly all: readonly SavedReminder[] } {
-  const values = asStateObject(codec.decode(bytesOf(head)));
-  const internal = Object.fromEntries(Object.entries(values).filter(([name]) => isInternalKey(name)));
-  const all = (values[REMINDERS] ?? []) as readonly SavedReminder[];
+function usageOf(
+  codec: PayloadCodec,
+  head: StateBytes,
+  internal: StateValues,
+): Usage & { readonly all: readonly SavedReminder[] } {
+  const all = (internal[REMINDERS] ?? []) as readonly SavedReminder[];
   const reminders = all.filter((one) => !isRelayTask(one) && one.pattern !== ENDING);
   const tasks = reminders.filter(isSavedTask);
   const given = reminders.map((one) => [

@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { PayloadDecoder } from '../../../../../lib/common/payload/payload-decoder.js';
 import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
 import { type Clerk, clerkWith, type Job } from '../support/task-worker.js';
 
@@ -36,6 +37,16 @@ it.each<[string, Parameters<Worker['run']>[0]]>([
   const worker = await fullWith((task) => task.step('call', forever));
   await worker.crash();
   expect((await worker.run(grow)).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
+});
+
+it('decodes a full state only to roll a refused change back', async () => {
+  const worker = await fullWith((task) => task.sleep(60_000));
+  const grow = () => worker.run((clerk) => clerk.log.push('more'));
+  await grow();
+  const decode = vi.spyOn(PayloadDecoder.prototype, 'decode');
+  onTestFinished(() => decode.mockRestore());
+  expect((await grow()).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
+  expect(decode.mock.results.filter(({ value }) => value?.log)).toHaveLength(1);
 });
 
 it.each([100, 20_000])('saves a result of %d bytes that finds the state full', async (length) => {
