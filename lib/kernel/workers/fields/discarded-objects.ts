@@ -17,7 +17,11 @@ export function fieldWithDiscardedObject(
   replaced: readonly ReplacedValue[],
 ): string | symbol | undefined {
   let isDiscarded: ((object: object) => boolean) | undefined;
-  return unmarkedFieldWith(instance, fields, (object) => (isDiscarded ??= discardedIn(replaced))(object));
+  const hasPack = replaced.some(({ field }) => field.pack);
+  // Indexing a large state takes several times as long as its rollback, and most unmarked objects are services.
+  const matches = (object: object): boolean =>
+    (hasPack || isPlainData(object)) && (isDiscarded ??= discardedIn(replaced))(object);
+  return unmarkedFieldWith(instance, fields, matches);
 }
 
 /** True if an unmarked field has a promise, whose value can't be searched. */
@@ -57,8 +61,8 @@ function discardedIn(replaced: readonly ReplacedValue[]): (object: object) => bo
 /** Without `pack`, a state's only class instances are binary data and values that are customary to share, such as refs. */
 function stateObjectsIn({ pack }: StateField, value: unknown): object[] {
   const objects = objectsIn([value]);
-  if (!pack) return objects.filter((object) => isContainer(object) || ArrayBuffer.isView(object));
-  const instances = objects.filter((object) => !isContainer(object) && !ArrayBuffer.isView(object));
+  if (!pack) return objects.filter(isPlainData);
+  const instances = objects.filter((object) => !isPlainData(object));
   return objects.concat(objectsIn(instances.flatMap((object) => dataOf(object).map(([, child]) => child))));
 }
 
@@ -84,8 +88,8 @@ function signatureOf(object: object): string {
   return data.map(([key, value]) => `${key}:${Object(value) === value ? '' : String(value)}`).join();
 }
 
-function isContainer(object: object): boolean {
-  return isPlain(object) || types.isMap(object) || types.isSet(object);
+function isPlainData(object: object): boolean {
+  return isPlain(object) || types.isMap(object) || types.isSet(object) || ArrayBuffer.isView(object);
 }
 
 function dataOf(object: object): Array<readonly [string, unknown]> {
