@@ -91,33 +91,6 @@ class ModeratedChat extends Chat {
   });
 }
 
-@SwarmWorker()
-class RacingChat extends Chat {
-  readonly finished = gate();
-
-  @SwarmTask() readonly race = new DurableTask(async (task, next?: string) => {
-    const loser = task.step('model', (step) => this.code.step(step, this.answer));
-    await Promise.race([loser, task.step('deadline', () => undefined)]);
-    await task.update('give up', () => this.answer.close('timeout'));
-    if (next === 'loop') this.finished.open();
-    if (next === 'loop') await task.wait('next', { timeoutMs: 3_600_000 });
-    if (next === 'update') await task.update('fallback', () => this.answer.open('new'));
-    if (next === 'step') await task.step('fallback', (step) => step.withState(() => this.answer.open('new')));
-    this.finished.open();
-  });
-
-  @SwarmTask() readonly both = new DurableTask((task) =>
-    Promise.all([
-      task.step('model', (step) => this.code.step(step, this.answer)),
-      task.step('title', () => 1),
-    ]),
-  );
-
-  constructor(@Inject(Scripts) private readonly code: Scripts) {
-    super(code);
-  }
-}
-
 function gate() {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));
@@ -338,78 +311,6 @@ describe('pipe()', () => {
     worker.resumed.open();
     await eventually(() => expect(worker.failure).toContain('opened again'));
     expect(await run(({ answer }) => answer.read())).toEqual(['new']);
-  });
-
-  describe("of a race's loser", () => {
-    async function racing(next: string, step: Scripts['step']) {
-      const { chat, scripts, run } = await chatWith(RacingChat);
-      scripts.step = step;
-      let worker!: RacingChat;
-      await run((found) => {
-        worker = found as RacingChat;
-        worker.answer.open();
-        worker.race.start(next);
-      });
-      await worker.finished.opened;
-      if (next === 'handler' || next === 'loop') await run(({ answer }) => answer.open('new'));
-      const result = () => run((found) => [found.answer.read(), (found as RacingChat).race.has()]);
-      return { chat, result };
-    }
-
-    it.each(['handler', 'update', 'step'])('gives up if the next %s has opened the output', async (next) => {
-      const resumed = gate();
-      const { result } = await racing(next, async (step, answer) => {
-        await resumed.opened;
-        await answer.pipe(step, Readable.from(['old']), { onRetry: null });
-      });
-      resumed.open();
-      await eventually(async () => expect(await result()).toEqual([['new'], false]));
-    });
-
-    it('gives up while its task is waiting for the next question', async () => {
-      const [resumed, piped] = [gate(), gate()];
-      const { result } = await racing('loop', async (step, answer) => {
-        await resumed.opened;
-        await answer.pipe(step, Readable.from(['old']), { onRetry: null }).finally(piped.open);
-      });
-      resumed.open();
-      await piped.opened;
-      expect(await result()).toEqual([['new'], true]);
-    });
-
-    it('also gives up in a retry after a restart', async () => {
-      let isDown = true;
-      const { chat, result } = await racing('handler', (step, answer) =>
-        isDown
-          ? Promise.reject(new Error('down'))
-          : answer.pipe(step, Readable.from(['old']), { onRetry: null }),
-      );
-      await chat.restart();
-      isDown = false;
-      await chat.advance(60_000);
-      expect(await result()).toEqual([['new'], false]);
-    });
-
-    it('continues in an output that its own step has opened, even in an earlier attempt', async () => {
-      const { chat, result } = await racing('none', async (step, answer) => {
-        if (step.attempt === 3) await step.withState(() => answer.open());
-        if (step.attempt < 4) throw new Error('down');
-        await answer.pipe(step, Readable.from(['own']), { onRetry: null });
-      });
-      await chat.advance(60_000);
-      expect(await result()).toEqual([['own'], false]);
-    });
-  });
-
-  it('continues in a reopened output while Promise.all() is waiting for its step', async () => {
-    const { chat, scripts, run } = await chatWith(RacingChat);
-    scripts.step = () => Promise.reject(new Error('down'));
-    await run((worker) => (worker.answer.open(), (worker as RacingChat).both.start()));
-    await chat.advance(0);
-    scripts.step = (step, answer) => answer.pipe(step, Readable.from([1]), { onRetry: null });
-    await run(({ answer }) => (answer.close(), answer.open('again')));
-    await chat.advance(60_000);
-    expect(await run(({ answer }) => answer.read())).toEqual(['again', 1]);
   });
 
   it('lets an aborted step pipe into an output that it has opened', async () => {

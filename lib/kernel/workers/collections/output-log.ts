@@ -11,16 +11,6 @@ export interface OutputBatch {
   readonly isLast: boolean;
   /** The idempotency key of the step that has piped the items. Only set in the first batch of each attempt. */
   readonly step?: string;
-  /** Only set in the first batch, if a task with parallel operations was pending. */
-  readonly opening?: Opening;
-}
-
-/** What tells a race's loser that the output is no longer the one that it was started for. */
-export interface Opening {
-  /** The length of each parallel task's journal, by task ID. */
-  readonly journals: Readonly<Record<string, number>>;
-  /** The idempotency key of the step that has opened the output, if one has. */
-  readonly step?: string;
 }
 
 /** What an output needs from its activation. */
@@ -31,10 +21,6 @@ export interface OutputOwner {
   assertAccess(): void;
   /** True if the calling handler was rolled back. */
   isRevoked(): boolean;
-  /** Returns what to save with an `open()` by the calling code. */
-  opening(): Opening | undefined;
-  /** Returns true if the calling step's task had left it behind before this opening. The step then isn't retried. */
-  dropsStep(opening: Opening): boolean;
   now(): number;
   after(ms: number, task: () => void): { cancel(): void };
 }
@@ -68,10 +54,6 @@ export class OutputLog {
     return this.last?.isLast === false;
   }
 
-  get opening(): Opening | undefined {
-    return this.batchAt(0)?.opening;
-  }
-
   /** False if the saved value was written by another kind of field with the same name. */
   get isWellFormed(): boolean {
     return (
@@ -82,8 +64,7 @@ export class OutputLog {
   open(items: readonly unknown[]): void {
     if (this.isOpen) throw new TypeError(`${this.table.place} is still open; call close() first`);
     this.table.clear();
-    const opening = this.owner?.opening();
-    this.add({ items, isLast: false, ...(opening && { opening }) });
+    this.add({ items, isLast: false });
   }
 
   write(items: readonly unknown[], step?: string): void {
@@ -101,12 +82,8 @@ export class OutputLog {
   }
 
   private get last(): OutputBatch | undefined {
-    return this.batchAt(this.table.slots.size - 1);
-  }
-
-  private batchAt(index: number): OutputBatch | undefined {
     const { table } = this;
-    const slot = table.slots.get(index);
+    const slot = table.slots.get(table.slots.size - 1);
     return slot && (table.valueOf(slot) as OutputBatch);
   }
 

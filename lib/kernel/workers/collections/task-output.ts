@@ -66,7 +66,6 @@ export class TaskOutput<T> {
   /**
    * Appends a source's items from inside a step, and resolves once all are saved. It saves about ten times a second,
    * and stops reading at 1,000 unsaved items. It rejects if the source or a write throws, or `step.signal` is aborted.
-   * If the step has lost a race, and other code has opened the output since, it rejects, and the step isn't retried.
    *
    * @param options `onRetry` is written first if an earlier attempt of the step has written anything, so that readers
    * can discard that part
@@ -93,10 +92,6 @@ export class TaskOutput<T> {
         if (scope && this.#isTakenFrom(scope) && !hasPiped())
           throw new TypeError(
             `${table.place} was opened again, so a failed or aborted task can't pipe into it`,
-          );
-        if (log.opening && owner.dropsStep(log.opening))
-          throw new TypeError(
-            `${table.place} was opened again after the task had continued without this step, so the step can't pipe into it`,
           );
         if (this.#attempts.has(signal)) return log.write(items);
         const isRetry = hasPiped();

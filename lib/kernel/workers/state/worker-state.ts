@@ -91,7 +91,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     const { fields } = loaded ?? spec;
     const { definition, parts, isDurable, isStored } = owner.hosted;
     const split = fields && splitRecords(parts.codec, fields);
-    bindOutputs(owner, this, instance);
+    bindOutputs(owner, instance);
     const values = definition.tasks ? guardStateFields(owner, instance) : instance;
     this.serializer = new FieldSerializer(owner, values, loaded?.collections);
     if (definition.relays)
