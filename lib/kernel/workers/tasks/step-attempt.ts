@@ -60,10 +60,12 @@ export class StepAttempt implements CallingStep {
           scope.step = this.unsettled = undefined;
           settle(outcome);
         };
-        this.unsettled = Promise.resolve(effect({ ...identity, signal, withState })).then(
-          settling(resolve),
-          settling(reject),
-        );
+        try {
+          const result = Promise.resolve(effect({ ...identity, signal, withState }));
+          this.unsettled = result.then(settling(resolve), settling(reject));
+        } catch (error) {
+          settling(reject)(error);
+        }
       });
     }).finally(() => this.finish());
   }
