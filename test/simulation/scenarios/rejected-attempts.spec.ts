@@ -139,6 +139,22 @@ describe('a task', () => {
     expect([charges, saved.join().includes(REJECTED), await failing()]).toEqual([5, false, []]);
   });
 
+  it("isn't blamed if a timer's rejected change precedes each result", async () => {
+    let charges = 0;
+    const { swarm, call, failing, notes } = await constrained((task) =>
+      task.step('charge', () => {
+        const current = notes();
+        if (++charges < 5) queueMicrotask(() => current.push(FORBIDDEN));
+      }),
+    );
+    const saved: unknown[] = [];
+    const { rejects } = swarm.database;
+    swarm.database.rejects = (save) => saved.push(save.reminders) > 0 && rejects!(save);
+    await call('start');
+    await swarm.advance(10_000);
+    expect([charges, saved.join().includes(REJECTED), await failing()]).toEqual([5, false, []]);
+  });
+
   it('backs off while healthy calls share its saves', async () => {
     let charges = 0;
     const { swarm, call, flood } = await constrained((task) =>
