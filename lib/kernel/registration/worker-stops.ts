@@ -87,8 +87,6 @@ export class WorkerStops {
   readonly outlived = new WeakSet<Row>();
   /** The endings that are waiting for their worker to stop, or for their commit. */
   private readonly endings = new Map<Row, Promise<void>>();
-  /** Those of their rows whose registration is ending. */
-  private readonly deleted = new WeakSet<Row>();
   /** The workers that are stopping because their registration has ended elsewhere, by name. Excludes local objects. */
   private readonly stale = new Map<string, { readonly row: Row; readonly ending: Ending }>();
 
@@ -222,7 +220,6 @@ export class WorkerStops {
     this.endings.set(row, promise);
     const commit = this.commitOf(row, ending);
     const staysStored = reason === 'failed' && this.isInStore(row);
-    if (!staysStored) this.deleted.add(row);
     // `WorkerNotFoundError` would be wrong, or expose an ending that the store can still refuse.
     if (staysStored || (this.leavesStore(row, reason) && claimChecks?.isNeeded(row.type)))
       rows.transition(row, 'delete');
@@ -420,13 +417,6 @@ export class WorkerStops {
     return index
       .rowsOf(row.name)
       .some(({ status, registration }) => status === RowStatus.claiming && registration !== row.registration);
-  }
-
-  /** True if a local worker will handle no more messages, because its registration is ending. */
-  isBeingDeleted(row: Row): boolean {
-    const { rows, host } = this.parts;
-    if (this.endings.has(row)) return this.deleted.has(row);
-    return host.deferredEndingOf(row.name)?.isCertain === true && rows.has(row);
   }
 
   /** Removes a stopped worker's row, and adds a tombstone unless the registration stays in the store. */

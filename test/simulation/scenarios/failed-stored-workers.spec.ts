@@ -137,14 +137,6 @@ describe('the queued messages through ref()', () => {
     expect(await swarm.settle(replies)).toEqual(['first,a', 'first,a,b']);
   });
 
-  it("include another node's casts", async () => {
-    const { swarm, third, send, call } = await breaking();
-    void send('fail');
-    third.kernel.cast(NAME, { pattern: 'add', data: 'a', starter });
-    await swarm.advance(500);
-    expect(await call('read')).toBe('first,a');
-  });
-
   it('include the calls of the previous release', async () => {
     const { swarm, third, send, add } = await breaking({}, { isReleased: (index) => index === 2 });
     void send('fail');

@@ -285,7 +285,7 @@ describe('an outbox', () => {
       await Promise.all(upTo(20).map((n) => bank.call(`sender-${n}`, 'pay', ['hub', upTo(5)])));
       await world.sleep(50);
       const hub = bank.swarm.ref('hub', 'Account');
-      for (const _ of upTo(castCount)) hub.cast('credit', 0);
+      upTo(castCount).forEach(() => hub.cast('credit', 0));
       const outcome = Promise.allSettled([hub.call('read')]);
       await world.sleep(withinMs);
       expect([delivered, await outcome]).toMatchObject([100, [{ status }]]);

@@ -117,10 +117,10 @@ export class DeliveryQueue implements MailboxOwner {
     let place = 0;
     let isEarlier = true;
     let startsAt = now;
-    for (let at = 0; at < mailbox.size && (isEarlier || isOvertaken); at++) {
+    for (let at = 0; at < mailbox.size; at++) {
       const message = mailbox.peek(at)!;
-      if (message === delivery) break;
       isEarlier &&= (message.arrival ?? 0) < delivery.arrival!;
+      if (message === delivery || !(isEarlier || isOvertaken)) break;
       if (isEarlier && (!message.turn || now >= this.turnEnd)) place = at + 1;
       if (startsAt > message.deadline) continue;
       // Casts have no timeout, so they only go first if that gets a call behind them its reply in time.

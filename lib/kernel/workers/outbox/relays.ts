@@ -198,11 +198,7 @@ export class Relays {
   }
 
   private expire(revision: number): boolean {
-    const { owner, state } = this.parts;
-    if (this.isUsed || state.durable!.foundRevision !== revision) return false;
-    // Another node's cast would be dropped, because it has already been accepted.
-    if (owner.mailbox.waitingMessages.some(({ kind, sentFor }) => kind === 'cast' && sentFor !== undefined))
-      return false;
+    if (this.isUsed || this.parts.state.durable!.foundRevision !== revision) return false;
     this.ending.request('unregistered', true);
     this.hasExpired = true;
     return true;

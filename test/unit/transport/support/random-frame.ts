@@ -216,8 +216,6 @@ export function frames(random: Random): Frame[] {
     {
       kind: FrameKind.Cast,
       id: random.bool() ? undefined : random.below(2 ** 27),
-      sentFor: random.bool() ? undefined : random.below(2 ** 27),
-      serial: random.bool() ? undefined : 1 + random.below(2 ** 27) * 2 ** 20,
       name: random.name(),
       ...message(),
       hops: random.below(4),
