@@ -74,6 +74,7 @@ class Target {
         isReleased: () => false,
       },
       tombstones: this.tombstones,
+      stops: { hasStaleActivation: () => false },
       rowAcks: { acknowledged: () => Promise.reject(new Error('no quorum')) },
       host: {
         takeStartExtension: () => 0,
