@@ -2,20 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import type { Call } from './callers.js';
 import { violationsOf } from './oracle.js';
-import { GUARANTEES, PLAIN, planOf, textOf } from './plan.js';
+import { GUARANTEES, PLAIN } from './plan.js';
 import { testGuarantee } from './run.js';
+import { expectGuarantee } from './sample.js';
 
-const SEEDS = [1, 2];
-
-it.each(GUARANTEES)('keeps the guarantee "%s"', async (guarantee) => {
-  for (const seed of SEEDS) {
-    const plan = planOf(guarantee, seed);
-    // A large cluster would take as long as all other seeds together.
-    const small = plan.workers === '1500' ? ({ ...plan, workers: '40' } as const) : plan;
-    const { violations } = await testGuarantee(guarantee, seed, small);
-    expect(violations, `${guarantee} --seeds 1 --first ${seed} --plain ${textOf(small)}`).toEqual([]);
-  }
-});
+it.each(GUARANTEES)('keeps the guarantee "%s"', (guarantee) => expectGuarantee(guarantee, 1));
 
 it.each(['upgrade', 'rollback'] as const)(
   'keeps the guarantees with handoff.sleep in the %s',

@@ -74,7 +74,6 @@ const SLOW = [
 const QUICK = [
   'test/e2e/state/replicas.spec.ts',
   'test/e2e/stores/memory.spec.ts',
-  'test/e2e/stores/postgres.spec.ts',
   'test/fuzz/client.fuzz.spec.ts',
   'test/network/history/checker.spec.ts',
   'test/package/docs.spec.ts',
