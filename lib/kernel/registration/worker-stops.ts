@@ -198,7 +198,7 @@ export class WorkerStops {
    */
   releaseIfReused(name: string): void {
     const { rows, runtime } = this.parts;
-    const stale = this.stale.get(name);
+    const stale = this.stale.size > 0 && this.stale.get(name);
     if (!stale) return;
     const { row, ending } = stale;
     // Deferred because the index may be in the middle of a change.
