@@ -1,6 +1,7 @@
 // Mutations in registry replication, which keeps all registries identical (guarantee P6) and preserves the
 // rows of crashed nodes (P4).
 import { RevivingCaller } from '../../../lib/kernel/messaging/callers.js';
+import { Registrar } from '../../../lib/kernel/registration/registrar.js';
 import { WorkerStops } from '../../../lib/kernel/registration/worker-stops.js';
 import { Tombstones } from '../../../lib/kernel/registry/tombstones.js';
 import { OrphanRows } from '../../../lib/kernel/registry/orphan-rows.js';
@@ -41,12 +42,15 @@ export const registryMutations: readonly Mutation[] = [
     promise: /^ends: .* the registration of/,
     history: quitting,
     withinSeeds: 3,
-    plant: () =>
+    plant() {
       replaceMethod<WorkerStops, [unknown, () => void], void>(
         WorkerStops,
         WorkerStops.prototype['whenReplicated'],
         (_, _whenKnown, _row, task) => task(),
-      ),
+      );
+      // Asking the host makes up for the early reply, as long as the host is prompt.
+      replaceMethod(Registrar, Registrar.prototype['catchUpWith'], () => Promise.resolve());
+    },
   },
   {
     name: "doesn't tell its peers that a worker stopped itself",

@@ -95,7 +95,7 @@ export const startMutations: readonly Mutation[] = [
     name: 'counts a failed restart attempt as a worker failure',
     promise: /^P4/,
     history: dependent,
-    firstSeed: 72,
+    firstSeed: 91,
     withinSeeds: 16,
     plant: () =>
       replaceMethod<Supervisor, [Row, unknown], void>(
