@@ -4,28 +4,16 @@
 // A save can also include other code's changes, so a rejection only makes its reminders and operations suspects. A suspect's
 // changes are then saved alone, and only the rejection of such a save is its failure.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
-import type { HostedType } from '../handlers/hosted-type.js';
+import type { Rejections } from '../handlers/hosted-type.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 const MAX_RECORDS = 10_000;
 /** The failure's reason. It's saved, so it omits the database's message, which can quote the rejected data. */
 export const REJECTED = "the database keeps rejecting its changes; see the node's log";
 
-/** The rejections of a task, or of an occurrence of a reminder. */
-interface Rejections {
-  /** The number of failures of each suspect operation. A reminder has only the operation `''`. */
-  readonly failures: Map<string, number>;
-  /** The operations whose latest failure isn't counted yet. */
-  readonly blamed: Set<string>;
-  /** When a task's latest backoff ends, in monotonic time. The store may reject its record too. */
-  backoffUntil?: number;
-}
-
-const records = new WeakMap<HostedType, Map<string, Rejections>>();
-
 /** @param id identifies a task, or an occurrence of a reminder */
 export function rejectionsOf({ name, hosted }: OwningActivation, id: string): Rejections | undefined {
-  return records.get(hosted)?.get(`${name}\n${id}`);
+  return hosted.rejections?.get(`${name}\n${id}`);
 }
 
 /** Called for each unsaved change of an activation that has stopped. */
@@ -35,8 +23,7 @@ export function countIfRejected(owner: OwningActivation, id: string, operation =
   const record: Rejections = rejectionsOf(owner, id) ?? { failures: new Map(), blamed: new Set() };
   if (!record.failures.has(operation)) record.failures.set(operation, 0);
   if (durable.blocker?.soleAuthor === id) record.blamed.add(operation);
-  if (!records.has(hosted)) records.set(hosted, new Map());
-  keepLatest(records.get(hosted)!, `${name}\n${id}`, record, MAX_RECORDS);
+  keepLatest((hosted.rejections ??= new Map()), `${name}\n${id}`, record, MAX_RECORDS);
 }
 
 /** Returns how often a change has failed, or 0 if none has since the last call. */
