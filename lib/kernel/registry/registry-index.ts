@@ -116,7 +116,7 @@ export class RegistryIndex {
     this.takeOut(row);
     this.leaves.rowRemoved(row, this.get(row.name));
     // A resumed node's row can hide an activation that has taken messages, and its whole move.
-    if (before && before.node !== row.node && row.isRunning && !row.isPinned) {
+    if (before && before.node !== row.node && row.occupiesName && !row.isPinned) {
       const isTarget = (next: Row): boolean => next.isRunningOrPrepared && next.fence > row.fence;
       return this.listener.rowMoved?.(row, this.rowsOf(row.name).find(isTarget) ?? before);
     }

@@ -1,6 +1,6 @@
 // A group member's messages stay in order while two nodes have a row for it.
-import { expect, it } from 'vitest';
-import { RowStatus } from '../../../../lib/kernel/registry/row.js';
+import { describe, expect, it } from 'vitest';
+import { type Row, RowStatus } from '../../../../lib/kernel/registry/row.js';
 import { type MessagingNode, swarm } from './support/messaging-node.js';
 
 const OLD = { groups: ['g'], fence: 1 };
@@ -65,4 +65,42 @@ it("doesn't return a message to a rival that has yielded to a suspended member",
   winner.run(own);
   runtime.pass(500);
   expect(winner.host.seen).toEqual([1, 2]);
+});
+
+describe('a member that has taken messages, and then fails to start', () => {
+  function suspend() {
+    const { runtime, sender, loser, winner, cast } = setUp();
+    const [known, own] = [sender, loser].map((node) =>
+      node.knows('w', loser.id, { ...NEW, status: RowStatus.prepared }),
+    ) as [Row, Row];
+    cast(1);
+    sender.index.reindex(known, () => known.update(RowStatus.suspended, ['g']));
+    loser.index.reindex(own, () => own.update(RowStatus.suspended, ['g']));
+    const yieldLater = (): unknown[] => {
+      runtime.pass(20);
+      loser.moved(own, winner.id);
+      runtime.pass(500);
+      return winner.host.seen;
+    };
+    return { runtime, sender, winner, cast, known, yieldLater };
+  }
+
+  it('gets them first if the winner starts after the loser is gone', () => {
+    const { sender, winner, cast, known, yieldLater } = suspend();
+    cast(2);
+    const next = sender.moved(known, winner.id, RowStatus.starting);
+    winner.hosts('w', [winner], OLD);
+    sender.run(next);
+    expect(yieldLater()).toEqual([1, 2]);
+  });
+
+  it('gets them first if a running winner hides the loser', () => {
+    const { runtime, sender, winner, cast, known, yieldLater } = suspend();
+    winner.hosts('w', [sender, winner], OLD);
+    cast(2);
+    runtime.pass(20);
+    sender.index.remove(known);
+    cast(3);
+    expect(yieldLater()).toEqual([1, 2, 3]);
+  });
 });
