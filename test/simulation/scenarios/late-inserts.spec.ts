@@ -1,0 +1,96 @@
+// The statement that inserts a worker's row reaches the database after its node has given up on it (guarantee P15).
+import { describe, expect, it } from 'vitest';
+import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
+
+const NOT_FOUND = 'ERR_SWARM_WORKER_NOT_FOUND';
+
+async function start() {
+  const notebook = await startNotebook({ isStored: true });
+  const { swarm, third, until } = notebook;
+  const { database } = swarm;
+  const register = (args: string, timeoutMs?: number) =>
+    outcomeOf(third.kernel.register(NAME, 'Notebook', args, { timeoutMs }).then(() => 'registered'));
+  const unregister = async () => expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+  const release = database.holdNextInsert();
+  /** Lets the held insert reach the database. */
+  const land = async (): Promise<void> => {
+    expect(database.table.has(NAME)).toBe(false);
+    release();
+    await until(() => database.table.has(NAME));
+  };
+  const expectDeleted = async (): Promise<void> => {
+    await swarm.advance(1_000);
+    expect([database.table.has(NAME), await notebook.call('read')]).toEqual([false, NOT_FOUND]);
+  };
+  return { ...notebook, database, register, unregister, land, expectDeleted };
+}
+
+/** Holds the insert of a registration that fails, while another one comes and goes. */
+async function failedAndReplaced(timeoutMs?: number) {
+  const race = await start();
+  const { swarm, register, unregister, until } = race;
+  await unregister();
+  expect(await swarm.settle(register('late', timeoutMs))).toMatch(/^ERR_SWARM/);
+  await until(() => swarm.ownRows(NAME).length === 0);
+  expect(await swarm.settle(register('second'))).toBe('registered');
+  await unregister();
+  return race;
+}
+
+describe("a deleted name's late row", () => {
+  it.each([
+    ['statement', undefined],
+    ['registration', 500],
+  ])('is deleted if its %s has timed out', async (_, timeoutMs) => {
+    const { land, expectDeleted } = await failedAndReplaced(timeoutMs);
+    await land();
+    await expectDeleted();
+  });
+
+  it('is deleted after a store outage', async () => {
+    const { swarm, database, land, expectDeleted } = await failedAndReplaced();
+    await land();
+    database.isAway = true;
+    await swarm.advance(3_000);
+    database.isAway = false;
+    await swarm.advance(2_000);
+    await expectDeleted();
+  });
+
+  it('is deleted if its node has crashed', async () => {
+    const { swarm, host, database, register, unregister, until, land, expectDeleted } = await start();
+    await unregister();
+    const registered = register('late');
+    await until(() => database.nextInsert === undefined);
+    swarm.crash(host);
+    expect(await swarm.settle(registered)).toBe('registered');
+    await unregister();
+    await land();
+    await expectDeleted();
+  });
+
+  it('is deleted if it was to replace a lost row', async () => {
+    const { database, call, unregister, land, expectDeleted } = await start();
+    database.table.delete(NAME);
+    expect(await call('add', 'second')).toEqual(['first', 'second']);
+    await unregister();
+    await land();
+    await expectDeleted();
+  });
+
+  it("doesn't keep the next registration from starting", async () => {
+    const { swarm, database, register, land } = await failedAndReplaced();
+    await land();
+    expect(await swarm.settle(register('third'))).toBe('registered');
+    await swarm.advance(1_000);
+    expect(database.table.get(NAME)).toMatchObject({ args: '"third"' });
+  });
+});
+
+it('keeps a late row that another node has claimed', async () => {
+  const { swarm, successor, database, land } = await failedAndReplaced();
+  await land();
+  database.table.set(NAME, { ...database.table.get(NAME), node: successor.kernel.self.id });
+  await swarm.advance(1_000);
+  expect(database.table.has(NAME)).toBe(true);
+});
