@@ -5,6 +5,7 @@
 // closed the connection that would get the reply, so the node polls for the row.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
+import type { RegistryIndex } from '../../registry/registry-index.js';
 import type { Row } from '../../registry/row.js';
 import type { Tombstones } from '../../registry/tombstones.js';
 import type { StoreConnection } from '../connection/store-connection.js';
@@ -25,6 +26,7 @@ interface LateInsert extends InsertedRow {
 
 export interface LateInsertsParts {
   readonly runtime: Runtime;
+  readonly index: Pick<RegistryIndex, 'rowsOf'>;
   readonly tombstones: Pick<Tombstones, 'has'>;
 }
 
@@ -52,6 +54,7 @@ export class LateInserts {
 
   /** Deletes a name's late row now, so that a start doesn't adopt it. Returns `undefined` if none is expected. */
   check(name: string): Promise<unknown> | undefined {
+    if (this.inserts.size === 0) return undefined;
     const inserts = [...this.inserts.values()].filter((insert) => insert.name === name);
     return inserts.length > 0 ? Promise.all(inserts.map((insert) => this.undo(insert))) : undefined;
   }
@@ -75,8 +78,11 @@ export class LateInserts {
    * another node may be starting the same registration.
    */
   private async undo({ name, registration, fence, node, isWithdrawn }: LateInsert): Promise<void> {
-    if (!isWithdrawn && !this.parts.tombstones.has(registration)) return;
+    const { index, tombstones } = this.parts;
+    if (!isWithdrawn && !tombstones.has(registration)) return;
     const found = await this.storeConnection.ownSearches.add({ name });
+    // Another attempt to start the registration would take a missing row for an ending.
+    if (index.rowsOf(name).some((row) => row.registration === registration)) return;
     if (found?.registration === registration && found.fence === fence)
       await this.storeConnection.remove({ name, fence, node, ifRevision: 0 });
   }
