@@ -11,46 +11,39 @@ class InvalidArgs {
   constructor(readonly error: unknown) {}
 }
 
-/** Shared by a burst of messages, because no queue limit counts their arguments. */
-let last: WeakRef<CapturedArgs> | undefined;
+export class ArgsCaptures {
+  /** Shared by a burst of messages, because no queue limit counts their arguments. */
+  private last: WeakRef<CapturedArgs> | undefined;
+  /** The captures of the synchronous code that is running, by name. Only the first message of a burst starts its worker. */
+  private readonly burst = new Map<string, { sender: unknown; args: unknown; captured: CapturedArgs }>();
 
-/** The captures of the synchronous code that is running, by name. Only the first message of a burst starts its worker. */
-const burst = new Map<
-  string,
-  { readonly sender: unknown; readonly args: unknown; readonly captured: unknown }
->();
-
-/**
- * Returns a value for `encodeArgs` that later changes to `args` don't affect.
- *
- * @param sender the sending handler's scope. Another handler's message may be rolled back, so its capture isn't reused.
- */
-export function captureArgs(
-  codec: PayloadCodec,
-  args: object | null,
-  maxBytes: number,
-  name: string,
-  sender: unknown,
-): unknown {
-  const known = burst.get(name);
-  if (known && known.sender === sender && known.args === args) return known.captured;
-  const captured = capture(codec, args, maxBytes);
-  if (captured instanceof InvalidArgs) return captured;
-  if (burst.size === 0) void Promise.resolve().then(() => burst.clear());
-  burst.set(name, { sender, args, captured });
-  return captured;
-}
-
-function capture(codec: PayloadCodec, args: object | null, maxBytes: number): unknown {
-  try {
-    const bytes = encodeArgs(codec, args, maxBytes)!;
-    let captured = last?.deref();
-    if (!captured || !areSameBytes(captured.bytes, bytes))
-      last = new WeakRef((captured = new CapturedArgs(bytes)));
-    return captured;
-  } catch (error) {
-    // A running worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
-    return new InvalidArgs(error);
+  /**
+   * Returns a value for `encodeArgs` that later changes to `args` don't affect.
+   *
+   * @param sender the sending handler's scope. Another handler's message may be rolled back, so its capture isn't reused.
+   */
+  capture(
+    codec: PayloadCodec,
+    args: object | null,
+    maxBytes: number,
+    name: string,
+    sender: unknown,
+  ): unknown {
+    const { burst } = this;
+    const known = burst.get(name);
+    if (known && known.sender === sender && known.args === args) return known.captured;
+    try {
+      const bytes = encodeArgs(codec, args, maxBytes)!;
+      let captured = this.last?.deref();
+      if (!captured || !areSameBytes(captured.bytes, bytes))
+        this.last = new WeakRef((captured = new CapturedArgs(bytes)));
+      if (burst.size === 0) void Promise.resolve().then(() => burst.clear());
+      burst.set(name, { sender, args, captured });
+      return captured;
+    } catch (error) {
+      // A running worker ignores its arguments. Otherwise, `encodeArgs` throws this error again.
+      return new InvalidArgs(error);
+    }
   }
 }
 
