@@ -98,10 +98,11 @@ export class GroupChanges {
     registration: string | null = null,
     context?: WorkerContext,
   ): Promise<void> {
-    const { index, tombstones, idleWaiters, logger } = this.parts;
+    const { index, tombstones, idleWaiters, durability, logger } = this.parts;
     const author = ActivationContext.activationOf(context);
     const row = index.get(name);
     const member = author?.name === name ? author : row;
+    const wasStarting = author?.hosted.isStored && !(row?.isRunning && durability.claimOf(name));
     this.size++;
     try {
       await this.change({ group, name, joins, registration }, author);
@@ -109,9 +110,9 @@ export class GroupChanges {
       // Cleanup code often races with its worker's deletion, which ends the membership too.
       const isDeleted = error instanceof WorkerNotFoundError && member && tombstones.has(member.registration);
       if (!joins && isDeleted) return;
-      // An outage stops workers, and an error in their cleanup listeners would then end the process too.
-      const isLeftover = author?.name === name && author.isEnded && !scopeStorage.getStore()?.isRunning;
-      if (!row || !isLeftover) throw error;
+      // An outage stops and moves workers, and an error in their timers and listeners would then end the process too.
+      const isInTransit = author?.name === name && (wasStarting || author.isEnded);
+      if (!row || !isInTransit || scopeStorage.getStore()?.isRunning) throw error;
       logger.error(
         `"${name}" may not have ${joins ? 'joined' : 'left'} the group "${group}": ${messageOf(error)}`,
       );

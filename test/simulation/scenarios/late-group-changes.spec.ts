@@ -438,3 +438,29 @@ it('rejects the change of a running activation that an outage fails', async () =
   for (const { key } of swarm.nodes) swarm.database.stall(key);
   expect(await swarm.settle(outcomeOf(context!.join('g')))).toBe('ERR_SWARM_OPERATION_TIMEOUT');
 });
+
+it.each([
+  ['during a restart', 10],
+  ['during a move', 10],
+  ['after a move', 1_000],
+])("logs a timer's change that an outage fails %s", async (when, delayMs) => {
+  let onStart = (_worker: WorkerContext): unknown => undefined;
+  const { swarm, third, until } = await startNotebook({
+    isStored: true,
+    start: (_instance, worker) => onStart(worker),
+  });
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  let left: Promise<unknown> | undefined;
+  onStart = (worker) => {
+    for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
+    third.runtime.after(delayMs, () => void (left = outcomeOf(worker.leave('g'))));
+    return new Promise<void>((resolve) => third.runtime.after(100, resolve));
+  };
+  if (when === 'during a restart') void outcomeOf(third.kernel.restart(NAME));
+  else swarm.boot(7003, { weight: 100 });
+  await until(() => left !== undefined);
+  expect(await swarm.settle(left!)).toBeUndefined();
+  expect(swarm.story.join()).toContain(`"${NAME}" may not have left the group "g"`);
+  swarm.database.unreachable.clear();
+  await until(() => (swarm.database.table.get(NAME) as { groups: string }).groups === '[]');
+});
