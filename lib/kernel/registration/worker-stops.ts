@@ -83,7 +83,7 @@ type WorkerStopsParts = Pick<
 >;
 
 export class WorkerStops {
-  /** The local rows whose registration ended elsewhere. They stay until their worker has stopped. */
+  /** The local rows whose registration ended elsewhere, even if their own ending was under way. Unlike `stale`, it never forgets one. */
   readonly outlived = new WeakSet<Row>();
   /** The endings that are waiting for their worker to stop, or for their commit. */
   private readonly endings = new Map<Row, Promise<void>>();
