@@ -17,6 +17,8 @@ interface Failure {
   /** The number of consecutive failed moves. */
   readonly attempt: number;
   readonly reason: string;
+  /** How long the attempt paused the worker. */
+  readonly pausedMs: number;
 }
 
 export class FailedMoves {
@@ -32,20 +34,14 @@ export class FailedMoves {
   }
 
   /** Records a failed move, and returns the number of consecutive failures. */
-  countFailure(name: string, reason: string): number {
+  countFailure(name: string, reason: string, pausedMs: number): number {
     const attempt = (this.failures.get(name)?.attempt ?? 0) + 1;
-    this.failures.set(name, { attempt, reason });
+    this.failures.set(name, { attempt, reason, pausedMs });
     return attempt;
   }
 
-  /** Returns the worker's number of consecutive failed moves. */
-  countOf(name: string): number {
-    return this.failures.get(name)?.attempt ?? 0;
-  }
-
-  /** Returns the reason why the worker's last move failed. */
-  reasonOf(name: string): string | undefined {
-    return this.failures.get(name)?.reason;
+  lastOf(name: string): Failure | undefined {
+    return this.failures.get(name);
   }
 
   /** Clears a worker's failures. Called when it has moved, has stopped, or no longer needs to move. */
@@ -57,13 +53,9 @@ export class FailedMoves {
     return this.backoffs.has(name);
   }
 
-  /**
-   * Schedules the next attempt, and returns its delay in milliseconds.
-   *
-   * @param pausedMs how long the last attempt paused the worker
-   */
-  backOff(name: string, pausedMs: number): number {
-    const attempt = this.failures.get(name)?.attempt ?? 1;
+  /** Schedules the next attempt, and returns its delay in milliseconds. */
+  backOff(name: string): number {
+    const { attempt = 1, pausedMs = 0 } = this.failures.get(name) ?? {};
     const grownMs =
       backoffMs(FIRST_BACKOFF_MS, attempt - 1, MAX_BACKOFF_MS) * (1 + this.runtime.random() / 2);
     const delayMs = Math.min(Math.max(grownMs, MIN_WORKING_FACTOR * pausedMs), MAX_BACKOFF_MS);

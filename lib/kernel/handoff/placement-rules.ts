@@ -51,7 +51,7 @@ export class PlacementRules {
   constructor(
     private readonly parts: PlacementRulesParts,
     private readonly quorumSupervisor: Pick<QuorumSupervisor, 'areRepliesValid' | 'lacksSeat' | 'mayRestart'>,
-    private readonly failedMoves: Pick<FailedMoves, 'countOf'>,
+    private readonly failedMoves: Pick<FailedMoves, 'lastOf'>,
   ) {}
 
   onStayingNode(row: Row): Placement {
@@ -135,7 +135,7 @@ export class PlacementRules {
    */
   private hostFor(row: Row, owner: NodeId): NodeId {
     const { name, type } = row;
-    const failures = this.failedMoves.countOf(name);
+    const failures = this.failedMoves.lastOf(name)?.attempt ?? 0;
     const { placements, capableHosts } = this.parts;
     if (failures === 0 || placements.quorumOf(type) !== undefined) return owner;
     const others = placements.eligible(type).flatMap(({ id }) => (capableHosts.mayRead(row, id) ? id : []));

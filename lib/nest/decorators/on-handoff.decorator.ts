@@ -21,7 +21,7 @@ interface HandoffMethod {
  *
  * A class can have one hook per phase, and one method can serve several phases. Hooks can be async, and
  * messages can't invoke them. `sleep` and `die` hooks time out after 5 seconds, and the others after the
- * module's `handoff.timeoutMs`. An object from `registerLocal` gets only `die`, whenever it loses its name.
+ * module's `handoff.timeoutMs`, or later in a shutdown. An object from `registerLocal` gets only `die`, whenever it loses its name.
  *
  * - `'begin'` runs on the old node before a move, and on the losing activation of a conflict, unless that has
  *   replicated state fields and no `conflict` hook. No handler is running, and new messages are queued.
