@@ -231,6 +231,18 @@ describe.each([1, 4])('a reminder with a concurrency of %i', (concurrency) => {
     expect(await call('read')).toEqual(['first', `${FORBIDDEN} ${charges}`]);
   });
 
+  it("isn't blamed for a timer's change during its backoff", async () => {
+    let charges = 0;
+    const charge = () => (++charges < 3 ? FORBIDDEN : 'paid');
+    const { swarm, call, until, errors, notes } = await constrained(idle, charge, concurrency);
+    await call('remind', 'charge');
+    await until(() => errors().length > 0);
+    await swarm.advance(100);
+    notes().push(FORBIDDEN);
+    await swarm.advance(10_000);
+    expect([charges, errors().length, notes()]).toEqual([3, 1, ['first', 'paid']]);
+  });
+
   it("isn't blamed if a rejected call follows each attempt", async () => {
     let charges = 0;
     const charge = () => {

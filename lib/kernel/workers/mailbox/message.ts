@@ -103,6 +103,8 @@ export type RunHandler = (handler: HandlerEntry, message: Message) => Promise<vo
 
 /** The worker's own work, such as its due reminders, for which a placeholder message waits in the mailbox. */
 export interface Turn {
+  /** Set if the next turn's changes must be saved alone. See rejected-attempts.ts. */
+  readonly suspectId?: string | undefined;
   runTurn(run: RunHandler): Promise<void> | void;
 }
 
@@ -198,6 +200,8 @@ export class Message implements MessageContent, Deadline {
   declare deliveryId: string | undefined;
   /** Set if the message is a placeholder. It ends with its activation. */
   declare turn: Turn | undefined;
+  /** True if the message has waited for earlier saves. Another wait could starve it if a timer keeps saving. */
+  declare hasWaited: true | undefined;
 
   private constructor(
     readonly kind: 'call' | 'cast' | 'marker',

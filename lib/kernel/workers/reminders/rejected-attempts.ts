@@ -2,10 +2,12 @@
 // so the next one does. Without its backoff, every restart would repeat the side effects.
 //
 // A save can also include other code's changes, so a rejection only makes its reminders and operations suspects. A suspect's
-// changes are then saved alone, and only the rejection of such a save is its failure.
+// changes are then saved alone, and only the rejection of such a save is its failure: its message waits for earlier saves
+// (`awaitsEarlierSaves`), and later messages wait for its own (`soleAuthorOf`).
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { Rejections } from '../handlers/hosted-type.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { Message } from '../mailbox/message.js';
 
 const MAX_RECORDS = 10_000;
 /** The failure's reason. It's saved, so it omits the database's message, which can quote the rejected data. */
@@ -14,6 +16,23 @@ export const REJECTED = "the database keeps rejecting its changes; see the node'
 /** @param id identifies a task, or an occurrence of a reminder */
 export function rejectionsOf({ name, hosted }: OwningActivation, id: string): Rejections | undefined {
   return hosted.rejections?.get(`${name}\n${id}`);
+}
+
+/** Saves the changes that precede a suspect's message, including those of timers. Returns true if it must wait for that. */
+export function awaitsEarlierSaves(owner: OwningActivation, next: Message): boolean {
+  if (next.turn?.suspectId === undefined) return false;
+  const durable = owner.durable!;
+  owner.fields!.saveSoon();
+  durable.captureIfDue();
+  if (!next.hasWaited) durable.blockUntilSaved(owner);
+  next.hasWaited = true;
+  return durable.blocker !== undefined;
+}
+
+/** Returns a running suspect's ID if the next save would have only its changes. Pass that to `blockUntilSaved()`. */
+export function soleAuthorOf({ durable, mailbox }: OwningActivation, id?: string): string | undefined {
+  if (id === undefined || mailbox.runningHandlers > 1) return undefined;
+  return durable!.hasNothingToSave || durable!.blocker?.soleAuthor === id ? id : undefined;
 }
 
 /** Called for each unsaved change of an activation that has stopped. */

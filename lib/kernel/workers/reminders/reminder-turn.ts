@@ -7,6 +7,7 @@
 import type { SavedReminder } from '../../../stores/index.js';
 import type { DurableState } from '../revisions/durable-state.js';
 import type { Outgoing } from '../revisions/outgoing.interface.js';
+import { soleAuthorOf } from './rejected-attempts.js';
 import { ReminderAttempt } from './reminder-attempt.js';
 import type { Reminders } from './reminders.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
@@ -41,7 +42,7 @@ export class ReminderTurn implements Outgoing {
     private readonly state: TurnState,
   ) {
     this.reminders = state.reminders;
-    this.wasRejected = this.reminders.wasRejected(this.reminders.peek());
+    this.wasRejected = this.reminders.suspectId !== undefined;
     this.limit = this.wasRejected ? 1 : Math.ceil(this.reminders.size / SHARE);
     this.saved = state.records && new Set(this.reminders.kept);
   }
@@ -55,7 +56,7 @@ export class ReminderTurn implements Outgoing {
     this.takeSuspects();
     if (durable && this.marked.length > 0) await this.saveMarkers(durable);
     // The call that set a reminder is retried if its revision is lost, and then sets one with another message ID.
-    else if ((state.records || this.wasRejected) && durable?.isSaved === false)
+    else if (state.records && durable?.isSaved === false)
       await new Promise<void>((resolve) => durable.whenSaved(resolve));
     const startedAt = state.now();
     for (let now = startedAt; now - startedAt < MAX_TURN_MS; now = state.now()) {
@@ -76,7 +77,7 @@ export class ReminderTurn implements Outgoing {
     owner.leaveHandler();
     reminders.hasExclusiveTurn = false;
     reminders.requestTurn();
-    const soleAuthor = this.wasRejected && !owner.isEnded && reminders.soleAuthorFor(this.attempted[0]);
+    const soleAuthor = !owner.isEnded && soleAuthorOf(owner, reminders.suspectIdOf(this.attempted[0]));
     if (!owner.isEnded) durable?.handlerEnded(this, owner.hosted.hasUnserializableFields || this.wasRejected);
     if (soleAuthor) durable!.blockUntilSaved(owner, soleAuthor);
     // If that has failed, save the backoffs alone. The next rollback would undo them.
@@ -154,6 +155,6 @@ export class ReminderTurn implements Outgoing {
   }
 
   private admits(reminder: SavedReminder): boolean {
-    return this.wasRejected || !this.reminders.wasRejected(reminder);
+    return this.wasRejected || !this.reminders.suspectIdOf(reminder);
   }
 }

@@ -369,18 +369,14 @@ export class Reminders implements Turn {
     for (const reminder of attempted) countIfRejected(this.owner, occurrenceIdOf(reminder));
   }
 
-  /** True if the store has rejected a save that included this reminder's attempt. */
-  wasRejected(reminder: SavedReminder | undefined): boolean {
-    const { owner } = this;
-    return !!reminder && owner.hosted.isStored && rejectionsOf(owner, occurrenceIdOf(reminder)) !== undefined;
+  get suspectId(): string | undefined {
+    return this.suspectIdOf(this.peek());
   }
 
-  /** Returns a running reminder's ID if it was rejected before, and a capture would now add only its own changes to a save. */
-  soleAuthorFor(running: SavedReminder | undefined): string | undefined {
-    const { durable, mailbox } = this.owner;
-    if (!running || !this.wasRejected(running) || mailbox.runningHandlers > 1) return undefined;
-    const id = occurrenceIdOf(running);
-    return durable!.hasNothingToSave || durable!.blocker?.soleAuthor === id ? id : undefined;
+  /** Returns an occurrence's ID if the store has rejected a save that included its attempt. */
+  suspectIdOf(reminder: SavedReminder | undefined): string | undefined {
+    const id = this.owner.hosted.rejections && reminder && occurrenceIdOf(reminder);
+    return id && rejectionsOf(this.owner, id) ? id : undefined;
   }
 
   /**

@@ -11,6 +11,7 @@ import { DurableState, type DurableStateOwner } from '../revisions/durable-state
 import { copyOfReply, EndedMessage, unsavedOutcome } from '../fields/ended-message.js';
 import { FieldSerializer, type Snapshot } from '../fields/field-serializer.js';
 import type { Body, Message } from '../mailbox/message.js';
+import { soleAuthorOf } from '../reminders/rejected-attempts.js';
 import { ReminderAttempt } from '../reminders/reminder-attempt.js';
 import { withoutMarker } from '../reminders/reminder-retry.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
@@ -470,7 +471,10 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     if (!isDeferred) {
       // A capture that throws would also roll back.
       if (owner.isEnding) this.encodeFields();
-      const soleAuthor = this.ownReminders?.soleAuthorFor(ReminderAttempt.current(owner)?.reminder);
+      const soleAuthor = soleAuthorOf(
+        owner,
+        this.ownReminders?.suspectIdOf(ReminderAttempt.current(owner)?.reminder),
+      );
       durable.capture(true);
       if (soleAuthor) durable.blockUntilSaved(owner, soleAuthor);
       this.setCheckpoint();
