@@ -1,6 +1,8 @@
 // The database rejects the changes of a task or a reminder, whose side effects each restart would repeat.
 import { describe, expect, it } from 'vitest';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { scopeStorage } from '../../../lib/kernel/workers/handlers/call-scope.js';
 import { REJECTED } from '../../../lib/kernel/workers/reminders/rejected-attempts.js';
 import { startNotebook } from '../harness/notebook.js';
 
@@ -10,7 +12,12 @@ const FORBIDDEN = 'forbidden';
 const LONGEST_BACKOFF_MS = 5 * 60_000;
 
 /** Starts a worker whose database rejects any save with the word "forbidden". */
-async function constrained(job: Job, charge = (): string => FORBIDDEN, concurrency = 1) {
+async function constrained(
+  job: Job,
+  charge = (): string => FORBIDDEN,
+  concurrency = 1,
+  more: Partial<WorkerDefinition> = {},
+) {
   let latest!: { notes: unknown[]; job: DurableTask<undefined> };
   const create = () => (latest = { notes: [], job: new DurableTask(job) });
   const notebook = await startNotebook({
@@ -19,6 +26,7 @@ async function constrained(job: Job, charge = (): string => FORBIDDEN, concurren
       concurrency,
       isStored: true,
       ...(concurrency === 1 && { tasks: [{ key: 'job', name: 'job' }] }),
+      ...more,
     },
     handler: (pattern) => ({
       accepts: 'message',
@@ -44,7 +52,9 @@ async function constrained(job: Job, charge = (): string => FORBIDDEN, concurren
     void notebook.send(pattern);
     notebook.third.runtime.after(2, () => flood(pattern));
   };
-  return { ...notebook, failing, errors, flood, notes: () => latest.notes };
+  /** Sends a rejected call that arrives immediately, and isn't the calling step's own. */
+  const intrude = (): void => scopeStorage.exit(() => void notebook.send('add', FORBIDDEN, host));
+  return { ...notebook, intrude, failing, errors, flood, notes: () => latest.notes };
 }
 
 describe('a task', () => {
@@ -104,10 +114,10 @@ describe('a task', () => {
 
   it.each(['update', 'withState'])("isn't blamed if rejected calls share its saves in %s()", async (kind) => {
     let runs = 0;
-    const { swarm, host, send, call, failing } = await constrained(async (task) => {
+    const { swarm, intrude, call, failing } = await constrained(async (task) => {
       const interruptedAt = ++runs * 3;
       const change = (index: number) => {
-        if (runs < 5 && index === interruptedAt) void send('add', FORBIDDEN, host);
+        if (runs < 5 && index === interruptedAt) intrude();
       };
       if (kind === 'update') for (let at = 0; at < 20; at++) await task.update('write', () => change(at));
       else
@@ -126,9 +136,9 @@ describe('a task', () => {
 
   it("isn't blamed if a rejected call shares the save of each result", async () => {
     let charges = 0;
-    const { swarm, host, send, call, failing } = await constrained((task) =>
+    const { swarm, intrude, call, failing } = await constrained((task) =>
       task.step('charge', () => {
-        if (++charges < 5) void send('add', FORBIDDEN, host);
+        if (++charges < 5) intrude();
       }),
     );
     const saved: unknown[] = [];
@@ -165,6 +175,45 @@ describe('a task', () => {
     await swarm.advance(2_500);
     expect(charges).toBeGreaterThan(2);
     expect(charges).toBeLessThan(6);
+  });
+
+  it.each([
+    ['charge', 'alone'],
+    ['charge and save', 'alone'],
+    ['charge', 'with retries'],
+    ['charge', 'among healthy calls'],
+  ])('backs off if its call to its own worker is rejected ("%s", %s)', async (pattern, how) => {
+    let steps = 0;
+    const { swarm, host, send, call, flood, failing } = await constrained(
+      (task) => task.step('call', () => (steps++, send(pattern, undefined, host))),
+      undefined,
+      1,
+      how === 'with retries' ? { retryCalls: true, retryable: { readOnly: [], recorded: [pattern] } } : {},
+    );
+    await call('start');
+    if (how === 'among healthy calls') flood('count');
+    await swarm.advance(2_500);
+    expect(steps).toBeLessThan(5);
+    expect(await failing()).toMatchObject([{ status: 'retrying', reason: REJECTED }]);
+  });
+
+  it.each(['precedes', 'follows'])("isn't blamed if a rejected call %s its own call", async (order) => {
+    let steps = 0;
+    const { swarm, host, send, intrude, call, failing, notes } = await constrained((task) =>
+      task.step('call', () => {
+        if (++steps < 5 && order === 'precedes') intrude();
+        const own = send('add', 'own', host);
+        if (steps < 5 && order === 'follows') intrude();
+        return own;
+      }),
+    );
+    const saved: unknown[] = [];
+    const { rejects } = swarm.database;
+    swarm.database.rejects = (save) => saved.push(save.reminders) > 0 && rejects!(save);
+    await call('start');
+    await swarm.advance(10_000);
+    expect([steps, saved.join().includes(REJECTED), await failing()]).toEqual([5, false, []]);
+    expect(notes()).toContain('own');
   });
 
   it('backs off if each run is rejected at another point of its step', async () => {

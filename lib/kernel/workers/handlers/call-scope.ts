@@ -67,6 +67,8 @@ export class CallScope {
   declare caller: Uint8Array | undefined;
   /** Set until the function of a task's step has settled. */
   declare step: CallingStep | undefined;
+  /** The ID of a task, if the method handles a call of its step that is saved alone. */
+  declare suspectId: string | undefined;
   /** Set once the method's changes have been undone. */
   declare rollback: Rollback | undefined;
 

@@ -200,6 +200,8 @@ export class Message implements MessageContent, Deadline {
   declare deliveryId: string | undefined;
   /** Set if the message is a placeholder. It ends with its activation. */
   declare turn: Turn | undefined;
+  /** Set if a step of a stored worker has made this call to its own worker. See rejected-attempts.ts. */
+  declare author: readonly [taskId: string, operation: string] | undefined;
   /** True if the message has waited for earlier saves. Another wait could starve it if a timer keeps saving. */
   declare hasWaited: true | undefined;
 
@@ -256,6 +258,7 @@ export class Message implements MessageContent, Deadline {
     copy.serial = this.serial;
     copy.mayCreate = this.mayCreate;
     if (this.sender) copy.sender = this.sender;
+    if (this.author) copy.author = this.author;
     if (this.cancellation) {
       copy.cancellation = this.cancellation;
       this.cancellation.message = copy;

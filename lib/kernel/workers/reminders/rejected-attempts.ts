@@ -3,7 +3,8 @@
 //
 // A save can also include other code's changes, so a rejection only makes its reminders and operations suspects. A suspect's
 // changes are then saved alone, and only the rejection of such a save is its failure: its message waits for earlier saves
-// (`awaitsEarlierSaves`), and later messages wait for its own (`soleAuthorOf`).
+// (`awaitsEarlierSaves`), and later messages wait for its own (`soleAuthorOf`). A step's changes include those of its
+// calls to its own worker.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { Rejections } from '../handlers/hosted-type.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
@@ -18,9 +19,14 @@ export function rejectionsOf({ name, hosted }: OwningActivation, id: string): Re
   return hosted.rejections?.get(`${name}\n${id}`);
 }
 
+/** Returns the ID if the store has rejected a save that included a change of this operation. */
+export function ifSuspect(owner: OwningActivation, id: string, operation = ''): string | undefined {
+  return rejectionsOf(owner, id)?.failures.has(operation) ? id : undefined;
+}
+
 /** Saves the changes that precede a suspect's message, including those of timers. Returns true if it must wait for that. */
 export function awaitsEarlierSaves(owner: OwningActivation, next: Message): boolean {
-  if (next.turn?.suspectId === undefined) return false;
+  if (!(next.author ? ifSuspect(owner, ...next.author) : next.turn?.suspectId)) return false;
   const durable = owner.durable!;
   owner.fields!.saveSoon();
   durable.captureIfDue();

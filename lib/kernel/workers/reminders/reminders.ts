@@ -16,7 +16,7 @@ import { type SavedReminder, TASK_PREFIX } from '../../../stores/index.js';
 import { Message, type Turn } from '../mailbox/message.js';
 import { countCrashes } from './crash-count.js';
 import { correctedReminder } from './misdated-reminder.js';
-import { countIfRejected, REJECTED, rejectionsOf, takeFailures } from './rejected-attempts.js';
+import { countIfRejected, ifSuspect, REJECTED, takeFailures } from './rejected-attempts.js';
 import {
   afterCrash,
   afterFailure,
@@ -375,8 +375,7 @@ export class Reminders implements Turn {
 
   /** Returns an occurrence's ID if the store has rejected a save that included its attempt. */
   suspectIdOf(reminder: SavedReminder | undefined): string | undefined {
-    const id = this.owner.hosted.rejections && reminder && occurrenceIdOf(reminder);
-    return id && rejectionsOf(this.owner, id) ? id : undefined;
+    return this.owner.hosted.rejections && reminder && ifSuspect(this.owner, occurrenceIdOf(reminder));
   }
 
   /**

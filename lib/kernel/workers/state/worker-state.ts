@@ -11,7 +11,7 @@ import { DurableState, type DurableStateOwner } from '../revisions/durable-state
 import { copyOfReply, EndedMessage, unsavedOutcome } from '../fields/ended-message.js';
 import { FieldSerializer, type Snapshot } from '../fields/field-serializer.js';
 import type { Body, Message } from '../mailbox/message.js';
-import { soleAuthorOf } from '../reminders/rejected-attempts.js';
+import { countIfRejected, ifSuspect, soleAuthorOf } from '../reminders/rejected-attempts.js';
 import { ReminderAttempt } from '../reminders/reminder-attempt.js';
 import { withoutMarker } from '../reminders/reminder-retry.js';
 import type { PendingReminder, ReminderSchedule, ReminderTime } from '../api/reminder-time.interface.js';
@@ -334,6 +334,11 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     if (message.attempt?.key !== undefined) this.openCheckpoint(scope, this.durable?.fields);
     else if (handler.rollsBack) this.openCheckpoint(scope, this.snapshot());
     if (handler.rollsBack) this.atomic = message;
+    const { author } = message;
+    if (author) {
+      scope.suspectId = ifSuspect(this.owner, ...author);
+      message.onReply(() => countIfRejected(this.owner, ...author));
+    }
     return invoke;
   }
 
@@ -441,7 +446,9 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     else owner.reply(message, error, undefined);
     // A replay is final, so it must not share a capture that a later handler could make fail.
     const isAlone = owner.hosted.hasUnserializableFields || replay !== undefined || modified !== undefined;
-    return durable.handlerEnded(ended, isAlone);
+    const soleAuthor = message.author && soleAuthorOf(owner, ifSuspect(owner, ...message.author));
+    durable.handlerEnded(ended, isAlone || soleAuthor !== undefined);
+    return soleAuthor ? durable.blockUntilSaved(owner, soleAuthor) : undefined;
   }
 
   /** Fails a message whose changes can't be rolled back, because the state has no revisions. */
@@ -471,10 +478,9 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     if (!isDeferred) {
       // A capture that throws would also roll back.
       if (owner.isEnding) this.encodeFields();
-      const soleAuthor = soleAuthorOf(
-        owner,
-        this.ownReminders?.suspectIdOf(ReminderAttempt.current(owner)?.reminder),
-      );
+      const reminderId = this.ownReminders?.suspectIdOf(ReminderAttempt.current(owner)?.reminder);
+      const scope = scopeStorage.getStore();
+      const soleAuthor = soleAuthorOf(owner, reminderId ?? (scope?.isRunning ? scope.suspectId : undefined));
       durable.capture(true);
       if (soleAuthor) durable.blockUntilSaved(owner, soleAuthor);
       this.setCheckpoint();
