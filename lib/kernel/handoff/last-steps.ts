@@ -4,6 +4,8 @@ import type { HandoffParts } from './handoff-parts.js';
 /** How long a drain waits for steps before it says so. */
 const EXPLAIN_AFTER_MS = 1_000;
 const SHOWN_STEPS = 5;
+const INTERRUPTIBLE_HINT =
+  '. If a step ends only when its signal is aborted, give it { interruptible: true }';
 
 export type LastStepsParts = Pick<HandoffParts, 'runtime' | 'host' | 'idleWaiters' | 'logger'>;
 
@@ -36,10 +38,11 @@ export class LastSteps {
     if (host.awaitedSteps().size === 0) return;
     const leftMs = (): number => Math.max(0, this.until - runtime.now());
     runtime.after(EXPLAIN_AFTER_MS, () => {
-      if (this.areRunning)
-        logger.log(
-          `The shutdown waits up to ${Math.ceil(leftMs() / 1_000)} s more for ${this.describe()}. If a step ends only when its signal is aborted, give it { interruptible: true }`,
-        );
+      if (!this.areRunning) return;
+      const hint = [...host.awaitedSteps()].every(({ isRelay }) => isRelay) ? '' : INTERRUPTIBLE_HINT;
+      logger.log(
+        `The shutdown waits up to ${Math.ceil(leftMs() / 1_000)} s more for ${this.describe()}${hint}`,
+      );
     });
     runtime.after(leftMs(), () => {
       if (!this.areRunning) return;
@@ -53,6 +56,7 @@ export class LastSteps {
   private describe(): string {
     const steps = [...this.parts.host.awaitedSteps()];
     const shown = steps.slice(0, SHOWN_STEPS).map(({ label }) => label);
-    return `${steps.length} running step(s): ${shown.join(', ')}${steps.length > SHOWN_STEPS ? ', …' : ''}`;
+    const noun = steps.some(({ isRelay }) => isRelay) ? 'operation' : 'step';
+    return `${steps.length} running ${noun}(s): ${shown.join(', ')}${steps.length > SHOWN_STEPS ? ', …' : ''}`;
   }
 }

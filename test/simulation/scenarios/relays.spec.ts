@@ -495,6 +495,24 @@ it("delivers and projects while a drain waits for the worker's step", () =>
     await stopped;
   }));
 
+it("doesn't call a delivery or a write a step in a shutdown's log", () =>
+  withBank(
+    async (bank, world) => {
+      bank.onWrite = (name, node) => name === 'a' && node.sleep(3_000);
+      await bank.call('a', 'credit', 1);
+      bank.onCredit = (_, node) => node.sleep(3_000);
+      await bank.call('a', 'pay', ['b', [1]]);
+      await world.sleep(100);
+      await world.stop(bank.hostOf('a'));
+      expect(world.story.filter((line) => line.includes('The shutdown waits'))).toEqual([
+        expect.stringMatching(
+          /2 running operation\(s\): the projection row of "a", the outbox of "a" to "b"$/,
+        ),
+      ]);
+    },
+    { nodes: 1 },
+  ));
+
 describe("a projection's write", () => {
   it('is quarantined after three crashes', () =>
     withBank(async (bank, world) => {
