@@ -103,4 +103,14 @@ describe('a member that has taken messages, and then fails to start', () => {
     cast(3);
     expect(yieldLater()).toEqual([1, 2, 3]);
   });
+
+  it("gets later ones if the loser's row stays", () => {
+    const { runtime, sender, winner, cast } = suspend();
+    winner.hosts('w', [sender, winner], OLD);
+    for (let second = 2; second <= 30; second++) {
+      cast(second);
+      runtime.pass(1_000);
+    }
+    expect(winner.host.seen).toEqual(Array.from({ length: 29 }, (_, index) => index + 2));
+  });
 });
