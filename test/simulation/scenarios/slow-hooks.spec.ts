@@ -1,8 +1,8 @@
 // A move's hook outlasts `handoff.timeoutMs` while its node is shutting down.
 import { expect, it } from 'vitest';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
-import type { SimulationOptions } from '../harness/simulated-swarm.js';
-import { startNotebook } from '../harness/notebook.js';
+import { namesWhere, type SimulationOptions } from '../harness/simulated-swarm.js';
+import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
 
 const HANGS = 1_000_000;
 
@@ -58,4 +58,32 @@ it.each([
 
 it('moves the state fields if begin keeps hanging', async () => {
   expect(await drain('begin', [HANGS])).toEqual(['first']);
+});
+
+it.each([
+  ['hanging', 0, 5],
+  ['healthy', 3, 15],
+])('keeps the state of %s workers that wait behind hanging hooks', async (_, healthy, count) => {
+  const hanging = new Set<object>();
+  const { swarm, host, third } = await startNotebook(
+    {
+      begin(instance) {
+        if (hanging.size < count - healthy) hanging.add(instance);
+        return hanging.has(instance) ? new Promise(() => undefined) : resume(null);
+      },
+    },
+    { kernel: { handoff: { timeoutMs: 5_000, concurrency: 1, forwardMs: 10_000 } } },
+  );
+  const call = (name: string, pattern: string) =>
+    swarm.settle(outcomeOf(third.kernel.call(name, { pattern, data: 'first', chain: [] })));
+  const local = namesWhere(count, (home) => home(7000, 7001, 7002) === 7000);
+  const names = local.filter((name) => name !== NAME).slice(0, count - 1);
+  for (const name of names) {
+    await swarm.settle(third.kernel.register(name, 'Notebook', undefined, {}));
+    await call(name, 'add');
+  }
+  await swarm.settle(swarm.stop(host));
+  let kept = 0;
+  for (const name of [NAME, ...names]) if (String(await call(name, 'read')) === 'first') kept++;
+  expect(kept).toBeGreaterThanOrEqual(healthy || count);
 });
