@@ -16,6 +16,7 @@ const MIN_WORKING_FACTOR = 5;
 interface Failure {
   /** The number of consecutive failed moves. */
   readonly attempt: number;
+  readonly kind: string;
   readonly reason: string;
   /** How long the attempt paused the worker. */
   readonly pausedMs: number;
@@ -34,9 +35,9 @@ export class FailedMoves {
   }
 
   /** Records a failed move, and returns the number of consecutive failures. */
-  countFailure(name: string, reason: string, pausedMs: number): number {
+  countFailure(name: string, kind: string, reason: string, pausedMs: number): number {
     const attempt = (this.failures.get(name)?.attempt ?? 0) + 1;
-    this.failures.set(name, { attempt, reason, pausedMs });
+    this.failures.set(name, { attempt, kind, reason, pausedMs });
     return attempt;
   }
 

@@ -56,6 +56,26 @@ it.each([
   expect(await drain(hook, durations)).toEqual(['first', 'handed off']);
 });
 
+it('repeats a begin hook that throws after a start has timed out', async () => {
+  const sessions = new Map<object, unknown>();
+  let begins = 0;
+  let ends = 0;
+  const { swarm, host, call } = await startNotebook({
+    begin(instance) {
+      if (++begins === 1) sessions.set(instance, 'handed off');
+      if (begins === 2) throw new Error('still reconnecting');
+      return resume(sessions.get(instance) ?? 'lost');
+    },
+    async end(instance, session) {
+      if (++ends === 1) await new Promise(() => undefined);
+      sessions.set(instance, session);
+      (instance as { notes: unknown[] }).notes[1] = session;
+    },
+  });
+  await swarm.settle(swarm.stop(host));
+  expect(await call('read')).toEqual(['first', 'handed off']);
+});
+
 it('moves the state fields if begin keeps hanging', async () => {
   expect(await drain('begin', [HANGS])).toEqual(['first']);
 });
