@@ -4,8 +4,8 @@ import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
 
 const NOT_FOUND = 'ERR_SWARM_WORKER_NOT_FOUND';
 
-async function start() {
-  const notebook = await startNotebook({ isStored: true });
+async function start(idleMs?: number) {
+  const notebook = await startNotebook({ isStored: true, idleMs });
   const { swarm, third, until } = notebook;
   const { database } = swarm;
   const register = (args: string, timeoutMs?: number) =>
@@ -22,7 +22,7 @@ async function start() {
     await swarm.advance(1_000);
     expect([database.table.has(NAME), await notebook.call('read')]).toEqual([false, NOT_FOUND]);
   };
-  return { ...notebook, database, register, unregister, land, expectDeleted };
+  return { ...notebook, database, register, unregister, release, land, expectDeleted };
 }
 
 /** Holds the insert of a registration that fails, while another one comes and goes. */
@@ -93,4 +93,24 @@ it('keeps a late row that another node has claimed', async () => {
   database.table.set(NAME, { ...database.table.get(NAME), node: successor.kernel.self.id });
   await swarm.advance(1_000);
   expect(database.table.has(NAME)).toBe(true);
+});
+
+it('keeps the row of a sleeping worker if the late insert of an earlier attempt claims it', async () => {
+  const { swarm, host, successor, third, database, register, unregister, until, release } =
+    await start(1_000);
+  await unregister();
+  await swarm.advance(100);
+  // The jump gives the first attempt the higher fencing token.
+  for (const { key } of [successor, third]) swarm.network.cutOneWay(host.key, key);
+  host.clocks.wallAheadMs += 60_000;
+  const registered = register('late', 60_000);
+  await until(() => database.nextInsert === undefined);
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  expect(await swarm.settle(registered)).toBe('registered');
+  await swarm.advance(10_000);
+  expect(swarm.ownRows(NAME)).toEqual([]);
+  release();
+  await until(() => (database.table.get(NAME) as { node: string }).node === host.kernel.self.id);
+  await swarm.advance(2_000);
+  expect(database.table.get(NAME)).toMatchObject({ args: '"late"' });
 });
