@@ -95,7 +95,9 @@ it.each([
     { kernel: { handoff: { timeoutMs: 5_000, concurrency: 1, forwardMs: 10_000 } } },
   );
   const call = (name: string, pattern: string) =>
-    swarm.settle(outcomeOf(third.kernel.call(name, { pattern, data: 'first', chain: [] })));
+    swarm.settle(
+      outcomeOf(third.kernel.call(name, { pattern, data: 'first', timeoutMs: 30_000, chain: [] })),
+    );
   const local = namesWhere(count, (home) => home(7000, 7001, 7002) === 7000);
   const names = local.filter((name) => name !== NAME).slice(0, count - 1);
   for (const name of names) {

@@ -104,7 +104,7 @@ function rulesFor(facts: Facts): PlacementRules {
     mayRestart: () => facts.mayRestart,
   };
   return new PlacementRules(parts as unknown as PlacementRulesParts, quorumSupervisor, {
-    lastOf: () => ({ attempt: facts.failures, reason: '', pausedMs: 0 }),
+    lastOf: () => ({ attempt: facts.failures, kind: 'failed', reason: '', pausedMs: 0 }),
   });
 }
 
