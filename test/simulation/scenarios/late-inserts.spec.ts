@@ -95,7 +95,7 @@ it('keeps a late row that another node has claimed', async () => {
   expect(database.table.has(NAME)).toBe(true);
 });
 
-it('keeps the row of a sleeping worker if the late insert of an earlier attempt claims it', async () => {
+it('keeps the row of a sleeping worker if the insert of an earlier attempt arrives late', async () => {
   const { swarm, host, successor, third, database, register, unregister, until, release } =
     await start(1_000);
   await unregister();
@@ -110,7 +110,6 @@ it('keeps the row of a sleeping worker if the late insert of an earlier attempt 
   await swarm.advance(10_000);
   expect(swarm.ownRows(NAME)).toEqual([]);
   release();
-  await until(() => (database.table.get(NAME) as { node: string }).node === host.kernel.self.id);
-  await swarm.advance(2_000);
+  await swarm.advance(5_000);
   expect(database.table.get(NAME)).toMatchObject({ args: '"late"' });
 });

@@ -20,7 +20,7 @@ const MAX_INSERTS = 500;
 type InsertedRow = Pick<Row, 'name' | 'registration' | 'fence' | 'node'>;
 
 interface LateInsert extends InsertedRow {
-  isWithdrawn: boolean;
+  readonly isWithdrawn: boolean;
   readonly until: number;
 }
 
@@ -77,16 +77,13 @@ export class LateInserts {
    * Deletes the row only if nothing has claimed or saved it since. It leaves neither a deletion mark nor a tombstone, because
    * another node may be starting the same registration.
    */
-  private async undo(insert: LateInsert): Promise<void> {
-    const { name, registration, fence, node } = insert;
+  private async undo({ name, registration, fence, node, isWithdrawn }: LateInsert): Promise<void> {
     const { index, tombstones } = this.parts;
-    if (!insert.isWithdrawn && !tombstones.has(registration)) return;
+    if (!isWithdrawn && !tombstones.has(registration)) return;
     const found = await this.storeConnection.ownSearches.add({ name });
-    if (found?.registration !== registration) return;
-    // Another owner has started the registration. The late insert could claim that row, which would then look like its own.
-    if (found.fence !== fence) insert.isWithdrawn = false;
     // Another attempt to start the registration would take a missing row for an ending.
-    else if (!index.rowsOf(name).some((row) => row.registration === registration))
+    if (index.rowsOf(name).some((row) => row.registration === registration)) return;
+    if (found?.registration === registration && found.fence === fence)
       await this.storeConnection.remove({ name, fence, node, ifRevision: 0 });
   }
 }

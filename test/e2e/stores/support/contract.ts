@@ -150,6 +150,15 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
         expect(await find(name)).toEqual(present);
       });
 
+      it('inserts a row without taking one over if the request requires another registration', async () => {
+        const name = newName();
+        const insertOnly = (fence: number) => claim({ ...firstClaim(name, fence), registration: 'none' });
+        const { isDone, worker } = await insertOnly(1);
+        expect([isDone, worker?.registration]).toEqual([true, `r-${name}`]);
+        expect(await insertOnly(2)).toEqual({ isDone: false, worker });
+        expect(await find(name)).toEqual(worker);
+      });
+
       it('refuses an unknown name if the request has no row to insert', async () => {
         const name = newName();
         expect(await claim({ name, fence: 1, node: 'a' })).toEqual({ isDone: false, worker: undefined });
