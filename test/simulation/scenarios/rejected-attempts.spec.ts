@@ -197,6 +197,20 @@ describe('a task', () => {
     expect(await failing()).toMatchObject([{ status: 'retrying', reason: REJECTED }]);
   });
 
+  it("counts one failure if its call to its own worker is rejected, and so is the call's retry", async () => {
+    let steps = 0;
+    const { swarm, host, send, call, failing } = await constrained(
+      (task) => task.step('call', () => (steps++, send('charge', undefined, host))),
+      undefined,
+      1,
+      { retryCalls: true, retryable: { readOnly: [], recorded: ['charge'] } },
+    );
+    await call('start');
+    await swarm.advance(30_000);
+    // The first rejection only makes the step a suspect.
+    expect(await failing()).toMatchObject([{ attempts: steps - 1 }]);
+  });
+
   it.each(['precedes', 'follows'])("isn't blamed if a rejected call %s its own call", async (order) => {
     let steps = 0;
     const { swarm, host, send, intrude, call, failing, notes } = await constrained((task) =>

@@ -337,7 +337,8 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
     const { author } = message;
     if (author) {
       scope.suspectId = ifSuspect(this.owner, ...author);
-      message.onReply(() => countIfRejected(this.owner, ...author));
+      // A retry belongs to a run whose failure has been counted.
+      if (!message.attempt?.isRetry) message.onReply(() => countIfRejected(this.owner, ...author));
     }
     return invoke;
   }
