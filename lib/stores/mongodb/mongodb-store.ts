@@ -122,9 +122,12 @@ class MongoBackend extends StoreBackend {
     };
     const judge: Judge<RowClaim> = (request, row) => {
       if (!row && request.insert) return void missing.add(request);
-      if (!row || !grantsClaim(row, request)) return { isDone: false, row };
+      if (!row) return { isDone: false };
       const { fence, node, state, reminders, answers, isMarked } = row;
       const isGranted = fence === request.fence && node === request.node;
+      // The request's conditions don't apply to the row that it has inserted.
+      const isInserted = isGranted && row.registration === request.insert?.registration;
+      if (!isInserted && !grantsClaim(row, request)) return { isDone: false, row };
       return isGranted ? { isDone: true, row, state, reminders, answers, isMarked } : undefined;
     };
     return this.run(async () => {
