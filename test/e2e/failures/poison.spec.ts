@@ -1,10 +1,15 @@
 import { afterEach, expect, it } from 'vitest';
+import { combinations } from '../../support/combinations.js';
 import type { AppError, AppProcess } from '../support/app-process.js';
 import { AppSwarm } from '../support/app-swarm.js';
 
 const NODES = 3;
 /** Worker names, each combining a kind of uncaught error with when it's triggered. */
-const BAD = ['timer-start', 'rejection-handler', 'socket-start', 'socket-handler', 'emitter-start'];
+const BAD = combinations(
+  ['timer-start', 'rejection-handler', 'socket-start', 'socket-handler', 'emitter-start'],
+  'timer-start',
+  'socket-handler',
+);
 /** The delay before a crashed process is replaced. */
 const AGAIN_MS = 100;
 const TAKEN = new Set<unknown>(['ERR_SWARM_ALREADY_REGISTERED', 'ERR_SWARM_NO_NODE_AVAILABLE']);

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import type { TransportSnapshot } from '../../../lib/protocol/transport.interface.js';
+import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
 import { waitUntil } from '../../support/wait-until.js';
 import { TestNode } from '../../unit/transport/support/test-node.js';
 import { AppError, type AppProcess } from '../support/app-process.js';
@@ -105,7 +106,9 @@ describe('unauthorized connections', () => {
       socket.end(randomBytes(random));
       ends.push(closed(socket));
     }
-    for (let i = 0; i < HALF_OPEN; i++) ends.push(closed(open(victim)));
+    const silent = Array.from({ length: HALF_OPEN }, () => closed(open(victim)));
+    // With the patient options, their handshakes time out only after 150 seconds.
+    if (RUNS_ALL_COMBINATIONS) ends.push(...silent);
     const http = open(victim);
     http.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n');
     const replayed = open(victim);
@@ -130,8 +133,9 @@ describe('unauthorized connections', () => {
     const grown = (await victim.ask<number>('held')) - before;
     expect(grown).toBeLessThan(MAX_GROWTH_BYTES);
     const { transport } = await victim.ask<Inspected>('inspect');
-    for (const counter of ['handshake-garbage', 'handshake-stranger', 'handshake-timeout'])
+    for (const counter of ['handshake-garbage', 'handshake-stranger'])
       expect(transport.counters[counter], counter).toBeGreaterThan(0);
+    if (RUNS_ALL_COMBINATIONS) expect(transport.counters['handshake-timeout']).toBeGreaterThan(0);
     const warnings = victim.output.split('\n').filter((line) => line.includes('WARN'));
     expect(warnings.length).toBeGreaterThan(0);
     expect(warnings.length).toBeLessThan(10);

@@ -1,4 +1,5 @@
 import { describe, it } from 'vitest';
+import { combinations } from '../../support/combinations.js';
 import { expectClean } from './expect-clean.js';
 import { FAILING_CODES } from '../harness/versioned-lists.js';
 import { replacedWhileBlocked, replacedWhileFailing } from '../runs/failing-starts.run.js';
@@ -6,7 +7,8 @@ import { replacedWhileBlocked, replacedWhileFailing } from '../runs/failing-star
 const SEEDS = Number(process.env['SEEDS'] ?? 1);
 
 describe.each(['replicas', 'quorum'] as const)('with %s, replacing all nodes', (setup) => {
-  it.each(FAILING_CODES)('keeps the state of a worker whose onWorkerStart is %s', (code) =>
+  const codes = setup === 'quorum' ? combinations(FAILING_CODES) : FAILING_CODES;
+  it.each(codes)('keeps the state of a worker whose onWorkerStart is %s', (code) =>
     expectClean(SEEDS, (seed) => replacedWhileFailing(seed, setup, code)),
   );
 });
