@@ -3,6 +3,7 @@
 import { backoffMs } from '../../common/runtime/backoff.js';
 import { NameTimers } from '../supervision/name-timers.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
+import type { MoveOutcome } from './outgoing-moves.js';
 
 /** The initial retry delay. It doubles with each failure, and has up to 50% jitter added. */
 const FIRST_BACKOFF_MS = 1_000;
@@ -16,7 +17,7 @@ const MIN_WORKING_FACTOR = 5;
 interface Failure {
   /** The number of consecutive failed moves. */
   readonly attempt: number;
-  readonly kind: string;
+  readonly kind: MoveOutcome['kind'];
   readonly reason: string;
   /** How long the attempt paused the worker. */
   readonly pausedMs: number;
@@ -35,7 +36,7 @@ export class FailedMoves {
   }
 
   /** Records a failed move, and returns the number of consecutive failures. */
-  countFailure(name: string, kind: string, reason: string, pausedMs: number): number {
+  countFailure(name: string, kind: MoveOutcome['kind'], reason: string, pausedMs: number): number {
     const attempt = (this.failures.get(name)?.attempt ?? 0) + 1;
     this.failures.set(name, { attempt, kind, reason, pausedMs });
     return attempt;
