@@ -2,12 +2,12 @@
 const MEAN_MOVES = 16;
 
 /**
- * Computes how many large states must move concurrently for all of them to finish before a deadline. If workers
- * start slowly, moving them one by one would leave some behind.
+ * Measures how long moves take, and computes how many must run concurrently for all of them to finish before a deadline. If
+ * workers start slowly, moving them one by one would leave some behind.
  */
 export class MovePace {
   /** The average duration of recent moves, or 0 before the first one. */
-  private meanMs = 0;
+  meanMs = 0;
 
   moved(pausedMs: number): void {
     this.meanMs += (pausedMs - this.meanMs) / (this.meanMs === 0 ? 1 : MEAN_MOVES);

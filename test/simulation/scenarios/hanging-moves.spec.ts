@@ -1,0 +1,82 @@
+// Starts that hang occupy the `handoff.concurrency` slots of a node that is shutting down.
+import { expect, it } from 'vitest';
+import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { namesWhere, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
+
+const CONCURRENCY = 4;
+
+interface Session {
+  /** How long the `end` hook takes. */
+  readonly endMs: number;
+  readonly bytes?: number;
+}
+
+const times = (count: number, session: Session): Session[] => Array.from({ length: count }, () => session);
+const hanging = (count: number) => times(count, { endMs: 1_000_000 });
+
+/** Registers the sessions on one node in this order, shuts it down, and returns which of them handed off their data. */
+async function drain(sessions: Session[], options: Partial<SimulationOptions> = {}) {
+  const names = namesWhere(sessions.length, (home) => home(7000, 7001) === 7000);
+  const indexes = new Map<object, number>();
+  let running = 0;
+  let peak = 0;
+  const type = workerType('Session', {
+    handler: () => ({
+      accepts: 'message',
+      invoke: (instance, index) => void indexes.set(instance, index as number),
+    }),
+    begin(instance) {
+      const index = indexes.get(instance)!;
+      return resume([index, 'x'.repeat(sessions[index]!.bytes ?? 0)]);
+    },
+    async end(_instance, data) {
+      const [index] = data as [number];
+      peak = Math.max(peak, ++running);
+      await new Promise<void>((resolve) => target.runtime.after(sessions[index]!.endMs, resolve));
+      running--;
+    },
+  });
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    definitions: () => new Map([['Session', type]]),
+    kernel: { handoff: { timeoutMs: 5_000, concurrency: CONCURRENCY, forwardMs: 10_000 } },
+    ...options,
+  });
+  await swarm.form(2);
+  const [source, target] = [swarm.nodes[0]!, swarm.nodes[1]!];
+  for (const [index, name] of names.entries()) {
+    await swarm.settle(source.kernel.register(name, 'Session', undefined, {}));
+    await swarm.settle(
+      source.kernel.call(name, { pattern: 'open', data: index, timeoutMs: 5_000, chain: [] }),
+    );
+  }
+  const { left } = await swarm.settle(swarm.stop(source));
+  const lost = new Set(left.map(({ name }) => name));
+  return { kept: sessions.filter((_, index) => !lost.has(names[index]!)), peak };
+}
+
+it.each([
+  ['small', times(40, { endMs: 10 })],
+  ['large', times(3, { endMs: 10, bytes: 300_000 })],
+])('hands off %s data that waits behind hanging starts', async (_, healthy) => {
+  expect((await drain([...hanging(100), ...healthy])).kept).toEqual(healthy);
+});
+
+it('hands off a large state that was set aside before the starts hung', async () => {
+  const healthy = times(2, { endMs: 10, bytes: 300_000 });
+  expect((await drain([...healthy, ...hanging(100)])).kept).toEqual(healthy);
+});
+
+it('passes hanging starts on the latest release', async () => {
+  const healthy = times(10, { endMs: 10 });
+  const { kept } = await drain([...hanging(60), ...healthy], { isReleased: (index) => index > 0 });
+  expect(kept).toEqual(healthy);
+});
+
+it.each([150, 1_000, 4_000])('keeps the limit if starts succeed after %i ms', async (endMs) => {
+  const sessions = times(Math.ceil((30_000 / endMs) * CONCURRENCY), { endMs });
+  const { kept, peak } = await drain(sessions);
+  expect(kept.length).toBeLessThan(sessions.length);
+  expect(peak).toBe(CONCURRENCY);
+});
