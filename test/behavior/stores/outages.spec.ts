@@ -4,6 +4,7 @@ import { DeletionMarks } from '../../../lib/kernel/durability/store/deletion-mar
 import type { SwarmEvent } from '../../../lib/common/events/index.js';
 import { healthOf } from '../../../lib/nest/monitoring/health.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { partsOf } from '../../simulation/harness/notebook.js';
 import { SimulatedSwarm, type SimulatedNode } from '../../simulation/harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 12 }, (_, index) => `name-${index}`);
@@ -113,7 +114,7 @@ class Deployment {
 }
 
 describe('a full disk that fails only some saves', () => {
-  async function callWhileOthersSave() {
+  async function callWhileOthersSave({ readsRow = false } = {}) {
     const deployment = await Deployment.of(1, undefined, ['large', 'small']);
     const { swarm, first } = deployment;
     swarm.database.rejects = ({ name }) => {
@@ -127,12 +128,13 @@ describe('a full disk that fails only some saves', () => {
         .catch(({ message }) => errors.push(message));
       await swarm.advance(200);
       await deployment.add(1, ['small']);
+      if (readsRow) await swarm.settle(partsOf(first).storeConnection!.searches.add({ name: 'large' }));
     }
     return { deployment, errors };
   }
 
-  it('names the cause in each timeout', async () => {
-    const { errors } = await callWhileOthersSave();
+  it.each([false, true])('names the cause in each timeout (row is read: %s)', async (readsRow) => {
+    const { errors } = await callWhileOthersSave({ readsRow });
     expect(errors.length).toBeGreaterThan(40);
     expect(errors.filter((message) => !message.includes('the disk is full'))).toEqual([]);
   });

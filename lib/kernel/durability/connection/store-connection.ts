@@ -102,7 +102,7 @@ export class StoreConnection implements StoreStatus {
   /** Pages of entries take turns in these, so that many starting workers can't crowd out saves. */
   private readonly pageQueues = [new PromiseQueue(), new PromiseQueue()];
   private pageCount = 0;
-  /** The latest error of each worker name, until a request for that name succeeds. */
+  /** The latest error of each worker name, until a write for that name succeeds. */
   private readonly rowFailures = new Map<string, { readonly message: string; readonly isOutage: boolean }>();
   /** When each kind of statement was first found too large since its last success. */
   private readonly shrunkAt = { claim: Infinity, save: Infinity, remove: Infinity, find: Infinity };
@@ -357,7 +357,7 @@ export class StoreConnection implements StoreStatus {
       }
       for (const [index, outcome] of outcomes.entries()) {
         if (outcome instanceof StoreError) this.noteFailure(requests[index]!.name, outcome.message, false);
-        else if (this.rowFailures.size > 0) this.rowFailures.delete(requests[index]!.name);
+        else if (this.rowFailures.size > 0 && !kind.isRead) this.rowFailures.delete(requests[index]!.name);
       }
       if (provesAvailability()) this.becameAvailable();
       return outcomes;
