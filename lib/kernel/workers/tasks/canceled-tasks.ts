@@ -4,8 +4,9 @@ import { cancellationWarning, type TaskSummary } from './task-summary.js';
 
 /** Warns about the tasks that a worker's ending cancels. */
 export function warnAboutCanceled(owner: OwningActivation, tasks: readonly TaskSummary[]): void {
-  // A task that stops its own worker knows that it won't continue.
-  const stopper = TaskActor.current(owner);
+  // A task that stops its own worker knows that it won't continue. A listener may cut off its retry or compensations.
+  const actor = TaskActor.current(owner);
+  const stopper = actor?.isInListener ? undefined : actor;
   const canceled = tasks.filter(({ task, key }) => task !== stopper?.task || key !== stopper.key);
   const { type } = owner.hosted.definition;
   const { logger, runtime, rollbackWarnings } = owner.hosted.parts;

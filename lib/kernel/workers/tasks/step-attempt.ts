@@ -71,9 +71,8 @@ export class StepAttempt implements CallingStep {
   }
 
   abort(reason?: Error): void {
-    const { actor } = this.taskRun;
     this.finish();
-    actor.runOutside(() => actor.runStep(this.step, () => this.controller.abort(reason)));
+    this.taskRun.actor.abortSignal(this.controller, reason, this.step);
     for (const reject of this.accesses) reject(this.controller.signal.reason);
   }
 

@@ -14,6 +14,8 @@ import { tableOf } from '../collections/entry-table.js';
 const operations = new WeakMap<CallScope, StartedOperation>();
 /** The scopes of updates that were rolled back because they're asynchronous. */
 const forbidden = new WeakSet<CallScope>();
+/** The scopes in which the listeners of a task's or a step's signal run. */
+const listeners = new WeakSet<CallScope>();
 
 /** Stands in for the activation in the scopes of a task's code. Such a scope is only running during an update. */
 export class TaskActor implements ActingWorker {
@@ -58,6 +60,11 @@ export class TaskActor implements ActingWorker {
     return scope?.actor === this && scope.isRunning;
   }
 
+  /** True if the calling code was started by a listener of a task's or a step's signal. */
+  get isInListener(): boolean {
+    return listeners.has(scopeStorage.getStore()!);
+  }
+
   assertMayAct(effect: Effect, isDying: boolean): void {
     this.owner.assertMayAct(effect, isDying);
   }
@@ -77,6 +84,14 @@ export class TaskActor implements ActingWorker {
     const scope = this.endedScope();
     operations.set(scope, step);
     return scopeStorage.run(scope, code);
+  }
+
+  /** Aborts the signal of the task, or of one of its steps. The listeners run outside the mailbox. */
+  abortSignal(controller: AbortController, reason: Error | undefined, step?: StartedOperation): void {
+    const scope = this.endedScope();
+    listeners.add(scope);
+    if (step) operations.set(scope, step);
+    this.runIn(scope, () => controller.abort(reason));
   }
 
   /** Runs the function of an update or a `withState`. */
