@@ -65,6 +65,12 @@ export interface StoreObserver {
   statementEnded(operation: StatementKind, durationMs: number, isFailed: boolean): void;
 }
 
+interface RowFailure {
+  readonly message: string;
+  readonly isOutage?: boolean;
+  readonly isRead?: boolean;
+}
+
 export interface StoreConnectionParts {
   readonly observer: StoreObserver | undefined;
   readonly runtime: Runtime;
@@ -102,8 +108,8 @@ export class StoreConnection implements StoreStatus {
   /** Pages of entries take turns in these, so that many starting workers can't crowd out saves. */
   private readonly pageQueues = [new PromiseQueue(), new PromiseQueue()];
   private pageCount = 0;
-  /** The latest error of each worker name, until a write for that name succeeds. */
-  private readonly rowFailures = new Map<string, { readonly message: string; readonly isOutage: boolean }>();
+  /** The latest error of each worker name, until a request for that name succeeds. A read doesn't clear a write's. */
+  private readonly rowFailures = new Map<string, RowFailure>();
   /** When each kind of statement was first found too large since its last success. */
   private readonly shrunkAt = { claim: Infinity, save: Infinity, remove: Infinity, find: Infinity };
   private readonly deadlines: Deadlines;
@@ -346,18 +352,21 @@ export class StoreConnection implements StoreStatus {
     kind: RequestKind<Q, R>,
     provesAvailability = (): boolean => false,
   ): StoreRequests<Q, R> {
+    const { isRead = false } = kind;
     const sendObserved = async (requests: readonly Q[]): Promise<Array<StoreOutcome<R>>> => {
       let outcomes: Array<StoreOutcome<R>>;
       try {
         outcomes = await this.observed(operation, send(requests), queue);
       } catch (error) {
-        if (this.outage !== undefined && !kind.isRead)
-          for (const { name } of requests) this.noteFailure(name, this.outage, true);
+        if (this.outage !== undefined && !isRead)
+          for (const { name } of requests) this.noteFailure(name, { message: this.outage, isOutage: true });
         throw error;
       }
       for (const [index, outcome] of outcomes.entries()) {
-        if (outcome instanceof StoreError) this.noteFailure(requests[index]!.name, outcome.message, false);
-        else if (this.rowFailures.size > 0 && !kind.isRead) this.rowFailures.delete(requests[index]!.name);
+        const { name } = requests[index]!;
+        if (outcome instanceof StoreError) this.noteFailure(name, { message: outcome.message, isRead });
+        else if (this.rowFailures.size > 0 && (!isRead || this.rowFailures.get(name)?.isRead))
+          this.rowFailures.delete(name);
       }
       if (provesAvailability()) this.becameAvailable();
       return outcomes;
@@ -367,8 +376,8 @@ export class StoreConnection implements StoreStatus {
     return queue;
   }
 
-  private noteFailure(name: string, message: string, isOutage: boolean): void {
-    keepLatest(this.rowFailures, name, { message, isOutage }, MAX_ROW_FAILURES);
+  private noteFailure(name: string, failure: RowFailure): void {
+    keepLatest(this.rowFailures, name, failure, MAX_ROW_FAILURES);
   }
 
   /** @param queue the statement's queue, which can send a batch again in smaller statements */
