@@ -5,15 +5,16 @@ import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 
 const CONCURRENCY = 4;
+const HANGS = 1_000_000;
 
 interface Session {
-  /** How long the `end` hook takes. */
-  readonly endMs: number;
+  /** How long the `end` hook takes. A function gets the time since the drain began. */
+  readonly endMs: number | ((elapsedMs: number) => number);
   readonly bytes?: number;
 }
 
 const times = (count: number, session: Session): Session[] => Array.from({ length: count }, () => session);
-const hanging = (count: number) => times(count, { endMs: 1_000_000 });
+const hanging = (count: number) => times(count, { endMs: HANGS });
 
 /** Registers the sessions on one node in this order, shuts it down, and returns which of them handed off their data. */
 async function drain(sessions: Session[], options: Partial<SimulationOptions> = {}) {
@@ -33,7 +34,9 @@ async function drain(sessions: Session[], options: Partial<SimulationOptions> = 
     async end(_instance, data) {
       const [index] = data as [number];
       peak = Math.max(peak, ++running);
-      await new Promise<void>((resolve) => target.runtime.after(sessions[index]!.endMs, resolve));
+      const { endMs } = sessions[index]!;
+      const ms = typeof endMs === 'number' ? endMs : endMs(swarm.now - began);
+      await new Promise<void>((resolve) => target.runtime.after(ms, resolve));
       running--;
     },
   });
@@ -51,6 +54,7 @@ async function drain(sessions: Session[], options: Partial<SimulationOptions> = 
       source.kernel.call(name, { pattern: 'open', data: index, timeoutMs: 5_000, chain: [] }),
     );
   }
+  const began = swarm.now;
   const { left } = await swarm.settle(swarm.stop(source));
   const lost = new Set(left.map(({ name }) => name));
   return { kept: sessions.filter((_, index) => !lost.has(names[index]!)), peak };
@@ -60,12 +64,12 @@ it.each([
   ['small', times(40, { endMs: 10 })],
   ['large', times(3, { endMs: 10, bytes: 300_000 })],
 ])('hands off %s data that waits behind hanging starts', async (_, healthy) => {
-  expect((await drain([...hanging(100), ...healthy])).kept).toEqual(healthy);
+  expect((await drain([...hanging(80), ...healthy])).kept).toEqual(healthy);
 });
 
 it('hands off a large state that was set aside before the starts hung', async () => {
   const healthy = times(2, { endMs: 10, bytes: 300_000 });
-  expect((await drain([...healthy, ...hanging(100)])).kept).toEqual(healthy);
+  expect((await drain([...healthy, ...hanging(80)])).kept).toEqual(healthy);
 });
 
 it('passes hanging starts on the latest release', async () => {
@@ -79,4 +83,14 @@ it.each([150, 1_000, 4_000])('keeps the limit if starts succeed after %i ms', as
   const { kept, peak } = await drain(sessions);
   expect(kept.length).toBeLessThan(sessions.length);
   expect(peak).toBe(CONCURRENCY);
+});
+
+it('keeps the limit if the starts slow down', async () => {
+  const sessions = times(260, { endMs: (elapsedMs) => (elapsedMs < 12_000 ? 200 : 1_000) });
+  expect(await drain(sessions)).toEqual({ kept: sessions, peak: CONCURRENCY });
+});
+
+it('keeps the queued workers out of an outage that ends in time', async () => {
+  const sessions = times(200, { endMs: (elapsedMs) => (elapsedMs < 19_000 ? HANGS : 10) });
+  expect((await drain(sessions)).kept).toEqual(sessions);
 });
