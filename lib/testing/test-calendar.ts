@@ -19,6 +19,7 @@ interface Task {
  */
 export class TestCalendar implements Clock {
   readonly isSteady = true;
+  readonly skipsCrashWaits = true;
   private readonly tasks = new TaskHeap<Task>();
   private readonly context = new NodeAsyncContext();
   /** True once `skipTo` has been called, so the calendar may be ahead of real time. */

@@ -1,7 +1,7 @@
 // The receiver's side of a `DurableOutbox`. It recognizes repeats by its `Marks`. A mark is saved in the same revision
 // as its handler's changes, so a crash keeps both or neither.
 import { INBOX } from '../../../common/entries/index.js';
-import { UnknownPatternError, WorkerNotFoundError } from '../../../common/errors/index.js';
+import { MailboxFullError, UnknownPatternError, WorkerNotFoundError } from '../../../common/errors/index.js';
 import {
   ARCHIVE,
   type ArchivedMarks,
@@ -21,7 +21,7 @@ import { archiveAddressOf, archivedMsOf } from './archive.js';
 import { Marks } from './marks.js';
 import { END, HORIZON, MARKS, type RelayParts, STAMPS_PER_MS } from './relay-fields.js';
 import { RelayTask } from './relay-task.js';
-import { acquit, saveMarker, takeCrashes } from './suspects.js';
+import { acquit, mustWait, saveMarker, takeCrashes } from './suspects.js';
 
 export class Inbox {
   /** The delivery whose handler is running. */
@@ -68,6 +68,11 @@ export class Inbox {
     const reply = result ?? (isSuspect && takeCrashes(this.parts, message.deliveryId));
     // Like any reply, this one waits until the mark is saved.
     if (reply) return run({ accepts: 'message', invoke: () => reply }, message);
+    if (isSuspect && mustWait(this.parts, message.deliveryId)) {
+      if (this.marks.keepWaiting(delivery)) this.parts.owner.fields!.saveSoon();
+      // After this error, the sender keeps its doubt, and retries without an alarm.
+      return message.reply(new MailboxFullError(name, 0, 'its node is waiting for replicas after a crash'));
+    }
     const work = isSuspect
       ? this.attemptMarked(message, delivery, run)
       : this.attempt(message, delivery, run);

@@ -19,6 +19,11 @@ export function takeCrashes({ owner, fields }: RelayParts, id: string): number |
   return count.crashes;
 }
 
+/** Returns true if a message in doubt must not run yet, because another crash would lose state. */
+export function mustWait({ state, fields }: RelayParts, id: string): boolean {
+  return state.reminders.waitsAfter((fields[SUSPECTS]?.get(id) ?? ASSUMED).crashes);
+}
+
 /** Resolves once the marker is saved, or the worker has stopped. */
 export function saveMarker({ owner, state, fields }: RelayParts, id: string): Promise<void> {
   const suspects = (fields[SUSPECTS] ??= new Map());

@@ -19,6 +19,11 @@ export interface CrashCount {
 export const MAX_CRASHED = 10;
 const UNKNOWN_PROCESS = '';
 
+/** Returns the number of remembered crashes that a process has had. A task's call to `fail()` names none. */
+export function processCrashesOf({ crashes, crashedIn = [] }: Partial<CrashCount>): number {
+  return crashes ? crashedIn.filter((process) => process !== UNKNOWN_PROCESS).length : 0;
+}
+
 /**
  * Adds the crash that a leftover marker stands for, and takes back those whose process has returned. Returns
  * `undefined` if there are neither.

@@ -406,6 +406,15 @@ export class Reminders implements Turn {
     this.timer = clock.after(waitMs, () => this.findDue());
   }
 
+  /** Returns true if due work with this many crashes must not run yet, and sets a timer for the next check. */
+  waitsAfter(crashes: number): boolean {
+    const { isDurable, isStored, definition, parts } = this.owner.hosted;
+    if (crashes === 0 || !isDurable || isStored || this.clock.skipsCrashWaits) return false;
+    const waitMs = parts.services.crashWaitMs(this.owner, definition.type, crashes);
+    if (waitMs > 0) this.findDueAt(parts.clockBounds.read().earliest + waitMs);
+    return waitMs > 0;
+  }
+
   private corrected(reminder: SavedReminder, now: number): SavedReminder {
     if (this.taken.has(reminder)) return reminder;
     return this.tasks?.owns(reminder)
@@ -430,8 +439,10 @@ export class Reminders implements Turn {
     }
     // Sorted first and then reversed, so that reminders with the same time run in the order they were set.
     due.sort((one, other) => one.due.getTime() - other.due.getTime());
-    this.due = due.toReversed();
     this.timerAt = Infinity;
+    // Reminders that have come due since the start stay behind the overdue ones.
+    const assumed = Number(due.some((one) => this.overdueAtStart?.has(one) && one.crashes === undefined));
+    this.due = due.filter((one) => !this.waitsAfter(one.crashes ?? assumed)).toReversed();
     this.findDueAt(next);
     this.requestTurn();
   }

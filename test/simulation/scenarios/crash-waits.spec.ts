@@ -1,0 +1,317 @@
+// An attempt that follows a crash waits while another crash of its node would lose replicated state.
+import { Inject, type Type } from '@nestjs/common';
+import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { SwarmContext, SwarmModuleOptions, SwarmRegistry } from '../../../lib/index.js';
+import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-saver.js';
+import type { Node, World } from '../guarantees/world.js';
+import { swarmOf, upTo, worldOf } from '../harness/bank.js';
+
+const KINDS = ['reminder', 'task', 'message'] as const;
+const NAME = 'export';
+const BYSTANDERS = upTo(30).map((index) => `bystander-${index}`);
+const MINUTE_MS = 60_000;
+
+type Kind = (typeof KINDS)[number];
+
+interface Setup {
+  readonly nodes?: number;
+  readonly hasStore?: boolean;
+  readonly hasQuorum?: boolean;
+  readonly options?: SwarmModuleOptions;
+  /** How long a bystander takes to restart. */
+  readonly startMs?: number;
+}
+
+class Cluster {
+  readonly world: World;
+  /** The start time of each attempt. */
+  readonly attempts: number[] = [];
+  /** The delay of each other reminder that has run, and the number of attempts before it. */
+  readonly notes: Array<[number, number]> = [];
+  /** The number of attempts that crash their node. */
+  crashes = 0;
+  /** How long it takes until a crashed node is replaced. */
+  replaceMs = Infinity;
+  onAttempt: (ctx: Pick<SwarmContext, 'worker'>) => void = () => undefined;
+
+  constructor(readonly setup: Setup) {
+    this.world = worldOf((node) => exportOf(this, node), undefined, setup.hasStore ?? false, setup.options);
+  }
+
+  get swarm(): SwarmRegistry {
+    return swarmOf(this.world.alive.find(({ isReady, isStopping }) => isReady && !isStopping)!);
+  }
+
+  call(name: string, pattern: string, data?: unknown): Promise<unknown> {
+    return this.swarm.ref(name, 'Export').call(pattern, data);
+  }
+
+  hostOf(name: string): Node {
+    return this.world.alive.find(({ key }) => this.swarm.whereis(name)?.node?.endsWith(key))!;
+  }
+
+  /** Starts work whose first attempt begins within a second. */
+  async start(kind: Kind, crashes: number): Promise<void> {
+    this.crashes = crashes;
+    await this.call(kind === 'message' ? 'sender' : NAME, kind);
+  }
+
+  async attempt(node: Node, ctx: Pick<SwarmContext, 'worker'>): Promise<void> {
+    const count = this.attempts.push(this.world.now);
+    this.onAttempt(ctx);
+    if (count > this.crashes) return undefined;
+    // The first attempt lets the call that has started it reply.
+    if (count === 1) await node.sleep(500);
+    // With `acks: 0`, an immediate crash would lose its own marker.
+    else if (this.setup.options?.acks === 0) await node.sleep(20);
+    this.world.crash(node);
+    if (this.replaceMs < Infinity) void this.world.sleep(this.replaceMs).then(() => this.world.boot());
+    return node.sleep(1);
+  }
+
+  /** Returns the time between an attempt and the one before it. */
+  gapBefore(attempt: number): number {
+    return this.attempts[attempt - 1]! - this.attempts[attempt - 2]!;
+  }
+
+  /** Returns the workers that have lost an acknowledged change. */
+  async losses(): Promise<string[]> {
+    const names = [NAME, ...BYSTANDERS];
+    const counts = await Promise.all(names.map((name) => this.call(name, 'add', 0)));
+    return names.filter((_, index) => counts[index] !== 1);
+  }
+
+  get warnings(): string[] {
+    return this.world.story.filter((line) => line.includes('another crash'));
+  }
+}
+
+function exportOf(cluster: Cluster, node: Node): Type {
+  const { library } = node;
+
+  const strategy = cluster.setup.hasQuorum ? library.staticQuorumRing({ size: 2 }) : library.ring();
+
+  @library.SwarmWorker({ type: 'Export', inbox: true, strategy })
+  class Export {
+    @library.SwarmState() private count = 0;
+    @library.SwarmState() padding = '';
+    @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
+    @library.SwarmTask() private readonly job = new library.DurableTask((task) =>
+      task.step('render', () => cluster.attempt(node, task)),
+    );
+
+    constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
+
+    onWorkerStart({ name }: SwarmContext['worker']): unknown {
+      const { startMs } = cluster.setup;
+      return startMs && this.count > 0 && BYSTANDERS.includes(name) && node.sleep(startMs);
+    }
+
+    @MessagePattern('add')
+    add(amount: number): number {
+      return (this.count += amount);
+    }
+
+    @MessagePattern('pad')
+    pad(bytes: number): void {
+      this.padding = 'x'.repeat(bytes);
+    }
+
+    @MessagePattern('reminder')
+    startReminder(@Ctx() { worker }: SwarmContext): void {
+      worker.remind('render', { inMs: 10 });
+    }
+
+    @MessagePattern('remind')
+    remindIn(@Payload() inMs: number, @Ctx() { worker }: SwarmContext): void {
+      worker.remind('note', { inMs, key: String(inMs) }, inMs);
+    }
+
+    @MessagePattern('note')
+    note(inMs: number): void {
+      cluster.notes.push([inMs, cluster.attempts.length]);
+    }
+
+    @MessagePattern('task')
+    startTask(): void {
+      this.job.start(undefined, { key: 'all' });
+    }
+
+    @MessagePattern('abort')
+    abort(): void {
+      this.job.abort('all');
+    }
+
+    @MessagePattern('isPending')
+    isPending(): boolean {
+      return this.job.has();
+    }
+
+    @MessagePattern('message')
+    send(): void {
+      this.outbox.send(this.swarm.ref(NAME, 'Export'), 'render', undefined);
+    }
+
+    @MessagePattern('render')
+    render(@Ctx() ctx: SwarmContext): Promise<void> {
+      return cluster.attempt(node, ctx);
+    }
+  }
+  return Export;
+}
+
+function withCluster(setup: Setup, test: (cluster: Cluster, world: World) => Promise<void>): Promise<void> {
+  const cluster = new Cluster(setup);
+  const { world } = cluster;
+  return world.run(async () => {
+    await Promise.all(upTo(setup.nodes ?? 3).map(() => world.boot()));
+    await world.sleep(5_000);
+    await Promise.all([NAME, 'sender', ...BYSTANDERS].map((name) => cluster.call(name, 'add', 1)));
+    await world.sleep(1_000);
+    await test(cluster, world);
+  });
+}
+
+describe.each(KINDS)('a crashing %s', (kind) => {
+  it.each([
+    ['by default', {}],
+    ['if workers restart slowly', { startMs: 3_000 }],
+    ['with acks: 0', { options: { acks: 0 } }],
+    ['with a quorum', { hasQuorum: true }],
+  ] as const)('loses no state in three nodes %s', (_, setup) =>
+    withCluster(setup, async (cluster, world) => {
+      cluster.replaceMs = 30_000;
+      await cluster.start(kind, Infinity);
+      await world.sleep(3 * MINUTE_MS);
+      expect([cluster.attempts.length, await cluster.losses()]).toEqual([3, []]);
+      expect(cluster.gapBefore(3)).toBeLessThan(50_000);
+    }),
+  );
+
+  it('loses no state in five nodes that are not replaced', () =>
+    withCluster({ nodes: 5, startMs: 3_000 }, async (cluster, world) => {
+      await cluster.start(kind, Infinity);
+      await world.sleep(MINUTE_MS);
+      expect([cluster.attempts.length, await cluster.losses()]).toEqual([3, []]);
+    }));
+
+  it('waits five minutes on the last node, warns once, and blocks no calls', () =>
+    withCluster({}, async (cluster, world) => {
+      await cluster.start(kind, 2);
+      await world.sleep(4 * MINUTE_MS);
+      expect([cluster.attempts.length, await cluster.losses()]).toEqual([2, []]);
+      await world.sleep(2 * MINUTE_MS);
+      expect(cluster.gapBefore(3)).toBeGreaterThan(5 * MINUTE_MS);
+      expect(cluster.warnings.filter((line) => line.includes(`"${NAME}"`))).toHaveLength(1);
+    }));
+
+  it('lets the last node shut down while it waits', () =>
+    withCluster({}, async (cluster, world) => {
+      await cluster.start(kind, 2);
+      await world.sleep(MINUTE_MS);
+      const startedAt = world.now;
+      await world.stop(world.alive[0]!);
+      expect(cluster.attempts).toHaveLength(2);
+      expect(world.now - startedAt).toBeLessThan(15_000);
+    }));
+
+  it("doesn't wait with a store", () =>
+    withCluster({ hasStore: true }, async (cluster, world) => {
+      await cluster.start(kind, 2);
+      await world.sleep(30_000);
+      expect([cluster.attempts.length, cluster.warnings]).toEqual([3, []]);
+    }));
+});
+
+describe.each(KINDS)('after one crash, a %s', (kind) => {
+  it.each([
+    ['on the last node', { nodes: 2, startMs: 3_000 }],
+    ['in three nodes', {}],
+    ['with acks: 2', { options: { acks: 2 } }],
+  ] as const)('continues within a second %s', (_, setup) =>
+    withCluster(setup, async (cluster, world) => {
+      await cluster.start(kind, 1);
+      await world.sleep(20_000);
+      expect(cluster.gapBefore(2)).toBeLessThan(1_500);
+      expect(cluster.warnings).toEqual([]);
+    }),
+  );
+
+  it('continues within a second while new workers write with acks: 0', () =>
+    withCluster({ options: { acks: 0 } }, async (cluster, world) => {
+      await cluster.start(kind, 1);
+      for (let index = 0; index < 1_500; index++) {
+        cluster.call(`new-${index >> 1}`, 'add', 1).catch(() => undefined);
+        await world.sleep(1);
+      }
+      expect(cluster.gapBefore(2)).toBeLessThan(1_500);
+    }));
+});
+
+it.each(['reminder', 'task'] as const)("doesn't delay a %s for replicas that have no room", (kind) =>
+  withCluster({ options: { maxBackupBytes: 65_536 } }, async (cluster, world) => {
+    await Promise.all(upTo(20).map((index) => cluster.call(`large-${index}`, 'pad', 100_000)));
+    // The marker's save waits until the full node is tried again, which happens every ten seconds.
+    await world.sleep(9_000);
+    await cluster.start(kind, 1);
+    await world.sleep(20_000);
+    expect(cluster.gapBefore(2)).toBeLessThan(1_500);
+  }),
+);
+
+it('lets a failover of many workers replicate them before the second attempt', () =>
+  withCluster({}, async (cluster, world) => {
+    const names = upTo(3_000).map((index) => `more-${index}`);
+    await Promise.all(names.map((name) => cluster.call(name, 'add', 1)));
+    await cluster.start('reminder', 2);
+    await world.sleep(20_000);
+    const counts = await Promise.all(names.map((name) => cluster.call(name, 'add', 0)));
+    expect([cluster.attempts.length, counts.filter((count) => count !== 1).length]).toEqual([2, 0]);
+  }));
+
+it('waits at most ten seconds after one crash', () =>
+  withCluster({}, async (cluster, world) => {
+    const hasOnlyCopy = vi.spyOn(ReplicaSaver.prototype, 'hasOnlyCopy').mockReturnValue(true);
+    onTestFinished(() => hasOnlyCopy.mockRestore());
+    await cluster.start('reminder', 1);
+    await world.sleep(20_000);
+    expect(Math.round(cluster.gapBefore(2) / 2_000)).toBeOneOf([5, 6]);
+  }));
+
+it.each(['retryTask', 'abort'] as const)("ends a task's wait after %s()", (action) =>
+  withCluster({}, async (cluster, world) => {
+    await cluster.start('task', 2);
+    await world.sleep(MINUTE_MS);
+    if (action === 'abort') await cluster.call(NAME, 'abort');
+    else await cluster.swarm.retryTask({ name: NAME, task: 'job', key: 'all' });
+    await world.sleep(1_000);
+    expect(cluster.attempts).toHaveLength(action === 'abort' ? 2 : 3);
+    expect(await cluster.call(NAME, 'isPending')).toBe(false);
+  }),
+);
+
+it("doesn't let a later reminder overtake an overdue one that waits", () =>
+  withCluster({ startMs: 3_000 }, async (cluster, world) => {
+    await cluster.call(NAME, 'remind', 1_000);
+    await cluster.start('reminder', 1);
+    await world.sleep(10_000);
+    expect(cluster.gapBefore(2)).toBeGreaterThan(1_000);
+    expect(cluster.notes).toEqual([[1_000, 2]]);
+  }));
+
+it("runs a worker's other reminders while one waits on the last node", () =>
+  withCluster({}, async (cluster, world) => {
+    await cluster.call(NAME, 'remind', 30_000);
+    await cluster.start('reminder', 2);
+    await world.sleep(31_000);
+    expect(cluster.notes).toEqual([[30_000, 2]]);
+  }));
+
+it("doesn't delay a task that calls fail() on a single node", () =>
+  withCluster({ nodes: 1 }, async (cluster, world) => {
+    cluster.onAttempt = ({ worker }) => worker.fail(new Error('broken'));
+    await cluster.start('task', 0);
+    await world.sleep(20_000);
+    expect([cluster.attempts.length, cluster.warnings]).toEqual([3, []]);
+  }));
