@@ -3,6 +3,7 @@ import { Inject, type Type } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SwarmContext, SwarmModuleOptions, SwarmRegistry } from '../../../lib/index.js';
+import { CrashWaits } from '../../../lib/kernel/durability/replicas/crash-waits.js';
 import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-saver.js';
 import type { Node, World } from '../guarantees/world.js';
 import { swarmOf, upTo, worldOf } from '../harness/bank.js';
@@ -31,6 +32,8 @@ class Cluster {
   readonly notes: Array<[number, number]> = [];
   /** The number of attempts that crash their node. */
   crashes = 0;
+  /** How long an attempt that doesn't crash its node takes. */
+  attemptMs = 0;
   /** How long it takes until a crashed node is replaced. */
   replaceMs = Infinity;
   onAttempt: (ctx: Pick<SwarmContext, 'worker'>) => void = () => undefined;
@@ -60,7 +63,7 @@ class Cluster {
   async attempt(node: Node, ctx: Pick<SwarmContext, 'worker'>): Promise<void> {
     const count = this.attempts.push(this.world.now);
     this.onAttempt(ctx);
-    if (count > this.crashes) return undefined;
+    if (count > this.crashes) return this.attemptMs > 0 ? node.sleep(this.attemptMs) : undefined;
     // The first attempt lets the call that has started it reply.
     if (count === 1) await node.sleep(500);
     // With `acks: 0`, an immediate crash would lose its own marker.
@@ -252,13 +255,45 @@ describe.each(KINDS)('after one crash, a %s', (kind) => {
 it.each(['reminder', 'task'] as const)("doesn't delay a %s for replicas that have no room", (kind) =>
   withCluster({ options: { maxBackupBytes: 65_536 } }, async (cluster, world) => {
     await Promise.all(upTo(20).map((index) => cluster.call(`large-${index}`, 'pad', 100_000)));
-    // The marker's save waits until the full node is tried again, which happens every ten seconds.
-    await world.sleep(9_000);
     await cluster.start(kind, 1);
     await world.sleep(20_000);
     expect(cluster.gapBefore(2)).toBeLessThan(1_500);
   }),
 );
+
+it("doesn't add up a long step's unrelated crashes", () =>
+  withCluster({ nodes: 2 }, async (cluster, world) => {
+    cluster.attemptMs = 30 * MINUTE_MS;
+    await cluster.start('task', 0);
+    for (const attempts of [2, 3]) {
+      await world.sleep(MINUTE_MS);
+      world.crash(cluster.hostOf(NAME));
+      await world.sleep(2_000);
+      expect(cluster.attempts).toHaveLength(attempts);
+      await world.boot();
+    }
+  }));
+
+it("doesn't wait after two crashes for states that exceed maxBackupBytes", () =>
+  withCluster({ nodes: 5, options: { maxBackupBytes: 65_536 } }, async (cluster, world) => {
+    await Promise.all(upTo(25).map((index) => cluster.call(`large-${index}`, 'pad', 100_000)));
+    await world.sleep(25_000);
+    await cluster.start('task', 2);
+    await world.sleep(MINUTE_MS);
+    expect(cluster.attempts).toHaveLength(3);
+  }));
+
+it('keeps overdue reminders in order if the wait ends while they are checked', () =>
+  withCluster({}, async (cluster, world) => {
+    const delays = [1_000, 1_001, 1_002];
+    for (const inMs of delays) await cluster.call(NAME, 'remind', inMs);
+    const waitMs = vi.spyOn(CrashWaits.prototype, 'waitMs').mockReturnValue(0).mockReturnValueOnce(25);
+    onTestFinished(() => waitMs.mockRestore());
+    void world.pause(cluster.hostOf(NAME), MINUTE_MS);
+    await world.sleep(30_000);
+    expect(waitMs).toHaveBeenCalled();
+    expect(cluster.notes.map(([inMs]) => inMs)).toEqual(delays);
+  }));
 
 it('lets a failover of many workers replicate them before the second attempt', () =>
   withCluster({}, async (cluster, world) => {

@@ -11,7 +11,6 @@ const FIRST_WAIT_MS = 10_000;
 /** Gives an orchestrator time to replace a node. Work then runs for as long without waiting, so that none starves. */
 const MAX_WAIT_MS = 300_000;
 const MIN_CHECK_MS = 25;
-/** Also the wait after which a warning is logged. */
 const MAX_CHECK_MS = 1_000;
 
 export interface CrashWaitsParts {
@@ -41,11 +40,11 @@ export class CrashWaits {
     const waitedMs = now - wait.since;
     const limitMs = crashes === 1 ? FIRST_WAIT_MS : MAX_WAIT_MS;
     if (waitedMs >= limitMs) return 0;
-    if (waitedMs >= MAX_CHECK_MS && !wait.isLogged) {
+    if (crashes > 1 && !wait.isLogged) {
       wait.isLogged = true;
       typeLogger.warn(
         type,
-        `A reminder, task, or outbox message of "${worker.name}" may have crashed a node, and another crash would lose state that only this node has. It waits up to ${limitMs / 1000} s for replicas. Replace the nodes that are down`,
+        `A reminder, task, or outbox message of "${worker.name}" may have crashed ${crashes} nodes, and another crash would lose state that only this node has. It waits up to ${limitMs / 1000} s for replicas. Replace the nodes that are down`,
       );
     }
     return Math.min(Math.max(waitedMs / 4, MIN_CHECK_MS), MAX_CHECK_MS);

@@ -19,9 +19,9 @@ export interface CrashCount {
 export const MAX_CRASHED = 10;
 const UNKNOWN_PROCESS = '';
 
-/** Returns the number of remembered crashes that a process has had. A task's call to `fail()` names none. */
+/** Returns how many of the consecutive crashes ended a process. A task's call to `fail()` doesn't. */
 export function processCrashesOf({ crashes, crashedIn = [] }: Partial<CrashCount>): number {
-  return crashes ? crashedIn.filter((process) => process !== UNKNOWN_PROCESS).length : 0;
+  return crashes ? crashedIn.slice(-crashes).filter((process) => process !== UNKNOWN_PROCESS).length : 0;
 }
 
 /**

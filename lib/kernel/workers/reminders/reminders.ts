@@ -440,9 +440,10 @@ export class Reminders implements Turn {
     // Sorted first and then reversed, so that reminders with the same time run in the order they were set.
     due.sort((one, other) => one.due.getTime() - other.due.getTime());
     this.timerAt = Infinity;
-    // Reminders that have come due since the start stay behind the overdue ones.
-    const assumed = Number(due.some((one) => this.overdueAtStart?.has(one) && one.crashes === undefined));
-    this.due = due.filter((one) => !this.waitsAfter(one.crashes ?? assumed)).toReversed();
+    // The short wait after one crash, counted or assumed, applies to all of them, so that they stay in order.
+    const hasSuspect = due.some((one) => this.overdueAtStart?.has(one) && (one.crashes ?? 1) === 1);
+    const ready = hasSuspect && this.waitsAfter(1) ? [] : due;
+    this.due = ready.filter(({ crashes = 0 }) => crashes < 2 || !this.waitsAfter(crashes)).toReversed();
     this.findDueAt(next);
     this.requestTurn();
   }
