@@ -10,6 +10,33 @@ it('moves workers in batches, however long each move takes', async () => {
   expect(await callAll('total')).toEqual([1]);
 });
 
+describe('a drain whose moves are slow', () => {
+  /** Returns the largest number of moves in flight during half a second. */
+  async function peakAfter(delayMs: number, count: number, timeoutMs = 25_000): Promise<number> {
+    const { swarm, crowded } = await startCrowdedNode(count, {}, { kernel: { drain: { timeoutMs } } });
+    const stopped = swarm.stop(crowded);
+    await swarm.advance(delayMs);
+    let peak = 0;
+    for (let elapsedMs = 0; elapsedMs < 500; elapsedMs += 10) {
+      peak = Math.max(peak, partsOf(crowded).outgoingMoves.size);
+      await swarm.advance(10);
+    }
+    expect(await swarm.settle(stopped)).toMatchObject({ moved: count, left: [] });
+    return peak;
+  }
+
+  it('uses smaller batches at first', async () => expect(await peakAfter(200, 200)).toBeLessThan(32));
+
+  it('uses full batches after the warm-up', async () => expect(await peakAfter(1_200, 450, 10_000)).toBe(64));
+});
+
+it("doesn't take a slow begin hook for a congested target", async () => {
+  const begin = () =>
+    new Promise<undefined>((resolve) => crowded.runtime.after(500, () => resolve(undefined)));
+  const { swarm, crowded } = await startCrowdedNode(600, { begin }, { latencyMs: () => 1 });
+  expect((await swarm.settle(swarm.stop(crowded))).tookMs).toBeLessThan(2_000);
+});
+
 it('sends no spares while a failover makes progress', async () => {
   const { swarm, crowded, sent, callAll } = await startCrowdedNode(1_000);
   swarm.crash(crowded);
