@@ -10,31 +10,51 @@ it('moves workers in batches, however long each move takes', async () => {
   expect(await callAll('total')).toEqual([1]);
 });
 
-describe('a drain whose moves are slow', () => {
+describe('batches whose replies are slow', () => {
+  type Crowded = Awaited<ReturnType<typeof startCrowdedNode>>;
+
   /** Returns the largest number of moves in flight during half a second. */
-  async function peakAfter(delayMs: number, count: number, timeoutMs = 25_000): Promise<number> {
-    const { swarm, crowded } = await startCrowdedNode(count, {}, { kernel: { drain: { timeoutMs } } });
-    const stopped = swarm.stop(crowded);
+  async function peakAfter(delayMs: number, { swarm, crowded }: Crowded): Promise<number> {
     await swarm.advance(delayMs);
     let peak = 0;
     for (let elapsedMs = 0; elapsedMs < 500; elapsedMs += 10) {
       peak = Math.max(peak, partsOf(crowded).outgoingMoves.size);
       await swarm.advance(10);
     }
-    expect(await swarm.settle(stopped)).toMatchObject({ moved: count, left: [] });
     return peak;
   }
 
-  it('uses smaller batches at first', async () => expect(await peakAfter(200, 200)).toBeLessThan(32));
+  async function join(cluster: Crowded): Promise<Crowded> {
+    cluster.swarm.boot();
+    await cluster.swarm.scheduler.runUntil(() => partsOf(cluster.crowded).outgoingMoves.size > 0, 5_000);
+    return cluster;
+  }
 
-  it('uses full batches after the warm-up', async () => expect(await peakAfter(1_200, 450, 10_000)).toBe(64));
-});
+  it('shrink at the beginning of a join', async () => {
+    const peak = await peakAfter(1_000, await join(await startCrowdedNode(1_200)));
+    expect(peak).toBeGreaterThan(0);
+    expect(peak).toBeLessThan(8);
+  });
 
-it("doesn't take a slow begin hook for a congested target", async () => {
-  const begin = () =>
-    new Promise<undefined>((resolve) => crowded.runtime.after(500, () => resolve(undefined)));
-  const { swarm, crowded } = await startCrowdedNode(600, { begin }, { latencyMs: () => 1 });
-  expect((await swarm.settle(swarm.stop(crowded))).tookMs).toBeLessThan(2_000);
+  it('return to their usual size after the warm-up', async () => {
+    expect(await peakAfter(4_000, await join(await startCrowdedNode(1_200)))).toBe(16);
+  });
+
+  it("don't shrink in a drain", async () => {
+    const cluster = await startCrowdedNode(600);
+    const stopped = cluster.swarm.stop(cluster.crowded);
+    expect(await peakAfter(400, cluster)).toBe(64);
+    expect(await cluster.swarm.settle(stopped)).toMatchObject({ moved: 600, left: [] });
+  });
+
+  it("don't shrink because of a slow begin hook", async () => {
+    const begin = () =>
+      new Promise<undefined>((resolve) => cluster.crowded.runtime.after(150, () => resolve(undefined)));
+    const cluster: Crowded = await startCrowdedNode(4_000, { begin }, { latencyMs: () => 1 });
+    const { swarm } = await join(cluster);
+    await swarm.advance(1_500);
+    expect(partsOf(swarm.nodes[3]!).host.inspect().workers).toBeGreaterThan(400);
+  });
 });
 
 it('sends no spares while a failover makes progress', async () => {

@@ -224,7 +224,7 @@ export const SECTIONS: readonly Section[] = [
   {
     heading: 'Membership changes',
     introduction:
-      'Moving workers competes with calls for the CPU, above all on a new node. Batches therefore shrink while their targets take more than 75 ms to reply, but in a drain only during the first eighth of its time. Lowering [`handoff.concurrency`](options.md) reduces the delays, but makes a join take longer. On saturated cores, calls can time out.',
+      'Moving workers competes with calls for the CPU, above all on a new node. In the first 3 s of a join, batches therefore shrink if the replies take more than 75 ms, including the network. A drain always moves at full speed. Lowering [`handoff.concurrency`](options.md) reduces the delays, but makes a join take longer. On saturated cores, calls can time out.',
     figures: [
       of(
         'join',
