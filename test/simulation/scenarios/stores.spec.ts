@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { type DistributionStrategy, staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { combinations } from '../../support/combinations.js';
 import { durableWorkers } from '../harness/durable-worker.js';
+import { partsOf } from '../harness/notebook.js';
 import { SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import type { ShownState } from '../harness/state-histories.js';
 import { storedStates } from '../harness/stored-history.js';
@@ -172,3 +173,16 @@ it.each(
     expect(violations, story.join('\n')).toEqual([]);
   },
 );
+
+it('reports no outage if a statement fails after its node has stopped', async () => {
+  const swarm = await swarmOf(1);
+  const node = swarm.nodes[0]!;
+  await swarm.settle(Promise.all(NAMES.map((name) => node.kernel.unregister(name, {}))));
+  const release = swarm.database.stall(node.key);
+  const search = partsOf(node).storeConnection!.searches.add({ name: 'unknown' });
+  await swarm.settle(swarm.stop(node));
+  swarm.database.crash();
+  release();
+  await expect(swarm.settle(search)).rejects.toThrow('refused');
+  expect(swarm.story.filter((line) => line.includes('is unavailable'))).toEqual([]);
+});

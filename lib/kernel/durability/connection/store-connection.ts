@@ -116,6 +116,7 @@ export class StoreConnection implements StoreStatus {
   private readonly outageWarnings = new WarningThrottle();
   private isOutageLogged = false;
   private isProbing = false;
+  private isClosed = false;
   private recoveredAt = -Infinity;
   /** Monotonic time when the first statement of the current outage was sent, or `Infinity`. */
   private failingSince = Infinity;
@@ -177,6 +178,11 @@ export class StoreConnection implements StoreStatus {
   /** True if the store is more than slow. Under overload, some statements time out, but others succeed. */
   get isLost(): boolean {
     return this.parts.runtime.now() - Math.max(this.failingSince, this.wroteAt) >= LOST_MS;
+  }
+
+  /** Stops reporting outages. Once its node has stopped, the pool is closed, and the remaining statements fail. */
+  close(): void {
+    this.isClosed = true;
   }
 
   /** Checks the store in the background until it's available. */
@@ -435,6 +441,7 @@ export class StoreConnection implements StoreStatus {
   }
 
   private becameUnavailable(cause: string): void {
+    if (this.isClosed) return;
     const { runtime, logger, emit, statusChanged } = this.parts;
     const wasAvailable = this.outage === undefined;
     const reason = `${this.store.database} is unavailable: ${cause}`;
