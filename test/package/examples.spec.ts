@@ -156,6 +156,13 @@ describe('workers', () => {
     expect(await floors.usage(2)).toEqual({ watts: 18, unreachable: [] });
   });
 
+  it('adds a registered lamp to the group of its floor', async () => {
+    const Lamp = await documented<Type>('lamp.worker', 'Lamp');
+    const app = (await startCluster([Lamp])).app(0);
+    await app.get(SwarmRegistry).register('lamp:1', Lamp, { floor: 3 });
+    expect(await app.get(SwarmGroups).multiCall('floor:3', 'watts')).toEqual([0]);
+  });
+
   it("restores a cart's packed sum", async () => {
     const { worker, call } = await startWorker(await documented('cart.worker', 'Cart'));
     await call('add', { item: 'tea', cents: 450 });

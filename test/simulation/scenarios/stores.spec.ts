@@ -177,7 +177,7 @@ it.each(
 it('reports no outage if a statement fails after its node has stopped', async () => {
   const swarm = await swarmOf(1);
   const node = swarm.nodes[0]!;
-  await swarm.settle(Promise.all(NAMES.map((name) => node.kernel.unregister(name, {}))));
+  await swarm.settle(Promise.all(NAMES.map((name) => node.kernel.unregister(name))));
   const release = swarm.database.stall(node.key);
   const search = partsOf(node).storeConnection!.searches.add({ name: 'unknown' });
   await swarm.settle(swarm.stop(node));
