@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { SLICE_MS } from '../../../../lib/common/runtime/slices.js';
 import { largeRun, type MeasuredTask } from './large-swarm.js';
 
-/** With fewer, one full frame of log entries, which takes up to 5,700 operations, could exceed the bound. */
+/** With fewer names, one full frame of log entries, which takes up to 5,700 operations, could exceed the bound. */
 const NAMES = Number(process.env['NAMES'] ?? 6_000);
 /** True under `npm run study -- slices`. Only the study measures time, which depends on the machine. */
 const IS_STUDY = process.env['NAMES'] !== undefined;
