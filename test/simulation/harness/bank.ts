@@ -11,9 +11,10 @@ export function worldOf(
   isReleased = () => false,
   hasStore = true,
   options: SwarmModuleOptions = {},
+  seed = 1,
 ): World {
   return new World({
-    ...{ seed: 1, latencyMs: 4, debug: false, hasStore, hasStorePeers: false, hasDatabaseLinks: false },
+    ...{ seed, latencyMs: 4, debug: false, hasStore, hasStorePeers: false, hasDatabaseLinks: false },
     isReleased,
     moduleOptions: () => options,
     providers: (node) => [classOf(node)].flat(),

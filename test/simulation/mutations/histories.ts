@@ -8,6 +8,7 @@ import { planOf, type Model, withoutStateLoad } from '../model/promises.js';
 import { forgetfulQuorum } from '../runs/forgetful-voters.run.js';
 import { secondAttempts } from '../runs/aborted-moves.run.js';
 import { casts } from '../runs/casts.run.js';
+import { crashLoop } from '../runs/crash-waits.run.js';
 import { claims } from '../runs/contended-registrations.run.js';
 import { durableStates } from '../runs/replicated-state.run.js';
 import { clocksThatDiffer } from '../runs/clock-drift.run.js';
@@ -36,6 +37,7 @@ import { sightings } from '../runs/early-target-rows.run.js';
 import { strangers } from '../runs/unacquainted-nodes.run.js';
 import { movesUnderWay } from '../runs/order-across-moves.run.js';
 import { zoneLoss, type ZonePrelude } from '../runs/zone-loss.run.js';
+import type { Kind as WorkKind } from '../harness/crashing-work.js';
 import { storedStates } from '../harness/stored-history.js';
 
 export interface SimulatedHistory {
@@ -363,6 +365,17 @@ export const unacquainted: SimulatedHistory = {
 export const poisoned: SimulatedHistory = {
   name: 'workers that crash their processes',
   run: poison,
+};
+
+/** Returns a scenario in which a reminder, a task, or an outbox message crashes every node that runs it. */
+export function crashing(kind: WorkKind): SimulatedHistory {
+  return { name: `a ${kind} that crashes its nodes`, run: (seed) => crashLoop(seed, kind) };
+}
+
+/** Like `crashing`, with so many workers that an immediate second crash would interrupt their replication. */
+export const crashingAmongMany: SimulatedHistory = {
+  name: 'a task that crashes nodes with many workers',
+  run: (seed) => crashLoop(seed, 'task', 1_000),
 };
 
 /** Runs a model with a seed. If a mutation makes the run throw, that counts as a violation. */

@@ -2,6 +2,7 @@ import { busyMutations } from './busy.mutations.js';
 import { castMutations } from './cast.mutations.js';
 import { clockMutations } from './clock.mutations.js';
 import { collectionMutations } from './collection.mutations.js';
+import { crashWaitMutations } from './crash-wait.mutations.js';
 import { endingMutations } from './ending.mutations.js';
 import { groupMutations } from './group.mutations.js';
 import { guaranteeMutations } from './guarantee.mutations.js';
@@ -35,6 +36,7 @@ export const mutations: readonly Mutation[] = [
   ...messageMutations,
   ...quorumMutations,
   ...poisonMutations,
+  ...crashWaitMutations,
   ...stateMutations,
   ...castMutations,
   ...rivalMutations,

@@ -1,180 +1,13 @@
 // An attempt that follows a crash waits while another crash of its node would lose replicated state.
-import { Inject, type Type } from '@nestjs/common';
-import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { SwarmContext, SwarmModuleOptions, SwarmRegistry } from '../../../lib/index.js';
 import { CrashWaits } from '../../../lib/kernel/durability/replicas/crash-waits.js';
 import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-saver.js';
-import type { Node, World } from '../guarantees/world.js';
-import { swarmOf, upTo, worldOf } from '../harness/bank.js';
+import { seeds } from '../../support/seeds.js';
+import { upTo } from '../harness/bank.js';
+import { KINDS, NAME, withCluster } from '../harness/crashing-work.js';
+import { crashLoop } from '../runs/crash-waits.run.js';
 
-const KINDS = ['reminder', 'task', 'message'] as const;
-const NAME = 'export';
-const BYSTANDERS = upTo(30).map((index) => `bystander-${index}`);
 const MINUTE_MS = 60_000;
-
-type Kind = (typeof KINDS)[number];
-
-interface Setup {
-  readonly nodes?: number;
-  readonly hasStore?: boolean;
-  readonly hasQuorum?: boolean;
-  readonly options?: SwarmModuleOptions;
-  /** How long a bystander takes to restart. */
-  readonly startMs?: number;
-}
-
-class Cluster {
-  readonly world: World;
-  /** The start time of each attempt. */
-  readonly attempts: number[] = [];
-  /** The delay of each other reminder that has run, and the number of attempts before it. */
-  readonly notes: Array<[number, number]> = [];
-  /** The number of attempts that crash their node. */
-  crashes = 0;
-  /** How long an attempt that doesn't crash its node takes. */
-  attemptMs = 0;
-  /** How long it takes until a crashed node is replaced. */
-  replaceMs = Infinity;
-  onAttempt: (ctx: Pick<SwarmContext, 'worker'>) => void = () => undefined;
-
-  constructor(readonly setup: Setup) {
-    this.world = worldOf((node) => exportOf(this, node), undefined, setup.hasStore ?? false, setup.options);
-  }
-
-  get swarm(): SwarmRegistry {
-    return swarmOf(this.world.alive.find(({ isReady, isStopping }) => isReady && !isStopping)!);
-  }
-
-  call(name: string, pattern: string, data?: unknown): Promise<unknown> {
-    return this.swarm.ref(name, 'Export').call(pattern, data);
-  }
-
-  hostOf(name: string): Node {
-    return this.world.alive.find(({ key }) => this.swarm.whereis(name)?.node?.endsWith(key))!;
-  }
-
-  /** Starts work whose first attempt begins within a second. */
-  async start(kind: Kind, crashes: number): Promise<void> {
-    this.crashes = crashes;
-    await this.call(kind === 'message' ? 'sender' : NAME, kind);
-  }
-
-  async attempt(node: Node, ctx: Pick<SwarmContext, 'worker'>): Promise<void> {
-    const count = this.attempts.push(this.world.now);
-    this.onAttempt(ctx);
-    if (count > this.crashes) return this.attemptMs > 0 ? node.sleep(this.attemptMs) : undefined;
-    // The first attempt lets the call that has started it reply.
-    if (count === 1) await node.sleep(500);
-    // With `acks: 0`, an immediate crash would lose its own marker.
-    else if (this.setup.options?.acks === 0) await node.sleep(20);
-    this.world.crash(node);
-    if (this.replaceMs < Infinity) void this.world.sleep(this.replaceMs).then(() => this.world.boot());
-    return node.sleep(1);
-  }
-
-  /** Returns the time between an attempt and the one before it. */
-  gapBefore(attempt: number): number {
-    return this.attempts[attempt - 1]! - this.attempts[attempt - 2]!;
-  }
-
-  /** Returns the workers that have lost an acknowledged change. */
-  async losses(): Promise<string[]> {
-    const names = [NAME, ...BYSTANDERS];
-    const counts = await Promise.all(names.map((name) => this.call(name, 'add', 0)));
-    return names.filter((_, index) => counts[index] !== 1);
-  }
-
-  get warnings(): string[] {
-    return this.world.story.filter((line) => line.includes('another crash'));
-  }
-}
-
-function exportOf(cluster: Cluster, node: Node): Type {
-  const { library } = node;
-
-  const strategy = cluster.setup.hasQuorum ? library.staticQuorumRing({ size: 2 }) : library.ring();
-
-  @library.SwarmWorker({ type: 'Export', inbox: true, strategy })
-  class Export {
-    @library.SwarmState() private count = 0;
-    @library.SwarmState() padding = '';
-    @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
-    @library.SwarmTask() private readonly job = new library.DurableTask((task) =>
-      task.step('render', () => cluster.attempt(node, task)),
-    );
-
-    constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
-
-    onWorkerStart({ name }: SwarmContext['worker']): unknown {
-      const { startMs } = cluster.setup;
-      return startMs && this.count > 0 && BYSTANDERS.includes(name) && node.sleep(startMs);
-    }
-
-    @MessagePattern('add')
-    add(amount: number): number {
-      return (this.count += amount);
-    }
-
-    @MessagePattern('pad')
-    pad(bytes: number): void {
-      this.padding = 'x'.repeat(bytes);
-    }
-
-    @MessagePattern('reminder')
-    startReminder(@Ctx() { worker }: SwarmContext): void {
-      worker.remind('render', { inMs: 10 });
-    }
-
-    @MessagePattern('remind')
-    remindIn(@Payload() inMs: number, @Ctx() { worker }: SwarmContext): void {
-      worker.remind('note', { inMs, key: String(inMs) }, inMs);
-    }
-
-    @MessagePattern('note')
-    note(inMs: number): void {
-      cluster.notes.push([inMs, cluster.attempts.length]);
-    }
-
-    @MessagePattern('task')
-    startTask(): void {
-      this.job.start(undefined, { key: 'all' });
-    }
-
-    @MessagePattern('abort')
-    abort(): void {
-      this.job.abort('all');
-    }
-
-    @MessagePattern('isPending')
-    isPending(): boolean {
-      return this.job.has();
-    }
-
-    @MessagePattern('message')
-    send(): void {
-      this.outbox.send(this.swarm.ref(NAME, 'Export'), 'render', undefined);
-    }
-
-    @MessagePattern('render')
-    render(@Ctx() ctx: SwarmContext): Promise<void> {
-      return cluster.attempt(node, ctx);
-    }
-  }
-  return Export;
-}
-
-function withCluster(setup: Setup, test: (cluster: Cluster, world: World) => Promise<void>): Promise<void> {
-  const cluster = new Cluster(setup);
-  const { world } = cluster;
-  return world.run(async () => {
-    await Promise.all(upTo(setup.nodes ?? 3).map(() => world.boot()));
-    await world.sleep(5_000);
-    await Promise.all([NAME, 'sender', ...BYSTANDERS].map((name) => cluster.call(name, 'add', 1)));
-    await world.sleep(1_000);
-    await test(cluster, world);
-  });
-}
 
 describe.each(KINDS)('a crashing %s', (kind) => {
   it.each([
@@ -191,6 +24,11 @@ describe.each(KINDS)('a crashing %s', (kind) => {
       expect(cluster.gapBefore(3)).toBeLessThan(50_000);
     }),
   );
+
+  it.each(seeds(4))('loses no state while its nodes are replaced, seed %i', async (seed) => {
+    const { violations, story } = await crashLoop(seed, kind);
+    expect(violations, story.join('\n')).toEqual([]);
+  });
 
   it('loses no state in five nodes that are not replaced', () =>
     withCluster({ nodes: 5, startMs: 3_000 }, async (cluster, world) => {
@@ -349,4 +187,16 @@ it("doesn't delay a task that calls fail() on a single node", () =>
     await cluster.start('task', 0);
     await world.sleep(20_000);
     expect([cluster.attempts.length, cluster.warnings]).toEqual([3, []]);
+  }));
+
+it("keeps a task's crashes through a graceful move", () =>
+  withCluster({ nodes: 6 }, async (cluster, world) => {
+    cluster.attemptMs = MINUTE_MS;
+    cluster.onAttempt = () => {
+      if (cluster.attempts.length === 3) void world.stop(cluster.hostOf(NAME));
+      if (cluster.attempts.length === 4) cluster.crashes = Infinity;
+    };
+    await cluster.start('task', 2);
+    await world.sleep(5 * MINUTE_MS);
+    expect([cluster.attempts.length, await cluster.losses()]).toEqual([4, []]);
   }));
