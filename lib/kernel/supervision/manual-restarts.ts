@@ -221,7 +221,7 @@ export class ManualRestarts {
       history.note(name, `paused on request, for up to ${pauseMs} ms`);
       return { outcome: 'paused' };
     }
-    if (state) this.parts.starts.handoffStates.set(row, state);
+    if (state) this.parts.starts.handoffStates.keep(row, { state });
     crashes.forgive(row);
     this.abandon(host.runningCalls(name));
     supervisor.restartNow(row, isOwn);

@@ -74,6 +74,12 @@ export class PendingRestarts {
     queue.set(name, true);
   }
 
+  /** Queues a start behind the type's failed ones. It doesn't wait for them to succeed, because they may hang. */
+  scheduleInTurn(row: Row, startMs: number): void {
+    const intervalMs = Math.max(ATTEMPT_INTERVAL_MS, startMs / MAX_FOLLOWERS);
+    this.schedule(row, (this.failedStarts.get(row.type)?.size ?? 0) * intervalMs, true);
+  }
+
   cancel(row: Row): void {
     if (this.has(row)) this.remove(row.name);
   }

@@ -148,6 +148,7 @@ export class Supervisor {
     if (!rows.can(row, 'suspend')) return;
     if (typeof request === 'string' && !this.stops.hasDeferredEnding(row)) return this.apply(row, request);
     if (this.parts.roster?.standsByFor(row.type)) return this.standBy(row);
+    this.starts.handoffStates.startFailed(row, refusal);
     const reason = messageOf(error);
     // If the store has a different registration for the name, the next message will start that one.
     if (refusal?.kind === 'name-taken' && node === this.parts.self) return this.leaveAsleep(row);
@@ -238,6 +239,16 @@ export class Supervisor {
   /** Restarts a suspended worker that this node owns, unless it's still backing off. */
   restart(row: Row): void {
     if (!this.pendingRestarts.has(row)) void this.starts.restart(row);
+  }
+
+  /**
+   * Restarts a worker that has moved here without starting. Thousands can arrive at once, so they take turns.
+   *
+   * @param startMs how long a start is expected to take
+   */
+  restartInTurn(row: Row, startMs: number): void {
+    this.pendingRestarts.scheduleInTurn(row, startMs);
+    this.parts.rowSettled(row);
   }
 
   /** Cancels a pending restart because the worker is moving or being unregistered. */

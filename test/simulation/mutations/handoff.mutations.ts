@@ -1,5 +1,6 @@
 // Mutations in moves, conflict resolution, and drains, which must preserve a worker's state and its calls
 // (guarantees P1, P3, and P5).
+import { HandoffStates } from '../../../lib/kernel/registration/handoff-states.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import { StateOffers } from '../../../lib/kernel/handoff/conflicts/state-offers.js';
 import { Drain } from '../../../lib/kernel/handoff/drain.js';
@@ -25,7 +26,13 @@ import {
   split,
   unwilling,
 } from './histories.js';
+import { deferredStarts } from '../runs/deferred-starts.run.js';
 import { replaceFunction, replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+
+const drainInOutage = {
+  name: 'a drain during which no worker can start',
+  run: (seed: number) => deferredStarts(seed, { durability: 'moves', event: 'nothing' }),
+};
 
 /** Makes a move's target activate the worker without waiting for the source's decision. */
 export function activateWithoutDecision(): () => void {
@@ -215,6 +222,25 @@ export const handoffMutations: readonly Mutation[] = [
     history: dependent,
     withinSeeds: 10,
     plant: () => replaceMethod(StayHook, StayHook.prototype['workerStays'], () => undefined),
+  },
+  {
+    name: 'waits for every start until a drain has timed out',
+    promise: /^P5/,
+    history: drainInOutage,
+    withinSeeds: 1,
+    plant: () => replaceMethod(OutgoingMoves, OutgoingMoves.prototype['canDeferStart'], () => false),
+  },
+  {
+    name: "forgets a deferred start's data after one attempt",
+    promise: /^P5/,
+    history: drainInOutage,
+    withinSeeds: 1,
+    plant: () =>
+      replaceMethod<HandoffStates, [Row], void>(
+        HandoffStates,
+        HandoffStates.prototype['startFailed'],
+        (states, _, row) => void states.take(row),
+      ),
   },
   {
     name: "doesn't rebalance after a membership change",

@@ -5,6 +5,8 @@ import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 
 const CONCURRENCY = 4;
+/** How many workers restart at once after a crash. */
+const RESTARTS = 64;
 const HANGS = 1_000_000;
 
 interface Session {
@@ -16,7 +18,7 @@ interface Session {
 const times = (count: number, session: Session): Session[] => Array.from({ length: count }, () => session);
 const hanging = (count: number) => times(count, { endMs: HANGS });
 
-/** Registers the sessions on one node in this order, shuts it down, and returns which of them handed off their data. */
+/** Registers the sessions on one node in this order, shuts it down, and returns those that continue with their data. */
 async function drain(sessions: Session[], options: Partial<SimulationOptions> = {}) {
   const names = namesWhere(sessions.length, (home) => home(7000, 7001) === 7000);
   const indexes = new Map<object, number>();
@@ -25,19 +27,21 @@ async function drain(sessions: Session[], options: Partial<SimulationOptions> = 
   const type = workerType('Session', {
     handler: () => ({
       accepts: 'message',
-      invoke: (instance, index) => void indexes.set(instance, index as number),
+      invoke: (instance, index) =>
+        index === undefined ? indexes.get(instance) : void indexes.set(instance, index as number),
     }),
     begin(instance) {
       const index = indexes.get(instance)!;
       return resume([index, 'x'.repeat(sessions[index]!.bytes ?? 0)]);
     },
-    async end(_instance, data) {
+    async end(instance, data) {
       const [index] = data as [number];
       peak = Math.max(peak, ++running);
       const { endMs } = sessions[index]!;
       const ms = typeof endMs === 'number' ? endMs : endMs(swarm.now - began);
       await new Promise<void>((resolve) => target.runtime.after(ms, resolve));
       running--;
+      indexes.set(instance, index);
     },
   });
   const swarm = new SimulatedSwarm({
@@ -55,9 +59,13 @@ async function drain(sessions: Session[], options: Partial<SimulationOptions> = 
     );
   }
   const began = swarm.now;
-  const { left } = await swarm.settle(swarm.stop(source));
-  const lost = new Set(left.map(({ name }) => name));
-  return { kept: sessions.filter((_, index) => !lost.has(names[index]!)), peak };
+  const stopped = swarm.stop(source);
+  await swarm.advance(20_000);
+  const earlyPeak = peak;
+  await swarm.settle(stopped);
+  const read = { pattern: 'read', data: undefined, timeoutMs: 50_000, chain: [] };
+  const found = await swarm.settle(Promise.all(names.map((name) => target.kernel.call(name, read))));
+  return { kept: sessions.filter((_, index) => found[index] === index), earlyPeak, peak };
 }
 
 it.each([
@@ -65,6 +73,14 @@ it.each([
   ['large', times(3, { endMs: 10, bytes: 300_000 })],
 ])('hands off %s data that waits behind hanging starts', async (_, healthy) => {
   expect((await drain([...hanging(80), ...healthy])).kept).toEqual(healthy);
+});
+
+it.each([
+  ['slow starts', times(100, { endMs: 4_000 })],
+  ['thousands of workers', times(3_000, { endMs: 10 })],
+  ['more large states than can be in transit', times(30, { endMs: 10, bytes: 1_000_000 })],
+])('hands off the data of %s behind hanging starts', async (_, healthy) => {
+  expect((await drain([...hanging(80), ...healthy])).kept.length).toBe(healthy.length);
 });
 
 it('hands off a large state that was set aside before the starts hung', async () => {
@@ -78,16 +94,21 @@ it('passes hanging starts on the latest release', async () => {
   expect(kept).toEqual(healthy);
 });
 
-it.each([150, 1_000, 4_000])('keeps the limit if starts succeed after %i ms', async (endMs) => {
-  const sessions = times(Math.ceil((30_000 / endMs) * CONCURRENCY), { endMs });
-  const { kept, peak } = await drain(sessions);
-  expect(kept.length).toBeLessThan(sessions.length);
-  expect(peak).toBe(CONCURRENCY);
-});
+it.each([150, 1_000, 4_000])(
+  'keeps the limit, and then restarts the rest in turns, if starts take %i ms',
+  async (endMs) => {
+    const sessions = times(Math.ceil((25_000 / endMs) * CONCURRENCY) + 500, { endMs });
+    const { kept, earlyPeak, peak } = await drain(sessions);
+    expect(kept.length).toBe(sessions.length);
+    expect(earlyPeak).toBe(CONCURRENCY);
+    // Each start lets others follow, and the rest start at the same rate in case those hang.
+    expect(peak).toBeLessThanOrEqual(2 * RESTARTS + CONCURRENCY);
+  },
+);
 
 it('keeps the limit if the starts slow down', async () => {
   const sessions = times(260, { endMs: (elapsedMs) => (elapsedMs < 12_000 ? 200 : 1_000) });
-  expect(await drain(sessions)).toEqual({ kept: sessions, peak: CONCURRENCY });
+  expect(await drain(sessions)).toMatchObject({ kept: sessions, peak: CONCURRENCY });
 });
 
 it('keeps the queued workers out of an outage that ends in time', async () => {

@@ -16,6 +16,8 @@ export interface ActivationSpec {
    * `onWorkerStart`.
    */
   readonly state?: Uint8Array | undefined;
+  /** Called right before `state` is passed to `@OnHandoff('end')`. */
+  readonly beforeEndHook?: () => void;
   /** An earlier activation's serialized state fields, or a full state. They're restored before `onWorkerStart`. */
   readonly fields?: Uint8Array | undefined;
   /** The entries that belong to `fields`, if that's a head from the store. The activation takes the log over. */

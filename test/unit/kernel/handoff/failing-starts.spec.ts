@@ -67,19 +67,18 @@ describe('a leaving node whose workers fail to start elsewhere', () => {
     },
   );
 
-  it('leaves gracefully before the timeout and reports the reason if the database stays down', async () => {
+  it('leaves gracefully before the timeout and hands off the state if the database stays down', async () => {
     const { swarm, leaver, other, database, names } = await scene();
     database.state = 'refuses';
     const { left, moved, tookMs } = await swarm.settle(leaver.kernel.drain({}));
-    expect(moved).toBe(names.length / 2);
-    expect(left).toHaveLength(names.length / 2);
-    for (const { reason } of left) expect(reason).toContain('ECONNREFUSED');
+    expect({ left, moved }).toEqual({ left: [], moved: names.length });
     expect(tookMs).toBeGreaterThan(20_000);
     expect(tookMs, 'time is left to shut down gracefully').toBeLessThan(24_500);
     await swarm.settle(leaver.kernel.stop());
     await swarm.scheduler.advance(5_000);
     database.state = 'there';
     await swarm.until(() => names.every((name) => other.kernel.lookup(name)?.node === other.kernel.self.id));
+    for (const name of names) expect(await add(swarm, other, name)).toBe(2);
   });
 });
 

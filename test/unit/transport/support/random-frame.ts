@@ -252,7 +252,11 @@ export function frames(random: Random): Frame[] {
     {
       kind: FrameKind.PrepareMove,
       timeoutMs: random.next() * 1e4,
-      workers: random.list(4, () => [row(random), state()] as const),
+      workers: random.list(4, () =>
+        random.bool()
+          ? ([row(random), state()] as const)
+          : ([row(random), state(), random.bool(), true] as const),
+      ),
     },
     {
       kind: FrameKind.MovePrepared,

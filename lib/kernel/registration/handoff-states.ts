@@ -1,0 +1,84 @@
+// Keeps the unsaved data of local workers that aren't running: the result of `begin`, and state fields that have neither
+// replicas nor a store. It comes from a move with a deferred start, or from the activation that a rollback has restarted.
+import type { MovedState } from '../../protocol/moved-state.js';
+import type { Refusal } from '../../protocol/refusals.js';
+import type { Row } from '../registry/row.js';
+import type { ActivationSpec } from '../workers/state/activation.interface.js';
+import type { RegistrationParts } from './registration-parts.js';
+
+/** How long starts may fail before the data is discarded, because it may be what makes them fail. */
+const KEEP_MS = 300_000;
+
+export interface HandoffState extends MovedState {
+  /** See `ActivationSpec.wasPaused`. */
+  readonly wasPaused?: boolean;
+  /** The time that the move would have allowed for the start. */
+  readonly timeoutMs?: number;
+}
+
+interface Kept {
+  data: HandoffState;
+  failingSince: number | undefined;
+  hasRunEndHook: boolean;
+}
+
+export class HandoffStates {
+  private readonly byRow = new WeakMap<Row, Kept>();
+
+  constructor(private readonly parts: Pick<RegistrationParts, 'runtime' | 'logger' | 'history'>) {}
+
+  /** Keeps data for the next successful start of a row that is about to be suspended. */
+  keep(row: Row, data: HandoffState): void {
+    this.byRow.set(row, { data, failingSince: undefined, hasRunEndHook: false });
+  }
+
+  /** Returns a worker's data, or `undefined` if it has nothing to lose. */
+  of(row: Row): HandoffState | undefined {
+    const data = this.byRow.get(row)?.data;
+    return (data?.state ?? data?.fields) ? data : undefined;
+  }
+
+  /** Passes the data on to the row of a new start. Returns what the activation needs. */
+  restart(suspended: Row, starting: Row): Partial<ActivationSpec> | undefined {
+    const kept = this.byRow.get(suspended);
+    if (!kept) return undefined;
+    this.byRow.set(starting, kept);
+    const { state, fields, wasPaused = false } = kept.data;
+    // Decoded values share the memory of these bytes, and a start that fails may have changed them.
+    const copies = { state: state && Uint8Array.from(state), fields: fields && Uint8Array.from(fields) };
+    return { ...copies, wasPaused, beforeEndHook: () => void (kept.hasRunEndHook = true) };
+  }
+
+  /** Returns a worker's data, and forgets it. Called once the worker has started. */
+  take(row: Row): HandoffState | undefined {
+    const data = this.of(row);
+    this.byRow.delete(row);
+    return data;
+  }
+
+  /** Discards the data that may keep a worker from ever starting. A failure before `end` is usually an outage. */
+  startFailed(row: Row, refusal: Refusal | undefined): void {
+    const kept = this.byRow.get(row);
+    if (!kept) return;
+    const now = this.parts.runtime.now();
+    if (refusal?.kind === 'unreadable') {
+      // Only a start shows whether another node can read the state, and a deferred one would pass it around forever.
+      this.discard(row, "this node can't read its state");
+    } else if (now - (kept.failingSince ??= now) >= KEEP_MS) {
+      this.discard(row, `it has failed to start for ${KEEP_MS / 1000} s`);
+    } else if (kept.hasRunEndHook && kept.data.state) {
+      this.warn(row, "the result of its begin hook, because its @OnHandoff('end') hook failed");
+      kept.data = { ...kept.data, state: undefined };
+    }
+  }
+
+  discard(row: Row, why: string): void {
+    if (this.take(row)) this.warn(row, `its unsaved handoff data, because ${why}`);
+  }
+
+  private warn({ name, type }: Row, what: string): void {
+    this.parts.history.note(name, `lost ${what}`);
+    // The type's own limit on warnings would be used up by its failing starts.
+    this.parts.logger.warn(`${type} "${name}" has lost ${what}`);
+  }
+}

@@ -1,0 +1,192 @@
+// Late in a drain, workers with unsaved data move without waiting for their start.
+import { describe, expect, it } from 'vitest';
+import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { NAME, startNotebook } from '../harness/notebook.js';
+import type { SimulationOptions } from '../harness/simulated-swarm.js';
+import { deferredStarts, DURABILITIES, FAULTS, GRACEFUL_EVENTS } from '../runs/deferred-starts.run.js';
+import { expectClean } from './expect-clean.js';
+
+const notesOf = (instance: object) => (instance as { notes: unknown[] }).notes;
+const forever = () => new Promise<never>(() => undefined);
+
+describe.each(Object.keys(DURABILITIES) as Array<keyof typeof DURABILITIES>)('with %s', (durability) => {
+  it.each([...GRACEFUL_EVENTS, ...FAULTS])('keeps the data through an outage and then: %s', (event) =>
+    expectClean(4, (seed) => deferredStarts(seed, { durability, event })),
+  );
+});
+
+/** Shuts down the worker's node during an outage, in which its start fails unless `more` replaces that. */
+async function drainInOutage(more: Partial<WorkerDefinition> = {}, options: Partial<SimulationOptions> = {}) {
+  const database = { isDown: false };
+  const notebook = await startNotebook(
+    {
+      isReplicated: false,
+      start() {
+        if (database.isDown) throw new Error('connect ECONNREFUSED');
+      },
+      begin: () => resume('handed off'),
+      end: (instance, note) => void notesOf(instance).push(note),
+      ...more,
+    },
+    options,
+  );
+  const { swarm, host } = notebook;
+  database.isDown = true;
+  const { left } = await swarm.settle(swarm.stop(host));
+  const losses = () => swarm.story.filter((line) => line.includes('has lost'));
+  return { ...notebook, database, left, losses };
+}
+
+it('starts a worker without its handoff result once the end hook has failed again', async () => {
+  const { call, losses } = await drainInOutage({ start: () => undefined, end: forever });
+  expect(await call('read')).toEqual(['first']);
+  expect(losses()).toEqual([expect.stringContaining("its @OnHandoff('end') hook failed")]);
+});
+
+it.each([{}, { isReplicated: true }, { isStored: true }])(
+  'applies the end hook once if it was hanging when the start was deferred: %o',
+  async (durability) => {
+    let isHanging = true;
+    const { swarm, host, call, until } = await startNotebook({
+      isReplicated: false,
+      ...durability,
+      begin: () => resume('handed off'),
+      end: (instance, note) => notesOf(instance).push(note) && isHanging && forever(),
+    });
+    const stopped = swarm.stop(host);
+    await swarm.advance(20_900);
+    isHanging = false;
+    await until(() => !host.alive);
+    expect((await stopped).left).toEqual([]);
+    expect(await call('read')).toEqual(['first', 'handed off']);
+  },
+);
+
+it('discards the data after five minutes, because it may be what fails the start', async () => {
+  const { swarm, call, losses } = await drainInOutage({
+    start(instance) {
+      if (notesOf(instance).length > 0) throw new Error('unknown format');
+    },
+  });
+  await swarm.advance(290_000);
+  expect(losses()).toEqual([]);
+  await swarm.advance(60_000);
+  expect(await call('read')).toEqual([]);
+  expect(losses()).toEqual([expect.stringContaining('it has failed to start for 300 s')]);
+});
+
+it("doesn't keep what a failed start has changed", async () => {
+  let starts = 0;
+  const { swarm, host, call } = await startNotebook({
+    isReplicated: false,
+    create: () => ({ notes: [new Uint8Array(1)] }),
+    start(instance) {
+      if (++starts === 1 || swarm.now > recoversAt) return;
+      (notesOf(instance)[0] as Uint8Array)[0]!++;
+      throw new Error('connect ECONNREFUSED');
+    },
+  });
+  const recoversAt = swarm.now + 30_000;
+  await swarm.settle(swarm.stop(host));
+  expect(await call('read')).toEqual([new Uint8Array(1), 'first']);
+});
+
+it('gives a deferred start as much time as the move would have', async () => {
+  let startMs = 0;
+  const { swarm, host, third, call } = await startNotebook(
+    {
+      isReplicated: false,
+      start: () => startMs && new Promise<void>((resolve) => third.runtime.after(startMs, resolve)),
+    },
+    { kernel: { handoff: { timeoutMs: 24_000, concurrency: 64, forwardMs: 10_000 } } },
+  );
+  startMs = 23_000;
+  await swarm.settle(swarm.stop(host));
+  expect(await call('read')).toEqual(['first']);
+});
+
+it("doesn't pass the data to the next worker with the name", async () => {
+  const { swarm, third, call, register, database } = await drainInOutage();
+  expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+  database.isDown = false;
+  await register();
+  expect(await call('read')).toEqual([]);
+});
+
+it('passes the data only to the first activation that runs', async () => {
+  const { swarm, third, call, database } = await drainInOutage({ isReplicated: true });
+  database.isDown = false;
+  expect(await call('read')).toEqual(['first', 'handed off']);
+  await swarm.settle(third.kernel.restart(NAME, {}));
+  expect(await call('read')).toEqual(['first', 'handed off']);
+});
+
+it('leaves a worker behind if the other nodes run the latest release', async () => {
+  const { call, database, left } = await drainInOutage(
+    { isReplicated: true },
+    { isReleased: (index) => index > 0 },
+  );
+  expect(left).toEqual([expect.objectContaining({ reason: expect.stringContaining('ECONNREFUSED') })]);
+  database.isDown = false;
+  expect(await call('read')).toEqual(['first']);
+});
+
+it('logs the loss if only a node of the latest release can take the data from there', async () => {
+  const { swarm, successor, third, call, database, losses } = await drainInOutage(
+    { isReplicated: true },
+    { isReleased: (index) => index === 3 },
+  );
+  const { node: released, started } = swarm.boot();
+  await swarm.settle(started);
+  for (const node of [third, successor]) await swarm.settle(swarm.stop(node));
+  database.isDown = false;
+  expect(await call('read', undefined, released)).toEqual(['first']);
+  expect(losses()).toEqual([expect.stringContaining('its unsaved handoff data')]);
+});
+
+it("discards a state that the node can't read, instead of passing it around", async () => {
+  const unpack = () => {
+    throw new Error('unknown format');
+  };
+  const { call, losses } = await drainInOutage({
+    start: () => undefined,
+    fields: [{ key: 'notes', name: 'notes', unpack }],
+  });
+  expect(await call('read')).toEqual([]);
+  expect(losses()).toEqual([expect.stringContaining("this node can't read its state")]);
+});
+
+it.each([{ isReplicated: true }, { isStored: true }])(
+  'keeps the state if the deploy starts to save it: %o',
+  async (durability) => {
+    let nodes = 0;
+    let isDown = false;
+    const typeOf = (more: Partial<WorkerDefinition>) =>
+      workerType('Notebook', {
+        fields: [{ key: 'notes', name: 'notes' }],
+        create: () => ({ notes: [] }),
+        start: () => isDown && forever(),
+        handler: () => ({
+          accepts: 'message',
+          invoke: (instance, note) => (note ? notesOf(instance).push(note) : notesOf(instance)),
+        }),
+        ...more,
+      });
+    const { swarm, host, successor, call } = await startNotebook(
+      {},
+      {
+        hasDatabase: true,
+        definitions: () => new Map([['Notebook', typeOf(nodes++ === 0 ? {} : durability)]]),
+      },
+    );
+    isDown = true;
+    await swarm.settle(swarm.stop(host));
+    isDown = false;
+    await swarm.advance(30_000);
+    swarm.crash(successor);
+    await swarm.advance(5_000);
+    expect(await call('read')).toEqual(['first']);
+  },
+);
