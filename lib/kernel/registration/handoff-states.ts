@@ -6,7 +6,7 @@ import type { Row } from '../registry/row.js';
 import type { ActivationSpec } from '../workers/state/activation.interface.js';
 import type { RegistrationParts } from './registration-parts.js';
 
-/** How long starts may fail before the data is discarded, because it may be what makes them fail. */
+/** How long starts may fail before unsaved state fields are discarded, because they may be the cause. */
 const KEEP_MS = 300_000;
 
 export interface HandoffState extends MovedState {
@@ -14,6 +14,8 @@ export interface HandoffState extends MovedState {
   readonly wasPaused?: boolean;
   /** The time that the move would have allowed for the start. */
   readonly timeoutMs?: number;
+  /** True if this node can't read the state. Only a start shows whether another node can, so it's no longer deferred. */
+  readonly isUnreadable?: boolean;
 }
 
 interface Kept {
@@ -44,9 +46,7 @@ export class HandoffStates {
     if (!kept) return undefined;
     this.byRow.set(starting, kept);
     const { state, fields, wasPaused = false } = kept.data;
-    // Decoded values share the memory of these bytes, and a start that fails may have changed them.
-    const copies = { state: state && Uint8Array.from(state), fields: fields && Uint8Array.from(fields) };
-    return { ...copies, wasPaused, beforeEndHook: () => void (kept.hasRunEndHook = true) };
+    return { state, fields, wasPaused, beforeEndHook: () => void (kept.hasRunEndHook = true) };
   }
 
   /** Returns a worker's data, and forgets it. Called once the worker has started. */
@@ -57,16 +57,17 @@ export class HandoffStates {
   }
 
   /** Discards the data that may keep a worker from ever starting. A failure before `end` is usually an outage. */
-  startFailed(row: Row, refusal: Refusal | undefined): void {
+  startFailed(row: Row, refusal: Refusal | undefined, hasOtherHost: boolean): void {
     const kept = this.byRow.get(row);
     if (!kept) return;
+    const { state, fields } = kept.data;
     const now = this.parts.runtime.now();
     if (refusal?.kind === 'unreadable') {
-      // Only a start shows whether another node can read the state, and a deferred one would pass it around forever.
-      this.discard(row, "this node can't read its state");
-    } else if (now - (kept.failingSince ??= now) >= KEEP_MS) {
+      kept.data = { ...kept.data, isUnreadable: true };
+      if (fields && !hasOtherHost) this.discard(row, 'no node can read its state');
+    } else if (fields && !refusal && now - (kept.failingSince ??= now) >= KEEP_MS) {
       this.discard(row, `it has failed to start for ${KEEP_MS / 1000} s`);
-    } else if (kept.hasRunEndHook && kept.data.state) {
+    } else if (state && kept.hasRunEndHook) {
       this.warn(row, "the result of its begin hook, because its @OnHandoff('end') hook failed");
       kept.data = { ...kept.data, state: undefined };
     }

@@ -1,8 +1,7 @@
 // Tells a dead node's workers' new owners which of them messages are waiting for, so that `Failover` restarts those
-// first. The hint is a `Locate` frame.
+// first. A suspended worker's own node is told too, in case its start was deferred. The hint is a `Locate` frame.
 import { FrameKind } from '../../protocol/frame.js';
 import type { Row } from '../registry/row.js';
-import type { Failover } from './failover.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { type RequestParts, sendRequest } from '../registration/requests.js';
 
@@ -18,10 +17,10 @@ export class CalledOrphans {
 
   constructor(
     private readonly parts: CalledOrphansParts,
-    private readonly failover: Pick<Failover, 'workerCalled'>,
+    private readonly workerCalled: (name: string) => void,
   ) {}
 
-  /** Called when a message is parked because its worker's host is unreachable. It's called again after each change. */
+  /** Called when a message is parked because its worker is suspended, or its host is unreachable. It's called again after each change. */
   messageWaits(row: Row): void {
     const { self, runtime, membership, placements, orphans, completeness, registerTimeoutMs } = this.parts;
     const { members } = membership;
@@ -29,10 +28,10 @@ export class CalledOrphans {
     // Once all rows are known, the owner has declared the host down too.
     if (!completeness.hasAllRows || this.told.get(row) === members.ringVersion) return;
     orphans.markNow(name);
-    const owner = row.orphaned ? placements.ownerOf(name, row.type) : undefined;
-    if (owner === undefined) return;
+    const owner = row.orphaned ? placements.ownerOf(name, row.type) : row.node;
+    if (owner === undefined || !row.isSuspended) return;
     this.told.set(row, members.ringVersion);
-    if (owner === self) return this.failover.workerCalled(name);
+    if (owner === self) return this.workerCalled(name);
     // Without the hint, the worker restarts in its turn.
     const deadline = runtime.now() + registerTimeoutMs;
     sendRequest(this.parts, owner, { kind: FrameKind.Locate, name }, deadline).catch(() => undefined);

@@ -24,6 +24,8 @@ interface PendingRestart {
   readonly registration: string;
   readonly type: string;
   readonly timer: Timer;
+  /** True if the worker is only waiting for its turn, and hasn't failed. */
+  isFirst?: true;
 }
 
 export class PendingRestarts {
@@ -32,6 +34,8 @@ export class PendingRestarts {
   private readonly failedStarts = new Map<string, FifoMap<string, true>>();
   /** Workers that are starting ahead of their backoff, oldest first. */
   private readonly followers = new Map<string, { readonly registration: string; readonly since: number }>();
+  /** The workers that messages are waiting for, while they wait for their turn. */
+  private readonly called = new FifoMap<string, true>();
 
   constructor(
     private readonly runtime: Runtime,
@@ -78,6 +82,13 @@ export class PendingRestarts {
   scheduleInTurn(row: Row, startMs: number): void {
     const intervalMs = Math.max(ATTEMPT_INTERVAL_MS, startMs / MAX_FOLLOWERS);
     this.schedule(row, (this.failedStarts.get(row.type)?.size ?? 0) * intervalMs, true);
+    this.byName.get(row.name)!.isFirst = true;
+  }
+
+  workerCalled(name: string): void {
+    if (!this.byName.get(name)?.isFirst) return;
+    this.called.set(name, true);
+    this.startCalled();
   }
 
   cancel(row: Row): void {
@@ -90,21 +101,35 @@ export class PendingRestarts {
    */
   workerStarted({ name, type }: Row): void {
     if (this.followers.size > 0) this.followers.delete(name);
+    if (this.called.size > 0) this.startCalled();
     const queue = this.failedStarts.size > 0 ? this.failedStarts.get(type) : undefined;
     if (!queue) return;
     const now = this.runtime.now();
     this.dropSlowFollowers(now);
     for (let started = 0; started < FOLLOWERS_PER_START && this.followers.size < MAX_FOLLOWERS; started++) {
       const [next] = queue.takeFirst() ?? [];
-      const restart = next === undefined ? undefined : this.byName.get(next);
-      if (next === undefined || !restart) break;
-      this.followers.set(next, { registration: restart.registration, since: now });
-      // Most starts are synchronous, so without deferring, each would be nested inside the previous one.
-      this.runtime.defer(() => {
-        if (this.byName.get(next) === restart) this.remove(next, true);
-      });
+      if (next === undefined) break;
+      this.follow(next, now);
     }
     if (queue.size === 0) this.failedStarts.delete(type);
+  }
+
+  /** As in a failover, called workers have as many places again. */
+  private startCalled(): void {
+    const now = this.runtime.now();
+    this.dropSlowFollowers(now);
+    while (this.called.size > 0 && this.followers.size < 2 * MAX_FOLLOWERS)
+      this.follow(this.called.takeFirst()![0], now);
+  }
+
+  private follow(name: string, now: number): void {
+    const restart = this.byName.get(name);
+    if (!restart) return;
+    this.followers.set(name, { registration: restart.registration, since: now });
+    // Most starts are synchronous, so without deferring, each would be nested inside the previous one.
+    this.runtime.defer(() => {
+      if (this.byName.get(name) === restart) this.remove(name, true);
+    });
   }
 
   private dropSlowFollowers(now: number): void {
@@ -119,6 +144,7 @@ export class PendingRestarts {
     if (!restart) return;
     restart.timer.cancel();
     this.byName.delete(name);
+    this.called.delete(name);
     const queue = this.failedStarts.get(restart.type);
     queue?.delete(name);
     if (queue?.size === 0) this.failedStarts.delete(restart.type);

@@ -148,15 +148,18 @@ export class Supervisor {
     if (!rows.can(row, 'suspend')) return;
     if (typeof request === 'string' && !this.stops.hasDeferredEnding(row)) return this.apply(row, request);
     if (this.parts.roster?.standsByFor(row.type)) return this.standBy(row);
-    this.starts.handoffStates.startFailed(row, refusal);
     const reason = messageOf(error);
     // If the store has a different registration for the name, the next message will start that one.
     if (refusal?.kind === 'name-taken' && node === this.parts.self) return this.leaveAsleep(row);
-    if (this.isNeverRestarted(row) || refusal?.kind === 'name-taken') return this.endPermanently(row, reason);
+    const { handoffStates } = this.starts;
+    // A deferred start only completes a move, so it's retried even for a temporary worker.
+    const isFinal = this.isNeverRestarted(row) && !handoffStates.of(row);
+    if (isFinal || refusal?.kind === 'name-taken') return this.endPermanently(row, reason);
     const { name, type, registration } = row;
     const why = error instanceof WorkerStartError ? reason : `"${name}" failed to start: ${reason}`;
     const isRefused = this.capableHosts.startFailed(row, node, refusal);
     const hasOtherHost = isRefused && this.capableHosts.hostFor(row) !== undefined;
+    handoffStates.startFailed(row, refusal, hasOtherHost);
     if (isRefused && !hasOtherHost && this.capableHosts.wasAsleep(row)) return this.leaveAsleep(row, why);
     const failure = this.backoff.startFailed(registration, why, this.pendingRestarts.minBackoffMs(type));
     const { attempt } = failure;
@@ -249,6 +252,11 @@ export class Supervisor {
   restartInTurn(row: Row, startMs: number): void {
     this.pendingRestarts.scheduleInTurn(row, startMs);
     this.parts.rowSettled(row);
+  }
+
+  /** Called when a message is waiting for a worker. It then skips the queue of `restartInTurn`. */
+  workerCalled(name: string): void {
+    this.pendingRestarts.workerCalled(name);
   }
 
   /** Cancels a pending restart because the worker is moving or being unregistered. */

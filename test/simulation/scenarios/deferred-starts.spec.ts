@@ -4,6 +4,7 @@ import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, startNotebook } from '../harness/notebook.js';
+import { SimulatedHeap } from '../harness/simulated-heap.js';
 import type { SimulationOptions } from '../harness/simulated-swarm.js';
 import { deferredStarts, DURABILITIES, FAULTS, GRACEFUL_EVENTS } from '../runs/deferred-starts.run.js';
 import { expectClean } from './expect-clean.js';
@@ -56,7 +57,7 @@ it.each([{}, { isReplicated: true }, { isStored: true }])(
       end: (instance, note) => notesOf(instance).push(note) && isHanging && forever(),
     });
     const stopped = swarm.stop(host);
-    await swarm.advance(20_900);
+    await swarm.advance(22_400);
     isHanging = false;
     await until(() => !host.alive);
     expect((await stopped).left).toEqual([]);
@@ -146,7 +147,7 @@ it('logs the loss if only a node of the latest release can take the data from th
   expect(losses()).toEqual([expect.stringContaining('its unsaved handoff data')]);
 });
 
-it("discards a state that the node can't read, instead of passing it around", async () => {
+it('discards a state that no node can read, instead of passing it around', async () => {
   const unpack = () => {
     throw new Error('unknown format');
   };
@@ -155,38 +156,147 @@ it("discards a state that the node can't read, instead of passing it around", as
     fields: [{ key: 'notes', name: 'notes', unpack }],
   });
   expect(await call('read')).toEqual([]);
-  expect(losses()).toEqual([expect.stringContaining("this node can't read its state")]);
+  expect(losses()).toEqual([expect.stringContaining('no node can read its state')]);
 });
 
-it.each([{ isReplicated: true }, { isStored: true }])(
-  'keeps the state if the deploy starts to save it: %o',
-  async (durability) => {
-    let nodes = 0;
+/** Like `drainInOutage`, but the successor and the third node have their own versions of the class. */
+async function deployInOutage(...versions: Array<Partial<WorkerDefinition>>) {
+  let isDown = false;
+  const typeOf = (more: Partial<WorkerDefinition> | undefined) =>
+    workerType('Notebook', {
+      fields: [{ key: 'notes', name: 'notes' }],
+      create: () => ({ notes: [] }),
+      start: () => isDown && forever(),
+      begin: () => resume(null),
+      end: () => undefined,
+      handler: () => ({
+        accepts: 'message',
+        invoke: (instance, note) => (note ? notesOf(instance).push(note) : notesOf(instance)),
+      }),
+      ...more,
+    });
+  const definitions = () =>
+    new Map([['Notebook', typeOf(versions.length > 1 ? versions.shift() : versions[0])]]);
+  const notebook = await startNotebook(
+    {},
+    { hasDatabase: true, definitions, kernel: { drain: { timeoutMs: 5_000 } } },
+  );
+  isDown = true;
+  await notebook.swarm.settle(notebook.swarm.stop(notebook.host));
+  isDown = false;
+  return notebook;
+}
+
+const { moves, backup, store } = DURABILITIES;
+
+it.each([
+  [moves, backup],
+  [moves, store],
+  [backup, store],
+  [store, backup],
+])('saves the state if the deploy changes %o to %o', async (before, after) => {
+  const { swarm, successor, call } = await deployInOutage(before, after);
+  expect(await call('read')).toEqual(['first']);
+  swarm.crash(successor);
+  await swarm.advance(5_000);
+  expect(await call('read')).toEqual(['first']);
+});
+
+it.each([backup, store])('keeps the state if the deploy changes %o to moves', async (before) => {
+  const { call } = await deployInOutage(before, moves);
+  expect(await call('read')).toEqual(['first']);
+});
+
+it('takes the state to a node that can read it', async () => {
+  let unpacks = 0;
+  const unpack = (notes: unknown) => {
+    if (++unpacks > 1) throw new Error('unknown format');
+    return notes;
+  };
+  const { call } = await deployInOutage(moves, { fields: [{ key: 'notes', name: 'notes', unpack }] }, moves);
+  expect(await call('read')).toEqual(['first']);
+  expect(unpacks).toBe(2);
+});
+
+it('keeps a state for which no node had room as a replica', async () => {
+  const { call, database } = await drainInOutage(backup, { kernel: { maxBackupBytes: 1 } });
+  database.isDown = false;
+  expect(await call('read')).toEqual(['first', 'handed off']);
+});
+
+it('keeps the result of begin through a long outage', async () => {
+  const { swarm, call, database } = await drainInOutage(store);
+  await swarm.advance(600_000);
+  database.isDown = false;
+  await swarm.advance(60_000);
+  expect(await call('read')).toEqual(['first', 'handed off']);
+});
+
+it('starts the worker in the memory reserve, as a move would', async () => {
+  const heaps: SimulatedHeap[] = [];
+  const memoryOf = () => heaps[heaps.push(Object.assign(new SimulatedHeap(), { spare: 30 })) - 1];
+  const { call, database } = await drainInOutage({}, { memoryOf });
+  for (const heap of heaps) heap.fillTo(92);
+  database.isDown = false;
+  expect(await call('read')).toEqual(['first', 'handed off']);
+});
+
+it('retries the start of a temporary worker', async () => {
+  const { swarm, call, database } = await drainInOutage({
+    supervision: { restart: 'temporary', maxRestarts: 0, withinMs: 1 },
+  });
+  await swarm.advance(5_000);
+  database.isDown = false;
+  expect(await call('read')).toEqual(['first', 'handed off']);
+});
+
+describe.each(['throws', 'hangs'])('a start that %s', (failure) => {
+  it.each([1_000, 4_000, 8_000])('keeps the state through two drains of %i ms', async (timeoutMs) => {
     let isDown = false;
-    const typeOf = (more: Partial<WorkerDefinition>) =>
-      workerType('Notebook', {
-        fields: [{ key: 'notes', name: 'notes' }],
-        create: () => ({ notes: [] }),
-        start: () => isDown && forever(),
-        handler: () => ({
-          accepts: 'message',
-          invoke: (instance, note) => (note ? notesOf(instance).push(note) : notesOf(instance)),
-        }),
-        ...more,
-      });
+    const start = () =>
+      isDown && (failure === 'hangs' ? forever() : Promise.reject(new Error('ECONNREFUSED')));
     const { swarm, host, successor, call } = await startNotebook(
-      {},
-      {
-        hasDatabase: true,
-        definitions: () => new Map([['Notebook', typeOf(nodes++ === 0 ? {} : durability)]]),
-      },
+      { start },
+      { kernel: { drain: { timeoutMs } } },
     );
     isDown = true;
-    await swarm.settle(swarm.stop(host));
+    for (const node of [host, successor]) await swarm.settle(swarm.stop(node));
     isDown = false;
-    await swarm.advance(30_000);
-    swarm.crash(successor);
-    await swarm.advance(5_000);
     expect(await call('read')).toEqual(['first']);
-  },
-);
+  });
+});
+
+it("doesn't repeat a start that finishes during the last chance", async () => {
+  let starts = 0;
+  const { swarm, host, third, call } = await startNotebook(
+    { start: () => ++starts > 1 && new Promise<void>((resolve) => third.runtime.after(22_000, resolve)) },
+    { kernel: { handoff: { timeoutMs: 24_000, concurrency: 64, forwardMs: 10_000 } } },
+  );
+  await swarm.settle(swarm.stop(host));
+  expect([await call('read'), starts]).toEqual([['first'], 2]);
+});
+
+it('logs the loss if the worker restarts elsewhere while its node is paused', async () => {
+  const { swarm, successor, database, losses } = await drainInOutage();
+  await swarm.advance(1_000);
+  swarm.pause(successor);
+  database.isDown = false;
+  await swarm.advance(15_000);
+  swarm.resume(successor);
+  await swarm.advance(15_000);
+  expect(losses()).toEqual([expect.stringContaining('in the meantime')]);
+});
+
+it('moves unsaved state to a node of the latest release once it can start there', async () => {
+  const { swarm, successor, third, call, database } = await drainInOutage(
+    {},
+    { isReleased: (index) => index === 3 },
+  );
+  const { node: released, started } = swarm.boot();
+  await swarm.settle(started);
+  await swarm.settle(swarm.stop(third));
+  await swarm.advance(20_000);
+  database.isDown = false;
+  await swarm.settle(swarm.stop(successor));
+  expect(await call('read', undefined, released)).toEqual(['first', 'handed off']);
+});

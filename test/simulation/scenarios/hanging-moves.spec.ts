@@ -63,9 +63,12 @@ async function drain(sessions: Session[], options: Partial<SimulationOptions> = 
   await swarm.advance(20_000);
   const earlyPeak = peak;
   await swarm.settle(stopped);
+  const startedAt = swarm.now;
   const read = { pattern: 'read', data: undefined, timeoutMs: 50_000, chain: [] };
+  await swarm.settle(target.kernel.call(names.at(-1)!, read));
+  const lastWaitMs = swarm.now - startedAt;
   const found = await swarm.settle(Promise.all(names.map((name) => target.kernel.call(name, read))));
-  return { kept: sessions.filter((_, index) => found[index] === index), earlyPeak, peak };
+  return { kept: sessions.filter((_, index) => found[index] === index), earlyPeak, peak, lastWaitMs };
 }
 
 it.each([
@@ -101,8 +104,8 @@ it.each([150, 1_000, 4_000])(
     const { kept, earlyPeak, peak } = await drain(sessions);
     expect(kept.length).toBe(sessions.length);
     expect(earlyPeak).toBe(CONCURRENCY);
-    // Each start lets others follow, and the rest start at the same rate in case those hang.
-    expect(peak).toBeLessThanOrEqual(2 * RESTARTS + CONCURRENCY);
+    // As many again are called workers, and as many start on a timer, in case the others hang.
+    expect(peak).toBeLessThanOrEqual(3 * RESTARTS + CONCURRENCY);
   },
 );
 
@@ -114,4 +117,9 @@ it('keeps the limit if the starts slow down', async () => {
 it('keeps the queued workers out of an outage that ends in time', async () => {
   const sessions = times(200, { endMs: (elapsedMs) => (elapsedMs < 19_000 ? HANGS : 10) });
   expect((await drain(sessions)).kept).toEqual(sessions);
+});
+
+it('starts a called worker before its turn', async () => {
+  const { lastWaitMs } = await drain(times(1_000, { endMs: 2_000 }));
+  expect(lastWaitMs).toBeLessThan(2_100);
 });
