@@ -75,7 +75,7 @@ export class GroupChanges {
     private readonly parts: GroupChangesParts,
     private readonly rowAcks: RowAcks,
     /** See `IncomingMoves.changeableBy`. */
-    private readonly incoming: (name: string, asker: NodeId) => IncomingRow | undefined,
+    private readonly incoming: (name: string, asker: NodeId, isOwn: boolean) => IncomingRow | undefined,
     /** See `Registrar.awaitRow`. */
     private readonly wake: (name: string, timeoutMs: number) => Promise<void>,
     private readonly conflicts: () => GroupConflicts,
@@ -201,7 +201,7 @@ export class GroupChanges {
     const { group, name, joins, registration } = change;
     const { rows, durability } = this.parts;
     const own = rows.get(name);
-    const incoming = own?.occupiesName ? undefined : this.incoming(name, asker);
+    const incoming = own?.occupiesName ? undefined : this.incoming(name, asker, isOwn);
     const row = own?.occupiesName ? own : incoming?.row;
     if (!row || this.conflicts().holdsGroups(row, isOwn)) return false;
     // The worker may have been deleted on another node. The save can expose that, so check again afterward.

@@ -6,6 +6,7 @@
  * - `starting`: the worker is starting with the transferred state.
  * - `prepared`: the worker is ready, and the source hasn't decided yet.
  * - `committed`: the source has committed, but the removal of its row hasn't arrived yet.
+ * - `starting-committed`: the source has committed without waiting for the start.
  * - `starting-orphaned`: the source stopped while the worker was still starting.
  * - `orphaned`: the source stopped before its decision arrived. `Failover` is claiming the name.
  * - `active`: the move is complete, and the worker is handling messages.
@@ -14,6 +15,7 @@ export type IncomingMovePhase =
   | 'starting'
   | 'prepared'
   | 'committed'
+  | 'starting-committed'
   | 'starting-orphaned'
   | 'orphaned'
   | 'active';
@@ -21,7 +23,7 @@ export type IncomingMovePhase =
 /**
  * An event that can advance an incoming move:
  *
- * - `started`: the worker started successfully.
+ * - `started`: the worker started successfully, or will restart once the move is complete.
  * - `commit`: the source's commit arrived.
  * - `released`: the source is still a member and has removed its row.
  * - `sourceStopped`: the source is down and confirmed stopped, and the survivors agree on its rows.
@@ -42,9 +44,10 @@ export type IncomingMoveEvent =
 export const INCOMING_MOVE_TRANSITIONS: Readonly<
   Record<IncomingMovePhase, Partial<Record<IncomingMoveEvent, IncomingMovePhase>>>
 > = {
-  starting: { started: 'prepared', sourceStopped: 'starting-orphaned' },
+  starting: { started: 'prepared', commit: 'starting-committed', sourceStopped: 'starting-orphaned' },
   prepared: { commit: 'committed', sourceStopped: 'orphaned' },
   committed: { released: 'active', sourceStopped: 'active' },
+  'starting-committed': { started: 'committed' },
   'starting-orphaned': { started: 'orphaned', sourceReturned: 'starting' },
   orphaned: { granted: 'active', contested: 'active', sourceReturned: 'prepared' },
   active: {},

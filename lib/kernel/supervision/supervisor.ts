@@ -151,15 +151,15 @@ export class Supervisor {
     const reason = messageOf(error);
     // If the store has a different registration for the name, the next message will start that one.
     if (refusal?.kind === 'name-taken' && node === this.parts.self) return this.leaveAsleep(row);
-    const { handoffStates } = this.starts;
-    // A deferred start only completes a move, so it's retried even for a temporary worker.
-    const isFinal = this.isNeverRestarted(row) && !handoffStates.of(row);
-    if (isFinal || refusal?.kind === 'name-taken') return this.endPermanently(row, reason);
+    if (refusal?.kind === 'name-taken') return this.endPermanently(row, reason);
     const { name, type, registration } = row;
     const why = error instanceof WorkerStartError ? reason : `"${name}" failed to start: ${reason}`;
     const isRefused = this.capableHosts.startFailed(row, node, refusal);
     const hasOtherHost = isRefused && this.capableHosts.hostFor(row) !== undefined;
+    const { handoffStates } = this.starts;
     handoffStates.startFailed(row, refusal, hasOtherHost);
+    // A start with handoff data only completes a move, so it's retried even for a temporary worker.
+    if (this.isNeverRestarted(row) && !handoffStates.of(row)) return this.endPermanently(row, reason);
     if (isRefused && !hasOtherHost && this.capableHosts.wasAsleep(row)) return this.leaveAsleep(row, why);
     const failure = this.backoff.startFailed(registration, why, this.pendingRestarts.minBackoffMs(type));
     const { attempt } = failure;

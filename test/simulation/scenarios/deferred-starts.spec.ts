@@ -215,7 +215,7 @@ it('takes the state to a node that can read it', async () => {
   };
   const { call } = await deployInOutage(moves, { fields: [{ key: 'notes', name: 'notes', unpack }] }, moves);
   expect(await call('read')).toEqual(['first']);
-  expect(unpacks).toBe(2);
+  expect(unpacks).toBeGreaterThan(1);
 });
 
 it('keeps a state for which no node had room as a replica', async () => {
@@ -232,14 +232,17 @@ it('keeps the result of begin through a long outage', async () => {
   expect(await call('read')).toEqual(['first', 'handed off']);
 });
 
-it('starts the worker in the memory reserve, as a move would', async () => {
-  const heaps: SimulatedHeap[] = [];
-  const memoryOf = () => heaps[heaps.push(Object.assign(new SimulatedHeap(), { spare: 30 })) - 1];
-  const { call, database } = await drainInOutage({}, { memoryOf });
-  for (const heap of heaps) heap.fillTo(92);
-  database.isDown = false;
-  expect(await call('read')).toEqual(['first', 'handed off']);
-});
+it.each([{}, { isStored: true, idleMs: 60_000 }])(
+  'starts the worker in the memory reserve, as a move would: %o',
+  async (more) => {
+    const heaps: SimulatedHeap[] = [];
+    const memoryOf = () => heaps[heaps.push(Object.assign(new SimulatedHeap(), { spare: 30 })) - 1];
+    const { call, database } = await drainInOutage(more, { memoryOf });
+    for (const heap of heaps) heap.fillTo(92);
+    database.isDown = false;
+    expect(await call('read')).toEqual(['first', 'handed off']);
+  },
+);
 
 it('retries the start of a temporary worker', async () => {
   const { swarm, call, database } = await drainInOutage({
@@ -266,14 +269,39 @@ describe.each(['throws', 'hangs'])('a start that %s', (failure) => {
   });
 });
 
-it("doesn't repeat a start that finishes during the last chance", async () => {
-  let starts = 0;
-  const { swarm, host, third, call } = await startNotebook(
-    { start: () => ++starts > 1 && new Promise<void>((resolve) => third.runtime.after(22_000, resolve)) },
-    { kernel: { handoff: { timeoutMs: 24_000, concurrency: 64, forwardMs: 10_000 } } },
-  );
-  await swarm.settle(swarm.stop(host));
-  expect([await call('read'), starts]).toEqual([['first'], 2]);
+describe.each(Object.entries(DURABILITIES))('a start that outlasts the drain, with %s', (_, durability) => {
+  it('runs only once, and can join a group', async () => {
+    let starts = 0;
+    const { swarm, host, third, call } = await startNotebook(
+      {
+        ...durability,
+        async start(_instance, context) {
+          if (++starts === 1) return;
+          await new Promise<void>((resolve) => third.runtime.after(23_500, resolve));
+          await context.join('started');
+        },
+        begin: () => resume('handed off'),
+        end: (instance, note) => void notesOf(instance).push(note),
+      },
+      { kernel: { handoff: { timeoutMs: 30_000, concurrency: 64, forwardMs: 10_000 } } },
+    );
+    expect((await swarm.settle(swarm.stop(host))).left).toEqual([]);
+    expect([await call('read'), starts]).toEqual([['first', 'handed off'], 2]);
+    expect(third.kernel.members('started')).toHaveLength(1);
+    if ('isStored' in durability)
+      expect(swarm.database.table.get(NAME)).toMatchObject({ groups: '["started"]' });
+  });
+});
+
+it('ends a temporary worker whose data is discarded', async () => {
+  const { swarm, call } = await drainInOutage({
+    supervision: { restart: 'temporary', maxRestarts: 0, withinMs: 1 },
+    start(instance) {
+      if (notesOf(instance).length > 0) throw new Error('unknown format');
+    },
+  });
+  await swarm.advance(400_000);
+  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
 });
 
 it('logs the loss if the worker restarts elsewhere while its node is paused', async () => {

@@ -233,9 +233,9 @@ describe('sourceStopped', () => {
 
   it('when starting: lets the worker change its groups', async () => {
     const target = await targetIn('starting');
-    expect(target.moves.changeableBy(NAME, 'target')).toBeUndefined();
+    expect(target.moves.changeableBy(NAME, 'target', false)).toBeUndefined();
     target.sourceDown();
-    expect(target.moves.changeableBy(NAME, 'target')).toEqual({ row: target.row, isCopy: false });
+    expect(target.moves.changeableBy(NAME, 'target', false)).toEqual({ row: target.row, isCopy: false });
   });
 
   it("when prepared: hands the worker to Failover with its orphan's groups", async () => {
