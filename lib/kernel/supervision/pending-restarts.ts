@@ -19,6 +19,8 @@ const FOLLOWERS_PER_START = 2;
 const FOLLOWER_TIMEOUT_MS = 10_000;
 /** The average interval between start attempts, across all failing workers of a type. */
 const ATTEMPT_INTERVAL_MS = 2;
+/** How long no worker follows after one has joined the queue. Starts would slow down the drain that is sending more. */
+const ARRIVALS_MS = 200;
 
 interface PendingRestart {
   readonly registration: string;
@@ -36,6 +38,7 @@ export class PendingRestarts {
   private readonly followers = new Map<string, { readonly registration: string; readonly since: number }>();
   /** The workers that messages are waiting for, while they wait for their turn. */
   private readonly called = new FifoMap<string, true>();
+  private arrivedAt = -Infinity;
 
   constructor(
     private readonly runtime: Runtime,
@@ -83,6 +86,7 @@ export class PendingRestarts {
     const intervalMs = Math.max(ATTEMPT_INTERVAL_MS, startMs / MAX_FOLLOWERS);
     this.schedule(row, (this.failedStarts.get(row.type)?.size ?? 0) * intervalMs, true);
     this.byName.get(row.name)!.isFirst = true;
+    this.arrivedAt = this.runtime.now();
   }
 
   workerCalled(name: string): void {
@@ -105,6 +109,7 @@ export class PendingRestarts {
     const queue = this.failedStarts.size > 0 ? this.failedStarts.get(type) : undefined;
     if (!queue) return;
     const now = this.runtime.now();
+    if (now - this.arrivedAt < ARRIVALS_MS) return;
     this.dropSlowFollowers(now);
     for (let started = 0; started < FOLLOWERS_PER_START && this.followers.size < MAX_FOLLOWERS; started++) {
       const [next] = queue.takeFirst() ?? [];

@@ -108,6 +108,13 @@ it('gives a deferred start as much time as the move would have', async () => {
   expect(await call('read')).toEqual(['first']);
 });
 
+it('logs how many workers it has handed off before their start', async () => {
+  const { swarm } = await drainInOutage();
+  expect(swarm.story).toContainEqual(
+    expect.stringContaining('1 worker(s) were handed off before they had started'),
+  );
+});
+
 it("doesn't pass the data to the next worker with the name", async () => {
   const { swarm, third, call, register, database } = await drainInOutage();
   expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);

@@ -68,7 +68,13 @@ async function drain(sessions: Session[], options: Partial<SimulationOptions> = 
   await swarm.settle(target.kernel.call(names.at(-1)!, read));
   const lastWaitMs = swarm.now - startedAt;
   const found = await swarm.settle(Promise.all(names.map((name) => target.kernel.call(name, read))));
-  return { kept: sessions.filter((_, index) => found[index] === index), earlyPeak, peak, lastWaitMs };
+  return {
+    kept: sessions.filter((_, index) => found[index] === index),
+    earlyPeak,
+    peak,
+    lastWaitMs,
+    story: swarm.story,
+  };
 }
 
 it.each([
@@ -122,4 +128,15 @@ it('keeps the queued workers out of an outage that ends in time', async () => {
 it('starts a called worker before its turn', async () => {
   const { lastWaitMs } = await drain(times(1_000, { endMs: 2_000 }));
   expect(lastWaitMs).toBeLessThan(2_100);
+});
+
+it('defers no start if all of them are fast', async () => {
+  const kernel = {
+    drain: { timeoutMs: 3_000 },
+    handoff: { timeoutMs: 5_000, concurrency: CONCURRENCY, forwardMs: 10_000 },
+  };
+  const sessions = times(1_200, { endMs: 1 });
+  const { kept, story } = await drain(sessions, { kernel });
+  expect(story.filter((line) => line.includes('before they had started'))).toEqual([]);
+  expect(kept.length).toBe(sessions.length);
 });
