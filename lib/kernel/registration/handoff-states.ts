@@ -1,12 +1,13 @@
 // Keeps the unsaved data of local workers that aren't running: the result of `begin`, and state fields that have neither
 // replicas nor a store. It comes from a move with a deferred start, or from the activation that a rollback has restarted.
 import type { MovedState } from '../../protocol/moved-state.js';
+import type { NodeId } from '../../protocol/node-info.js';
 import type { Refusal } from '../../protocol/refusals.js';
 import type { Row } from '../registry/row.js';
 import type { ActivationSpec } from '../workers/state/activation.interface.js';
 import type { RegistrationParts } from './registration-parts.js';
 
-/** How long starts may fail before unsaved state fields are discarded, because they may be the cause. */
+/** How long starts may fail before the data is discarded, if it may be the cause. */
 const KEEP_MS = 300_000;
 
 export interface HandoffState extends MovedState {
@@ -18,6 +19,13 @@ export interface HandoffState extends MovedState {
   readonly isUnreadable?: boolean;
 }
 
+interface FailedStart {
+  readonly node: NodeId;
+  readonly refusal: Refusal | undefined;
+  /** True if the worker will be tried on a node that hasn't refused it. */
+  readonly hasOtherHost: boolean;
+}
+
 interface Kept {
   data: HandoffState;
   failingSince: number | undefined;
@@ -27,7 +35,7 @@ interface Kept {
 export class HandoffStates {
   private readonly byRow = new WeakMap<Row, Kept>();
 
-  constructor(private readonly parts: Pick<RegistrationParts, 'runtime' | 'logger' | 'history'>) {}
+  constructor(private readonly parts: Pick<RegistrationParts, 'self' | 'runtime' | 'logger' | 'history'>) {}
 
   /** Keeps data for the next successful start of a row that is about to be suspended. */
   keep(row: Row, data: HandoffState): void {
@@ -57,15 +65,17 @@ export class HandoffStates {
   }
 
   /** Discards the data that may keep a worker from ever starting. A failure before `end` is usually an outage. */
-  startFailed(row: Row, refusal: Refusal | undefined, hasOtherHost: boolean): void {
+  startFailed(row: Row, { node, refusal, hasOtherHost }: FailedStart): void {
     const kept = this.byRow.get(row);
     if (!kept) return;
     const { state, fields } = kept.data;
     const now = this.parts.runtime.now();
+    // Another node doesn't say whether its `end` hook ran.
+    const mayBeCause = !refusal && (fields !== undefined || node !== this.parts.self);
     if (refusal?.kind === 'unreadable') {
       kept.data = { ...kept.data, isUnreadable: true };
       if (fields && !hasOtherHost) this.discard(row, 'no node can read its state');
-    } else if (fields && !refusal && now - (kept.failingSince ??= now) >= KEEP_MS) {
+    } else if (mayBeCause && now - (kept.failingSince ??= now) >= KEEP_MS) {
       this.discard(row, `it has failed to start for ${KEEP_MS / 1000} s`);
     } else if (state && kept.hasRunEndHook) {
       this.warn(row, "the result of its begin hook, because its @OnHandoff('end') hook failed");

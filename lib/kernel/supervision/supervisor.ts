@@ -157,7 +157,7 @@ export class Supervisor {
     const isRefused = this.capableHosts.startFailed(row, node, refusal);
     const hasOtherHost = isRefused && this.capableHosts.hostFor(row) !== undefined;
     const { handoffStates } = this.starts;
-    handoffStates.startFailed(row, refusal, hasOtherHost);
+    handoffStates.startFailed(row, { node, refusal, hasOtherHost });
     // A start with handoff data only completes a move, so it's retried even for a temporary worker.
     if (this.isNeverRestarted(row) && !handoffStates.of(row)) return this.endPermanently(row, reason);
     if (isRefused && !hasOtherHost && this.capableHosts.wasAsleep(row)) return this.leaveAsleep(row, why);

@@ -1,15 +1,16 @@
-// No worker can start throughout a drain, so the leaving node hands off their data with deferred starts. A second event hits
+// No worker can start in time during a drain, so the leaving node hands off their data with deferred starts. A second event hits
 // just before, during, or after that. Saved notes must always survive, and unsaved ones unless a node has failed.
 import { staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { outcomeOf as replyOf } from '../harness/notebook.js';
-import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+import { type SimulatedApp, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 import { outcomeOf, type Outcome } from './outcome.js';
 
-/** When the last chance of a simulated node's drain begins. */
+/** When a simulated node's drain begins its last chance, and when it stops waiting for the starts that are still running. */
 const LAST_CHANCE_MS = 21_000;
+const CUT_OFF_MS = 22_500;
 const NAMES = Array.from({ length: 24 }, (_, index) => `notebook-${index}`);
 
 export const DURABILITIES = {
@@ -36,16 +37,21 @@ interface Notebook {
 
 export function deferredStarts(seed: number, { durability, event }: Setup): Promise<Outcome> {
   let isOutage = false;
+  let stoppedAt = 0;
   const violations: string[] = [];
   const live = new Map<object, { readonly name: string; readonly key: string }>();
-  const typeOn = (key: string) =>
+  const typeOn = ({ key, runtime }: SimulatedApp) =>
     workerType('Notebook', {
       fields: [{ key: 'notes', name: 'notes' }],
       create: (): Notebook => ({ notes: [], drafts: [] }),
       start() {
         if (!isOutage) return undefined;
         if (swarm.random() < 0.5) throw new Error('connect ECONNREFUSED');
-        return new Promise(() => undefined);
+        // Some starts succeed after the leaving node has stopped waiting for them.
+        const leftMs = stoppedAt + CUT_OFF_MS + 1_000 - swarm.now;
+        return new Promise<void>(
+          (resolve) => leftMs > 0 && swarm.random() < 0.5 && runtime.after(leftMs, resolve),
+        );
       },
       begin: (instance) => resume((instance as Notebook).drafts),
       end: (instance, drafts) => void (instance as Notebook).drafts.push(...(drafts as string[])),
@@ -65,7 +71,7 @@ export function deferredStarts(seed: number, { durability, event }: Setup): Prom
     seed,
     hasDatabase: durability === 'store',
     latencyMs: (random) => 1 + random() * 20,
-    definitions: ({ key }) => new Map([['Notebook', typeOn(key)]]),
+    definitions: (app) => new Map([['Notebook', typeOn(app)]]),
   });
   const call = ({ kernel }: SimulatedNode, name: string, data?: string) =>
     replyOf(kernel.call(name, { pattern: 'add', data, timeoutMs: 50_000, chain: [] }));
@@ -80,8 +86,9 @@ export function deferredStarts(seed: number, { durability, event }: Setup): Prom
     }
     await swarm.advance(5_000);
     isOutage = true;
+    stoppedAt = swarm.now;
     const stops = [swarm.stop(source)];
-    await swarm.advance(LAST_CHANCE_MS - 100 + swarm.random() * 600);
+    await swarm.advance((seed % 2 === 0 ? LAST_CHANCE_MS : CUT_OFF_MS) - 50 + swarm.random() * 200);
     if (event === 'join') await swarm.settle(swarm.boot().started);
     // A quorum's nodes must leave one at a time.
     if (event === 'target leaves' && durability === 'quorum') await swarm.settle(stops[0]!);

@@ -335,3 +335,26 @@ it('moves unsaved state to a node of the latest release once it can start there'
   await swarm.settle(swarm.stop(successor));
   expect(await call('read', undefined, released)).toEqual(['first', 'handed off']);
 });
+
+it('starts a worker without its data if that keeps failing on a node of the latest release', async () => {
+  const { swarm, successor, third, call, database, losses } = await drainInOutage(
+    {
+      fields: [],
+      end() {
+        throw new Error('unknown format');
+      },
+    },
+    { isReleased: (index) => index === 3, nodesAt: (port) => ({ weight: port === 7003 ? 50 : 1 }) },
+  );
+  const { node: released, started } = swarm.boot();
+  await swarm.settle(started);
+  await swarm.advance(20_000);
+  database.isDown = false;
+  await swarm.advance(400_000);
+  expect([await call('read'), successor.alive, third.kernel.lookup(NAME)?.node]).toEqual([
+    [],
+    true,
+    released.kernel.self.id,
+  ]);
+  expect(losses()).toEqual([expect.stringContaining('it has failed to start for 300 s')]);
+});
