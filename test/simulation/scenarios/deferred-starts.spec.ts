@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
-import { NAME, startNotebook } from '../harness/notebook.js';
+import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import { SimulatedHeap } from '../harness/simulated-heap.js';
 import type { SimulationOptions } from '../harness/simulated-swarm.js';
 import { deferredStarts, DURABILITIES, FAULTS, GRACEFUL_EVENTS } from '../runs/deferred-starts.run.js';
@@ -357,4 +357,65 @@ it('starts a worker without its data if that keeps failing on a node of the late
     released.kernel.self.id,
   ]);
   expect(losses()).toEqual([expect.stringContaining('it has failed to start for 300 s')]);
+});
+
+it.each([8, 14, 25])('keeps the state if the target leaves %i ms after the source', async (gapMs) => {
+  let isDown = false;
+  const { swarm, host, successor, call } = await startNotebook(
+    { start: (_instance, { node }) => isDown && node === successor.kernel.self.id && forever() },
+    { latencyMs: () => 5, kernel: { drain: { timeoutMs: 4_000 } } },
+  );
+  isDown = true;
+  const stopped = swarm.stop(host);
+  await swarm.advance(gapMs);
+  await swarm.settle(Promise.all([stopped, swarm.stop(successor)]));
+  expect(await call('read')).toEqual(['first']);
+});
+
+it.each([22_350, 22_600])('keeps the state if the first start hangs only after %i ms', async (refusesMs) => {
+  let isDown = false;
+  const { swarm, host, successor, call } = await startNotebook({ start: () => isDown && forever() });
+  const incoming = partsOf(successor).incomingMoves as unknown as { isClosed: boolean };
+  isDown = incoming.isClosed = true;
+  const stopped = swarm.stop(host);
+  await swarm.advance(refusesMs);
+  incoming.isClosed = false;
+  await swarm.settle(stopped);
+  isDown = false;
+  expect(await call('read')).toEqual(['first']);
+});
+
+describe('a start that is running after the commit', () => {
+  const kernel = { handoff: { timeoutMs: 45_000, concurrency: 64, forwardMs: 10_000 } };
+
+  it('keeps its data if its node loses the quorum', async () => {
+    let starts = 0;
+    const start = () => ++starts === 2 && forever();
+    const { swarm, successor, third, call } = await drainInOutage(
+      { ...DURABILITIES.quorum, start },
+      { kernel },
+    );
+    await swarm.settle(swarm.stop(third));
+    await swarm.advance(5_000);
+    await swarm.settle(swarm.boot().started);
+    expect(await call('read', undefined, successor)).toEqual(['first', 'handed off']);
+  });
+
+  it("doesn't end its worker if it calls stop() and then throws", async () => {
+    let starts = 0;
+    let fail!: () => void;
+    const { call } = await drainInOutage(
+      {
+        async start(_instance, context) {
+          if (++starts !== 2) return;
+          await new Promise<void>((resolve) => (fail = resolve));
+          context.stop();
+          throw new Error('ECONNREFUSED');
+        },
+      },
+      { kernel },
+    );
+    fail();
+    expect(await call('read')).toEqual(['first', 'handed off']);
+  });
 });

@@ -130,12 +130,12 @@ it('starts a called worker before its turn', async () => {
   expect(lastWaitMs).toBeLessThan(2_100);
 });
 
-it('defers no start if all of them are fast', async () => {
+it('defers no start if all of them are fast, even with a long queue', async () => {
   const kernel = {
     drain: { timeoutMs: 3_000 },
-    handoff: { timeoutMs: 5_000, concurrency: CONCURRENCY, forwardMs: 10_000 },
+    handoff: { timeoutMs: 5_000, concurrency: 16, forwardMs: 10_000 },
   };
-  const sessions = times(1_200, { endMs: 1 });
+  const sessions = times(4_000, { endMs: 1 });
   const { kept, story } = await drain(sessions, { kernel });
   expect(story.filter((line) => line.includes('before they had started'))).toEqual([]);
   expect(kept.length).toBe(sessions.length);
