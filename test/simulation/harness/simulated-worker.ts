@@ -53,6 +53,8 @@ const TRAVEL_MS = 1_500;
  * survive.
  */
 export class Activations {
+  /** The workers whose last `end` hook has failed. They can only move with a deferred start, which then fails too. */
+  readonly failingEnds = new Set<string>();
   /** The keys of the nodes that each name is running on. */
   readonly running = new Map<string, Set<string>>();
   /** For each name, the nodes where it has packed its state for a move and has handled nothing since. */
@@ -363,8 +365,10 @@ export function simulatedWorkers(
     },
     async end(instance, state) {
       const worker = instance as SimulatedWorker;
+      if (worker.plan.handoff?.startsWith('end-')) activations.failingEnds.add(worker.name);
       if (worker.plan.handoff === 'end-throws') throw new Error('end throws');
       if (worker.plan.handoff === 'end-hangs') await new Promise(() => undefined);
+      activations.failingEnds.delete(worker.name);
       worker.total = Number(state);
     },
     conflict(instance, state) {

@@ -267,6 +267,7 @@ export class GentleHistory {
     const pinned = this.endWith(victim, [PINNED_COUNTER]);
     // As in Kubernetes, a leaving node may keep receiving calls for a while.
     const noticeMs = this.random() < 0.5 ? this.random() * LONGEST_NOTICE_MS : 0;
+    this.swarm.onHopelessMove(victim, (name, type) => type === 'Temporary' && this.stateUncertain(name));
     const stopped = this.swarm.stop(victim, noticeMs).then(({ left }) => {
       // Pinned objects keep counting calls until the node is gone.
       for (const name of pinned) this.swarm.activations.stateMayBeLost(name);

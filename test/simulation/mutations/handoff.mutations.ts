@@ -202,12 +202,15 @@ export const handoffMutations: readonly Mutation[] = [
     promise: /^P5: ".*" was left behind/,
     history: keeping,
     withinSeeds: 3,
-    plant: () =>
+    plant() {
       replaceMethod<PlacementRules, [Row, string], string>(
         PlacementRules,
         PlacementRules.prototype['hostFor'],
         (_, __, ___, owner) => owner,
-      ),
+      );
+      // A deferred start would take it to that owner anyway.
+      replaceMethod(OutgoingMoves, OutgoingMoves.prototype['canDeferStart'], () => false);
+    },
   },
   {
     name: 'never retries a failed move',

@@ -189,7 +189,7 @@ it("doesn't delay a task that calls fail() on a single node", () =>
     expect([cluster.attempts.length, cluster.warnings]).toEqual([3, []]);
   }));
 
-it("keeps a task's crashes through a graceful move", () =>
+it("keeps a task's two crashes through a graceful move", () =>
   withCluster({ nodes: 6 }, async (cluster, world) => {
     cluster.attemptMs = MINUTE_MS;
     cluster.onAttempt = () => {

@@ -1,22 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
-import { resume } from '../../../../lib/kernel/workers/api/handoff-decision.js';
 import { KernelSwarm, workerType, type KernelSwarmNode } from './support/kernel-swarm.js';
 
 /** About half of these names belong to the other node, which is enough to exceed the warning rate limit. */
 const NAMES = 450;
 
-/** A new version that can't read the previous version's state. */
-const changed = workerType('Device', {
-  begin: () => resume({ total: 1 }),
-  end: () => {
+/** A worker that can't move. */
+const stuck = workerType('Device', {
+  begin: () => {
     throw new Error('no such state');
   },
 });
 
 /** Boots two nodes. The first has reached its rate limit for warnings about workers. */
 async function talkative(): Promise<{ swarm: KernelSwarm; node: KernelSwarmNode; other: KernelSwarmNode }> {
-  const types = [changed, workerType('Once', { strategy: staticQuorumRing({ size: 2 }) })];
+  const types = [stuck, workerType('Once', { strategy: staticQuorumRing({ size: 2 }) })];
   const swarm = new KernelSwarm();
   const [node] = await swarm.form(1, { types });
   for (let index = 0; index < NAMES; index++)
@@ -70,7 +68,7 @@ describe('a node that has reached its rate limit for worker warnings', () => {
 describe('the last node in a cluster', () => {
   it('logs that no node could take its workers, and how to avoid that', async () => {
     const swarm = new KernelSwarm();
-    const [node] = await swarm.form(1, { types: [changed] });
+    const [node] = await swarm.form(1, { types: [stuck] });
     await swarm.settle(node!.kernel.register('lamp', 'Device', undefined, {}));
     await swarm.settle(node!.kernel.drain({}));
     expect(node!.logger.lines.filter((line) => line.includes('Drained in'))).toEqual([
