@@ -69,6 +69,10 @@ export class ParkedMessages implements MessageKeeper {
     return this.byName.has(name);
   }
 
+  names(): string[] {
+    return [...this.byName.keys()];
+  }
+
   of(name: string): Iterable<Message> {
     return this.byName.get(name) ?? [];
   }
@@ -150,12 +154,11 @@ export class ParkedMessages implements MessageKeeper {
       this.isRetryingAll = false;
       if (this.mustRetryAllAgain) this.retryAll();
     };
-    this.runtime.defer(() => this.retryInSlices([...this.byName.keys()], done));
+    this.runtime.defer(() => this.retryInSlices(this.names(), done));
   }
 
   close(error: () => SwarmError): void {
-    for (const name of [...this.byName.keys()])
-      for (const message of [...this.of(name)]) message.reply(error());
+    for (const name of this.names()) for (const message of [...this.of(name)]) message.reply(error());
   }
 
   fullFor(message: Message): MailboxFullError | undefined {

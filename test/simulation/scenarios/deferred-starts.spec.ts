@@ -419,3 +419,23 @@ describe('a start that is running after the commit', () => {
     expect(await call('read')).toEqual(['first', 'handed off']);
   });
 });
+
+it("delivers the leaving node's casts, in order, if their worker starts after it has exited", async () => {
+  let isDown = false;
+  const { swarm, host, successor, call, until } = await startNotebook({
+    isReplicated: false,
+    start() {
+      if (isDown) throw new Error('connect ECONNREFUSED');
+    },
+  });
+  isDown = true;
+  host.kernel.serveRequestsFor(25_000);
+  const stopped = swarm.stop(host);
+  await until(() => partsOf(host).index.get(NAME)?.isSuspended === true);
+  for (const data of ['second', 'third']) host.kernel.cast(NAME, { pattern: 'add', data });
+  await swarm.settle(stopped);
+  isDown = false;
+  await swarm.settle(successor.kernel.restart(NAME, {}));
+  expect(await call('read')).toEqual(['first', 'second', 'third']);
+  expect(swarm.story.filter((line) => line.includes('dropped'))).toEqual([]);
+});
