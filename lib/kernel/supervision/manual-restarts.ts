@@ -18,7 +18,7 @@ import { hasRelaysAt, REBUILD } from '../../protocol/relay-messages.js';
 import type { OutgoingCall } from '../messaging/outgoing-call.js';
 import { type Row, RowStatus } from '../registry/row.js';
 import type { Message } from '../workers/mailbox/message.js';
-import type { CalledOrphans } from './called-orphans.js';
+import type { CalledWorkers } from './called-workers.js';
 import type { NameLookup } from '../registration/name-lookup.js';
 import type { NotRunningReasons } from '../registration/not-running-reasons.js';
 import type { ProcessCrashes } from './process-crashes.js';
@@ -77,7 +77,7 @@ export interface ManualRestartsParts extends Pick<
   | 'durability'
   | 'registerTimeoutMs'
 > {
-  readonly calledOrphans: Pick<CalledOrphans, 'messageWaits'>;
+  readonly calledWorkers: Pick<CalledWorkers, 'messageWaits'>;
   readonly lookup: Pick<NameLookup, 'find'>;
   readonly registrar: Pick<Registrar, 'awaitRow'>;
   readonly supervisor: Pick<Supervisor, 'restartNow'>;
@@ -143,7 +143,7 @@ export class ManualRestarts {
         // It could fall asleep again during the wait below.
         if (pauseMs && index.get(name)) continue;
       } else if (row.orphaned) {
-        this.parts.calledOrphans.messageWaits(row);
+        this.parts.calledWorkers.messageWaits(row);
         // The failover is a restart, unless a crash record has to be cleared first.
         if (!row.crashes) oldFence ??= row.fence;
       } else if (oldFence === undefined || pauseMs) {

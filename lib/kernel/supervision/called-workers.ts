@@ -1,22 +1,22 @@
-// Tells a dead node's workers' new owners which of them messages are waiting for, so that `Failover` restarts those
-// first. A suspended worker's own node is told too, in case its start was deferred. The hint is a `Locate` frame.
+// Tells the node that will start a worker that messages are waiting for it, so that it starts before the others. That's
+// the new owner after a crash (see `Failover`), or the worker's own node after a deferred start. The hint is a `Locate` frame.
 import { FrameKind } from '../../protocol/frame.js';
 import type { Row } from '../registry/row.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import { type RequestParts, sendRequest } from '../registration/requests.js';
 
-type CalledOrphansParts = RequestParts &
+type CalledWorkersParts = RequestParts &
   Pick<
     RegistrationParts,
     'self' | 'membership' | 'placements' | 'orphans' | 'completeness' | 'registerTimeoutMs'
   >;
 
-export class CalledOrphans {
+export class CalledWorkers {
   /** The ring version in which each row's owner was last told. */
   private readonly told = new WeakMap<Row, number>();
 
   constructor(
-    private readonly parts: CalledOrphansParts,
+    private readonly parts: CalledWorkersParts,
     private readonly workerCalled: (name: string) => void,
   ) {}
 
