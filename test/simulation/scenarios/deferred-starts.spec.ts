@@ -1,6 +1,7 @@
 // Late in a drain, workers with unsaved data move without waiting for their start.
 import { describe, expect, it } from 'vitest';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
@@ -438,4 +439,25 @@ it("delivers the leaving node's casts, in order, if their worker starts after it
   await swarm.settle(successor.kernel.restart(NAME, {}));
   expect(await call('read')).toEqual(['first', 'second', 'third']);
   expect(swarm.story.filter((line) => line.includes('dropped'))).toEqual([]);
+});
+
+it("reports the leaving node's casts if their worker's node exits at the same time", async () => {
+  // The race lasts only for the link's latency, so the delays cover the time around it.
+  for (let delayMs = 150; delayMs < 200; delayMs += 4) {
+    const workers: WorkerContext[] = [];
+    const { swarm, host, successor, third } = await startNotebook(
+      { start: (_instance, worker) => (workers.push(worker) > 1 ? forever() : undefined) },
+      { kernel: { drain: { timeoutMs: 2_000 } } },
+    );
+    const dropped: string[] = [];
+    for (const { kernel } of swarm.nodes)
+      kernel.onEvent((event) => event.type === 'message-dropped' && dropped.push(event.pattern));
+    workers[0]!.fail(new Error('on request'));
+    await swarm.advance(300);
+    third.kernel.cast(NAME, { pattern: 'add', data: 'second' });
+    const stopped = swarm.stop(third);
+    await swarm.advance(delayMs);
+    await swarm.settle(Promise.all([stopped, swarm.stop(host), swarm.stop(successor)]));
+    expect(dropped, `after ${delayMs} ms`).toEqual(['add']);
+  }
 });
