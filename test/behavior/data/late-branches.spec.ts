@@ -158,6 +158,19 @@ it("doesn't let later handlers use a late branch's cached promise", async () => 
   expect(await creditsOf('a')).toEqual([1]);
 });
 
+it("discards a payment that a timer's callback makes directly", async () => {
+  const { run, advance, creditsOf } = await startBank();
+  const fired = promiseWithResolvers<void>();
+  const refused = run((account) => {
+    setTimeout(() => fired.resolve(account.pay('b', 1)), 10);
+    decline();
+  });
+  await expect(refused).rejects.toThrow('declined');
+  await fired.promise;
+  await advance(1_000);
+  expect(await creditsOf('b')).toEqual([]);
+});
+
 it('keeps the change of a bound callback whose timer a rolled-back handler has started', async () => {
   const { run, kit } = await startBank();
   const amounts = new Subject<number>();
