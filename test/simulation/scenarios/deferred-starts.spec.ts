@@ -402,6 +402,20 @@ describe('a start that is running after the commit', () => {
     expect(await call('read', undefined, successor)).toEqual(['first', 'handed off']);
   });
 
+  it('logs the loss if its temporary worker loses the quorum', async () => {
+    let starts = 0;
+    const start = () => ++starts === 2 && forever();
+    const supervision = { restart: 'temporary', maxRestarts: 0, withinMs: 1 } as const;
+    const { swarm, third, losses } = await drainInOutage(
+      { ...DURABILITIES.quorum, start, supervision },
+      { kernel },
+    );
+    await swarm.settle(swarm.stop(third));
+    await swarm.advance(15_000);
+    expect(swarm.ownRows(NAME)).toEqual([]);
+    expect(losses()).toEqual([expect.stringContaining("it's temporary and has lost its quorum")]);
+  });
+
   it("doesn't end its worker if it calls stop() and then throws", async () => {
     let starts = 0;
     let fail!: () => void;
