@@ -22,6 +22,7 @@ import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
 import type { ActivationInternals } from '../workers/activation-internals.interface.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
+import { logUnhandled } from '../workers/tasks/branch-guard.js';
 import { type AuthorParts, checkClaim, isNameReused, isReplaced } from '../registration/change-author.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */
@@ -112,7 +113,12 @@ export class GroupChanges {
       if (!joins && isDeleted) return;
       // An outage stops and moves workers, and an error in their timers and listeners would then end the process too.
       const isInTransit = author?.name === name && (wasStarting || author.isEnded);
-      if (!row || !isInTransit || scopeStorage.getStore()?.isRunning) throw error;
+      if (!row || !isInTransit) throw error;
+      // Timers share the scope of their hook or handler, which needs the error if it's the one that awaits the change.
+      if (scopeStorage.getStore()?.isRunning) {
+        logUnhandled(author, joins ? 'join()' : 'leave()');
+        throw error;
+      }
       logger.error(
         `"${name}" may not have ${joins ? 'joined' : 'left'} the group "${group}": ${messageOf(error)}`,
       );
@@ -296,7 +302,7 @@ export class GroupChanges {
     change: GroupChange,
     deadline: number,
   ): Promise<boolean> {
-    const { rows, runtime, durability, logger } = this.parts;
+    const { rows, runtime, durability, logger, registerTimeoutMs } = this.parts;
     const { name, group, joins } = change;
     const timeoutMs = Math.max(0, deadline - runtime.now());
     const what = `saving the groups of "${name}"`;
@@ -304,7 +310,7 @@ export class GroupChanges {
       async (error: unknown) => {
         logger.debug(`Failed ${what}: ${messageOf(error)}`);
         if (runtime.now() + RECHECK_MS >= deadline)
-          throw new OperationTimeoutError(what, timeoutMs, durability.lastStoreErrorOf(name));
+          throw new OperationTimeoutError(what, registerTimeoutMs, durability.lastStoreErrorOf(name));
         await jitteredDelay(this.parts, RECHECK_MS / 2);
         return false;
       },

@@ -464,3 +464,48 @@ it.each([
   swarm.database.unreachable.clear();
   await until(() => (swarm.database.table.get(NAME) as { groups: string }).groups === '[]');
 });
+
+/** Restarts a member with a hook that an outage interrupts. Vitest fails the run if a rejection goes unhandled. */
+async function restartIntoOutage(
+  hook: (worker: WorkerContext, sleep: (ms: number) => Promise<void>) => unknown,
+) {
+  let onStart = (_worker: WorkerContext): unknown => undefined;
+  const { swarm, third } = await startNotebook({
+    isStored: true,
+    start: (_instance, worker) => onStart(worker),
+  });
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  onStart = (worker) => {
+    onStart = () => undefined;
+    for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
+    return hook(worker, (ms) => new Promise((resolve) => third.runtime.after(ms, resolve)));
+  };
+  void outcomeOf(third.kernel.restart(NAME));
+  await swarm.advance(60_000);
+  return swarm;
+}
+
+it.each([0, 100])(
+  "logs a timer's rejected change %d ms later, if its start is still running",
+  async (cleanupMs) => {
+    const swarm = await restartIntoOutage((worker, sleep) => {
+      void sleep(10).then(async () => {
+        try {
+          await worker.leave('g');
+        } finally {
+          if (cleanupMs) await sleep(cleanupMs);
+        }
+      });
+      return sleep(50_000);
+    });
+    expect(swarm.story.join()).toContain(
+      `"${NAME}" threw in "leave()": OperationTimeoutError: saving the groups of "${NAME}" timed out after 10000 ms`,
+    );
+  },
+);
+
+it('rejects the change that a start awaits in an outage', async () => {
+  let outcome: unknown;
+  await restartIntoOutage(async (worker) => void (outcome = await outcomeOf(worker.leave('g'))));
+  expect(outcome).toBe('ERR_SWARM_OPERATION_TIMEOUT');
+});

@@ -10,16 +10,13 @@ import { watchResumption } from '../../../common/runtime/watch-resumption.js';
 import { holdsPromise } from '../fields/discarded-objects.js';
 import { CallScope, type Rollback, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { BranchGuard } from '../tasks/branch-guard.js';
+import { logUnhandled } from '../tasks/branch-guard.js';
 
 export class RolledBackHandler implements Rollback {
-  readonly isOwnCode = true;
-  readonly isStepCode = false;
   readonly copies = new Map<object, unknown>();
   /** Monotonic time of the first discarded use. */
   private since: number | undefined;
   private isWatching = false;
-  private guard: BranchGuard | undefined;
 
   /** @param cause a clause for the log, such as `the reminder "renew" failed` */
   constructor(
@@ -92,20 +89,11 @@ export class RolledBackHandler implements Rollback {
   }
 
   refuseSave(): Error {
-    const { name, hosted } = this.owner;
-    const { runtime, services, saveTimeoutMs } = hosted.parts;
     this.discard('save()');
-    if (!this.guard) {
-      const guard = (this.guard = new BranchGuard(this));
-      guard.open();
-      // The error may pass through `finally` blocks that await.
-      runtime.after(saveTimeoutMs, () => {
-        guard.close();
-        this.guard = undefined;
-        for (const error of guard.unawaited)
-          hosted.parts.handlerFailed(hosted.definition.type, name, 'save()', error);
-      });
-    }
-    return new NodeUnavailableError(services.node, `the state was not saved: ${this.reason}`);
+    logUnhandled(this.owner, 'save()');
+    return new NodeUnavailableError(
+      this.owner.hosted.parts.services.node,
+      `the state was not saved: ${this.reason}`,
+    );
   }
 }

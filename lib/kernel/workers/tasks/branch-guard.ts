@@ -1,5 +1,5 @@
 // Keeps a task's branch from ending the process if it rejects before anything awaits it. Every replay would reject in the
-// same way, on one node after another. `RolledBackHandler` uses it for a refused `save()`.
+// same way, on one node after another. `logUnhandled` uses it for other code that the swarm has to reject.
 //
 // A branch's promise belongs to an async function of the application, so only a promise hook can reach it. The hook is
 // enabled just while a task's function is running, and adds a handler to the promises that this function settles. It
@@ -7,6 +7,7 @@
 import { promiseHooks } from 'node:v8';
 import { NativePromise } from '../../../common/runtime/thenables.js';
 import { scopeStorage } from '../handlers/call-scope.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { TaskActor } from './task-scope.js';
 
 /** The number of a run's errors that are remembered for `unawaited`. */
@@ -14,7 +15,7 @@ const MAX_ERRORS = 100;
 
 /** The guards that are open. They share one hook, which every promise of the process passes through. */
 const guards = new Map<object | undefined, BranchGuard>();
-/** Every guard, by its run. A rejection is reported only after its guard has closed. */
+/** Every guard, by its run or scope. A rejection is reported only after its guard has closed. */
 const guardsByActor = new WeakMap<object, BranchGuard>();
 /** The promises that are known to have a handler. */
 const handled = new WeakSet<Promise<unknown>>();
@@ -25,8 +26,11 @@ export class BranchGuard {
   /** The last promise that each error has rejected. */
   private readonly rejected = new Map<unknown, Promise<unknown>>();
 
-  constructor(readonly actor: Pick<TaskActor, 'isOwnCode' | 'isStepCode'>) {
-    guardsByActor.set(actor, this);
+  constructor(
+    readonly actor: Pick<TaskActor, 'isOwnCode' | 'isStepCode'>,
+    private readonly key: object = actor,
+  ) {
+    guardsByActor.set(key, this);
   }
 
   /** The errors that nothing has been seen to await. An `await` from before the first `open()` can't be seen. */
@@ -36,13 +40,13 @@ export class BranchGuard {
 
   /** Call it before the task's function continues. */
   open(): void {
-    guards.set(this.actor, this);
+    guards.set(this.key, this);
     disableHook ??= enableHook();
   }
 
   /** Call it once the function has come to rest. */
   close(): void {
-    if (!guards.delete(this.actor) || guards.size > 0) return;
+    if (!guards.delete(this.key) || guards.size > 0) return;
     disableHook?.();
     disableHook = undefined;
   }
@@ -58,6 +62,25 @@ export class BranchGuard {
   }
 }
 
+/** Call it before rejecting code that may be a timer or a listener. If nothing handles the error, it's logged. */
+export function logUnhandled(
+  { name, hosted }: Pick<OwningActivation, 'name' | 'hosted'>,
+  method: string,
+): void {
+  const scope = scopeStorage.getStore();
+  if (!scope || guards.has(scope)) return;
+  const guard = new BranchGuard({ isOwnCode: true, isStepCode: false }, scope);
+  guard.open();
+  // The error may pass through `finally` blocks that await.
+  hosted.parts.runtime.after(hosted.parts.saveTimeoutMs, () => {
+    guard.close();
+    // On Bun, it would swallow the scope's later errors.
+    guardsByActor.delete(scope);
+    for (const error of guard.unawaited)
+      hosted.parts.handlerFailed(hosted.definition.type, name, method, error);
+  });
+}
+
 /** The promises that `BranchGuard.settled` creates, which would otherwise get handlers without end. */
 const own = new WeakSet<Promise<unknown>>();
 
@@ -65,7 +88,7 @@ function ignore(): void {}
 
 function currentGuardIn(all: Pick<typeof guardsByActor, 'get'>): BranchGuard | undefined {
   const scope = scopeStorage.getStore();
-  return scope && ((scope.rollback && all.get(scope.rollback)) ?? all.get(scope.actor));
+  return scope && (all.get(scope) ?? all.get(scope.actor));
 }
 
 function onUnhandledRejection(error: unknown, promise: Promise<unknown>): void {
