@@ -83,7 +83,7 @@ const QUICK = [
 /** These specs replace a module's exports, which works only if Vitest has transformed the library. */
 const NEED_SOURCE = [
   'test/simulation/mutations/',
-  'test/simulation/scenarios/called-orphans.spec.ts',
+  'test/simulation/scenarios/called-workers.spec.ts',
   'test/unit/kernel/workers/tasks/parallel-model.spec.ts',
 ];
 

@@ -99,7 +99,7 @@ class Target {
       idleWaiters: { recheck: ignore },
       suspendIfWithoutSeat: (row: Row) => {
         if (this.hasSeat) return false;
-        this.moves.cancel(row);
+        this.moves.quorumLost(row);
         this.rows.setStatus(row, RowStatus.suspended);
         return true;
       },
