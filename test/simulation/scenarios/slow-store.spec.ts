@@ -150,3 +150,32 @@ it('wakes 300 sleepers of 200 KB one after another behind a link of 6 MB/s', asy
   expect(awake).toBe(names.length);
   expect(events).toEqual([]);
 });
+
+describe('a statement that times out while its node is paused', () => {
+  /** As in Node.js, the overdue timers run before the result is read. */
+  async function pauseDuringSave() {
+    const started = await shop(1);
+    const { swarm, database, names, call } = started;
+    const node = swarm.alive[0]!;
+    const deliver = database.holdResults(node.key);
+    void call(names[0]!, 'add');
+    await swarm.advance(100);
+    swarm.pause(node);
+    await swarm.advance(8_000);
+    swarm.resume(node);
+    await swarm.advance(10);
+    return { ...started, deliver };
+  }
+
+  it('is no outage', async () => {
+    const { swarm, names, events, call, deliver } = await pauseDuringSave();
+    deliver();
+    expect([await swarm.settle(call(names[0]!, 'add')), events]).toEqual([3, []]);
+  });
+
+  it('is an outage once its retry times out too', async () => {
+    const { swarm, events } = await pauseDuringSave();
+    await swarm.advance(6_000);
+    expect(events).toEqual(['store-unavailable']);
+  });
+});

@@ -396,8 +396,10 @@ export class StoreConnection implements StoreStatus {
     const sentAt = runtime.now();
     let isSlow = false;
     let canShrink = false;
+    let wasPaused = false;
     const slow = new DeadlineTask(() => {
       isSlow = true;
+      wasPaused = runtime.now() - sentAt >= STATEMENT_TIMEOUT_MS;
       this.slowStatements++;
       this.parts.statementSlowed();
       // A single request counts too if it may be waiting behind a batch.
@@ -418,6 +420,8 @@ export class StoreConnection implements StoreStatus {
       },
       (error: unknown) => {
         ended(true);
+        // A resumed process runs its overdue timers before it reads the reply.
+        if (wasPaused && error instanceof StoreError && error.isTimeout) return;
         if (canShrink && this.wasTooLarge(operation, sentAt, error)) return;
         if (this.outage === undefined) this.failingSince = sentAt;
         this.becameUnavailable(error instanceof StoreError ? error.reason : messageOf(error));
