@@ -113,10 +113,10 @@ export class GroupChanges {
       if (!joins && isDeleted) return;
       // An outage stops and moves workers, and an error in their timers and listeners would then end the process too.
       const isInTransit = author?.name === name && (wasStarting || author.isEnded);
-      if (!row || !isInTransit) throw error;
-      // Timers share the scope of their hook or handler, which needs the error if it's the one that awaits the change.
-      if (scopeStorage.getStore()?.isRunning) {
-        logUnhandled(author, joins ? 'join()' : 'leave()');
+      if (!row || !isInTransit || scopeStorage.getStore()?.isRunning) {
+        // A timer shares the scope of its hook or handler, which may be the code that awaits the change.
+        if (author && !(error instanceof WorkerNotFoundError))
+          logUnhandled(author, joins ? 'join()' : 'leave()');
         throw error;
       }
       logger.error(

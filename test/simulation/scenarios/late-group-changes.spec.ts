@@ -68,7 +68,7 @@ it.each(['is replaced', "can't reach the store"])(
 /** Starts a stored worker, and a local object "other". Both are in the group "g". */
 async function startAuthor() {
   let proceed: ((change: () => Promise<void>) => void) | undefined;
-  let outcome: Promise<unknown>;
+  let outcome: Promise<unknown> = Promise.resolve();
   const notebook = await startNotebook({
     isStored: true,
     handler: (pattern) => ({
@@ -76,7 +76,11 @@ async function startAuthor() {
       async invoke(): Promise<void> {
         if (pattern === 'add') return;
         const given = new Promise<() => Promise<void>>((resolve) => (proceed = resolve));
-        outcome = outcomeOf(given.then((change) => change()));
+        const changed = given.then((change) => change());
+        // Vitest fails the run if a rejection goes unhandled.
+        if (pattern === "a running handler's timer") await new Promise(() => undefined);
+        if (pattern === 'a careless listener') return;
+        outcome = outcomeOf(changed);
         if (pattern === 'handler') await outcome;
       },
     }),
@@ -86,7 +90,7 @@ async function startAuthor() {
   for (const member of [NAME, 'other']) await swarm.settle(third.kernel.joinGroup('g', member));
   return {
     ...notebook,
-    async waitIn(place: 'handler' | 'listener'): Promise<void> {
+    async waitIn(place: string): Promise<void> {
       void send(place);
       await until(() => proceed !== undefined);
     },
@@ -119,6 +123,22 @@ it.each(['down', 'silent'])("rejects a resumed activation's change if the store 
   if (fault === 'down') swarm.database.unreachable.add(host.key);
   else swarm.database.stall(host.key);
   expect(await remove('other')).toEqual([expect.stringMatching(/TIMEOUT|NODE_UNAVAILABLE/), ['g']]);
+});
+
+it("logs the uncaught rejection in a timer of a replaced activation's running handler", async () => {
+  const { swarm, waitIn, failOver, remove } = await startAuthor();
+  await waitIn("a running handler's timer");
+  await failOver();
+  expect(await remove('other')).toEqual([undefined, ['g']]);
+  expect(swarm.story.join()).toContain(`"${NAME}" threw in "leave()": NodeUnavailableError`);
+});
+
+it("logs the uncaught rejection in a running activation's listener during an outage", async () => {
+  const { swarm, waitIn, remove } = await startAuthor();
+  await waitIn('a careless listener');
+  for (const { key } of swarm.nodes) swarm.database.stall(key);
+  await remove(NAME);
+  expect(swarm.story.join()).toContain(`"${NAME}" threw in "leave()": OperationTimeoutError`);
 });
 
 it('rejects the change of an activation that was unregistered during a pause', async () => {
