@@ -171,6 +171,7 @@ describe('a statement that times out while its node is paused', () => {
     const { swarm, names, events, call, deliver } = await pauseDuringSave();
     deliver();
     expect([await swarm.settle(call(names[0]!, 'add')), events]).toEqual([3, []]);
+    expect(swarm.story.join()).not.toContain('Calls to this worker wait');
   });
 
   it('is an outage once its retry times out too', async () => {

@@ -394,12 +394,10 @@ export class StoreConnection implements StoreStatus {
   ): Promise<R> {
     const { runtime, observer } = this.parts;
     const sentAt = runtime.now();
-    let isSlow = false;
+    let slowAt: number | undefined;
     let canShrink = false;
-    let wasPaused = false;
     const slow = new DeadlineTask(() => {
-      isSlow = true;
-      wasPaused = runtime.now() - sentAt >= STATEMENT_TIMEOUT_MS;
+      slowAt = runtime.now();
       this.slowStatements++;
       this.parts.statementSlowed();
       // A single request counts too if it may be waiting behind a batch.
@@ -410,7 +408,7 @@ export class StoreConnection implements StoreStatus {
     this.deadlines.set(slow, sentAt + SLOW_MS, sentAt);
     const ended = (isFailed: boolean): void => {
       this.deadlines.clear(slow);
-      if (isSlow) this.slowStatements--;
+      if (slowAt !== undefined) this.slowStatements--;
       observer?.statementEnded(operation, runtime.now() - sentAt, isFailed);
     };
     statement.then(
@@ -420,7 +418,8 @@ export class StoreConnection implements StoreStatus {
       },
       (error: unknown) => {
         ended(true);
-        // A resumed process runs its overdue timers before it reads the reply.
+        // A resumed process runs its overdue timers before it reads the reply, and the client's may come first.
+        const wasPaused = (slowAt ?? runtime.now()) - sentAt >= STATEMENT_TIMEOUT_MS;
         if (wasPaused && error instanceof StoreError && error.isTimeout) return;
         if (canShrink && this.wasTooLarge(operation, sentAt, error)) return;
         if (this.outage === undefined) this.failingSince = sentAt;
