@@ -22,7 +22,7 @@ import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
 import type { ActivationInternals } from '../workers/activation-internals.interface.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
-import { logUnhandled } from '../workers/tasks/branch-guard.js';
+import { catchUnhandled } from '../workers/tasks/branch-guard.js';
 import { type AuthorParts, checkClaim, isNameReused, isReplaced } from '../registration/change-author.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */
@@ -113,15 +113,19 @@ export class GroupChanges {
       if (!joins && isDeleted) return;
       // An outage stops and moves workers, and an error in their timers and listeners would then end the process too.
       const isInTransit = author?.name === name && (wasStarting || author.isEnded);
-      if (!row || !isInTransit || scopeStorage.getStore()?.isRunning) {
-        // A timer shares the scope of its hook or handler, which may be the code that awaits the change.
-        if (author && !(error instanceof WorkerNotFoundError))
-          logUnhandled(author, joins ? 'join()' : 'leave()');
-        throw error;
-      }
+      const isRefused = author && error instanceof NodeUnavailableError;
+      if (!isRefused && !(row && isInTransit)) throw error;
       logger.error(
         `"${name}" may not have ${joins ? 'joined' : 'left'} the group "${group}": ${messageOf(error)}`,
       );
+      if (!isRefused && !scopeStorage.getStore()?.isRunning) return;
+      // The running method needs the error if it awaits the change, but its timers have the same scope.
+      const { parts, definition } = author.hosted;
+      catchUnhandled(
+        parts,
+        (other) => other !== error && parts.handlerFailed(definition.type, author.name, 'a callback', other),
+      );
+      throw error;
     } finally {
       if (--this.size === 0) idleWaiters.recheck();
     }

@@ -79,7 +79,6 @@ async function startAuthor() {
         const changed = given.then((change) => change());
         // Vitest fails the run if a rejection goes unhandled.
         if (pattern === "a running handler's timer") await new Promise(() => undefined);
-        if (pattern === 'a careless listener') return;
         outcome = outcomeOf(changed);
         if (pattern === 'handler') await outcome;
       },
@@ -130,15 +129,7 @@ it("logs the uncaught rejection in a timer of a replaced activation's running ha
   await waitIn("a running handler's timer");
   await failOver();
   expect(await remove('other')).toEqual([undefined, ['g']]);
-  expect(swarm.story.join()).toContain(`"${NAME}" threw in "leave()": NodeUnavailableError`);
-});
-
-it("logs the uncaught rejection in a running activation's listener during an outage", async () => {
-  const { swarm, waitIn, remove } = await startAuthor();
-  await waitIn('a careless listener');
-  for (const { key } of swarm.nodes) swarm.database.stall(key);
-  await remove(NAME);
-  expect(swarm.story.join()).toContain(`"${NAME}" threw in "leave()": OperationTimeoutError`);
+  expect(swarm.story.join()).toContain('"other" may not have left the group "g"');
 });
 
 it('rejects the change of an activation that was unregistered during a pause', async () => {
@@ -519,10 +510,20 @@ it.each([0, 100])(
       return sleep(50_000);
     });
     expect(swarm.story.join()).toContain(
-      `"${NAME}" threw in "leave()": OperationTimeoutError: saving the groups of "${NAME}" timed out after 10000 ms`,
+      `"${NAME}" may not have left the group "g": saving the groups of "${NAME}" timed out after 10000 ms`,
     );
   },
 );
+
+it('covers repeated changes whose cleanup outlasts the first one, and logs unrelated errors', async () => {
+  const swarm = await restartIntoOutage((worker, sleep) => {
+    for (let second = 0; second < 15; second++)
+      void sleep(second * 1_000).then(() => worker.leave('g').finally(() => sleep(1_200)));
+    void sleep(12_000).then(() => Promise.reject(new TypeError('unrelated')));
+    return sleep(50_000);
+  });
+  expect(swarm.story.join()).toContain(`"${NAME}" threw in "a callback": TypeError: unrelated`);
+});
 
 it('rejects the change that a start awaits in an outage', async () => {
   let outcome: unknown;

@@ -292,7 +292,7 @@ export class StoreConnection implements StoreStatus {
     }
   }
 
-  /** Resolves to true if the store accepts a write now. A failure counts as an outage. */
+  /** Resolves to true if the store accepts a write now. A failure counts as an outage, unless this node was paused. */
   acceptsWrites(): Promise<boolean> {
     return this.claims.add(PROBE).then(
       () => true,

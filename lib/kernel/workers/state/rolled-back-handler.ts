@@ -10,7 +10,7 @@ import { watchResumption } from '../../../common/runtime/watch-resumption.js';
 import { holdsPromise } from '../fields/discarded-objects.js';
 import { CallScope, type Rollback, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { logUnhandled } from '../tasks/branch-guard.js';
+import { catchUnhandled } from '../tasks/branch-guard.js';
 
 export class RolledBackHandler implements Rollback {
   readonly copies = new Map<object, unknown>();
@@ -89,11 +89,10 @@ export class RolledBackHandler implements Rollback {
   }
 
   refuseSave(): Error {
+    const { name, hosted } = this.owner;
+    const { parts, definition } = hosted;
     this.discard('save()');
-    logUnhandled(this.owner, 'save()');
-    return new NodeUnavailableError(
-      this.owner.hosted.parts.services.node,
-      `the state was not saved: ${this.reason}`,
-    );
+    catchUnhandled(parts, (error) => parts.handlerFailed(definition.type, name, 'save()', error));
+    return new NodeUnavailableError(parts.services.node, `the state was not saved: ${this.reason}`);
   }
 }

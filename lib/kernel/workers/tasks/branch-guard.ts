@@ -1,5 +1,5 @@
 // Keeps a task's branch from ending the process if it rejects before anything awaits it. Every replay would reject in the
-// same way, on one node after another. `logUnhandled` uses it for other code that the swarm has to reject.
+// same way, on one node after another. `catchUnhandled` uses it for other code that the swarm has to reject.
 //
 // A branch's promise belongs to an async function of the application, so only a promise hook can reach it. The hook is
 // enabled just while a task's function is running, and adds a handler to the promises that this function settles. It
@@ -7,7 +7,7 @@
 import { promiseHooks } from 'node:v8';
 import { NativePromise } from '../../../common/runtime/thenables.js';
 import { scopeStorage } from '../handlers/call-scope.js';
-import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import type { ActivationParts } from '../handlers/hosted-type.js';
 import type { TaskActor } from './task-scope.js';
 
 /** The number of a run's errors that are remembered for `unawaited`. */
@@ -62,22 +62,22 @@ export class BranchGuard {
   }
 }
 
-/** Call it before rejecting code that may be a timer or a listener. If nothing handles the error, it's logged. */
-export function logUnhandled(
-  { name, hosted }: Pick<OwningActivation, 'name' | 'hosted'>,
-  method: string,
+/** Call it before rejecting code that may be a timer or a listener. For a while, its unhandled errors go to `report`. */
+export function catchUnhandled(
+  { runtime, saveTimeoutMs }: ActivationParts,
+  report: (error: unknown) => void,
 ): void {
   const scope = scopeStorage.getStore();
-  if (!scope || guards.has(scope)) return;
+  if (!scope) return;
   const guard = new BranchGuard({ isOwnCode: true, isStepCode: false }, scope);
   guard.open();
   // The error may pass through `finally` blocks that await.
-  hosted.parts.runtime.after(hosted.parts.saveTimeoutMs, () => {
+  runtime.after(saveTimeoutMs, () => {
+    for (const error of guard.unawaited) report(error);
+    if (guards.get(scope) !== guard) return;
     guard.close();
     // On Bun, it would swallow the scope's later errors.
     guardsByActor.delete(scope);
-    for (const error of guard.unawaited)
-      hosted.parts.handlerFailed(hosted.definition.type, name, method, error);
   });
 }
 
