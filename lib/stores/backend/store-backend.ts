@@ -266,6 +266,7 @@ export abstract class StoreBackend extends StateStore {
   /** True if `scan` returns rows in name order, and accepts any name as its cursor. */
   readonly scansInOrder: boolean = true;
 
+  /** If the database can check it, inserts no row after `insertDeadline`, unless the name was locked by then. */
   abstract claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]>;
   /** @param timeoutMs how long the node waits for this statement, for clients that have a timeout of their own */
   abstract save(cluster: string, requests: readonly RowSave[], timeoutMs?: number): Promise<RowResult[]>;

@@ -15,6 +15,7 @@ import {
   WriteError,
 } from './mongo-errors.js';
 import { bsonSize } from './mongo-values.js';
+import { DatabaseClock } from '../backend/insert-deadline.js';
 import { RejectedRowError } from '../backend/rejected-row.error.js';
 import { STATEMENT_TIMEOUT_MS } from '../backend/store-backend.js';
 
@@ -101,6 +102,8 @@ const ABORT_INTERVAL_MS = 500;
 const TRANSACTION_MARK = { t: 1, i: 0x5357_524d };
 
 export class MongoCommands {
+  /** Updated by `detectServer`. */
+  readonly clock = new DatabaseClock();
   /** `undefined` on a standalone server, which has neither transactions nor cluster times. */
   private mark: unknown;
   /** True if no other server can become the primary. */
@@ -124,7 +127,7 @@ export class MongoCommands {
   }
 
   async detectServer(): Promise<void> {
-    const { operationTime, hosts } = await this.command({ hello: 1 }).catch(async (error: unknown) => {
+    const hello = await this.command({ hello: 1 }).catch(async (error: unknown) => {
       if (!isStuck(error)) throw error;
       // A client that is being closed fails like that only once.
       await this.command({ hello: 1 }).catch((again: unknown) =>
@@ -132,6 +135,8 @@ export class MongoCommands {
       );
       return this.command({ hello: 1 });
     });
+    const { operationTime, hosts, localTime } = hello;
+    this.clock.observe(localTime);
     // The library doesn't import the driver, so it takes the Timestamp class from a reply.
     const Timestamp = operationTime?.constructor as (new (time: object) => unknown) | undefined;
     this.mark = Timestamp && new Timestamp(TRANSACTION_MARK);

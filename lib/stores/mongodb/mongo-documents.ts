@@ -92,6 +92,13 @@ export function newDocument(cluster: string, { name, fence, node, insert }: RowC
   };
 }
 
+/** Inserts a document unless it exists. Fails with `IMMUTABLE_FIELD` once the server's clock has reached the deadline. */
+export function insertBefore(deadline: number, document: Document): Document {
+  const $cond = [{ $lt: ['$$NOW', new Date(deadline)] }, { $literal: document }, { _id: null }];
+  const u = [{ $replaceWith: { $cond: ['$format', '$$ROOT', { $cond }] } }];
+  return { q: { _id: document['_id'] }, u, upsert: true };
+}
+
 export function claimUpdate(cluster: string, { name, fence, node, registration, ifNode }: RowClaim): Update {
   const takeover = {
     fence: { $lt: fence },

@@ -12,6 +12,7 @@ import {
   entryOf,
   failingIfUnmatched,
   idOf,
+  insertBefore,
   markUpdate,
   nameOf,
   newDocument,
@@ -30,6 +31,7 @@ import {
   WriteError,
 } from './mongo-errors.js';
 import { duePageOf } from '../backend/due-page.js';
+import { insertDeadline } from '../backend/insert-deadline.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
 import { RejectedRowError } from '../backend/rejected-row.error.js';
 import { isLarge } from '../request-batches.js';
@@ -110,13 +112,14 @@ class MongoBackend extends StoreBackend {
   }
 
   claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
+    const deadline = insertDeadline();
     const missing = new Set<RowClaim>();
     const send = async (pending: readonly RowClaim[]): Promise<readonly RowClaim[]> => {
       const updates = pending.filter((one) => !missing.has(one)).map((one) => claimUpdate(cluster, one));
       const documents = [...missing].map((one) => newDocument(cluster, one));
       missing.clear();
       if (updates.length > 0) await this.writeClaims({ update: this.workers, updates });
-      if (documents.length > 0) await this.writeClaims({ insert: this.workers, documents });
+      if (documents.length > 0) await this.insert(documents, this.commands.clock.timeOf(deadline));
       // A granted claim needs the row's state, so all rows are read.
       return pending;
     };
@@ -324,13 +327,22 @@ class MongoBackend extends StoreBackend {
     return pages;
   }
 
+  /** Only an upsert can check the server's clock, but it would make a batch up to twice as slow. */
+  private insert(documents: readonly Document[], deadline: number): Promise<void> {
+    if (documents.length > 1) return this.writeClaims({ insert: this.workers, documents });
+    return this.writeClaims({ update: this.workers, updates: [insertBefore(deadline, documents[0]!)] });
+  }
+
   private async writeClaims(command: Document): Promise<void> {
     const { commands } = this;
     try {
       if (commands.expectsLocks) await commands.transaction((write) => write(command).then(() => true));
       else await commands.write(command, { isExpected: isInsertRace, isFollowedByRead: true });
     } catch (error) {
-      if (!(error instanceof WriteError && isInsertRace(error.failure))) throw error;
+      if (!(error instanceof WriteError)) throw error;
+      // The insert was too late by the server's clock, which may have jumped.
+      if (error.code === ERROR_CODES.IMMUTABLE_FIELD) await commands.detectServer();
+      else if (!isInsertRace(error.failure)) throw error;
     }
   }
 

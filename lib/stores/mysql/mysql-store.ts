@@ -31,6 +31,7 @@ import {
 import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
 import { serverWarnings } from './mysql-settings.js';
 import { prepareTable } from './mysql-tables.js';
+import { assertBefore, insertDeadline } from '../backend/insert-deadline.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
 import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
@@ -164,11 +165,14 @@ class MysqlBackend extends StoreBackend {
   }
 
   claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
+    const deadline = insertDeadline();
     return this.run(async (session) => {
       const results = await this.apply(session, cluster, requests, decideClaim, 'state');
       const rows = this.readyTables.has('entries') ? rowsWithEntries(requests, results) : [];
       // The rows are still locked, so their entries can't change.
       const pages = rows.length > 0 && (await this.firstPages(session, cluster, rows));
+      // The commit itself may be late, because no other node can insert or delete these names until then.
+      if (requests.some(({ insert }) => insert)) assertBefore(deadline);
       await session.commit().catch(blameTable);
       return pages ? withFirstPages(results, pages) : results;
     });

@@ -33,8 +33,9 @@ export const ROW_ERROR = 'BADROW';
 
 /**
  * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request the
- * arguments that `argumentsOf` returns. The operation `entries` has one request, followed by a cursor and a count. Fencing tokens and revisions are compared as numbers but stored as
- * the strings that were sent, because Lua rounds large numbers when it formats them.
+ * arguments that `argumentsOf` returns. The operation `entries` has one request, followed by a cursor and a count. A `claim`
+ * that may insert ends with a deadline. Its reply ends with Redis's time, and has nothing else if the deadline has passed. Fencing tokens and revisions are
+ * compared as numbers but stored as the strings that were sent, because Lua rounds large numbers when it formats them.
  *
  * Redis checks `maxmemory` only on a script's first write, and not at all if that is a deletion. So inserts and saves start with HSET,
  * and fail if Redis is full. Claims of existing rows, sleep marks, and deletion marks start with an HDEL that deletes nothing, because `unregister` and expiry
@@ -123,6 +124,11 @@ for index = 2, #KEYS do
   at = at + 12 + count
 end
 
+-- The deadline is ignored if an ACL forbids TIME. Before Redis 5, a script can write after TIME only with replicate_commands.
+local time = operation == 'claim' and ARGV[at] and (not redis.replicate_commands or redis.replicate_commands()) and redis.pcall('TIME')
+local now = time and time[1] and time[1] * 1000 + math.floor(time[2] / 1000)
+if now and now >= tonumber(ARGV[at]) then return {now} end
+
 -- A batch has either only deletion marks or none, because they have a cluster key of their own.
 local fields = requests[1].values
 for index = 1, #fields, 2 do
@@ -210,6 +216,7 @@ for index, request in ipairs(requests) do
     results[index] = result
   end
 end
+results[#results + 1] = now or nil
 return results`);
 
 /**

@@ -13,6 +13,7 @@ import {
   rowsScript,
 } from './redis-script.js';
 import { scanArgumentsOf, scanPageOf, scanScript } from './redis-scan.js';
+import { DatabaseClock, insertDeadline } from '../backend/insert-deadline.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
@@ -105,6 +106,7 @@ class RedisBackend extends StoreBackend {
   override readonly scansInOrder = false;
   /** The alternate keyspace for each cluster name. */
   private readonly alternates = new Map<string, AlternateKeyspace>();
+  private readonly clock = new DatabaseClock();
 
   constructor(
     private readonly scripts: ScriptRunner,
@@ -122,7 +124,13 @@ class RedisBackend extends StoreBackend {
         withProperties(insert, { name, fence, node, savedAt, revision: 0, format: RowFormat.plain });
       return withProperties(request, { fields });
     });
-    return this.run('claim', cluster, claims);
+    if (!requests.some(({ insert }) => insert)) return this.run('claim', cluster, claims);
+    const deadline = insertDeadline();
+    for (;;) {
+      const results = await this.runRowsScript('claim', cluster, claims, [`${this.clock.timeOf(deadline)}`]);
+      if (!Array.isArray(results.at(-1))) this.clock.observe(results.pop());
+      if (results.length > 0) return claims.map(({ name }, at) => resultOf(results[at] as unknown[], name));
+    }
   }
 
   async save(cluster: string, requests: readonly RowSave[]): Promise<RowResult[]> {

@@ -1,4 +1,5 @@
 // The statement that inserts a worker's row reaches the database after its node has given up on it (guarantee P15).
+// The simulated database has no insert deadline, like Redis without permission for TIME.
 import { describe, expect, it } from 'vitest';
 import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
 

@@ -2,7 +2,8 @@
 // run. If its name has been unregistered by then, it would bring back the name and its start arguments.
 //
 // A deletion mark can't prevent that, because the name's later worker usually has another registration. The client may also have
-// closed the connection that would get the reply, so the node polls for the row.
+// closed the connection that would get the reply, so the node polls for the row. `insertDeadline` stops most such statements, but not
+// one that failed before its deadline, or whose database can't check it.
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { RegistryIndex } from '../../registry/registry-index.js';
