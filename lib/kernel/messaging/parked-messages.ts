@@ -5,6 +5,7 @@ import { MailboxFullError, type SwarmError } from '../../common/errors/index.js'
 import { Deadlines } from '../../common/runtime/deadlines.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 import { runSliced } from '../../common/runtime/slices.js';
+import type { NodeId } from '../../protocol/node-info.js';
 import type { Message, MessageKeeper } from '../workers/mailbox/message.js';
 import { WaitingBytes } from '../workers/mailbox/waiting-bytes.js';
 import { earlyReplyMs, timeoutError } from './call-timeout.js';
@@ -40,6 +41,8 @@ export class ParkedMessages implements MessageKeeper {
   private readonly unsorted = new Set<string>();
   /** Timers that retry a name's messages even if its row doesn't change. */
   private readonly retryTimers = new Map<string, Timer>();
+  /** The pairs of a `Message.heldFrom` and a name that may be parked, which spares `takeFrom` a search for each message. */
+  private readonly origins = new Set<string>();
   private isRetryingAll = false;
   /** True if `retryAll` was called during a pass over all messages, so another pass is needed. */
   private mustRetryAllAgain = false;
@@ -119,6 +122,11 @@ export class ParkedMessages implements MessageKeeper {
     const taken = [...this.of(name)].filter(isTaken);
     for (const message of taken) message.release();
     return taken;
+  }
+
+  /** Like `take`, for the messages with this `heldFrom`. */
+  takeFrom(name: string, peer: NodeId): Message[] {
+    return this.origins.delete(`${peer} ${name}`) ? this.take(name, ({ heldFrom }) => heldFrom === peer) : [];
   }
 
   /** Retries a worker's messages on the next tick. Called when the worker's row has changed. */
@@ -273,12 +281,13 @@ export class ParkedMessages implements MessageKeeper {
     const earlyMs = this.explainer ? earlyReplyMs(message.deadline - now) : 0;
     this.deadlines.set(message, message.deadline - earlyMs, now);
     this.count++;
+    if (message.heldFrom) this.origins.add(`${message.heldFrom} ${message.name}`);
     if (message.isRerouted) this.reroutedCount++;
     else this.bytes.add(message);
   }
 
   private uncount(message: Message): void {
-    this.count--;
+    if (--this.count === 0 && this.origins.size > 0) this.origins.clear();
     if (message.isRerouted) this.reroutedCount--;
     else this.bytes.remove(message);
   }

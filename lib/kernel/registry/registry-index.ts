@@ -105,10 +105,11 @@ export class RegistryIndex {
   add(row: Row): void {
     if (row.isPrepared) row.lacksPredecessor = !this.hasPredecessor(row.name);
     else if (row.status <= RowStatus.starting) row.lacksPredecessor = !this.visible.has(row.name);
-    // A local object's row can arrive before the removal of the one that it has replaced.
-    const before = row.isPinned ? this.get(row.name) : undefined;
+    const before = this.get(row.name);
     this.insert(row);
-    if (before?.isRunning) this.reportMove(before);
+    // A new row can arrive before the removal of a replaced local object, or before an earlier move's target is running.
+    if (row.isPinned ? before?.isRunning : before?.isPrepared && row.isRunningOrPrepared)
+      this.reportMove(before);
   }
 
   remove(row: Row): void {

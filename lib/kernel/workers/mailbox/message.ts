@@ -172,6 +172,8 @@ export class Message implements MessageContent, Deadline {
   declare workerType: string | undefined;
   /** True if the message is a copy that this node sends again. */
   declare isResent: boolean | undefined;
+  /** The peer that the message arrived from, if it then had to wait for a moved worker's earlier messages. */
+  declare heldFrom: NodeId | undefined;
   /** Set on a group message whose member wasn't running. */
   declare awaitsMember: true | undefined;
   /** Set on a cast or a publish that a worker has sent to itself while starting. */

@@ -437,6 +437,53 @@ describe('a reply on a full link', () => {
 });
 
 describe('a worker that moves repeatedly', () => {
+  it("keeps a peer's messages in order if that peer becomes its former host while they're held", () => {
+    const { runtime, nodes } = swarm(3);
+    const [first, second, last] = nodes as [MessagingNode, MessagingNode, MessagingNode];
+    first.hosts('lamp', nodes);
+    last.router.cast('lamp', { pattern: 'note', data: 'own' });
+    runtime.pass(1);
+    // The marker of the last host takes 50 ms to reach the first, and its second one as long to reach the second.
+    first.inboundMs = second.inboundMs = 50;
+    last.host.workers.add('lamp');
+    last.moved(last.row('lamp'), second.id);
+    last.moved(last.row('lamp'), last.id);
+    second.moved(second.row('lamp'), last.id);
+    second.router.cast('lamp', { pattern: 'note', data: 1 });
+    runtime.pass(70);
+    second.router.cast('lamp', { pattern: 'note', data: 2 });
+    runtime.pass(200);
+    expect(last.host.seen).toEqual([1, 2]);
+  });
+
+  it("keeps the order if the second target's row arrives before the first one is running", () => {
+    const { runtime, nodes } = swarm(3);
+    const [caller, first, second] = nodes as [MessagingNode, MessagingNode, MessagingNode];
+    second.hosts('lamp', [first, second]);
+    caller.knows('lamp', first.id, { status: RowStatus.prepared, fence: 1 });
+    first.inboundMs = 50;
+    caller.router.cast('lamp', { pattern: 'note', data: 1 });
+    caller.knows('lamp', second.id, { status: RowStatus.prepared, fence: 2 });
+    caller.router.cast('lamp', { pattern: 'note', data: 2 });
+    runtime.pass(200);
+    expect(second.host.seen).toEqual([1, 2]);
+  });
+
+  it('reports a group call that has waited on its sender, if later messages stop waiting for it', async () => {
+    const { runtime, nodes } = swarm(3);
+    const [caller, former, now] = nodes as [MessagingNode, MessagingNode, MessagingNode];
+    const row = caller.knows('lamp', former.id, { status: RowStatus.starting, groups: ['hall'] });
+    const call = caller.groups.multiCall('hall', { pattern: 'dim', data: 1, chain: [], timeoutMs: 5_000 });
+    former.inboundMs = 10_000;
+    caller.run(row);
+    runtime.pass(1);
+    caller.moved(row, now.id);
+    runtime.pass(CALL_TIMEOUT_MS + 1);
+    expect(caller.dropped).toEqual([expect.stringMatching(/^lamp dim: it may reach "lamp" out of order/)]);
+    runtime.pass(10_000);
+    await call;
+  });
+
   /** Rows replicate in order but with a delay, so most nodes have outdated rows most of the time. */
   it.each(Array.from({ length: 20 }, (_, index) => index + 1))(
     'receives every message exactly once and replies to every call (seed %i)',
