@@ -114,6 +114,19 @@ for (const kind of ['postgres', 'redis', 'mongodb'] as const)
       expect(observe.mock.invocationCallOrder[0]).toBeLessThan(timeOf.mock.invocationCallOrder[1]!);
     });
 
+    it.runIf(kind === 'postgres')('repeats a batch that was refused too early as one batch', async () => {
+      const node = open();
+      await insert(node, 'batch-1');
+      const timeOf = vi.spyOn(DatabaseClock.prototype, 'timeOf').mockReturnValueOnce(Date.now() - HOUR_MS);
+      const names = ['batch-0', 'batch-1', 'batch-2', 'batch-3'];
+      const results = await node.claim(
+        names.map((name) => firstClaim(name)),
+        TIMEOUT_MS,
+      );
+      expect(results).toMatchObject(names.map((name) => ({ isDone: true, worker: { name } })));
+      expect(timeOf).toHaveBeenCalledTimes(2);
+    });
+
     it.runIf(kind === 'redis')('succeeds without permission for TIME', async () => {
       const admin = new Redis(server.port, server.host);
       onTestFinished(() => admin.disconnect());
