@@ -1,5 +1,6 @@
 // Keeps a statement that has timed out from inserting a row later (guarantee P15). It can wait in a client's queue or on the network for
 // any time, and would bring back a name that has been deleted in the meantime.
+import { performance } from 'node:perf_hooks';
 import { STATEMENT_TIMEOUT_MS } from './store-backend.js';
 import { StatementTimeoutError } from './store.error.js';
 

@@ -127,6 +127,18 @@ for (const kind of ['postgres', 'redis', 'mongodb'] as const)
       expect(timeOf).toHaveBeenCalledTimes(2);
     });
 
+    it('ignores fake timers', async () => {
+      vi.useFakeTimers({ toFake: ['performance'] });
+      onTestFinished(() => void vi.useRealTimers());
+      const node = open();
+      const timeOf = vi.spyOn(DatabaseClock.prototype, 'timeOf').mockImplementationOnce(() => {
+        vi.advanceTimersByTime(HOUR_MS);
+        return 0;
+      });
+      expect(await insert(node, 'faked')).toMatchObject({ isDone: true });
+      expect(timeOf).toHaveBeenCalledTimes(2);
+    });
+
     it.runIf(kind === 'redis')('succeeds without permission for TIME', async () => {
       const admin = new Redis(server.port, server.host);
       onTestFinished(() => admin.disconnect());
