@@ -236,6 +236,9 @@ export const RowFormat = {
 /** A node never claims or changes a row with a newer format than this, because it could misread it. */
 export const MAX_ROW_FORMAT = RowFormat.entries;
 
+/** Cluster names with this prefix are reserved. */
+export const ROSTER_CLUSTER_PREFIX = '@roster:';
+
 /** The type of the rows that record deletions. Their number is bounded, and a database that is full should still accept them. */
 export const DELETION_MARK_TYPE = '@deleted';
 

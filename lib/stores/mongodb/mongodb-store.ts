@@ -36,12 +36,14 @@ import { scanInOrder } from '../backend/ordered-scan.js';
 import { RejectedRowError } from '../backend/rejected-row.error.js';
 import { isLarge } from '../request-batches.js';
 import type { StateStore } from '../backend/state-store.js';
+import { StatementTimeoutError } from '../backend/store.error.js';
 import {
   CLAIMED_ENTRIES,
   orderedPageOf,
   rowsWithEntries,
   withFirstPages,
   type StoreEntry,
+  ROSTER_CLUSTER_PREFIX,
   RowFormat,
   StoreBackend,
   type DueRequest,
@@ -119,7 +121,7 @@ class MongoBackend extends StoreBackend {
       const documents = [...missing].map((one) => newDocument(cluster, one));
       missing.clear();
       if (updates.length > 0) await this.writeClaims({ update: this.workers, updates });
-      if (documents.length > 0) await this.insert(documents, this.commands.clock.timeOf(deadline));
+      if (documents.length > 0) await this.insert(cluster, documents, deadline);
       // A granted claim needs the row's state, so all rows are read.
       return pending;
     };
@@ -328,9 +330,12 @@ class MongoBackend extends StoreBackend {
   }
 
   /** Only an upsert can check the server's clock, but it would make a batch up to twice as slow. */
-  private insert(documents: readonly Document[], deadline: number): Promise<void> {
-    if (documents.length > 1) return this.writeClaims({ insert: this.workers, documents });
-    return this.writeClaims({ update: this.workers, updates: [insertBefore(deadline, documents[0]!)] });
+  private insert(cluster: string, documents: readonly Document[], deadline: number): Promise<void> {
+    // The roster and deletion marks restore no name. On a slow server, their retry is only fast enough if it finds the late row.
+    const time = cluster.startsWith(ROSTER_CLUSTER_PREFIX) ? undefined : this.commands.clock.timeOf(deadline);
+    if (time === undefined || documents.length > 1)
+      return this.writeClaims({ insert: this.workers, documents });
+    return this.writeClaims({ update: this.workers, updates: [insertBefore(time, documents[0]!)] });
   }
 
   private async writeClaims(command: Document): Promise<void> {
@@ -423,7 +428,8 @@ class MongoBackend extends StoreBackend {
       }
       return await work();
     } catch (error) {
-      if (!isRowError(error) && !isConflict(error)) this.isReady = false;
+      if (!isRowError(error) && !isConflict(error) && !(error instanceof StatementTimeoutError))
+        this.isReady = false;
       throw error;
     }
   }

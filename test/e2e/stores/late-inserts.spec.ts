@@ -5,7 +5,9 @@ import { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DatabaseClock } from '../../../lib/stores/backend/insert-deadline.js';
-import { STATEMENT_TIMEOUT_MS, type StateStore } from '../../../lib/stores/index.js';
+import { StatementTimeoutError } from '../../../lib/stores/backend/store.error.js';
+import { ROSTER_CLUSTER_PREFIX, STATEMENT_TIMEOUT_MS, type StateStore } from '../../../lib/stores/index.js';
+import { MongoCommands } from '../../../lib/stores/mongodb/mongo-commands.js';
 import { mongoStore, mysqlStore, postgresStore, redisStore } from '../../support/all-stores.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { newClient } from './support/mongo-clients.js';
@@ -137,6 +139,21 @@ for (const kind of ['postgres', 'redis', 'mongodb'] as const)
       });
       expect(await insert(node, 'faked')).toMatchObject({ isDone: true });
       expect(timeOf).toHaveBeenCalledTimes(2);
+    });
+
+    it.runIf(kind === 'mongodb')("doesn't check the server again after it has expired", async () => {
+      const node = open();
+      vi.spyOn(DatabaseClock.prototype, 'timeOf').mockThrowOnce(new StatementTimeoutError('expired'));
+      await expect(insert(node, 'expired')).rejects.toThrow('could not claim');
+      const detectServer = vi.spyOn(MongoCommands.prototype, 'detectServer');
+      expect(await insert(node, 'expired')).toMatchObject({ isDone: true });
+      expect(detectServer).not.toHaveBeenCalled();
+    });
+
+    it.runIf(kind === 'mongodb')("doesn't expire for the roster and deletion marks", async () => {
+      vi.spyOn(DatabaseClock.prototype, 'timeOf').mockReturnValue(0);
+      const node = nodeStore(STORES.mongodb(server), `${ROSTER_CLUSTER_PREFIX}shop`);
+      expect(await insert(node, 'roster')).toMatchObject({ isDone: true });
     });
 
     it.runIf(kind === 'redis')('succeeds without permission for TIME', async () => {

@@ -14,9 +14,6 @@ const NAME = 'roster';
 const REGISTRATION = { registration: NAME, type: '@roster', args: null, groups: [] };
 const ENCODING = { root: NAME, instances: 'flatten', maxBytes: Infinity } as const;
 
-/** Cluster names with this prefix are reserved. */
-export const ROSTER_CLUSTER_PREFIX = '@roster:';
-
 /** A hosting node with a store. */
 export interface ListedNode extends Address {
   readonly id: NodeId;
