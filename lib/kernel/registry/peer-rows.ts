@@ -372,6 +372,9 @@ export class PeerRows {
     }
     if (entry[2] === UntrackReason.moved || entry[2] === UntrackReason.yielded)
       return this.showUntilSuccessor(row, entry[2]);
+    // The move was aborted, and its source's row has yet to arrive.
+    if (row.isPrepared && !index.hasSeveralRows(row.name))
+      return this.showUntilSuccessor(row, UntrackReason.yielded);
     return index.remove(row);
   }
 

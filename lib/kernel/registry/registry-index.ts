@@ -108,8 +108,8 @@ export class RegistryIndex {
     const before = this.get(row.name);
     this.insert(row);
     // A new row can arrive before the removal of a replaced local object, or before an earlier move's target is running.
-    if (row.isPinned ? before?.isRunning : before?.isPrepared && row.isRunningOrPrepared)
-      this.reportMove(before);
+    const isNextHost = before?.isPrepared && row.isRunningOrPrepared && row.fence > before.fence;
+    if (row.isPinned ? before?.isRunning : isNextHost) this.reportMove(before);
   }
 
   remove(row: Row): void {

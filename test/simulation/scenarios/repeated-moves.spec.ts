@@ -91,3 +91,59 @@ async function violationsOf(seed: number): Promise<string[]> {
 it.each(seeds(20))('delivers each group message once and in order, or reports it (seed %i)', async (seed) => {
   expect(await violationsOf(seed)).toEqual([]);
 });
+
+it("reaches a member whose second move aborts before its host's row has arrived", async () => {
+  const [SENDER, HOST, TARGET] = [7001, 7002, 7003];
+  const handled: string[] = [];
+  let link: 'fast' | 'stalling' | 'stalled' = 'fast';
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    loses(_random, from, to, frame) {
+      const isHostRow = from.port === HOST && to.port === SENDER && JSON.stringify(frame).includes('"lamp"');
+      if (link === 'fast' && isHostRow) link = 'stalling';
+      return false;
+    },
+    latencyMs() {
+      if (link !== 'stalling') return 1;
+      link = 'stalled';
+      return 900;
+    },
+    definitions: ({ key, runtime }) => {
+      const lamp = workerType('Lamp', {
+        fields: [{ key: 'level', name: 'level' }],
+        create: () => ({ level: 0 }),
+        // The newest node owns it, except for the sender.
+        strategy: {
+          place: (nodes) => ({
+            nodeFor: () =>
+              nodes
+                .map(({ id }) => id)
+                .filter((id) => !id.endsWith(`${SENDER}`))
+                .sort()
+                .at(-1),
+          }),
+        },
+        async start() {
+          await new Promise<void>((done) => runtime.after(20, done));
+          if (key.endsWith(`${TARGET}`)) throw new Error('on request');
+        },
+        handler: (pattern) => ({ accepts: 'message', invoke: () => void handled.push(pattern) }),
+      });
+      return new Map([['Lamp', lamp]]);
+    },
+  });
+  await swarm.form(2);
+  const { kernel } = swarm.nodes[1]!;
+  await swarm.settle(kernel.register('lamp', 'Lamp', undefined, {}));
+  await swarm.settle(kernel.joinGroup('all', 'lamp'));
+  swarm.boot(HOST);
+  expect(await swarm.scheduler.runUntil(() => link === 'stalled', 5_000)).toBe(true);
+  swarm.boot(TARGET);
+  const patterns = Array.from({ length: 40 }, (_, index) => `p${index}`);
+  for (const pattern of patterns) {
+    kernel.publish('all', pattern, undefined);
+    await swarm.advance(50);
+  }
+  await swarm.advance(20_000);
+  expect(handled).toEqual(patterns);
+});

@@ -73,6 +73,8 @@ describe('a member that has taken messages, and then fails to start', () => {
     const [known, own] = [sender, loser].map((node) =>
       node.knows('w', loser.id, { ...NEW, status: RowStatus.prepared }),
     ) as [Row, Row];
+    // The move's source has already released the worker.
+    known.lacksPredecessor = false;
     cast(1);
     sender.index.reindex(known, () => known.update(RowStatus.suspended, ['g']));
     loser.index.reindex(own, () => own.update(RowStatus.suspended, ['g']));

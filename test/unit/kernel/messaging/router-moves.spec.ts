@@ -460,7 +460,7 @@ describe('a worker that moves repeatedly', () => {
     const { runtime, nodes } = swarm(3);
     const [caller, first, second] = nodes as [MessagingNode, MessagingNode, MessagingNode];
     second.hosts('lamp', [first, second]);
-    caller.knows('lamp', first.id, { status: RowStatus.prepared, fence: 1 });
+    caller.knows('lamp', first.id, { status: RowStatus.prepared, fence: 1 }).lacksPredecessor = false;
     first.inboundMs = 50;
     caller.router.cast('lamp', { pattern: 'note', data: 1 });
     caller.knows('lamp', second.id, { status: RowStatus.prepared, fence: 2 });
@@ -468,6 +468,27 @@ describe('a worker that moves repeatedly', () => {
     runtime.pass(200);
     expect(second.host.seen).toEqual([1, 2]);
   });
+
+  it.each(['cast', 'publish'])(
+    "keeps the order of a %s if the target's row arrives before the source's",
+    (how) => {
+      const { runtime, nodes } = swarm(3);
+      const [caller, source, target] = nodes as [MessagingNode, MessagingNode, MessagingNode];
+      const send = (data: number) =>
+        how === 'cast'
+          ? caller.router.cast('lamp', { pattern: 'note', data })
+          : caller.groups.publish('hall', 'note', data);
+      source.hosts('lamp', [source, target], { fence: 1, groups: ['hall'] });
+      for (const node of [caller, target])
+        node.knows('lamp', target.id, { status: RowStatus.prepared, fence: 2, groups: ['hall'] });
+      send(1);
+      runtime.pass(1);
+      caller.knows('lamp', source.id, { fence: 1, groups: ['hall'] });
+      send(2);
+      runtime.pass(1);
+      expect(source.host.seen).toEqual([1, 2]);
+    },
+  );
 
   it('reports a group call that has waited on its sender, if later messages stop waiting for it', async () => {
     const { runtime, nodes } = swarm(3);
