@@ -113,6 +113,8 @@ export class PeerRows {
   private readonly replicaNodeLists = new ReplicaNodeLists();
   /** Old rows of workers that moved or lost a conflict, kept until the new host's row arrives, by name. */
   private readonly releasedRows = new Map<string, ReleasedRow>();
+  /** The prepared rows that have replaced a member's released row. They may belong to a second move, whose source's row is late. */
+  private readonly successors = new WeakSet<Row>();
 
   constructor(private readonly parts: PeerRowsParts) {}
 
@@ -173,8 +175,9 @@ export class PeerRows {
    * released row.
    */
   rowContested(name: string): void {
+    for (const row of this.parts.index.rowsOf(name)) this.successors.delete(row);
     const released = this.releasedRows.get(name);
-    if (released && this.hasSuccessor(released.row, released.why)) this.hide(released);
+    if (released && this.noteSuccessor(released.row, released.why)) this.hide(released);
   }
 
   /**
@@ -372,8 +375,8 @@ export class PeerRows {
     }
     if (entry[2] === UntrackReason.moved || entry[2] === UntrackReason.yielded)
       return this.showUntilSuccessor(row, entry[2]);
-    // The move was aborted, and its source's row has yet to arrive.
-    if (row.isPrepared && !index.hasSeveralRows(row.name))
+    // The move was aborted. Without a row, group messages would skip the member (guarantee P18).
+    if (row.isPrepared && this.successors.has(row) && !index.hasSeveralRows(row.name))
       return this.showUntilSuccessor(row, UntrackReason.yielded);
     return index.remove(row);
   }
@@ -448,7 +451,7 @@ export class PeerRows {
     const former = this.releasedRows.get(row.name);
     if (former) this.hide(former);
     // News of the move can arrive late, after the worker has already ended on its new node.
-    if (this.parts.tombstones.has(row.registration) || this.hasSuccessor(row, why))
+    if (this.parts.tombstones.has(row.registration) || this.noteSuccessor(row, why))
       return this.parts.index.remove(row);
     const timer = this.parts.runtime.after(SUCCESSOR_TIMEOUT_MS, () => this.hide(released));
     const incarnation = this.tableOf(row.node)?.incarnation;
@@ -468,9 +471,11 @@ export class PeerRows {
     this.parts.index.remove(row);
   }
 
-  private hasSuccessor(row: Row, why: UntrackReason): boolean {
-    for (const other of this.parts.index.rowsOf(row.name)) if (succeeds(other, row, why)) return true;
-    return false;
+  /** Returns true if another row has taken over from a released one. */
+  private noteSuccessor(row: Row, why: UntrackReason): boolean {
+    const successor = this.parts.index.rowsOf(row.name).find((other) => succeeds(other, row, why));
+    if (successor?.isPrepared && successor.groups.length > 0) this.successors.add(successor);
+    return successor !== undefined;
   }
 
   /**

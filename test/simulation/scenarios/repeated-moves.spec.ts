@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { partsOf } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const NAMES = Array.from({ length: 12 }, (_, index) => `m${index}`);
@@ -146,4 +147,36 @@ it("reaches a member whose second move aborts before its host's row has arrived"
   }
   await swarm.advance(20_000);
   expect(handled).toEqual(patterns);
+});
+
+it("frees a temporary member's name immediately if its move's source crashes", async () => {
+  const swarm = new SimulatedSwarm({
+    seed: 1,
+    definitions: ({ key, runtime }) => {
+      const lamp = workerType('Lamp', {
+        supervision: { restart: 'temporary', maxRestarts: 3, withinMs: 5_000 },
+        strategy: {
+          place: (nodes) => ({
+            nodeFor: () =>
+              nodes
+                .map(({ id }) => id)
+                .sort()
+                .at(-1),
+          }),
+        },
+        start: () => new Promise<void>((done) => runtime.after(key.endsWith('7002') ? 300 : 0, done)),
+      });
+      return new Map([['Lamp', lamp]]);
+    },
+  });
+  await swarm.form(2);
+  const [caller, source] = swarm.nodes as [SimulatedNode, SimulatedNode];
+  await swarm.settle(caller.kernel.register('lamp', 'Lamp', undefined, {}));
+  await swarm.settle(caller.kernel.joinGroup('all', 'lamp'));
+  swarm.boot(7002);
+  const rows = () => partsOf(caller).index.rowsOf('lamp');
+  expect(await swarm.scheduler.runUntil(() => rows().some((row) => row.isPrepared), 10_000)).toBe(true);
+  swarm.crash(source);
+  await swarm.advance(1_000);
+  expect(rows()).toEqual([]);
 });
