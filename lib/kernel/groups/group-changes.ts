@@ -22,7 +22,7 @@ import { ActivationContext } from '../workers/activation-context.js';
 import type { WorkerContext } from '../workers/api/worker-context.js';
 import type { ActivationInternals } from '../workers/activation-internals.interface.js';
 import { scopeStorage } from '../workers/handlers/call-scope.js';
-import { catchUnhandled } from '../workers/tasks/branch-guard.js';
+import { catchUnhandled } from '../workers/handlers/branch-guard.js';
 import { type AuthorParts, checkClaim, isNameReused, isReplaced } from '../registration/change-author.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */

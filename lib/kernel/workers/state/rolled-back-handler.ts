@@ -10,7 +10,7 @@ import { watchResumption } from '../../../common/runtime/watch-resumption.js';
 import { holdsPromise } from '../fields/discarded-objects.js';
 import { CallScope, type Rollback, scopeStorage } from '../handlers/call-scope.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { catchUnhandled } from '../tasks/branch-guard.js';
+import { catchUnhandled } from '../handlers/branch-guard.js';
 
 export class RolledBackHandler implements Rollback {
   readonly copies = new Map<object, unknown>();

@@ -7,6 +7,25 @@ async function turns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
+describe('afterOrAtExit()', () => {
+  const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
+
+  it('lets the process exit, and runs its tasks then', () => {
+    const [listeners, timersBefore] = [process.listeners('exit'), timers()];
+    const ran: string[] = [];
+    for (const name of ['first', 'second']) new NodeRuntime().afterOrAtExit(60_000, () => ran.push(name));
+    expect(timers()).toBe(timersBefore);
+    for (const listener of process.listeners('exit')) if (!listeners.includes(listener)) listener(0);
+    expect([ran, process.listeners('exit')]).toEqual([['first', 'second'], listeners]);
+  });
+
+  it('leaves no listener once its task is due', async () => {
+    const listeners = process.listeners('exit');
+    await new Promise<void>((resolve) => new NodeRuntime().afterOrAtExit(1, resolve));
+    expect(process.listeners('exit')).toEqual(listeners);
+  });
+});
+
 describe('deferLast()', () => {
   it('runs tasks in order after the other deferred tasks of the tick', async () => {
     const runtime = new NodeRuntime();

@@ -6,9 +6,8 @@
 // patches nothing, so all other rejections take their usual course. Bun has no such hooks, so it gets a listener instead.
 import { promiseHooks } from 'node:v8';
 import { NativePromise } from '../../../common/runtime/thenables.js';
-import { scopeStorage } from '../handlers/call-scope.js';
-import type { ActivationParts } from '../handlers/hosted-type.js';
-import type { TaskActor } from './task-scope.js';
+import { scopeStorage } from './call-scope.js';
+import type { ActivationParts } from './hosted-type.js';
 
 /** The number of a run's errors that are remembered for `unawaited`. */
 const MAX_ERRORS = 100;
@@ -27,7 +26,7 @@ export class BranchGuard {
   private readonly rejected = new Map<unknown, Promise<unknown>>();
 
   constructor(
-    readonly actor: Pick<TaskActor, 'isOwnCode' | 'isStepCode'>,
+    readonly actor: { readonly isOwnCode: boolean; readonly isStepCode: boolean },
     private readonly key: object = actor,
   ) {
     guardsByActor.set(key, this);
@@ -72,7 +71,7 @@ export function catchUnhandled(
   const guard = new BranchGuard({ isOwnCode: true, isStepCode: false }, scope);
   guard.open();
   // The error may pass through `finally` blocks that await.
-  runtime.after(saveTimeoutMs, () => {
+  (runtime.afterOrAtExit ?? runtime.after).call(runtime, saveTimeoutMs, () => {
     for (const error of guard.unawaited) report(error);
     if (guards.get(scope) !== guard) return;
     guard.close();
