@@ -416,6 +416,45 @@ describe('a start that is running after the commit', () => {
     expect(losses()).toEqual([expect.stringContaining("it's temporary and has lost its quorum")]);
   });
 
+  it("frees a temporary member's name as soon as its node loses the quorum", async () => {
+    let starts = 0;
+    const { swarm, host, successor, third, until } = await startNotebook(
+      {
+        ...DURABILITIES.quorum,
+        supervision: { restart: 'temporary', maxRestarts: 0, withinMs: 1 },
+        start: () => ++starts === 2 && forever(),
+        begin: () => resume('handed off'),
+      },
+      { kernel },
+    );
+    const { node: client, started } = swarm.boot(7003, { hosting: false });
+    await swarm.settle(started.then(() => third.kernel.joinGroup('g', NAME)));
+    await swarm.settle(swarm.stop(host));
+    expect(swarm.visibleRow(client, NAME)?.isPrepared).toBe(true);
+    void swarm.stop(third);
+    await until(() => !partsOf(successor).rows.get(NAME));
+    await swarm.advance(50);
+    expect(swarm.visibleRow(client, NAME)).toBeUndefined();
+  });
+
+  it('gets the casts of a node that joins and leaves, even if its own node is leaving', async () => {
+    let starts = 0;
+    let finish!: () => void;
+    const start = () => ++starts === 2 && new Promise<void>((resolve) => (finish = resolve));
+    const { swarm, successor, call } = await drainInOutage(
+      { start },
+      { kernel: { handoff: { ...kernel.handoff, forwardMs: 1_000 } } },
+    );
+    const { node: client, started } = swarm.boot(7003, { hosting: false });
+    await swarm.settle(started);
+    for (const data of ['second', 'third']) client.kernel.cast(NAME, { pattern: 'add', data });
+    const stopped = swarm.stop(successor);
+    await swarm.settle(swarm.stop(client));
+    finish();
+    await swarm.settle(stopped);
+    expect(await call('read')).toEqual(['first', 'handed off', 'second', 'third', 'handed off']);
+  });
+
   it("doesn't end its worker if it calls stop() and then throws", async () => {
     let starts = 0;
     let fail!: () => void;
