@@ -174,6 +174,8 @@ export class Message implements MessageContent, Deadline {
   declare isResent: boolean | undefined;
   /** The peer that the message arrived from, if it then had to wait for a moved worker's earlier messages. */
   declare heldFrom: NodeId | undefined;
+  /** See `MarkerFrame.mayWait`. */
+  declare mayWait: boolean | undefined;
   /** Set on a group message whose member wasn't running. */
   declare awaitsMember: true | undefined;
   /** Set on a cast or a publish that a worker has sent to itself while starting. */
@@ -250,8 +252,14 @@ export class Message implements MessageContent, Deadline {
   }
 
   /** Creates a marker, which preserves message order across a move. See `MessageOrder`. */
-  static marker(name: string, from: NodeId, delivery: Delivery): Message {
-    return new Message('marker', { name, pattern: '', body: EMPTY, envelope: undefined, from }, delivery);
+  static marker(name: string, from: NodeId, mayWait: boolean, delivery: Delivery): Message {
+    const marker = new Message(
+      'marker',
+      { name, pattern: '', body: EMPTY, envelope: undefined, from },
+      delivery,
+    );
+    marker.mayWait = mayWait;
+    return marker;
   }
 
   /** Returns a new message with the same content, for another attempt. */

@@ -437,11 +437,77 @@ describe('a reply on a full link', () => {
 });
 
 describe('a worker that moves repeatedly', () => {
+  /** Lets `node` forward a peer's cast, so that it holds its peers' messages after the next move. */
+  const forwardCast = (node: MessagingNode, { id }: MessagingNode): void =>
+    node.router.onCast(id, {
+      ...{ kind: FrameKind.Cast, name: 'lamp', pattern: 'note', envelope: undefined, hops: 0, from: '' },
+      body: node.codec.encode('forwarded', { root: 'data', instances: 'flatten', maxBytes: 100 }),
+    });
+
+  it.each([
+    ['own', ['new']],
+    ['forwarded', []],
+  ])(
+    "delays a peer's message only for forwarded ones, if %s ones are with the former host",
+    (whose, seen) => {
+      const { runtime, nodes } = swarm(3);
+      const [former, host, peer] = nodes as [MessagingNode, MessagingNode, MessagingNode];
+      former.hosts('lamp', nodes);
+      former.inboundMs = 500;
+      if (whose === 'own') host.router.cast('lamp', { pattern: 'note', data: 'own' });
+      else forwardCast(host, peer);
+      host.host.workers.add('lamp');
+      for (const node of nodes) node.moved(node.row('lamp'), host.id);
+      peer.router.cast('lamp', { pattern: 'note', data: 'new' });
+      runtime.pass(10);
+      expect(host.host.seen).toEqual(seen);
+    },
+  );
+
+  it("keeps the order while the former host's own marker is slow", () => {
+    const { runtime, nodes } = swarm(4);
+    const [caller, first, second, last] = nodes as [
+      MessagingNode,
+      MessagingNode,
+      MessagingNode,
+      MessagingNode,
+    ];
+    first.hosts('lamp', nodes);
+    first.inboundMs = 300;
+    forwardCast(second, last);
+    for (const node of nodes) node.moved(node.row('lamp'), second.id);
+    caller.router.cast('lamp', { pattern: 'note', data: 1 });
+    runtime.pass(1);
+    last.host.workers.add('lamp');
+    for (const node of nodes) node.moved(node.row('lamp'), last.id);
+    caller.router.cast('lamp', { pattern: 'note', data: 2 });
+    runtime.pass(900);
+    expect(last.host.seen).toEqual(['forwarded', 1, 2]);
+  });
+
+  it('tells the sender if later messages stop waiting for a publish that a peer has forwarded', () => {
+    const { runtime, nodes } = swarm(4);
+    const [sender, relay, former, now] = nodes as [
+      MessagingNode,
+      MessagingNode,
+      MessagingNode,
+      MessagingNode,
+    ];
+    sender.knows('lamp', relay.id, { groups: ['hall'] });
+    const row = relay.knows('lamp', former.id, { groups: ['hall'] });
+    former.inboundMs = 10_000;
+    sender.groups.publish('hall', 'dim', 1);
+    runtime.pass(1);
+    relay.moved(row, now.id);
+    runtime.pass(CALL_TIMEOUT_MS + 1);
+    expect(sender.dropped).toEqual([expect.stringMatching(/^hall dim: .* it may reach "lamp" out of order/)]);
+  });
+
   it("keeps a peer's messages in order if that peer becomes its former host while they're held", () => {
     const { runtime, nodes } = swarm(3);
     const [first, second, last] = nodes as [MessagingNode, MessagingNode, MessagingNode];
     first.hosts('lamp', nodes);
-    last.router.cast('lamp', { pattern: 'note', data: 'own' });
+    forwardCast(last, first);
     runtime.pass(1);
     // The marker of the last host takes 50 ms to reach the first, and its second one as long to reach the second.
     first.inboundMs = second.inboundMs = 50;

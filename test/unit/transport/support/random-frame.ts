@@ -202,6 +202,7 @@ export function frames(random: Random): Frame[] {
       timeoutMs: random.next() * 1e4,
       name: random.name(),
       hops: whole(),
+      mayWait: random.bool(),
     },
     { kind: FrameKind.Cancel, id: whole() },
     {
