@@ -125,7 +125,9 @@ for index = 2, #KEYS do
 end
 
 -- The deadline is ignored if an ACL forbids TIME. Before Redis 5, a script can write after TIME only with replicate_commands.
-local time = operation == 'claim' and ARGV[at] and (not redis.replicate_commands or redis.replicate_commands()) and redis.pcall('TIME')
+-- acl_check_cmd keeps a denial out of the ACL log. It throws before Redis 7, or if TIME is renamed, and that error counts as true.
+local time = operation == 'claim' and ARGV[at] and select(2, pcall(redis.acl_check_cmd, 'TIME'))
+  and (not redis.replicate_commands or redis.replicate_commands()) and redis.pcall('TIME')
 local now = time and time[1] and time[1] * 1000 + math.floor(time[2] / 1000)
 if now and now >= tonumber(ARGV[at]) then return {now} end
 

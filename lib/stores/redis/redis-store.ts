@@ -107,6 +107,8 @@ class RedisBackend extends StoreBackend {
   /** The alternate keyspace for each cluster name. */
   private readonly alternates = new Map<string, AlternateKeyspace>();
   private readonly clock = new DatabaseClock();
+  /** False once a script couldn't run TIME. Redis 6 would add every further attempt to its ACL log. */
+  private hasTime = true;
 
   constructor(
     private readonly scripts: ScriptRunner,
@@ -124,11 +126,12 @@ class RedisBackend extends StoreBackend {
         withProperties(insert, { name, fence, node, savedAt, revision: 0, format: RowFormat.plain });
       return withProperties(request, { fields });
     });
-    if (!requests.some(({ insert }) => insert)) return this.run('claim', cluster, claims);
+    if (!this.hasTime || !requests.some(({ insert }) => insert)) return this.run('claim', cluster, claims);
     const deadline = insertDeadline();
     for (;;) {
       const results = await this.runRowsScript('claim', cluster, claims, [`${this.clock.timeOf(deadline)}`]);
-      if (!Array.isArray(results.at(-1))) this.clock.observe(results.pop());
+      this.hasTime = !Array.isArray(results.at(-1));
+      if (this.hasTime) this.clock.observe(results.pop());
       if (results.length > 0) return claims.map(({ name }, at) => resultOf(results[at] as unknown[], name));
     }
   }

@@ -164,6 +164,29 @@ for (const kind of ['postgres', 'redis', 'mongodb'] as const)
         isDone: true,
       });
     });
+
+    it.runIf(kind === 'redis')("doesn't fill the ACL log without permission for TIME", async () => {
+      const admin = new Redis(server.port, server.host);
+      onTestFinished(() => admin.disconnect());
+      await admin.acl('SETUSER', 'audited', 'on', '>secret', '~*', '+@all', '-time');
+      await admin.acl('LOG', 'RESET');
+      const node = nodeStore(STORES.redis(server, 'audited'));
+      for (const name of ['audited-1', 'audited-2']) await insert(node, name);
+      const counts = ((await admin.acl('LOG')) as unknown[][]).map(([, count]) => count);
+      // Before Redis 7, a script has to try a command to learn that it's forbidden.
+      const canCheck = await admin.eval('return redis.acl_check_cmd ~= nil', 0);
+      expect(counts).toEqual(canCheck ? [] : [1]);
+    });
+
+    it.runIf(kind === 'redis')('tries TIME only once if the server has disabled it', async () => {
+      const restricted = await DatabaseServer.redis(undefined, ['--rename-command', 'TIME', '']);
+      onTestFinished(() => restricted.end());
+      const node = open(restricted);
+      const timeOf = vi.spyOn(DatabaseClock.prototype, 'timeOf');
+      for (const name of ['first', 'second'])
+        expect(await insert(node, name)).toMatchObject({ isDone: true });
+      expect(timeOf).toHaveBeenCalledOnce();
+    });
   });
 
 describe.skipIf(whyNoServer('mysql') !== undefined)('an insert into mysql', () => {
