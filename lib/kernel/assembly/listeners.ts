@@ -77,6 +77,7 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
     isSearching: () => node().roster?.isSearching === true,
     areOrphansSettled: () => node().orphans.isSettled,
     areOwnRowsRead: () => node().logPublisher.isBacklogRead(),
+    readLog: (peer) => node().tombstoneQuery.readLog(peer),
     logPositionOf(id, incarnation) {
       const { logPublisher, peerRows, orphans } = node();
       logPublisher.log.flush();

@@ -94,6 +94,8 @@ export interface MembershipListener {
   areOrphansSettled(): boolean;
   /** Returns true if the peers have read this node's rows, and have sent the tombstones of those that have ended. */
   areOwnRowsRead(): boolean;
+  /** Resolves to true once this node has read all that the peer has logged so far, or to false if it has to ask again. */
+  readLog(peer: NodeId): Promise<boolean>;
   /**
    * Returns how far this node has read the incarnation's registry log. Flushes this node's own pending log
    * entries first.

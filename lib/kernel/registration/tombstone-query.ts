@@ -13,6 +13,8 @@ import { type RequestParts, sendRequest, respondWith } from './requests.js';
 import type { RegistrationParts } from './registration-parts.js';
 
 const REPLY_WITHIN_MS = 2_000;
+/** Long enough for any peer that isn't declared down, because a repeated request would be as slow. */
+const READ_WITHIN_MS = 60_000;
 
 type TombstoneQueryParts = RequestParts &
   Pick<RegistrationParts, 'self' | 'membership' | 'placements' | 'completeness' | 'tombstones'>;
@@ -88,8 +90,19 @@ export class TombstoneQuery {
     });
   }
 
+  /** See `MembershipListener.readLog`. Any reply follows the peer's log, and the previous release knows this request too. */
+  async readLog(peer: NodeId): Promise<boolean> {
+    const query = { kind: FrameKind.TombstoneQuery, name: '', registration: '' } as const;
+    const deadline = this.parts.runtime.now() + READ_WITHIN_MS;
+    const reply = await sendRequest(this.parts, peer, query, deadline).catch(() => undefined);
+    return reply?.outcome === 'ok';
+  }
+
   onTombstoneQuery(from: NodeId, { id, registration }: TombstoneQueryFrame): void {
-    const outcome = this.parts.tombstones.has(registration) ? 'elsewhere' : 'ok';
+    const { tombstones, logPublisher } = this.parts;
+    // On a full link, the reply can overtake the log.
+    const isEarly = registration === '' && logPublisher.logStateFor(from).seq === null;
+    const outcome = isEarly || tombstones.has(registration) ? 'elsewhere' : 'ok';
     respondWith(this.parts, from, id, Promise.resolve({ outcome }));
   }
 }

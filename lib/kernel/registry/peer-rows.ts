@@ -27,8 +27,8 @@ const REQUEST_AGAIN_MS = 1_000;
 /** How long to wait before treating missing entries as lost, because a ping can overtake earlier batches. */
 const GAP_TIMEOUT_MS = 200;
 /**
- * The maximum time that a worker's old row stays in the index after a move or a lost conflict, while the new
- * host's row is missing. This matches how long a registration waits for an unknown name.
+ * How long a worker's old row stays in the index after a move or a lost conflict, while the new host's row is
+ * missing, unless a peer's log is lagging. This matches how long a registration waits for an unknown name.
  */
 const SUCCESSOR_TIMEOUT_MS = 5_000;
 /** The maximum number of tombstones in a frame. Each ping from a node that still has their rows repeats one frame. */
@@ -58,6 +58,8 @@ interface Replica {
    */
   isGapCheckDue: boolean;
   isAckDue: boolean;
+  /** True once the peer has sent `Leave`. It may exit before any further frame arrives. */
+  isExiting: boolean;
   /** When a ping last confirmed that this copy is up to date. */
   agreedAt: number;
   /**
@@ -162,12 +164,19 @@ export class PeerRows {
   }
 
   /**
-   * Returns true if the row's node gave up the worker and has since gone down or left, so that node can't
+   * Returns true if the row's node gave up the worker and has since gone down, left, or sent `Leave`, so that node can't
    * forward messages to the new host.
    */
   isReleasedByGone(row: Row): boolean {
     const released = this.releasedRows.size > 0 ? this.releasedRows.get(row.name) : undefined;
-    return released?.row === row && this.tableOf(row.node)?.incarnation !== released.incarnation;
+    if (released?.row !== row) return false;
+    const replica = this.byNode.get(row.node);
+    return replica?.isExiting === true || replica?.table.incarnation !== released.incarnation;
+  }
+
+  onLeave(from: NodeId): void {
+    const replica = this.byNode.get(from);
+    if (replica) replica.isExiting = true;
   }
 
   /**
@@ -195,6 +204,7 @@ export class PeerRows {
       repairRequestedAt: undefined,
       isGapCheckDue: false,
       isAckDue: false,
+      isExiting: false,
       agreedAt: -Infinity,
       ended: new Map(),
       unsent: [],
@@ -453,7 +463,14 @@ export class PeerRows {
     // News of the move can arrive late, after the worker has already ended on its new node.
     if (this.parts.tombstones.has(row.registration) || this.noteSuccessor(row, why))
       return this.parts.index.remove(row);
-    const timer = this.parts.runtime.after(SUCCESSOR_TIMEOUT_MS, () => this.hide(released));
+    const { runtime } = this.parts;
+    const since = runtime.now();
+    // If the name were freed while the new host's log is slow, the worker could start a second time (guarantee P1).
+    const hideIfRead = (): void => {
+      if ([...this.byNode.keys()].every((node) => this.wasReadSince(node, since))) this.hide(released);
+      else released.timer = runtime.after(REQUEST_AGAIN_MS, hideIfRead);
+    };
+    const timer = runtime.after(SUCCESSOR_TIMEOUT_MS, hideIfRead);
     const incarnation = this.tableOf(row.node)?.incarnation;
     const released: ReleasedRow = { row, incarnation, why, timer, isSnapshotRead: false };
     this.releasedRows.set(row.name, released);

@@ -75,6 +75,7 @@ describe('a node without peers', () => {
       members: new Members(newMember(PEER as NodeInfo, 'joining', 0)),
       expected: { isAnyAwaited: false, awaited: () => [].values() },
       outdated: { problem: undefined },
+      secondRead: { isComplete: () => true, reset: () => undefined, unreadPeers: [] },
       slowSources: () => [],
       unlinkable: { isAny: false, ids: () => [] },
       memberLists: () => ({ isAnyUnread: false, unreadPeers: () => [] }),

@@ -31,6 +31,7 @@ function scene() {
   const [a, b, c] = [info('a', 1), info('b', 2), info('c', 3)] as const;
   const listener = {
     logPositionOf: () => 0,
+    readLog: () => Promise.resolve(true),
     logState: () => ({ seq: 0, digest: 0 }),
   } as unknown as MembershipListener;
   const membership = new Membership({
@@ -79,7 +80,7 @@ function scene() {
 }
 
 describe("a member that peers have reported but that hasn't linked yet", () => {
-  it("blocks this node's join until a poll finds the member unreachable", () => {
+  it("blocks this node's join until a poll finds the member unreachable", async () => {
     const { membership, runtime, b, c } = scene();
     expect(membership.isExpectingMembers).toBe(true);
     expect(membership.barrier.blockers()).toEqual([c.id]);
@@ -89,6 +90,7 @@ describe("a member that peers have reported but that hasn't linked yet", () => {
       ...{ fence: false, confirmedStopped: false, ackedAgoMs: 0, seq: 0 },
     });
     runtime.pass(0);
+    await Promise.resolve();
     expect(membership.barrier.blockers()).toEqual([]);
     // Its names stay taken until a peer sends its rows.
     expect(membership.isExpectingMembers).toBe(true);
@@ -154,7 +156,7 @@ describe("a member that peers have reported but that hasn't linked yet", () => {
     expect(membership.isExpectingMembers, 'the peer that reported it may still have its rows').toBe(true);
   });
 
-  it('stops blocking the join after it exits, but stays expected until a peer reports it down', () => {
+  it('stops blocking the join after it exits, but stays expected until a peer reports it down', async () => {
     const { membership, runtime, b, c } = scene();
     membership.dialEnded(c, { kind: 'refused', message: 'refused' });
     membership.suspicions.poll(c.id, c.incarnation);
@@ -169,6 +171,7 @@ describe("a member that peers have reported but that hasn't linked yet", () => {
       ...{ ackedAgoMs: 0, seq: 0, confirmedStopped: false },
     });
     runtime.pass(1);
+    await Promise.resolve();
     expect(membership.barrier.blockers()).toEqual([]);
     expect(membership.isExpectingMembers, 'the peer that reported it may still have its rows').toBe(true);
     membership.nodeDownReported(c.id, c.incarnation);
