@@ -1,4 +1,4 @@
-import { addDecoratedField, type DecoratedField, FEED_METADATA } from './worker-metadata.js';
+import { fieldDecorator, FEED_METADATA } from './worker-metadata.js';
 
 /** Options for `@SwarmFeed()`. */
 export interface SwarmFeedOptions {
@@ -27,8 +27,5 @@ export interface SwarmFeedOptions {
  * ```
  */
 export function SwarmFeed(options: SwarmFeedOptions = {}): PropertyDecorator {
-  return (target, key, parameter?: unknown) => {
-    const field: DecoratedField = { key, isParameter: typeof parameter === 'number', options };
-    addDecoratedField(FEED_METADATA, target, field);
-  };
+  return fieldDecorator(FEED_METADATA, { options });
 }

@@ -1,4 +1,4 @@
-import { addDecoratedField, type DecoratedField, STATE_METADATA } from './worker-metadata.js';
+import { fieldDecorator, STATE_METADATA } from './worker-metadata.js';
 
 /**
  * Marks a public field that holds a `TaskOutput`. The output is saved with the worker's state, and every node can read
@@ -10,13 +10,5 @@ import { addDecoratedField, type DecoratedField, STATE_METADATA } from './worker
  * ```
  */
 export function SwarmOutput(): PropertyDecorator {
-  return (target, key, parameter?: unknown) => {
-    const field: DecoratedField = {
-      key,
-      isParameter: typeof parameter === 'number',
-      options: {},
-      isOutput: true,
-    };
-    addDecoratedField(STATE_METADATA, target, field);
-  };
+  return fieldDecorator(STATE_METADATA, { options: {}, isOutput: true });
 }

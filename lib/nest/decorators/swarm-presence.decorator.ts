@@ -1,4 +1,4 @@
-import { addDecoratedField, type DecoratedField, STATE_METADATA } from './worker-metadata.js';
+import { fieldDecorator, STATE_METADATA } from './worker-metadata.js';
 
 /**
  * Marks the public field that holds a worker's `Presence`. A class can have one. No guard runs for `ref.enter()` or
@@ -13,13 +13,5 @@ import { addDecoratedField, type DecoratedField, STATE_METADATA } from './worker
  * ```
  */
 export function SwarmPresence(): PropertyDecorator {
-  return (target, key, parameter?: unknown) => {
-    const field: DecoratedField = {
-      key,
-      isParameter: typeof parameter === 'number',
-      options: {},
-      isPresence: true,
-    };
-    addDecoratedField(STATE_METADATA, target, field);
-  };
+  return fieldDecorator(STATE_METADATA, { options: {}, isPresence: true });
 }

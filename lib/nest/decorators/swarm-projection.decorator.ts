@@ -1,4 +1,4 @@
-import { addDecoratedField, PROJECTION_METADATA } from './worker-metadata.js';
+import { fieldDecorator, PROJECTION_METADATA } from './worker-metadata.js';
 
 /**
  * Marks a field that holds a `Projection`. The class needs what `retryCalls` needs.
@@ -7,6 +7,5 @@ import { addDecoratedField, PROJECTION_METADATA } from './worker-metadata.js';
  * you remove a projection, list that name in `removedFields`.
  */
 export function SwarmProjection(options: { readonly name?: string | undefined } = {}): PropertyDecorator {
-  return (target, key, index?: unknown) =>
-    addDecoratedField(PROJECTION_METADATA, target, { key, isParameter: typeof index === 'number', options });
+  return fieldDecorator(PROJECTION_METADATA, { options });
 }

@@ -1,5 +1,10 @@
 import { SwarmConfigurationError } from '../../common/errors/index.js';
-import { addDecoratedField, STATE_METADATA, type DecoratedField } from './worker-metadata.js';
+import {
+  fieldDecorator,
+  standardDecoratorProblem,
+  STATE_METADATA,
+  type DecoratedField,
+} from './worker-metadata.js';
 
 /** Options for `@SwarmState`. */
 export interface SwarmStateOptions {
@@ -58,19 +63,10 @@ export function SwarmState(options?: SwarmStateOptions): FieldDecorator;
 export function SwarmState<T, K>(options: SwarmStateConversion<T, K>): FieldDecorator;
 export function SwarmState<T, K>(options: Omit<SwarmStateConversion<T, K>, 'pack'>): FieldDecorator;
 export function SwarmState(options: DecoratedField['options'] = {}): FieldDecorator {
-  return (target: object | undefined, key: unknown, parameter?: unknown) => {
+  return (target: object | undefined, key: DecoratedField['key'], parameter?: unknown) => {
     // Standard ECMAScript field decorators are called with `undefined` and a context object.
-    if (target === undefined) throw new SwarmConfigurationError([standardDecoratorProblem(key)]);
-    const field: DecoratedField = {
-      key: key as string | symbol | undefined,
-      isParameter: typeof parameter === 'number',
-      options,
-    };
-    addDecoratedField(STATE_METADATA, target, field);
+    if (target === undefined)
+      throw new SwarmConfigurationError([standardDecoratorProblem('@SwarmState()', key)]);
+    fieldDecorator(STATE_METADATA, { options })(target, key, parameter);
   };
-}
-
-function standardDecoratorProblem(context: unknown): string {
-  const { name } = context as { readonly name: string | symbol };
-  return `@SwarmState() on ${String(name)}: this file was compiled without "experimentalDecorators", which Nest requires; enable it under compilerOptions in tsconfig.json (SWC: legacyDecorator)`;
 }

@@ -1,4 +1,4 @@
-import { addDecoratedField, type DecoratedField, TASK_METADATA } from './worker-metadata.js';
+import { fieldDecorator, TASK_METADATA } from './worker-metadata.js';
 
 /** Options for `@SwarmTask()`. */
 export interface SwarmTaskOptions {
@@ -30,8 +30,5 @@ export interface SwarmTaskOptions {
  * ```
  */
 export function SwarmTask(options: SwarmTaskOptions = {}): PropertyDecorator {
-  return (target, key, parameter?: unknown) => {
-    const field: DecoratedField = { key, isParameter: typeof parameter === 'number', options };
-    addDecoratedField(TASK_METADATA, target, field);
-  };
+  return fieldDecorator(TASK_METADATA, { options });
 }

@@ -30,10 +30,22 @@ export interface DecoratedField {
   readonly isPresence?: true;
 }
 
-/** Records one use of a field decorator under a metadata key. */
-export function addDecoratedField(metadataKey: string, target: object, field: DecoratedField): void {
-  const others = (Reflect.getOwnMetadata(metadataKey, target) ?? []) as readonly DecoratedField[];
-  Reflect.defineMetadata(metadataKey, [...others, field], target);
+/** Returns a field decorator that records each of its uses under a metadata key. */
+export function fieldDecorator(metadataKey: string, use: Omit<DecoratedField, 'key' | 'isParameter'>) {
+  return (target: object, key: DecoratedField['key'], parameter?: unknown): void => {
+    const field: DecoratedField = { key, isParameter: typeof parameter === 'number', ...use };
+    Reflect.defineMetadata(metadataKey, [...decoratedOn(metadataKey, target), field], target);
+  };
+}
+
+/** Returns the uses of a field decorator directly on a prototype or a class. Excludes inherited ones. */
+export function decoratedOn(metadataKey: string, target: object): readonly DecoratedField[] {
+  return (Reflect.getOwnMetadata(metadataKey, target) ?? []) as readonly DecoratedField[];
+}
+
+export function standardDecoratorProblem(decorator: string, context: unknown): string {
+  const { name } = context as { readonly name?: string | symbol };
+  return `${decorator} on ${String(name)}: this file was compiled without "experimentalDecorators", which Nest requires; enable it under compilerOptions in tsconfig.json (SWC: legacyDecorator)`;
 }
 
 /**

@@ -1,4 +1,5 @@
 import { SwarmConfigurationError } from '../../common/errors/index.js';
+import { standardDecoratorProblem } from '../decorators/worker-metadata.js';
 
 /** The metadata key for the `DecoratedMethod` list on a prototype, or on a class for static methods. */
 const JOBS_METADATA = 'nestjs-swarm:jobs';
@@ -43,9 +44,4 @@ export function decoratedMethod(method: Omit<DecoratedMethod, 'key'>): Runs<neve
  */
 export function methodsOn(target: object): readonly DecoratedMethod[] {
   return (Reflect.getOwnMetadata(JOBS_METADATA, target) ?? []) as readonly DecoratedMethod[];
-}
-
-function standardDecoratorProblem(decorator: string, context: object): string {
-  const { name } = context as { readonly name?: string | symbol };
-  return `${decorator} on ${String(name)}: this file was compiled without "experimentalDecorators", which Nest requires; enable it under compilerOptions in tsconfig.json (SWC: legacyDecorator)`;
 }

@@ -6,7 +6,7 @@ import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { MEMBERS } from '../../kernel/workers/collections/saved-members.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
-import { STATE_METADATA, type DecoratedField } from '../decorators/worker-metadata.js';
+import { STATE_METADATA, type DecoratedField, decoratedOn } from '../decorators/worker-metadata.js';
 import { CLIENT_KEYS, COLLECTIONS, JOURNALS, KEYS, VERSION } from '../../common/entries/index.js';
 
 const OPTION_NAMES: readonly string[] = ['name', 'pack', 'unpack'];
@@ -33,14 +33,14 @@ export function stateFieldsOf(cls: Type<object>): {
   const problems: string[] = [];
   const fields = new Map<string | symbol, StateField>();
   for (const prototype of prototypesOf(cls)) {
-    for (const { key, isParameter } of decoratedOn(prototype.constructor))
+    for (const { key, isParameter } of decoratedOn(STATE_METADATA, prototype.constructor))
       problems.push(
         isParameter
           ? `${cls.name}: @SwarmState() can't be used on a constructor parameter; declare a field instead`
           : `${placeOf(cls, key)}: a @SwarmState() field must not be static, because each worker has its own state`,
       );
     const seen = new Set<unknown>();
-    for (const field of decoratedOn(prototype)) {
+    for (const field of decoratedOn(STATE_METADATA, prototype)) {
       const { key } = field;
       const problem =
         ownDecoratorProblem(prototype, field) ??
@@ -67,10 +67,6 @@ export function prototypesOf(cls: Type<object>): object[] {
   )
     prototypes.unshift(level);
   return prototypes;
-}
-
-function decoratedOn(target: object): readonly DecoratedField[] {
-  return (Reflect.getOwnMetadata(STATE_METADATA, target) ?? []) as readonly DecoratedField[];
 }
 
 function stateField(key: string | symbol, { options, isOutput, isPresence }: DecoratedField): StateField {
@@ -118,7 +114,7 @@ function ownDecoratorProblem(prototype: object, field: DecoratedField): string |
   const decorator = isOutput ? '@SwarmOutput()' : '@SwarmPresence()';
   if (isParameter || key === undefined || Object.hasOwn(prototype, key))
     return `has ${decorator}, which can only be used on an instance field`;
-  if (decoratedOn(prototype).some((other) => other !== field && other.key === key))
+  if (decoratedOn(STATE_METADATA, prototype).some((other) => other !== field && other.key === key))
     return `is saved by ${decorator}; remove its other decorator`;
   const problem = nameProblem(key);
   return problem && `is ${isOutput ? 'an output' : 'a presence'}, whose name ${problem}`;

@@ -5,7 +5,7 @@ import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField, FeedDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import type { SwarmFeedOptions } from '../decorators/swarm-feed.decorator.js';
-import { type DecoratedField, FEED_METADATA } from '../decorators/worker-metadata.js';
+import { type DecoratedField, decoratedOn, FEED_METADATA } from '../decorators/worker-metadata.js';
 import { keepOpen } from './open-subject.js';
 import { placeOf, prototypesOf } from './state-fields.js';
 
@@ -17,9 +17,9 @@ export function feedsOf(
   const problems: string[] = [];
   const feeds = new Map<string, FeedDefinition>();
   for (const prototype of prototypesOf(cls)) {
-    for (const { key } of decoratedOn(prototype.constructor))
+    for (const { key } of decoratedOn(FEED_METADATA, prototype.constructor))
       problems.push(`${placeOf(cls, key)}: @SwarmFeed() can only be used on an instance field`);
-    for (const field of decoratedOn(prototype)) {
+    for (const field of decoratedOn(FEED_METADATA, prototype)) {
       const place = placeOf(cls, field.key);
       const problem = feedProblem(prototype, field, stateFields);
       if (problem !== undefined) problems.push(`${place}: ${problem}`);
@@ -28,10 +28,6 @@ export function feedsOf(
     }
   }
   return { feeds: feeds.size > 0 ? feeds : undefined, problems };
-}
-
-function decoratedOn(target: object): readonly DecoratedField[] {
-  return (Reflect.getOwnMetadata(FEED_METADATA, target) ?? []) as readonly DecoratedField[];
 }
 
 function feedProblem(

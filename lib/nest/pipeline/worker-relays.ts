@@ -9,7 +9,7 @@ import type {
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { type Binding, outboxBindings, projectionBindings } from '../../kernel/workers/outbox/bindings.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
-import { type DecoratedField, OUTBOX_METADATA, PROJECTION_METADATA } from '../decorators/worker-metadata.js';
+import { decoratedOn, OUTBOX_METADATA, PROJECTION_METADATA } from '../decorators/worker-metadata.js';
 import { placeOf, prototypesOf } from './state-fields.js';
 import { retryConflictOf } from './worker-options-problems.js';
 
@@ -23,8 +23,7 @@ export function relaysOf(
   const fieldsWith = (metadata: string, decorator: string): Map<string | symbol, unknown> => {
     const found = new Map<string | symbol, unknown>();
     for (const target of prototypesOf(cls).flatMap((prototype) => [prototype, prototype.constructor]))
-      for (const { key, isParameter, options: given } of (Reflect.getOwnMetadata(metadata, target) ??
-        []) as DecoratedField[]) {
+      for (const { key, isParameter, options: given } of decoratedOn(metadata, target)) {
         if (isParameter || key === undefined || typeof target === 'function' || Object.hasOwn(target, key))
           problems.push(`${placeOf(cls, key)}: ${decorator} can only be used on an instance field`);
         else if (stateFields.some((field) => field.key === key))

@@ -4,7 +4,7 @@ import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField, TaskDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import type { SwarmTaskOptions } from '../decorators/swarm-task.decorator.js';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
-import { type DecoratedField, TASK_METADATA } from '../decorators/worker-metadata.js';
+import { type DecoratedField, decoratedOn, TASK_METADATA } from '../decorators/worker-metadata.js';
 import { placeOf, prototypesOf } from './state-fields.js';
 import { retryConflictOf } from './worker-options-problems.js';
 
@@ -17,9 +17,9 @@ export function tasksOf(
   const problems: string[] = [];
   const byKey = new Map<string | symbol, TaskDefinition>();
   for (const prototype of prototypesOf(cls)) {
-    for (const { key } of decoratedOn(prototype.constructor))
+    for (const { key } of decoratedOn(TASK_METADATA, prototype.constructor))
       problems.push(`${placeOf(cls, key)}: @SwarmTask() can only be used on an instance field`);
-    for (const field of decoratedOn(prototype)) {
+    for (const field of decoratedOn(TASK_METADATA, prototype)) {
       const { key, options } = field;
       const problem = taskProblem(prototype, field, stateFields);
       if (problem !== undefined) problems.push(`${placeOf(cls, key)}: ${problem}`);
@@ -42,10 +42,6 @@ export function tasksOf(
   if (conflict !== undefined)
     problems.push(`${cls.name}: @SwarmTask() conflicts with ${conflict}; remove that option`);
   return { tasks, problems };
-}
-
-function decoratedOn(target: object): readonly DecoratedField[] {
-  return (Reflect.getOwnMetadata(TASK_METADATA, target) ?? []) as readonly DecoratedField[];
 }
 
 function taskProblem(
