@@ -2,19 +2,13 @@ import { SINGLETON_PREFIX } from '../../protocol/hidden-types.js';
 import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { scheduleProblem } from '../../common/runtime/cron-schedule.js';
-
-/**
- * Validates an option. Returns an error message to follow the option's name, or `undefined` if the value is
- * valid.
- */
-type Rule = (value: unknown) => string | undefined;
+import { flag, type Rule } from '../pipeline/worker-options-problems.js';
 
 const name: Rule = (value) => {
   // The prefix is part of the worker's name, so it counts toward the length limit.
   const problem = nameProblem(typeof value === 'string' && value !== '' ? SINGLETON_PREFIX + value : value);
   return problem === undefined ? undefined : `${problem}; use a name such as { name: 'reports' }`;
 };
-const flag: Rule = (value) => (typeof value === 'boolean' ? undefined : 'must be true or false');
 
 const CRON_RULES: Readonly<Record<string, Rule>> = {
   name,

@@ -12,15 +12,10 @@ import { MessageTracer } from '../context/message-tracer.js';
 import { SwarmLinks } from '../../stores/backend/swarm-links.js';
 import { StateStore } from '../../stores/backend/state-store.js';
 import { GENERAL_WARNINGS, PRODUCTION_WARNINGS } from '../../common/runtime/advice.js';
+import type { Rule } from '../pipeline/worker-options-problems.js';
 
 /** The upper limit for size options. A Buffer of this size works on every platform. */
 const MAX_BYTES = 1_073_741_824;
-
-/**
- * Validates an option. Returns an error message to follow the option's name, or `undefined` if the value is
- * valid.
- */
-export type Rule = (value: unknown) => string | undefined;
 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -6,7 +6,7 @@ import { nameProblem } from '../../kernel/workers/api/name-rules.js';
  * Validates an option. Returns an error message to follow the option's name, or `undefined` if the value is
  * valid.
  */
-type Rule = (value: unknown) => string | undefined;
+export type Rule = (value: unknown) => string | undefined;
 
 const count =
   (min: number, unit = ''): Rule =>
@@ -15,7 +15,7 @@ const count =
       ? undefined
       : `must be a whole number${unit}, ${min} or more`;
 
-const flag: Rule = (value) => (typeof value === 'boolean' ? undefined : 'must be true or false');
+export const flag: Rule = (value) => (typeof value === 'boolean' ? undefined : 'must be true or false');
 
 const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
   type: (value) => {
