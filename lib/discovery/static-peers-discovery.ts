@@ -9,6 +9,7 @@ import { ADDRESS_EXAMPLES, parseAddress } from './peer-address.js';
 import { PeersFile, type PeersFileContent } from './peers-file.js';
 import { ErrorThrottle } from './error-throttle.js';
 import { NO_ADDRESS } from './host-parser.js';
+import { isRecord } from '../common/collections/type-guards.js';
 
 /** Options for reading `staticPeers()` addresses from a file. */
 export interface PeersFileOptions {
@@ -35,7 +36,7 @@ export interface PeersFileOptions {
  * @throws SwarmConfigurationError listing every invalid address or option
  */
 export function staticPeers(peers: readonly string[] | PeersFileOptions): DiscoveryProvider {
-  return isObject(peers) ? new WatchedPeers(pathOf(peers)) : listedPeers(peers);
+  return isRecord(peers) ? new WatchedPeers(pathOf(peers)) : listedPeers(peers);
 }
 
 function listedPeers(peers: unknown): DiscoveryProvider {
@@ -77,10 +78,6 @@ function pathOf(options: Readonly<Record<string, unknown>>): string {
     );
   if (faults.length > 0) throw new SwarmConfigurationError(faults);
   return resolve(file as string);
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /**

@@ -13,6 +13,7 @@ import { bytesOf, typedArrayKind } from './payload-typed-array.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
 import { hasToJson } from './hidden/replace-objects.js';
 import { lockedKeys } from './hidden/watched-fields.js';
+import { isPlainObject } from '../collections/type-guards.js';
 
 /** The longest string whose length fits in its tag. */
 const SHORT_STRING = 31;
@@ -329,10 +330,6 @@ export class PayloadEncoder {
     const least = minPayloadBytes(this.root, this.refs);
     if (least > maxBytes) throw new PayloadTooLargeError(root, least, maxBytes);
   }
-}
-
-function isPlainObject(item: unknown): item is object {
-  return typeof item === 'object' && item !== null && Object.getPrototypeOf(item) === Object.prototype;
 }
 
 function haveSameKeys(keys: readonly string[], before: readonly string[]): boolean {

@@ -39,7 +39,7 @@ export function rebuildError(name: string, message: string, fields: ErrorContent
   return error;
 }
 
-function isPrimitive(value: unknown): boolean {
+export function isPrimitive(value: unknown): value is string | number | bigint | boolean | null | undefined {
   return (
     value === null || (typeof value !== 'object' && typeof value !== 'function' && typeof value !== 'symbol')
   );

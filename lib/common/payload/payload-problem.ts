@@ -4,6 +4,7 @@ import type { PayloadRules, RefFactory } from './payload.interface.js';
 import { kindOf, losesItsClass, whyUnserializable } from './payload-kind.js';
 import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
+import { isPrimitive } from './payload-error.js';
 
 /**
  * Aborts the fast pass when a value can't be serialized. `explainPayloadProblem` then finds the path and the reason.
@@ -115,12 +116,6 @@ class Finder {
     }
     return this.find(item, below);
   }
-}
-
-function isPrimitive(value: unknown): value is string | number | bigint | boolean | null | undefined {
-  return (
-    value === null || (typeof value !== 'object' && typeof value !== 'function' && typeof value !== 'symbol')
-  );
 }
 
 function first<T>(

@@ -1,4 +1,5 @@
 import type { PayloadCodec } from '../../common/payload/payload.interface.js';
+import { isObject } from '../../common/collections/type-guards.js';
 
 /** A value that its readers must not change. They all get the same wrapper, so it can be the key of a cache. */
 export interface SharedValue {
@@ -39,8 +40,4 @@ export class SharedItem {
     this.isTaken = true;
     return value;
   }
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null;
 }

@@ -13,12 +13,10 @@ import { SwarmLinks } from '../../stores/backend/swarm-links.js';
 import { StateStore } from '../../stores/backend/state-store.js';
 import { GENERAL_WARNINGS, PRODUCTION_WARNINGS } from '../../common/runtime/advice.js';
 import type { Rule } from '../pipeline/worker-options-problems.js';
+import { isRecord } from '../../common/collections/type-guards.js';
 
 /** The upper limit for size options. A Buffer of this size works on every platform. */
 const MAX_BYTES = 1_073_741_824;
-
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 const wholeNumber =
   (min: number, max: number, unit: string): Rule =>
@@ -49,7 +47,7 @@ export const memoryLimit: Rule = (value) =>
 
 export const inheritAppConfig: Rule = (value) =>
   typeof value === 'boolean' ||
-  (isObject(value) && value['pipes'] === 'gateway' && Object.keys(value).length === 1)
+  (isRecord(value) && value['pipes'] === 'gateway' && Object.keys(value).length === 1)
     ? undefined
     : "must be true, false, or exactly { pipes: 'gateway' }";
 
@@ -111,7 +109,7 @@ export const secret: Rule = (value) => {
 };
 
 export const tls: Rule = (value) => {
-  if (!isObject(value))
+  if (!isRecord(value))
     return `must be an object of node:tls options, such as { key, cert, ca }, not ${describeValue(value)}`;
   if (value['pfx'] === undefined && (value['key'] === undefined || value['cert'] === undefined))
     return 'needs a key and a cert, because every node must present a certificate';
@@ -124,12 +122,12 @@ export const tls: Rule = (value) => {
 };
 
 export const labels: Rule = (value) =>
-  isObject(value) && Object.values(value).every((label) => typeof label === 'string')
+  isRecord(value) && Object.values(value).every((label) => typeof label === 'string')
     ? undefined
     : `must be an object with string values, such as { zone: 'a' }, not ${describeValue(value)}`;
 
 export const strategy: Rule = (value) => {
-  if (!isObject(value) || typeof value['place'] !== 'function')
+  if (!isRecord(value) || typeof value['place'] !== 'function')
     return `must be a distribution strategy, such as ring(), not ${describeValue(value)}`;
   const { quorum } = value;
   return quorum === undefined || limit(quorum) === undefined
@@ -152,7 +150,7 @@ export const nodeWhitelist: Rule = (value) => {
 export const discovery: Rule = (value) =>
   Array.isArray(value) &&
   value.every(
-    (item) => isObject(item) && typeof item['name'] === 'string' && typeof item['candidates'] === 'function',
+    (item) => isRecord(item) && typeof item['name'] === 'string' && typeof item['candidates'] === 'function',
   )
     ? undefined
     : `must be an array of discovery providers, such as [localMachine(), staticPeers(['127.0.0.1:7946'])], not ${Array.isArray(value) ? 'an array with other items' : describeValue(value)}`;
@@ -167,12 +165,12 @@ export const links: Rule = (value) =>
   value instanceof SwarmLinks ? undefined : 'must be created with postgresLinks()';
 
 const isStorage = (value: unknown): boolean =>
-  isObject(value) && typeof value['getStore'] === 'function' && typeof value['run'] === 'function';
+  isRecord(value) && typeof value['getStore'] === 'function' && typeof value['run'] === 'function';
 
 export const propagate: Rule = (value) => {
   const expected = 'must be an object of storages by key, such as { requestId: new AsyncLocalStorage() }';
   if (isStorage(value)) return `${expected}, not a single storage`;
-  if (!isObject(value) || types.isMap(value)) return `${expected}, not ${describeValue(value)}`;
+  if (!isRecord(value) || types.isMap(value)) return `${expected}, not ${describeValue(value)}`;
   const wrong = Object.keys(value).filter((key) => !isStorage(value[key]));
   return wrong.length > 0
     ? `${expected}: ${wrong.map((key) => `"${key}"`).join(', ')} must have the methods getStore() and run()`
@@ -199,10 +197,10 @@ const JOB_OVERRIDES: ReadonlyMap<string, Rule> = new Map([
  */
 export const jobs: Rule = (value) => {
   if (value === false) return undefined;
-  if (!isObject(value) || types.isMap(value))
+  if (!isRecord(value) || types.isMap(value))
     return `must be false or an object of overrides by job name, such as { reports: { disabled: true } }, not ${describeValue(value)}`;
   const problems = Object.entries(value).flatMap(([name, overrides = {}]) => {
-    if (!isObject(overrides))
+    if (!isRecord(overrides))
       return `"${name}" must be an object, such as { disabled: true }, not ${describeValue(overrides)}`;
     return Object.entries(overrides).flatMap(([key, given]) => {
       const rule = JOB_OVERRIDES.get(key);

@@ -1,6 +1,7 @@
 import { types } from 'node:util';
 import type { SwarmWorkerOptions } from '../decorators/swarm-worker-options.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
+import { isRecord } from '../../common/collections/type-guards.js';
 
 /**
  * Validates an option. Returns an error message to follow the option's name, or `undefined` if the value is
@@ -23,11 +24,11 @@ const RULES: Readonly<Record<keyof SwarmWorkerOptions, Rule>> = {
     return problem === undefined ? undefined : `${problem}; use a type such as { type: 'device' }`;
   },
   strategy: (value) =>
-    isObject(value) && typeof value['place'] === 'function'
+    isRecord(value) && typeof value['place'] === 'function'
       ? undefined
       : 'must be a distribution strategy, such as ring()',
   labels: (value) =>
-    isObject(value) && Object.values(value).every((label) => typeof label === 'string')
+    isRecord(value) && Object.values(value).every((label) => typeof label === 'string')
       ? undefined
       : "must be an object with string values, such as { zone: 'a' }",
   restart: (value) =>
@@ -73,7 +74,7 @@ const IDEMPOTENCY_RULES = new Map<string, Rule>([
 ]);
 
 function idempotencyProblem(value: unknown): string | undefined {
-  if (!isObject(value)) return 'must be an object, such as { ttlMs: 3_600_000 }';
+  if (!isRecord(value)) return 'must be an object, such as { ttlMs: 3_600_000 }';
   for (const [key, limit] of Object.entries(value)) {
     const rule = IDEMPOTENCY_RULES.get(key);
     if (!rule) return `has no option "${key}"; valid options are ${[...IDEMPOTENCY_RULES.keys()].join(', ')}`;
@@ -86,7 +87,7 @@ function idempotencyProblem(value: unknown): string | undefined {
 function migrationsProblem(value: unknown): string | undefined {
   if (!Array.isArray(value)) return 'must be an array, such as [{ up(state) {}, down(state) {} }]';
   for (const [index, migration] of (value as unknown[]).entries()) {
-    if (!isObject(migration) || typeof migration['up'] !== 'function')
+    if (!isRecord(migration) || typeof migration['up'] !== 'function')
       return `has no up function at index ${index}; each migration needs one`;
     if (migration['down'] !== undefined && typeof migration['down'] !== 'function')
       return `has a down at index ${index} that isn't a function`;
@@ -98,7 +99,7 @@ function migrationsProblem(value: unknown): string | undefined {
 
 /** Validates the module option `workerDefaults`. */
 export function workerDefaultsProblem(value: unknown): string | undefined {
-  if (!isObject(value)) return 'must be an object, such as { retryCalls: true }';
+  if (!isRecord(value)) return 'must be an object, such as { retryCalls: true }';
   const problems = Object.entries(value).flatMap(([key, given]) => {
     if (key !== 'retryCalls' && key !== 'rollbackOnError' && key !== 'idempotency')
       return `it has only the options retryCalls, rollbackOnError, and idempotency, not "${key}"`;
@@ -122,7 +123,7 @@ export function workerOptionProblems(
   hasStore = true,
 ): string[] {
   const where = `${className}: @SwarmWorker`;
-  if (!isObject(options)) return [`${where} options must be an object, such as { type: 'device' }`];
+  if (!isRecord(options)) return [`${where} options must be an object, such as { type: 'device' }`];
   const problems: string[] = [];
   const { type = className } = options;
   for (const [key, value] of Object.entries({ ...options, type })) {
@@ -174,8 +175,4 @@ export function retryConflictOf({
   if (concurrency > 1) return `concurrency ${concurrency}, because a save could include half of a call`;
   if (restart === 'temporary') return "restart 'temporary', because the worker doesn't survive a crash";
   return durability === 'moves' ? "durability 'moves', because a crash loses the state" : undefined;
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

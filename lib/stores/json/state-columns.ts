@@ -14,6 +14,7 @@ import {
   withGuard,
 } from './readable-payload.js';
 import type { StateColumns } from '../backend/store-backend.js';
+import { isPlainObject } from '../../common/collections/type-guards.js';
 
 /** The key that holds the reminders in an encoded state. */
 export const REMINDERS = '@reminders';
@@ -68,10 +69,6 @@ export function asStateObject(state: unknown): Fields {
   throw new TypeError(
     `its saved state must be a JSON object with one key per field, not ${describeValue(state)}. Fix the row, or set its state to null to start fresh`,
   );
-}
-
-function isPlainObject(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
 export function columnsOfState(bytes: Uint8Array): StateColumns {

@@ -5,6 +5,7 @@ import { placeOf, type StateField } from '../api/worker-definition.interface.js'
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { StateValues } from './state-field.js';
 import { UnreadableStateError } from './unreadable-state.error.js';
+import { isPlainObject } from '../../../common/collections/type-guards.js';
 
 type Instance = Readonly<Record<PropertyKey, unknown>>;
 
@@ -49,7 +50,11 @@ export function warnAboutMismatches(
     if (field.isHidden) continue;
     if (!Object.hasOwn(saved, field.name)) unsaved.push(field);
     // Some forms of a state don't say whether this was a collection, and a field may hold any type.
-    else if (saved[field.name] instanceof Map && !field.unpack && isRecord((instance as Instance)[field.key]))
+    else if (
+      saved[field.name] instanceof Map &&
+      !field.unpack &&
+      isPlainObject((instance as Instance)[field.key])
+    )
       warnOnce(
         `${placeOf(type, field)} was a Map`,
         `${placeOf(type, field)} starts as a plain object, but "${name}" has saved a Map in it, whose properties are never saved. Change a field's type with a migration`,
@@ -68,8 +73,4 @@ export function warnAboutMismatches(
     `"${name}" has saved ${unknown.map((key) => `"${key}"`).join(' and ')}, which ${type} doesn't declare, and nothing for ${unsaved.map((field) => placeOf(type, field)).join(' and ')}. ` +
       `${ifRenamed}. If you removed it, list it in removedFields`,
   );
-}
-
-function isRecord(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }

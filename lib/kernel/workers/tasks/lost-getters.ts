@@ -1,6 +1,7 @@
 // Finds the getters that a step's result loses, because class instances are saved as plain objects. Without this, code
 // that reads such a getter would compile, and silently get `undefined`.
 import { types } from 'node:util';
+import { isObject } from '../../../common/collections/type-guards.js';
 
 /** The maximum number of objects that are inspected in one result. */
 const MAX_OBJECTS = 200;
@@ -62,10 +63,6 @@ function gettersOf(prototype: object): readonly string[] {
   names = [...found].slice(0, MAX_GETTERS);
   gettersByPrototype.set(prototype, names);
   return names;
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null;
 }
 
 function isPlain(value: unknown): value is object {
