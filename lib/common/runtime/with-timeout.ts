@@ -23,3 +23,21 @@ export async function withTimeout<T>(
     timer?.cancel();
   }
 }
+
+/** Waits for `work` to call `done`, but no longer than `ms`. `work` can return a function that cancels it. */
+export function waitAtMost(
+  runtime: Runtime,
+  ms: number,
+  work: (done: () => void) => (() => void) | void,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = runtime.after(ms, () => {
+      cancel?.();
+      resolve();
+    });
+    const cancel = work(() => {
+      timer.cancel();
+      resolve();
+    });
+  });
+}

@@ -14,6 +14,7 @@ import { jitteredDelay } from '../../common/runtime/backoff.js';
 import { withProperties } from '../../common/collections/with-properties.js';
 import { isPromise } from '../../common/runtime/thenables.js';
 import type { NameClaim, WorkerStarts } from './worker-starts.js';
+import { waitAtMost } from '../../common/runtime/with-timeout.js';
 
 /** The delay before the name's current holder is looked up again, with ±50% jitter. */
 const RETRY_MS = 20;
@@ -159,15 +160,8 @@ export class Replacement {
 
   private awaitClaimReplicated(): Promise<void> {
     const { runtime, logPublisher } = this.parts;
-    return new Promise((resolve) => {
-      const timeout = runtime.after(REPLICATED_WITHIN_MS, () => {
-        cancelWait();
-        resolve();
-      });
-      const cancelWait = logPublisher.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, () => {
-        timeout.cancel();
-        resolve();
-      });
-    });
+    return waitAtMost(runtime, REPLICATED_WITHIN_MS, (done) =>
+      logPublisher.whenAcknowledged(Number.MAX_SAFE_INTEGER, undefined, done),
+    );
   }
 }
