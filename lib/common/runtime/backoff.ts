@@ -14,7 +14,9 @@ export function jitteredDelay(
   { runtime }: { readonly runtime: Pick<Runtime, 'after' | 'random'> },
   ms: number,
 ): Promise<void> {
-  return new Promise((resolve) => {
-    runtime.after(ms * (0.5 + runtime.random()), resolve);
-  });
+  return delay(runtime, ms * (0.5 + runtime.random()));
+}
+
+export function delay(runtime: Pick<Runtime, 'after'>, ms: number): Promise<void> {
+  return new Promise((resolve) => void runtime.after(ms, resolve));
 }

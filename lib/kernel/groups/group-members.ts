@@ -4,7 +4,7 @@
 // A node searches for a type's sleepers once, when it first sees a node with that type. It asks the oldest such node, which is the
 // only one that may have to scan the store.
 import { messageOf } from '../../common/errors/thrown.js';
-import { backoffMs, jitteredDelay } from '../../common/runtime/backoff.js';
+import { backoffMs, jitteredDelay, delay } from '../../common/runtime/backoff.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { NodeId, NodeInfo } from '../../protocol/node-info.js';
 import { MAX_BATCH_NAMES, STATEMENT_TIMEOUT_MS } from '../../stores/index.js';
@@ -135,7 +135,7 @@ export class GroupMembers implements MemberSource {
   /** No single event says that the registry is complete, and missing that moment would fail every group call. */
   private async awaitRegistry(): Promise<void> {
     while (!this.hasRegistry) {
-      await new Promise<void>((resolve) => void this.parts.runtime.after(RETRY_MAX_MS, resolve));
+      await delay(this.parts.runtime, RETRY_MAX_MS);
       this.membershipChanged();
     }
   }
@@ -225,7 +225,7 @@ export class GroupMembers implements MemberSource {
     const { runtime, logger } = this.parts;
     // The second round leaves time for the last saves.
     for (let quietRounds = 0; quietRounds < 2;) {
-      await new Promise<void>((resolve) => void runtime.after(REVIEW_MS, resolve));
+      await delay(runtime, REVIEW_MS);
       const isQuiet = this.unmarked.size === 0 && !types.some((type) => this.maySleep(type));
       quietRounds = isQuiet ? quietRounds + 1 : 0;
     }
@@ -273,7 +273,7 @@ export class GroupMembers implements MemberSource {
     const { sleepers, unmarked, parts } = this;
     this.isReviewing = true;
     do {
-      await new Promise<void>((resolve) => void parts.runtime.after(REVIEW_MS, resolve));
+      await delay(parts.runtime, REVIEW_MS);
       const page: Row[] = [];
       const isPoller = parts.dueReminders?.isPoller;
       const visit = (row: Row): void => {

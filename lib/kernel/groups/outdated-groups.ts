@@ -2,7 +2,7 @@
 // may have changed them, and may be asleep by now, so only that node can find out. Until it has, it warns each peer that links
 // to it, ahead of its rows. Every node then holds the group messages for those names. If a worker has no host to ask, the store decides.
 import { messageOf } from '../../common/errors/thrown.js';
-import { backoffMs } from '../../common/runtime/backoff.js';
+import { backoffMs, delay } from '../../common/runtime/backoff.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { batched } from '../../protocol/batches.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -254,7 +254,6 @@ export class OutdatedGroups {
   }
 
   private backOff(attempt: number): Promise<void> {
-    const ms = backoffMs(RETRY_MS, attempt, RETRY_MAX_MS);
-    return new Promise((resolve) => void this.parts.runtime.after(ms, resolve));
+    return delay(this.parts.runtime, backoffMs(RETRY_MS, attempt, RETRY_MAX_MS));
   }
 }

@@ -7,6 +7,7 @@ import type { Row } from '../registry/row.js';
 import type { HandoffParts } from './handoff-parts.js';
 import type { LastCallers } from './last-callers.js';
 import type { LastSteps } from './last-steps.js';
+import { delay } from '../../common/runtime/backoff.js';
 
 /**
  * How often to check whether the node is idle. Polling is needed because work passes through the router,
@@ -88,9 +89,7 @@ export class RemainingWorkers {
     const isBusy = (): boolean =>
       hasQueuedWork() || host.inspect().waiting > 0 || host.busyWorker() !== undefined;
     while ((this.isFinishing = isNeeded()) && isBusy() && runtime.now() < until)
-      await new Promise<void>((resolve) => {
-        runtime.after(CHECK_MS, resolve);
-      });
+      await delay(runtime, CHECK_MS);
   }
 
   /**

@@ -24,6 +24,7 @@ import type { WorkerHost } from '../workers/worker-host.js';
 import type { SharedRows } from '../durability/roster/shared-rows.js';
 import { SweepPosition } from './sweep-position.js';
 import type { Roster } from '../durability/roster/roster.js';
+import { delay } from '../../common/runtime/backoff.js';
 
 /** The pause between two sweeps is a tenth of `expireAfterMs`, within these limits. */
 const MIN_INTERVAL_MS = 1_000;
@@ -138,7 +139,7 @@ export class Expiry {
     task: () => Promise<unknown>,
   ): Promise<void> {
     for (let delayMs = firstMs, isFailing = false; ; delayMs = intervalMs) {
-      await this.pause(delayMs);
+      await delay(this.parts.runtime, delayMs);
       try {
         await task();
         isFailing = false;
@@ -148,12 +149,6 @@ export class Expiry {
         isFailing = true;
       }
     }
-  }
-
-  private pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.parts.runtime.after(ms, resolve);
-    });
   }
 
   private idleMsOf(type: string): number {
@@ -237,7 +232,7 @@ export class Expiry {
       if (cursor === undefined) break;
       const restMs = Math.min((runtime.now() - startedAt) * restFactor, MAX_REST_MS);
       if (position?.isDue) await position.save(cursor);
-      if (restMs > 0) await this.pause(restMs);
+      if (restMs > 0) await delay(this.parts.runtime, restMs);
     }
     await position?.save(cursor);
     if (count > 0) logger.log(`Unregistered ${count} expired worker(s) of type ${type}`);

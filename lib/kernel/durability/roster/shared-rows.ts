@@ -1,7 +1,7 @@
 // Reads and updates small rows beside the roster that any node may change. An update is a compare-and-swap: its claim
 // fences every other writer, and shows whether the row has changed since it was read.
 import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
-import { backoffMs } from '../../../common/runtime/backoff.js';
+import { backoffMs, delay } from '../../../common/runtime/backoff.js';
 import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { NodeId } from '../../../protocol/node-info.js';
 import { STATEMENT_TIMEOUT_MS, StoreError, type WorkerStore } from '../../../stores/index.js';
@@ -59,7 +59,7 @@ export class SharedRows {
         if (!(error instanceof StoreError && error.failure === 'locked')) throw error;
       }
       const delayMs = backoffMs(MIN_BACKOFF_MS, attempt, MAX_BACKOFF_MS) * runtime.random();
-      await new Promise<void>((resolve) => void runtime.after(delayMs, resolve));
+      await delay(runtime, delayMs);
     }
     throw new StoreError(
       this.store.database,

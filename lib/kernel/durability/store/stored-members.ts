@@ -18,6 +18,7 @@ import type { StoreConnection } from '../connection/store-connection.js';
 import type { MissingRows } from './missing-rows.js';
 import type { StoredWorkers } from './stored-workers.js';
 import type { UnlinkedClusters } from '../roster/unlinked-clusters.js';
+import { delay } from '../../../common/runtime/backoff.js';
 
 /** The shared row that lists the types whose rows need no scan. */
 const SCANNED = 'groups';
@@ -106,7 +107,7 @@ export class StoredMembers {
         return;
       } catch (error) {
         logger.debug(`Failed to record that ${type} has idleMs: ${messageOf(error)}`);
-        await new Promise<void>((resolve) => void runtime.after(RETRY_MS, resolve));
+        await delay(runtime, RETRY_MS);
       }
     }
   }
