@@ -19,7 +19,7 @@ import type { ErrorListener } from './handlers/error-listener.js';
 import { FailureLog } from './handlers/failure-log.js';
 import { LeaseGate } from './leases/lease-gate.js';
 import { LeasedReplies } from './leases/leased-replies.js';
-import type { SavedStateSource } from './revisions/durable-state.js';
+import type { DurableState } from './revisions/durable-state.js';
 import type {
   ActivationParts,
   DispatchObserver,
@@ -358,7 +358,7 @@ export class WorkerHost {
   }
 
   /** Returns the durable state of a starting or running worker, or `undefined` if it has none. */
-  stateOf(name: string): SavedStateSource | undefined {
+  stateOf(name: string): DurableState | undefined {
     const activation = this.activations.get(name);
     return activation?.isEnded ? undefined : activation?.durable;
   }

@@ -12,7 +12,7 @@ import type { OwnRows } from '../../registry/own-rows.js';
 import type { RegistryIndex } from '../../registry/registry-index.js';
 import type { Row } from '../../registry/row.js';
 import type { Tombstones } from '../../registry/tombstones.js';
-import type { SavedStateSource } from '../../workers/revisions/durable-state.js';
+import type { DurableState } from '../../workers/revisions/durable-state.js';
 import type { WorkerHost } from '../../workers/worker-host.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { FormerRow, MissingRows } from './missing-rows.js';
@@ -28,7 +28,7 @@ const SAME_ENTRIES = { format: RowFormat.entries, replacesAll: false, written: [
 /** The part of an activation's persistence status that concerns its groups. */
 interface GroupStatus {
   readonly claim: number | undefined;
-  readonly state: SavedStateSource | undefined;
+  readonly state: DurableState | undefined;
   readonly savedRevision: number;
   savedGroups: readonly string[] | undefined;
   repeatsGroups?: boolean;
@@ -64,7 +64,7 @@ export class StoredGroups {
     private readonly storeConnection: StoreConnection,
     private readonly statuses: ReadonlyMap<string, GroupStatus>,
     /** See `StoreSaver.saveGroups`. */
-    private readonly saveGroups: (row: Row, state: SavedStateSource) => Promise<boolean>,
+    private readonly saveGroups: (row: Row, state: DurableState) => Promise<boolean>,
   ) {}
 
   /** True if the worker's row needs the mark that wakes it. See `StoredMembers`. */

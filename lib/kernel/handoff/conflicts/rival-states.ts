@@ -18,7 +18,7 @@ import { bytesOf } from '../../../common/payload/state-bytes.js';
 import type { MovedState } from '../../../protocol/moved-state.js';
 import type { FoundReplica } from '../../durability/replicas/found-replicas.js';
 import { type Row, RowStatus } from '../../registry/row.js';
-import type { SavedStateSource } from '../../workers/revisions/durable-state.js';
+import type { DurableState } from '../../workers/revisions/durable-state.js';
 import {
   includes,
   lacksChange,
@@ -91,7 +91,7 @@ export class RivalStates {
   /** The number of states that each local worker's `conflict` hook is merging, or waiting to merge. */
   private readonly merges = new Map<string, number>();
   /** The states of the workers that have won a conflict without their `conflict` hook. */
-  private readonly overtaken = new WeakSet<SavedStateSource>();
+  private readonly overtaken = new WeakSet<DurableState>();
   /** What the workers that have stepped down left for their rival's `conflict` hook. */
   private readonly leftovers = new WeakMap<Row, PackedState>();
 

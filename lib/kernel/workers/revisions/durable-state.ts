@@ -80,77 +80,13 @@ export interface DurableStateOwner {
   afterHandlers(capture: () => void): void;
 }
 
-/** A worker's state as seen by the code that replicates or persists it. */
-export interface SavedStateSource {
-  /**
-   * The latest revision. It keeps increasing across all activations of a registration. Zero means that the
-   * worker still has its initial state and hasn't exposed it.
-   */
-  readonly revision: number;
+export class DurableState {
   /** The revision this activation started from. */
   readonly foundRevision: number;
-  /** The latest revision without its lineage. If it has `entries`, this is its head. */
-  readonly bytes: StateBytes;
-  /** The latest revision's entry log. Set if the class has collections or incremental keys, or since a task's journal became long. */
-  readonly entries: SavedEntries | undefined;
-  /**
-   * The position in `entries` of `foundRevision`, or `undefined` if that had no entries or other ones, because the
-   * worker is new or its state was converted.
-   */
-  readonly foundPosition: number | undefined;
-  /** The size of the latest revision, including its entries. */
-  readonly byteLength: number;
-  /** Returns `bytes` in plain form. */
-  plainBytes(): StateBytes;
-  /** Set if the class has state fields, and they're replicated. */
-  readonly lineage: OwnLineage | undefined;
-  /** True from `reject()` until a revision is saved. */
-  readonly isRejected: boolean;
-  /**
-   * Returns the latest revision with its lineage, as it's sent to other nodes.
-   *
-   * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
-   * @param maxBytes the receiver's `maxPayloadBytes`. The default is this node's.
-   */
-  replicaBytes(isAcknowledgedOnly?: boolean, maxBytes?: number): StateBytes;
-  /**
-   * Like `replicaBytes`, but only with the entries that have changed since an earlier revision, which had this
-   * position. Returns `undefined` if the log has been compacted beyond that.
-   */
-  deltaBytes(baseRevision: number, position: number): StateBytes | undefined;
-  /**
-   * True if the latest revision is saved, no state changes are waiting to be serialized, and at most reads are
-   * waiting for a claim check.
-   */
-  readonly isSaved: boolean;
-  /** The number of messages in the output gate. These count toward the mailbox limit; staged messages don't. */
-  readonly waitingCount: number;
-  /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
-  readonly lastSavedAt: number | undefined;
-  /** See `DurableStateOwner.isHandedOver`. */
-  readonly isHandedOver?: boolean;
-  /** Marks every revision up to and including `revision` as saved, and sends the messages waiting on them. */
-  markSaved(revision: number): void;
-  /** Forces a new revision, even if the state is unchanged, so that it supersedes all existing replicas. */
-  renew(): void;
-  /**
-   * Records that the unsaved revisions are discarded, because the store won't accept them or a conflict was lost.
-   * Casts and publishes that would expose those revisions are dropped.
-   *
-   * @param isInvalid true if the database has rejected their content
-   */
-  reject(isInvalid?: true): void;
-  /**
-   * Calls `send` once the latest revision is saved. If the activation stops first, calls `fail`, which
-   * defaults to `send`.
-   */
-  whenSaved(send: () => void, fail?: () => void): void;
-}
-
-export class DurableState implements SavedStateSource {
-  readonly foundRevision: number;
   private savedRevision: number;
+  /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
   lastSavedAt: number | undefined;
+  /** True from `reject()` until a revision is saved. */
   isRejected = false;
   /** See `reject()`. */
   declare isInvalid: true | undefined;
@@ -186,7 +122,12 @@ export class DurableState implements SavedStateSource {
    */
   constructor(
     private readonly owner: DurableStateOwner,
+    /** The latest revision without its lineage. If it has `entries`, this is its head. */
     public bytes: StateBytes,
+    /**
+     * The latest revision. It keeps increasing across all activations of a registration. Zero means that the
+     * worker still has its initial state and hasn't exposed it.
+     */
     public revision: number,
     isSaved: boolean,
     public fields = bytes,
@@ -196,26 +137,40 @@ export class DurableState implements SavedStateSource {
     if (!isSaved) this.waitingSince = owner.now();
   }
 
+  /** Set if the class has state fields, and they're replicated. */
   get lineage(): OwnLineage | undefined {
     return this.owner.lineage;
   }
 
+  /** The latest revision's entry log. Set if the class has collections or incremental keys, or since a task's journal became long. */
   get entries(): SavedEntries | undefined {
     return this.owner.collections?.log;
   }
 
+  /**
+   * The position in `entries` of `foundRevision`, or `undefined` if that had no entries or other ones, because the
+   * worker is new or its state was converted.
+   */
   get foundPosition(): number | undefined {
     return this.owner.collections?.foundPosition;
   }
 
+  /** The size of the latest revision, including its entries. */
   get byteLength(): number {
     return this.bytes.length + (this.owner.collections?.liveBytes ?? 0);
   }
 
+  /** Returns `bytes` in plain form. */
   plainBytes(): StateBytes {
     return this.owner.collections?.plainForm(this.bytes) ?? this.bytes;
   }
 
+  /**
+   * Returns the latest revision with its lineage, as it's sent to other nodes.
+   *
+   * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
+   * @param maxBytes the receiver's `maxPayloadBytes`. The default is this node's.
+   */
   replicaBytes(isAcknowledgedOnly = false, maxBytes?: number): StateBytes {
     const head = this.replicaHead(isAcknowledgedOnly);
     const { collections, isVersioned } = this.owner;
@@ -224,6 +179,10 @@ export class DurableState implements SavedStateSource {
     return fullStateOf({ head, records: log.records, liveBytes }, maxBytes ?? collections.maxBytes);
   }
 
+  /**
+   * Like `replicaBytes`, but only with the entries that have changed since an earlier revision, which had this
+   * position. Returns `undefined` if the log has been compacted beyond that.
+   */
   deltaBytes(baseRevision: number, position: number): StateBytes | undefined {
     const { collections } = this.owner;
     const records = collections?.log.since(position);
@@ -240,6 +199,10 @@ export class DurableState implements SavedStateSource {
     return lineage ? withLineage(bytes, lineage.textAt(revision, isAcknowledgedOnly)) : bytes;
   }
 
+  /**
+   * True if the latest revision is saved, no state changes are waiting to be serialized, and at most reads are
+   * waiting for a claim check.
+   */
   get isSaved(): boolean {
     if (!this.isLatestRevisionSaved || (this.isCapturePending && !this.isSealed)) return false;
     return !this.outputGate?.awaitsCheck || this.outputGate.hasOnlyReads;
@@ -255,6 +218,7 @@ export class DurableState implements SavedStateSource {
     return this.isLatestRevisionSaved && !this.isCapturePending;
   }
 
+  /** The number of messages in the output gate. These count toward the mailbox limit; staged messages don't. */
   get waitingCount(): number {
     return this.outputGate?.size ?? 0;
   }
@@ -432,10 +396,12 @@ export class DurableState implements SavedStateSource {
     }
   }
 
+  /** See `DurableStateOwner.isHandedOver`. */
   get isHandedOver(): boolean {
     return this.owner.isHandedOver === true;
   }
 
+  /** Forces a new revision, even if the state is unchanged, so that it supersedes all existing replicas. */
   renew(): void {
     this.addRevision();
   }
@@ -447,6 +413,12 @@ export class DurableState implements SavedStateSource {
     this.addRevision();
   }
 
+  /**
+   * Records that the unsaved revisions are discarded, because the store won't accept them or a conflict was lost.
+   * Casts and publishes that would expose those revisions are dropped.
+   *
+   * @param isInvalid true if the database has rejected their content
+   */
   reject(isInvalid?: true): void {
     this.isRejected = true;
     this.isInvalid ??= isInvalid;
@@ -463,6 +435,7 @@ export class DurableState implements SavedStateSource {
     this.sendOrEnqueue([{ send: () => worker.wake(), fail() {} }], false);
   }
 
+  /** Marks every revision up to and including `revision` as saved, and sends the messages waiting on them. */
   markSaved(revision: number): void {
     if (revision <= this.savedRevision) return;
     if (this.blocker && revision >= this.blocker.revision) this.blocker = undefined;
@@ -501,6 +474,10 @@ export class DurableState implements SavedStateSource {
     });
   }
 
+  /**
+   * Calls `send` once the latest revision is saved. If the activation stops first, calls `fail`, which
+   * defaults to `send`.
+   */
   whenSaved(send: () => void, fail = send): void {
     const outgoing = { send, fail, isAwaited: () => true };
     // The running handler may itself be waiting for `send`, for example in `join()`. Waiting for the capture

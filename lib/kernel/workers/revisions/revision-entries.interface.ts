@@ -5,7 +5,7 @@ import type { StateBytes } from '../../../common/payload/state-bytes.js';
 export interface RevisionEntries {
   /** The entries of the latest revision. */
   readonly log: SavedEntries;
-  /** See `SavedStateSource.foundPosition`. */
+  /** See `DurableState.foundPosition`. */
   readonly foundPosition: number | undefined;
   /** The size of the log after a compaction. */
   readonly liveBytes: number;

@@ -50,7 +50,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   /** The state's revision tracker. Set only if the state is replicated or persisted. */
   readonly durable: DurableState | undefined;
   readonly serializer: FieldSerializer;
-  /** See `SavedStateSource.lineage`. */
+  /** See `DurableState.lineage`. */
   readonly lineage: OwnLineage | undefined;
   /** The outcomes of calls that may be retried. Set once the worker has had one, or if its class has `retryCalls`. */
   records: CallRecords | undefined;
