@@ -53,7 +53,7 @@ export class WorkerExplorer {
       const other = classes.get(type);
       if (other) {
         problems.push(
-          `${worker.cls.name} and ${other.name} in ${placesOf(worker)} both have the type "${type}"; give one a different { type }`,
+          `${worker.cls.name} and ${other.name} in ${moduleOf(worker.provider)} both have the type "${type}"; give one a different { type }`,
         );
         continue;
       }
@@ -189,10 +189,6 @@ function classOf(instance: unknown): Type<object> | undefined {
 
 function moduleOf(wrapper: { readonly host?: { readonly name: string } }): string {
   return wrapper.host?.name ?? 'a module';
-}
-
-function placesOf(worker: ProvidedWorker): string {
-  return moduleOf(worker.provider);
 }
 
 function severalModulesProblem(cls: Type<object>, providers: readonly Provider[]): string {
