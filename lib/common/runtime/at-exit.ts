@@ -1,3 +1,4 @@
+/* oxlint-disable no-restricted-globals -- `on` and `off` can't be imported by name */
 /** They share one listener, because Node.js warns of more than ten. */
 const tasks = new Set<() => void>();
 const runAll = (): void => tasks.forEach((task) => task());
