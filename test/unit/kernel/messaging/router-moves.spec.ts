@@ -485,6 +485,26 @@ describe('a worker that moves repeatedly', () => {
     expect(last.host.seen).toEqual(['forwarded', 1, 2]);
   });
 
+  it("doesn't report a peer's publish if this node stops waiting for its own messages", () => {
+    const { runtime, nodes } = swarm(4);
+    const [sender, relay, former, now] = nodes as [
+      MessagingNode,
+      MessagingNode,
+      MessagingNode,
+      MessagingNode,
+    ];
+    const member = { groups: ['hall'] };
+    sender.knows('lamp', relay.id, member);
+    now.hosts('lamp', [now], member);
+    const row = relay.knows('lamp', former.id, member);
+    former.inboundMs = 10_000;
+    relay.router.cast('lamp', { pattern: 'note', data: 'own' });
+    relay.moved(row, now.id);
+    sender.groups.publish('hall', 'dim', 1);
+    runtime.pass(CALL_TIMEOUT_MS + 1);
+    expect([now.host.seen, sender.dropped]).toEqual([[1], []]);
+  });
+
   it('tells the sender if later messages stop waiting for a publish that a peer has forwarded', () => {
     const { runtime, nodes } = swarm(4);
     const [sender, relay, former, now] = nodes as [
@@ -501,6 +521,92 @@ describe('a worker that moves repeatedly', () => {
     relay.moved(row, now.id);
     runtime.pass(CALL_TIMEOUT_MS + 1);
     expect(sender.dropped).toEqual([expect.stringMatching(/^hall dim: .* it may reach "lamp" out of order/)]);
+  });
+
+  it("keeps a peer's messages in order if it returns to a node whose own marker is in flight", () => {
+    const { runtime, nodes } = swarm(4);
+    const [peer, first, home, away] = nodes as [MessagingNode, MessagingNode, MessagingNode, MessagingNode];
+    first.hosts('lamp', [first, home]);
+    home.router.cast('lamp', { pattern: 'note', data: 'own' });
+    runtime.pass(1);
+    first.inboundMs = 300;
+    home.moved(home.row('lamp'), home.id);
+    const source = home.moved(home.row('lamp'), away.id);
+    peer.knows('lamp', home.id);
+    away.knows('lamp', home.id);
+    away.inboundMs = 50;
+    peer.router.cast('lamp', { pattern: 'note', data: 1 });
+    runtime.pass(1);
+    const target = home.knows('lamp', home.id, { status: RowStatus.prepared });
+    peer.router.cast('lamp', { pattern: 'note', data: 2 });
+    runtime.pass(100);
+    home.host.workers.add('lamp');
+    home.index.remove(source);
+    home.run(target);
+    runtime.pass(800);
+    expect(home.host.seen).toEqual([1, 2]);
+  });
+
+  describe('a relay whose marker follows only its own cast', () => {
+    const member = { groups: ['hall'] };
+
+    function setUp() {
+      const { runtime, nodes } = swarm(6);
+      const [sender, relay, first, second, third, last] = nodes as [
+        MessagingNode,
+        MessagingNode,
+        MessagingNode,
+        MessagingNode,
+        MessagingNode,
+        MessagingNode,
+      ];
+      last.hosts('lamp', [first, second, third, last], member);
+      sender.knows('lamp', relay.id, member);
+      relay.knows('lamp', first.id, member);
+      relay.router.cast('lamp', { pattern: 'note', data: 'own' });
+      runtime.pass(1);
+      first.inboundMs = 50;
+      second.inboundMs = 300;
+      const publish = (data: number): void => {
+        sender.groups.publish('hall', 'dim', data);
+        runtime.pass(1);
+      };
+      const finish = (): void => {
+        for (const node of [relay, sender]) node.moved(node.row('lamp'), last.id);
+        publish(2);
+      };
+      return { runtime, relay, first, second, third, last, publish, finish };
+    }
+
+    it("keeps the order of a peer's message that was parked before the move", () => {
+      const { runtime, relay, last, publish, finish } = setUp();
+      const row = relay.row('lamp');
+      relay.index.reindex(row, () => row.update(RowStatus.starting, row.groups));
+      publish(1);
+      finish();
+      runtime.pass(900);
+      expect(last.host.seen).toEqual(['own', 1, 2]);
+    });
+
+    it('follows what it forwards in the meantime, after two more moves', () => {
+      const { runtime, relay, second, third, last, publish, finish } = setUp();
+      relay.moved(relay.row('lamp'), second.id);
+      publish(1);
+      relay.moved(relay.row('lamp'), third.id);
+      finish();
+      runtime.pass(900);
+      expect(last.host.seen).toEqual(['own', 1, 2]);
+    });
+
+    it('follows what it forwards in the meantime, after the first host has exited', () => {
+      const { runtime, relay, first, second, last, publish, finish } = setUp();
+      relay.moved(relay.row('lamp'), second.id);
+      publish(1);
+      finish();
+      relay.unlinkFrom(first);
+      runtime.pass(900);
+      expect(last.host.seen).toEqual(['own', 1, 2]);
+    });
   });
 
   it("keeps a peer's messages in order if that peer becomes its former host while they're held", () => {
