@@ -71,6 +71,8 @@ export class GroupChanges {
   size = 0;
   /** Limits each warning to once per type. */
   private readonly warnings = new WarningThrottle();
+  /** The errors that have been logged here. Logged again, they would use up the limit for a callback's other errors. */
+  private readonly logged = new WeakSet<object>();
 
   constructor(
     private readonly parts: GroupChangesParts,
@@ -121,9 +123,12 @@ export class GroupChanges {
       if (!isRefused && !scopeStorage.getStore()?.isRunning) return;
       // The running method needs the error if it awaits the change, but its timers have the same scope.
       const { parts, definition } = author.hosted;
+      this.logged.add(error as object);
       catchUnhandled(
         parts,
-        (other) => other !== error && parts.handlerFailed(definition.type, author.name, 'a callback', other),
+        (other) =>
+          !this.logged.has(other as object) &&
+          parts.handlerFailed(definition.type, author.name, 'a callback', other),
       );
       throw error;
     } finally {

@@ -522,7 +522,8 @@ it('covers repeated changes whose cleanup outlasts the first one, and logs unrel
     void sleep(12_000).then(() => Promise.reject(new TypeError('unrelated')));
     return sleep(50_000);
   });
-  expect(swarm.story.join()).toContain(`"${NAME}" threw in "a callback": TypeError: unrelated`);
+  const thrown = swarm.story.filter((line) => line.includes('threw in "a callback"'));
+  expect(thrown).toEqual([expect.stringContaining('TypeError: unrelated')]);
 });
 
 it('rejects the change that a start awaits in an outage', async () => {

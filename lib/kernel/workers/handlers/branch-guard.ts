@@ -55,6 +55,9 @@ export class BranchGuard {
     if (!this.actor.isOwnCode || Object.getPrototypeOf(promise) !== NativePromise.prototype) return;
     isAddingHandler = true;
     void NativePromise.prototype.then.call(promise, ignore, (error: unknown) => {
+      // Errors that were caught must not keep an unawaited one out.
+      if (this.rejected.size >= MAX_ERRORS)
+        for (const [other, last] of this.rejected) if (handled.has(last)) this.rejected.delete(other);
       if (this.rejected.has(error) || this.rejected.size < MAX_ERRORS) this.rejected.set(error, promise);
     });
     isAddingHandler = false;
