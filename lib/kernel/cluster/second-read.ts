@@ -1,6 +1,7 @@
 // A joining node reads its peers' rows at different times. If a worker moves from a peer that it reads later to one that it
 // has read already, it sees neither row, and could start the worker a second time (guarantee P1). So once it has all rows, it
-// reads every peer's log up to the present.
+// reads every peer's log up to the present. Nodes that join or leave in the meantime don't restart the read, because a slow
+// link could then keep it from ever finishing.
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 import type { Runtime } from '../../common/runtime/runtime.interface.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -17,34 +18,38 @@ export interface SecondReadParts {
 }
 
 export class SecondRead {
-  /** The read that is in progress or complete, and the member list for which it's valid. */
-  private round: { readonly digest: number; readonly unread: Set<NodeId> } | undefined;
+  /** The hosts that have yet to reply, once the read has started. */
+  private unread: Set<NodeId> | undefined;
 
   constructor(private readonly parts: SecondReadParts) {}
 
   get unreadPeers(): Iterable<NodeId> {
-    return this.round?.unread ?? [];
+    return this.unread ?? [];
   }
 
   /** Starts the read if necessary. Returns true once it's complete. */
   isComplete(): boolean {
-    const { members } = this.parts;
-    if (this.round?.digest !== members.digest) {
-      const hosts = [...members.peers()].filter(({ info }) => info.hosting);
-      this.round = { digest: members.digest, unread: new Set(hosts.map(({ info }) => info.id)) };
-      for (const peer of this.round.unread) void this.read(peer, this.round.unread);
+    if (!this.unread) {
+      const hosts = [...this.parts.members.peers()].filter(({ info }) => info.hosting);
+      this.unread = new Set(hosts.map(({ info }) => info.id));
+      for (const peer of this.unread) void this.read(peer, this.unread);
     }
-    return this.round.unread.size === 0;
+    return this.unread.size === 0;
   }
 
+  /** Discards the read. Call this if a worker may have moved from a host whose log this node wasn't following. */
   reset(): void {
-    this.round = undefined;
+    this.unread = undefined;
   }
 
   private async read(peer: NodeId, unread: Set<NodeId>): Promise<void> {
     while (!(await this.parts.readLog(peer))) {
+      if (this.unread === unread && !this.parts.members.isSynced(peer)) {
+        this.reset();
+        return this.parts.recheckBarrier();
+      }
       await jitteredDelay(this.parts, RETRY_MS);
-      if (this.round?.unread !== unread) return;
+      if (this.unread !== unread) return;
     }
     if (unread.delete(peer) && unread.size === 0) this.parts.recheckBarrier();
   }

@@ -466,11 +466,13 @@ export class PeerRows {
     const { runtime } = this.parts;
     const since = runtime.now();
     // If the name were freed while the new host's log is slow, the worker could start a second time (guarantee P1).
-    const hideIfRead = (): void => {
-      if ([...this.byNode.keys()].every((node) => this.wasReadSince(node, since))) this.hide(released);
-      else released.timer = runtime.after(REQUEST_AGAIN_MS, hideIfRead);
+    // Peers that link later don't count, or a steady stream of new nodes would block the name.
+    const hideIfRead = (peers: readonly NodeId[]): void => {
+      const unread = peers.filter((node) => this.byNode.has(node) && !this.wasReadSince(node, since));
+      if (unread.length === 0) this.hide(released);
+      else released.timer = runtime.after(REQUEST_AGAIN_MS, () => hideIfRead(unread));
     };
-    const timer = runtime.after(SUCCESSOR_TIMEOUT_MS, hideIfRead);
+    const timer = runtime.after(SUCCESSOR_TIMEOUT_MS, () => hideIfRead([...this.byNode.keys()]));
     const incarnation = this.tableOf(row.node)?.incarnation;
     const released: ReleasedRow = { row, incarnation, why, timer, isSnapshotRead: false };
     this.releasedRows.set(row.name, released);

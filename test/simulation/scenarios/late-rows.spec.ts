@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { type Frame, FrameKind } from '../../../lib/protocol/frame.js';
 import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
-import { namesWhere } from '../harness/simulated-swarm.js';
+import { isUp, namesWhere } from '../harness/simulated-swarm.js';
 
 /** Returns network options that stall a link for the time that `delayOf` gives a frame. */
 function stalls(delayOf: (from: number, to: number, frame: Frame) => number | false) {
@@ -92,4 +92,39 @@ it("keeps a moved worker's name while its new host's log lags behind its heartbe
   isLagging = false;
   await swarm.advance(3_000);
   expect(swarm.visibleRow(third, NAME)?.node).toBe(successor.kernel.self.id);
+});
+
+it('frees the name of a worker that fell asleep after its move while new nodes keep joining', async () => {
+  let isStalling = false;
+  const { swarm, host, send } = await startNotebook(
+    { isStored: true, idleMs: 300 },
+    stalls((from, to, frame) => isStalling && from === 7000 && to === 7002 && isRowOf(NAME, frame) && 800),
+  );
+  isStalling = true;
+  await swarm.settle(swarm.stop(host));
+  let notes: unknown;
+  void send('read').then((reply) => (notes = reply));
+  for (let count = 0; count < 30; count++) {
+    swarm.boot(undefined, { hosting: false });
+    await swarm.advance(300);
+  }
+  expect(notes).toEqual(['first']);
+});
+
+it.each([
+  ['hosts', true],
+  ['clients', false],
+])('finishes a join over a slow link while %s come and go', async (_, hosting) => {
+  const { swarm } = await startNotebook(
+    {},
+    stalls((from, to) => from === 7000 && to === 7003 && 400),
+  );
+  const { node } = swarm.boot(7003);
+  for (let count = 0; count < 10; count++) {
+    const other = swarm.boot(undefined, { hosting }).node;
+    await swarm.advance(150);
+    void swarm.stop(other);
+    await swarm.advance(150);
+  }
+  expect(isUp(node.kernel)).toBe(true);
 });
