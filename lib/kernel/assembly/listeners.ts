@@ -78,6 +78,7 @@ export function membershipListener(basics: Basics, node: FinishedNode): Membersh
     areOrphansSettled: () => node().orphans.isSettled,
     areOwnRowsRead: () => node().logPublisher.isBacklogRead(),
     readLog: (peer) => node().tombstoneQuery.readLog(peer),
+    grantees: () => node().coordinator.grantees(),
     logPositionOf(id, incarnation) {
       const { logPublisher, peerRows, orphans } = node();
       logPublisher.log.flush();

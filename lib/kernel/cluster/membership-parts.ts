@@ -96,6 +96,8 @@ export interface MembershipListener {
   areOwnRowsRead(): boolean;
   /** Resolves to true once this node has read all that the peer has logged so far, or to false if it has to ask again. */
   readLog(peer: NodeId): Promise<boolean>;
+  /** See `StatusChangeFrame.grantees`. */
+  grantees(): readonly NodeId[];
   /**
    * Returns how far this node has read the incarnation's registry log. Flushes this node's own pending log
    * entries first.

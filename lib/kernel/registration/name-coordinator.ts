@@ -4,7 +4,9 @@
 import type { ClaimFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
+import type { Member } from '../cluster/member.js';
 import { Row, RowStatus } from '../registry/row.js';
+import type { InheritedNames } from './inherited-names.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { type RequestParts, type Reply, respondWith } from './requests.js';
 
@@ -27,6 +29,7 @@ type NameCoordinatorParts = RequestParts &
     RegistrationParts,
     | 'self'
     | 'clock'
+    | 'membership'
     | 'placements'
     | 'index'
     | 'rows'
@@ -40,8 +43,21 @@ type NameCoordinatorParts = RequestParts &
 export class NameCoordinator {
   /** Names granted to other nodes whose rows don't reflect the grant yet. */
   private readonly grants = new Map<string, Claimant>();
+  /** The members that have ever been granted a name. */
+  private readonly granted = new WeakSet<Member>();
 
-  constructor(private readonly parts: NameCoordinatorParts) {}
+  constructor(
+    private readonly parts: NameCoordinatorParts,
+    private readonly inherited: InheritedNames,
+  ) {}
+
+  /** See `StatusChangeFrame.grantees`. This node's own rows precede its status, unless its log is lagging. */
+  grantees(): NodeId[] {
+    const { self, membership, logPublisher } = this.parts;
+    const peers = [...membership.members.peers()].filter((peer) => this.granted.has(peer));
+    logPublisher.log.flush();
+    return [...peers.map(({ info }) => info.id), ...(logPublisher.isFullySent ? [] : [self])];
+  }
 
   /**
    * Checks whether a claimant can have a name. Returns `free`, the row that occupies the name, or `wait`,
@@ -63,7 +79,7 @@ export class NameCoordinator {
       return 'wait';
     const granted = this.activeGrant(name);
     if (granted && !isSame(granted, claimant)) return 'wait';
-    return 'free';
+    return this.inherited.isUnsure(name) ? 'wait' : 'free';
   }
 
   /**
@@ -119,6 +135,8 @@ export class NameCoordinator {
     const claim = this.claimOf(name, claimant);
     if (!claim) return undefined;
     this.grants.set(name, claimant);
+    const member = this.parts.membership.members.get(claimant.node);
+    if (member) this.granted.add(member);
     this.parts.trace(() => `Granting "${name}" to ${claimant.node} as its coordinator`);
     return new Row({ ...rowContentOf(claim), fence: this.parts.clock.next() }, claim.node);
   }

@@ -7,6 +7,7 @@ import type { NodeId } from '../../protocol/node-info.js';
 import { rowContentOf } from '../../protocol/row-content.js';
 import type { StoredWorker } from '../../stores/index.js';
 import { type Reply, REQUEST_RETRY_MS, type RequestParts, respondWith, sendRequest } from './requests.js';
+import type { InheritedNames } from './inherited-names.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
 
@@ -30,7 +31,10 @@ type NameLookupParts = RequestParts &
   >;
 
 export class NameLookup {
-  constructor(private readonly parts: NameLookupParts) {}
+  constructor(
+    private readonly parts: NameLookupParts,
+    private readonly inherited: InheritedNames,
+  ) {}
 
   /**
    * Returns a name's registration, whether or not its worker is running. If the worker is about to run, waits
@@ -147,6 +151,6 @@ export class NameLookup {
     const row = index.get(name);
     if (row?.orphaned) return new Row({ ...rowContentOf(row), status: RowStatus.suspended }, row.node);
     if (row && row.status !== RowStatus.claiming) return row;
-    return completeness.isComplete ? undefined : 'unsure';
+    return completeness.isComplete && !this.inherited.isUnsure(name) ? undefined : 'unsure';
   }
 }

@@ -90,18 +90,25 @@ export class TombstoneQuery {
     });
   }
 
-  /** See `MembershipListener.readLog`. Any reply follows the peer's log, and the previous release knows this request too. */
-  async readLog(peer: NodeId): Promise<boolean> {
-    const query = { kind: FrameKind.TombstoneQuery, name: '', registration: '' } as const;
+  /**
+   * See `MembershipListener.readLog`. Any reply follows the peer's log, and the previous release knows this request too.
+   *
+   * @param leaver a coordinator that the peer must have seen leave, so that it discards that node's late grants
+   */
+  async readLog(peer: NodeId, leaver = ''): Promise<boolean> {
+    const query = { kind: FrameKind.TombstoneQuery, name: leaver, registration: '' } as const;
     const deadline = this.parts.runtime.now() + READ_WITHIN_MS;
     const reply = await sendRequest(this.parts, peer, query, deadline).catch(() => undefined);
     return reply?.outcome === 'ok';
   }
 
-  onTombstoneQuery(from: NodeId, { id, registration }: TombstoneQueryFrame): void {
-    const { tombstones, logPublisher } = this.parts;
+  onTombstoneQuery(from: NodeId, { id, name, registration }: TombstoneQueryFrame): void {
+    const { tombstones, logPublisher, membership } = this.parts;
+    const leaver = membership.members.get(name);
     // On a full link, the reply can overtake the log.
-    const isEarly = registration === '' && logPublisher.logStateFor(from).seq === null;
+    const isEarly =
+      registration === '' &&
+      (logPublisher.logStateFor(from).seq === null || (leaver?.linked && leaver.status === 'up'));
     const outcome = isEarly || tombstones.has(registration) ? 'elsewhere' : 'ok';
     respondWith(this.parts, from, id, Promise.resolve({ outcome }));
   }

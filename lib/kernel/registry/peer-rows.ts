@@ -117,6 +117,8 @@ export class PeerRows {
   private readonly releasedRows = new Map<string, ReleasedRow>();
   /** The prepared rows that have replaced a member's released row. They may belong to a second move, whose source's row is late. */
   private readonly successors = new WeakSet<Row>();
+  /** Rows whose worker has already run and stopped on a later host, so that no successor's row will follow their release. */
+  private readonly outrun = new WeakSet<Row>();
 
   constructor(private readonly parts: PeerRowsParts) {}
 
@@ -385,6 +387,9 @@ export class PeerRows {
     }
     if (entry[2] === UntrackReason.moved || entry[2] === UntrackReason.yielded)
       return this.showUntilSuccessor(row, entry[2]);
+    if (row.isRunning && index.hasSeveralRows(row.name))
+      for (const other of index.rowsOf(row.name))
+        if (other.registration === row.registration && other.fence < row.fence) this.outrun.add(other);
     // The move was aborted. Without a row, group messages would skip the member (guarantee P18).
     if (row.isPrepared && this.successors.has(row) && !index.hasSeveralRows(row.name))
       return this.showUntilSuccessor(row, UntrackReason.yielded);
@@ -460,9 +465,10 @@ export class PeerRows {
   private showUntilSuccessor(row: Row, why: UntrackReason): void {
     const former = this.releasedRows.get(row.name);
     if (former) this.hide(former);
-    // News of the move can arrive late, after the worker has already ended on its new node.
-    if (this.parts.tombstones.has(row.registration) || this.noteSuccessor(row, why))
-      return this.parts.index.remove(row);
+    // News of the move can arrive late, after the worker has already ended or fallen asleep on its new node.
+    const hasEnded =
+      this.parts.tombstones.has(row.registration) || (why === UntrackReason.moved && this.outrun.has(row));
+    if (hasEnded || this.noteSuccessor(row, why)) return this.parts.index.remove(row);
     const { runtime } = this.parts;
     const since = runtime.now();
     // If the name were freed while the new host's log is slow, the worker could start a second time (guarantee P1).

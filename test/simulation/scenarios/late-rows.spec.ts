@@ -1,7 +1,8 @@
-// A move's source and target report it over separate links, so a third node can hear from the source long before the target.
+// Each node reports its rows over its own links, so news of a move or a grant can arrive in any order.
 import { expect, it } from 'vitest';
 import { type Frame, FrameKind } from '../../../lib/protocol/frame.js';
-import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 import { isUp, namesWhere } from '../harness/simulated-swarm.js';
 
 /** Returns network options that stall a link for the time that `delayOf` gives a frame. */
@@ -127,4 +128,62 @@ it.each([
     await swarm.advance(150);
   }
   expect(isUp(node.kernel)).toBe(true);
+});
+
+it.each([
+  [
+    'row',
+    (from: number, to: number, frame: Frame, name: string) =>
+      from === 7001 && to === 7002 && isRowOf(name, frame),
+  ],
+  [
+    'grant',
+    (from: number, to: number, { kind }: Frame) =>
+      from === 7000 && to === 7001 && kind === FrameKind.RegistrationResponse,
+  ],
+])(
+  "doesn't grant a name again if its coordinator leaves while the first %s is on its way",
+  async (_, isLate) => {
+    const name = namesWhere(2, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7002)[1]!;
+    const { swarm, host, successor, third } = await startNotebook(
+      {},
+      stalls((from, to, frame) => isLate(from, to, frame, name) && 500),
+    );
+    const register = ({ kernel }: typeof host) =>
+      outcomeOf(kernel.registerLocal(name, workerType('Session'), {}).then(() => 'registered'));
+    const first = register(successor);
+    await swarm.advance(20);
+    void swarm.stop(host, 2_000);
+    await swarm.advance(20);
+    const outcomes = await swarm.settle(Promise.all([first, register(third)]));
+    expect(outcomes.toSorted()).toEqual(['ERR_SWARM_ALREADY_REGISTERED', 'registered']);
+  },
+);
+
+it("doesn't start a leaving node's new worker again while that node's log is lagging", async () => {
+  const name = namesWhere(2, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7002)[1]!;
+  const { swarm, host, third } = await startNotebook(
+    {},
+    stalls((_from, _to, { kind }) => kind === FrameKind.PrepareMove && 100),
+  );
+  const { logPublisher } = partsOf(host);
+  logPublisher['senders'].get(third.kernel.self.id)!.linkFull();
+  host.runtime.after(500, () => logPublisher.linkDrained(third.kernel.self.id));
+  await swarm.settle(host.kernel.register(name, 'Notebook', undefined, {}));
+  void swarm.stop(host);
+  await swarm.advance(2);
+  const registered = outcomeOf(third.kernel.register(name, 'Notebook', undefined, {}));
+  expect(await swarm.settle(registered)).toBe('ERR_SWARM_ALREADY_REGISTERED');
+});
+
+it("wakes a moved worker that fell asleep before its source's release arrived", async () => {
+  let isStalling = false;
+  const { swarm, host, third } = await startNotebook(
+    { isStored: true, idleMs: 300 },
+    stalls((from, to, frame) => isStalling && from === 7000 && to === 7002 && isRowOf(NAME, frame) && 800),
+  );
+  isStalling = true;
+  await swarm.settle(swarm.stop(host));
+  const reply = third.kernel.call(NAME, { pattern: 'read', data: 0, timeoutMs: 1_000, chain: [] });
+  expect(await swarm.settle(outcomeOf(reply))).toEqual(['first']);
 });

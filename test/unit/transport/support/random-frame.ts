@@ -100,6 +100,7 @@ export function frames(random: Random): Frame[] {
       status: random.pick(['joining', 'up', 'leaving', 'left'] as const),
       memberDigest: whole(),
       isStalled: random.bool(),
+      grantees: names(),
       awaitsStore: random.pick([false, true]),
       faults: random.pick([[], ['store'], ['store', 'clock']] as const),
     },
