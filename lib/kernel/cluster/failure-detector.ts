@@ -125,7 +125,11 @@ export class FailureDetector {
 
   /** Called for every pong, including those that don't count toward a lease. */
   pongReceived(id: NodeId, ping: number): void {
-    this.parts.stall.pongReceived(id, this.sentAt.get(ping) ?? -Infinity);
+    this.parts.stall.pongReceived(id, this.sentAtOf(ping));
+  }
+
+  sentAtOf(ping: number): number {
+    return this.sentAt.get(ping) ?? -Infinity;
   }
 
   /** Returns true if the member has been silent for `suspectAfterMs`, plus what both event loops' delays explain. */

@@ -27,8 +27,8 @@ const REQUEST_AGAIN_MS = 1_000;
 /** How long to wait before treating missing entries as lost, because a ping can overtake earlier batches. */
 const GAP_TIMEOUT_MS = 200;
 /**
- * How long a worker's old row stays in the index after a move or a lost conflict, while the new host's row is
- * missing, unless a peer's log is lagging. This matches how long a registration waits for an unknown name.
+ * How long a worker's old row stays in the index after a move or a lost conflict, if the new host may be a node whose rows are
+ * missing here. This matches how long a registration waits for an unknown name.
  */
 const SUCCESSOR_TIMEOUT_MS = 5_000;
 /** The maximum number of tombstones in a frame. Each ping from a node that still has their rows repeats one frame. */
@@ -62,6 +62,10 @@ interface Replica {
   isExiting: boolean;
   /** When a ping last confirmed that this copy is up to date. */
   agreedAt: number;
+  /** When this node sent the last ping that the peer has answered. The peer's later pings were sent after that time. */
+  answeredAt: number;
+  /** This copy has every entry from before this time. Unlike `agreedAt`, a delayed ping doesn't advance it too far. */
+  readUntil: number;
   /**
    * Ended registrations for which the peer still has rows, by name. Their tombstones are resent until the
    * peer removes the rows.
@@ -81,11 +85,6 @@ interface ReleasedRow {
   readonly incarnation: number | undefined;
   readonly why: UntrackReason;
   timer: Timer;
-  /**
-   * True if a snapshot has arrived since the row was released. Snapshots don't report ended workers, so the
-   * worker may have ended unnoticed.
-   */
-  isSnapshotRead: boolean;
 }
 
 export interface PeerRowsParts {
@@ -117,8 +116,6 @@ export class PeerRows {
   private readonly releasedRows = new Map<string, ReleasedRow>();
   /** The prepared rows that have replaced a member's released row. They may belong to a second move, whose source's row is late. */
   private readonly successors = new WeakSet<Row>();
-  /** Rows whose worker has already run and stopped on a later host, so that no successor's row will follow their release. */
-  private readonly outrun = new WeakSet<Row>();
 
   constructor(private readonly parts: PeerRowsParts) {}
 
@@ -207,7 +204,7 @@ export class PeerRows {
       isGapCheckDue: false,
       isAckDue: false,
       isExiting: false,
-      agreedAt: -Infinity,
+      ...{ agreedAt: -Infinity, answeredAt: -Infinity, readUntil: -Infinity },
       ended: new Map(),
       unsent: [],
     };
@@ -273,39 +270,12 @@ export class PeerRows {
     table.isIncomplete = false;
     if (listed && table.size > listed.size) this.removeUnlisted(replica, listed);
     this.ack(replica);
-    this.snapshotRead(from);
   }
 
-  /**
-   * Called after a peer's snapshot has arrived, to expire the old rows of workers that moved or lost a
-   * conflict. Snapshots don't report ended workers. So if the registry is otherwise complete and the new
-   * host's row is still missing, the worker must have ended there.
-   */
-  private snapshotRead(node: NodeId): void {
-    if (this.releasedRows.size === 0) return;
-    for (const released of this.releasedRows.values()) released.isSnapshotRead = true;
-    if (this.parts.rulesOutMove(node)) this.hideEndedSoon();
-  }
-
-  /**
-   * Called once the survivors agree on a dead node's rows, to expire the old rows of moved workers whose new
-   * row is still missing. If such a worker is temporary, it ended with the dead node. Any other worker counts
-   * as ended only if a snapshot arrived after it moved.
-   */
-  orphansSettled(): void {
-    if (this.releasedRows.size > 0 && this.parts.rulesOutMove()) this.hideEndedSoon();
-  }
-
-  /**
-   * Removes the old rows of moved workers that may have ended, unless their new rows arrive within
-   * `GAP_TIMEOUT_MS`.
-   */
-  private hideEndedSoon(): void {
-    for (const released of this.releasedRows.values()) {
-      if (!released.isSnapshotRead && released.row.outlivesNode) continue;
-      released.timer.cancel();
-      released.timer = this.parts.runtime.after(GAP_TIMEOUT_MS, () => this.hide(released));
-    }
+  /** @param pingSentAt when this node sent the ping that the peer has answered */
+  pongReceived(from: NodeId, pingSentAt: number): void {
+    const replica = this.byNode.get(from);
+    if (replica) replica.answeredAt = pingSentAt;
   }
 
   /**
@@ -322,6 +292,7 @@ export class PeerRows {
     if (seq < replica.table.seq) return undefined;
     if (digest !== replica.table.digest) return this.repair(replica, NO_LOG, 'differences');
     replica.agreedAt = this.parts.runtime.now();
+    replica.readUntil = replica.answeredAt;
     // Acknowledge again, because a full link may have rejected the last acknowledgment, and registrations
     // wait for it.
     return this.ack(replica);
@@ -387,9 +358,6 @@ export class PeerRows {
     }
     if (entry[2] === UntrackReason.moved || entry[2] === UntrackReason.yielded)
       return this.showUntilSuccessor(row, entry[2]);
-    if (row.isRunning && index.hasSeveralRows(row.name))
-      for (const other of index.rowsOf(row.name))
-        if (other.registration === row.registration && other.fence < row.fence) this.outrun.add(other);
     // The move was aborted. Without a row, group messages would skip the member (guarantee P18).
     if (row.isPrepared && this.successors.has(row) && !index.hasSeveralRows(row.name))
       return this.showUntilSuccessor(row, UntrackReason.yielded);
@@ -465,22 +433,21 @@ export class PeerRows {
   private showUntilSuccessor(row: Row, why: UntrackReason): void {
     const former = this.releasedRows.get(row.name);
     if (former) this.hide(former);
-    // News of the move can arrive late, after the worker has already ended or fallen asleep on its new node.
-    const hasEnded =
-      this.parts.tombstones.has(row.registration) || (why === UntrackReason.moved && this.outrun.has(row));
-    if (hasEnded || this.noteSuccessor(row, why)) return this.parts.index.remove(row);
-    const { runtime } = this.parts;
+    // News of the move can arrive late, after the worker has already ended on its new node.
+    if (this.parts.tombstones.has(row.registration) || this.noteSuccessor(row, why))
+      return this.parts.index.remove(row);
+    const { runtime, rulesOutMove } = this.parts;
     const since = runtime.now();
-    // If the name were freed while the new host's log is slow, the worker could start a second time (guarantee P1).
-    // Peers that link later don't count, or a steady stream of new nodes would block the name.
-    const hideIfRead = (peers: readonly NodeId[]): void => {
-      const unread = peers.filter((node) => this.byNode.has(node) && !this.wasReadSince(node, since));
-      if (unread.length === 0) this.hide(released);
-      else released.timer = runtime.after(REQUEST_AGAIN_MS, () => hideIfRead(unread));
+    // A successor is logged before the release. If no log has it anymore, the worker has fallen asleep or ended. Freeing the
+    // name sooner could start it a second time (guarantee P1). Peers that link later are covered by `rulesOutMove`.
+    const hideIfGone = (peers: readonly NodeId[]): void => {
+      const unread = peers.filter((node) => (this.byNode.get(node)?.readUntil ?? Infinity) <= since);
+      const isOverdue = runtime.now() - since >= SUCCESSOR_TIMEOUT_MS;
+      if (unread.length === 0 && (isOverdue || rulesOutMove(row.node))) this.hide(released);
+      else released.timer = runtime.after(GAP_TIMEOUT_MS, () => hideIfGone(unread));
     };
-    const timer = runtime.after(SUCCESSOR_TIMEOUT_MS, () => hideIfRead([...this.byNode.keys()]));
-    const incarnation = this.tableOf(row.node)?.incarnation;
-    const released: ReleasedRow = { row, incarnation, why, timer, isSnapshotRead: false };
+    const timer = runtime.after(GAP_TIMEOUT_MS, () => hideIfGone([...this.byNode.keys()]));
+    const released: ReleasedRow = { row, incarnation: this.tableOf(row.node)?.incarnation, why, timer };
     this.releasedRows.set(row.name, released);
     return undefined;
   }

@@ -184,6 +184,19 @@ it("wakes a moved worker that fell asleep before its source's release arrived", 
   );
   isStalling = true;
   await swarm.settle(swarm.stop(host));
-  const reply = third.kernel.call(NAME, { pattern: 'read', data: 0, timeoutMs: 1_000, chain: [] });
+  const reply = third.kernel.call(NAME, { pattern: 'read', data: 0, timeoutMs: 3_000, chain: [] });
   expect(await swarm.settle(outcomeOf(reply))).toEqual(['first']);
+});
+
+it("keeps a temporary worker's name if its source exits before the target's row arrives", async () => {
+  let isStalling = false;
+  const { swarm, host, call } = await startNotebook(
+    { supervision: { restart: 'temporary', maxRestarts: 0, withinMs: 1 } },
+    stalls((from, to, frame) => isStalling && from === 7001 && to === 7002 && isRowOf(NAME, frame) && 900),
+  );
+  isStalling = true;
+  await swarm.settle(swarm.stop(host));
+  await swarm.advance(400);
+  expect(partsOf(swarm.nodes[2]!).index.get(NAME)).toBeDefined();
+  expect(await call('read')).toEqual(['first']);
 });

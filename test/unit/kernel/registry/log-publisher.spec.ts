@@ -257,6 +257,7 @@ describe('the log stream', () => {
       if (isRead) b.track('lamp', { fence: moved.fence + 1, registration: moved.registration });
       b.peerRows.rowContested('lamp');
       // The successor's row never arrives.
+      b.peerRows.pongReceived(a.id, runtime.now());
       a.ping();
       if (!isRead) runtime.pass(5_000);
       expect(b.index.lookup('lamp')?.node).toBe(isRead ? b.id : undefined);

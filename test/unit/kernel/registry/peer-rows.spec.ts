@@ -11,24 +11,25 @@ it('forgets a worker that ended on a disconnected node soon after that node conn
     TrackerNode,
     TrackerNode,
   ];
+  const exchangePings = (...peers: TrackerNode[]): void => {
+    for (const peer of peers) {
+      node.peerRows.pongReceived(peer.id, runtime.now());
+      peer.ping();
+    }
+    runtime.pass(300);
+  };
   node.linkTo(source);
   const row = source.track('lamp');
   runtime.pass(10);
   // The worker moves to the target and is unregistered there.
+  node.lacksRows = true;
   source.rows.untrack(row, UntrackReason.moved);
   runtime.pass(10);
+  exchangePings(source);
   expect(node.index.get('lamp')?.node).toBe(source.id);
   node.linkTo(target);
-  const snapshot = {
-    kind: FrameKind.Snapshot,
-    incarnation: 1,
-    seq: 2,
-    first: true,
-    last: true,
-    rows: [],
-  } as const;
-  node.peerRows.snapshotReceived(target.id, snapshot);
-  runtime.pass(300);
+  node.lacksRows = false;
+  exchangePings(source, target);
   expect(node.index.get('lamp')).toBeUndefined();
 });
 
