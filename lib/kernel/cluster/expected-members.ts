@@ -54,6 +54,8 @@ export interface ExpectedMembersParts {
   isHandshaking(address: MemberAddress): boolean;
   /** Looks for a peer that can relay a link to the member. */
   findRelay(address: MemberAddress): void;
+  /** Called when this node stops waiting for a member that it can't link to. */
+  gaveUp(id: NodeId): void;
   /** Called when the last expected member has been dropped. */
   noneLeft(): void;
   /** Called when this node may have become ready to finish joining (see `JoinBarrier`). */
@@ -211,6 +213,7 @@ export class ExpectedMembers {
       this.stopAwaiting(id, expected);
     else this.drop(id);
     if (info && !this.parts.isKnown(info)) this.parts.unreachableNodeNamed(info);
+    this.parts.gaveUp(id);
     this.parts.recheckBarrier();
   }
 
