@@ -129,6 +129,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'reports a sleeping worker as missing',
     promise: /^missing/,
     history: historyOf('store', { refs: 'existing', idleMs: '50' }),
+    firstSeed: 4,
     withinSeeds: 2,
     plant: () =>
       replaceMethod<Router, [Message], void>(Router, Router.prototype['sendAsleep'], (_, __, message) =>
@@ -146,7 +147,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'applies a repeated outbox message',
     promise: /^money/,
     history: historyOf('one', { books: 'yes', latencyMs: '40' }),
-    firstSeed: 26,
+    firstSeed: 29,
     withinSeeds: 60,
     plant: () => misread({ stamp: Infinity }),
   },
@@ -161,7 +162,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: 'lets an outbox message overtake one that has failed',
     promise: /^money/,
     history: historyOf('one', { books: 'yes', fault: 'powerLoss' }),
-    firstSeed: 22,
+    firstSeed: 25,
     withinSeeds: 40,
     plant: () => misread({ after: 0 }),
   },
@@ -278,7 +279,7 @@ export const guaranteeMutations: readonly Mutation[] = [
     name: "takes a silent member's names for free after joining",
     promise: /^(lost|stale)/,
     history: historyOf('deploy', { slow: 'old' }),
-    firstSeed: 2,
+    firstSeed: 5,
     withinSeeds: 30,
     plant() {
       ignoreSlowDials();

@@ -182,6 +182,7 @@ export const handoffMutations: readonly Mutation[] = [
     name: 'leaves as soon as its workers have moved, even though it is still receiving calls',
     promise: /^P5: a call failed/,
     history: rolling,
+    firstSeed: 5,
     withinSeeds: 10,
     plant: () =>
       replaceGetter<LastCallers, boolean>(

@@ -149,7 +149,7 @@ export const registryMutations: readonly Mutation[] = [
     name: "grants names before the survivors agree on a crashed node's rows",
     promise: /^P[14]/,
     history: contended,
-    firstSeed: 4,
+    firstSeed: 7,
     withinSeeds: 20,
     plant() {
       replaceGetter(
@@ -188,7 +188,7 @@ export const registryMutations: readonly Mutation[] = [
     name: 'requests missing log entries late',
     promise: /^P6: for \d+ ms nothing was under way/,
     history: gentleWithLostBatches,
-    firstSeed: 75,
+    firstSeed: 78,
     withinSeeds: 25,
     plant: () =>
       replaceMethod<{ readonly parts: { readonly runtime: Runtime } }, [unknown, unknown, string], void>(
@@ -202,7 +202,7 @@ export const registryMutations: readonly Mutation[] = [
     name: "keeps showing a released row after reading its successor's row",
     promise: /is no member since/,
     history: gentle,
-    firstSeed: 27,
+    firstSeed: 15,
     withinSeeds: 60,
     plant: () => replaceMethod(PeerRows, PeerRows.prototype['rowContested'], () => undefined),
   },

@@ -48,7 +48,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: "calls the loss of a retried call's change certain",
     promise: FALSE_CERTAINTY,
     history: under('bothSidesWrite'),
-    firstSeed: 2,
+    firstSeed: 30,
     withinSeeds: 100,
     plant: () =>
       replaceMethod<EndedMessage, [OwnLineage], void>(
@@ -151,7 +151,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: 'handles messages while its worker has a rival',
     promise: /^P10: at/,
     history: under('pauseOneOfTwo'),
-    firstSeed: 115,
+    firstSeed: 122,
     withinSeeds: 100,
     plant: () =>
       replaceGetter(
@@ -200,7 +200,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: "supersedes a crashed rival's replicas without comparing them",
     promise: LOSS,
     history: under('crashAtResume'),
-    firstSeed: 5,
+    firstSeed: 11,
     withinSeeds: 100,
     plant: () =>
       replaceMethod(RivalStates, RivalStates.prototype['compareReplicas'], () => Promise.resolve(true)),
@@ -209,7 +209,7 @@ export const rivalMutations: readonly Mutation[] = [
     name: "releases a dead node's replica that the new host has never seen",
     promise: LOSS,
     history: under('crashAtHeal'),
-    firstSeed: 11,
+    firstSeed: 14,
     withinSeeds: 100,
     plant: () => replaceMethod(ReplicaOffers, ReplicaOffers.prototype['offer'], () => false),
   },

@@ -58,7 +58,7 @@ export const startMutations: readonly Mutation[] = [
     name: 'stops waiting for all unlinkable nodes as soon as the first has linked',
     promise: /^P1/,
     history: unreachable,
-    firstSeed: 10,
+    firstSeed: 31,
     withinSeeds: 3,
     plant() {
       replaceMethod(ExpectedMembers, ExpectedMembers.prototype['extendDeadline'], () => undefined);

@@ -48,7 +48,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'replies immediately if a handler only read the state',
     promise: /^P9: at/,
     history: dying,
-    firstSeed: 16,
+    firstSeed: 52,
     withinSeeds: 40,
     plant() {
       const revisions = new WeakMap<DurableState, number>();
@@ -87,7 +87,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'releases a replica node before its replacement has the state',
     promise: /^P9: at/,
     history: changingReplicas,
-    firstSeed: 22,
+    firstSeed: 12,
     withinSeeds: 60,
     plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['mayReplace'], () => true),
   },
@@ -110,7 +110,7 @@ export const stateMutations: readonly Mutation[] = [
     name: 'releases replicas before the next activation has saved its state',
     promise: /^P9: at/,
     history: dyingHeirs,
-    firstSeed: 261,
+    firstSeed: 293,
     withinSeeds: 200,
     plant: () =>
       replaceGetter<Row, boolean>(

@@ -57,7 +57,7 @@ export const taskMutations: readonly Mutation[] = [
     name: "loses a step's saved result",
     promise: /^P14\.2: .* ran after its task had continued/,
     history: crashes,
-    firstSeed: 12,
+    firstSeed: 16,
     withinSeeds: 20,
     plant: () => forgetLast('step'),
   },
