@@ -35,8 +35,13 @@ export class InheritedNames {
   private async read(leaver: NodeInfo, grantees: readonly NodeId[]): Promise<void> {
     const { self, membership, placements, waiters } = this.parts;
     const wasItsName = placements.namesOf(leaver);
+    // Once the leaver has restarted and joined, a peer would wait for the new process to leave.
+    const awaitedId = (): NodeId => {
+      const member = membership.members.get(leaver.id);
+      return member?.status === 'up' && member.info.incarnation > leaver.incarnation ? '' : leaver.id;
+    };
     const readFrom = async (peer: NodeId): Promise<void> => {
-      while (membership.members.get(peer) && !(await this.readLog(peer, leaver.id)))
+      while (membership.members.get(peer) && !(await this.readLog(peer, awaitedId())))
         await jitteredDelay(this.parts, REQUEST_RETRY_MS);
     };
     this.unread.add(wasItsName);

@@ -160,6 +160,24 @@ it.each([
   },
 );
 
+it('grants the names of a coordinator that restarts before its grants are read', async () => {
+  const names = namesWhere(3, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7002);
+  let isStalling = false;
+  const { swarm, host, successor, third } = await startNotebook(
+    {},
+    stalls(
+      (from, to, { kind }) =>
+        isStalling && from === 7002 && to === 7001 && kind === FrameKind.TombstoneQuery && 1_000,
+    ),
+  );
+  await swarm.settle(successor.kernel.registerLocal(names[1]!, workerType('Session'), {}));
+  isStalling = true;
+  await swarm.settle(swarm.stop(host));
+  isStalling = false;
+  await swarm.settle(swarm.boot(7000, { hosting: false }).started);
+  expect(await swarm.settle(outcomeOf(third.kernel.locate(names[2]!, {})))).toBeUndefined();
+});
+
 it("doesn't start a leaving node's new worker again while that node's log is lagging", async () => {
   const name = namesWhere(2, (home) => home(7000, 7001, 7002) === 7000 && home(7001, 7002) === 7002)[1]!;
   const { swarm, host, third } = await startNotebook(
