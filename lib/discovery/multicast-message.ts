@@ -3,6 +3,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
 
+import { attempt } from '../common/errors/attempt.js';
 import type { Address } from '../protocol/node-info.js';
 import { isHostName, isPort } from './peer-address.js';
 
@@ -75,12 +76,7 @@ function proofOf(key: Buffer, body: Buffer): Buffer {
 }
 
 function messageOf(body: Buffer): MulticastMessage | undefined {
-  let fields: unknown;
-  try {
-    fields = JSON.parse(body.toString('utf8'));
-  } catch {
-    return undefined;
-  }
+  const fields: unknown = attempt(() => JSON.parse(body.toString('utf8')));
   if (!Array.isArray(fields)) return undefined;
   const [cluster, instance, sequence, kind, host, port] = fields as readonly unknown[];
   if (typeof cluster !== 'string') return undefined;

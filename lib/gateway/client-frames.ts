@@ -1,5 +1,6 @@
 // Parses the frames that clients send. Anyone can send them, so every field is checked. A payload stays in its tagged
 // form, because an invalid one fails only its own request.
+import { attempt } from '../common/errors/attempt.js';
 import { REQUEST_KINDS, type RequestKind } from '../client/protocol.js';
 
 export interface RequestFrame {
@@ -42,12 +43,7 @@ const CLIENT_ID = /^[\w+/-]{16,32}$/;
 
 /** Returns `undefined` if the text isn't a valid frame. Never throws. */
 export function parseClientFrame(text: string): ClientFrame | undefined {
-  let fields: unknown;
-  try {
-    fields = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  const fields: unknown = attempt(() => JSON.parse(text));
   if (!Array.isArray(fields)) return undefined;
   const [kind, id, first] = fields as unknown[];
   const { length } = fields;

@@ -1,5 +1,6 @@
 import { nextTick } from 'node:process';
 import { promiseHooks } from 'node:v8';
+import { attempt } from '../errors/attempt.js';
 
 /** Tells two pieces of code apart by their async context. */
 export interface ResumptionWatcher {
@@ -22,9 +23,5 @@ export function watchResumption(watcher: ResumptionWatcher): (() => void) | unde
     void Promise.resolve().then(() => nextTick(() => (hasCauseRun = false)));
   };
   onPromise();
-  try {
-    return promiseHooks.createHook({ init: onPromise, settled: onPromise }) as () => void;
-  } catch {
-    return undefined;
-  }
+  return attempt(() => promiseHooks.createHook({ init: onPromise, settled: onPromise }) as () => void);
 }

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { extname, isAbsolute, sep } from 'node:path';
+import { attempt } from '../../common/errors/attempt.js';
 import type { EntryFile } from '../../protocol/node-info.js';
 
 /** Matches PM2's wrapper script, which is the entry point of every application that PM2 runs. */
@@ -29,11 +30,7 @@ export function entryFile({ argv, env }: Pick<NodeJS.Process, 'argv' | 'env'> = 
 
 /** Resolves a path like Node.js does, by adding a file extension or a directory's index file. */
 function resolveFile(path: string): string | undefined {
-  try {
-    return createRequire(path).resolve(path);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => createRequire(path).resolve(path));
 }
 
 /** Hashes a path so that other nodes can compare it without learning this machine's directory layout. */

@@ -1,6 +1,7 @@
 // Maps a worker's state to and from its row's columns. Reminders and call records are part of the encoded
 // state, so that they're saved, replicated, and moved with it, but a store keeps each in a separate column.
 import { Buffer } from 'node:buffer';
+import { attempt } from '../../common/errors/attempt.js';
 import { OUTBOX, RECORDS, VERSION } from '../../common/entries/index.js';
 import { describeValue } from '../../common/errors/describe-value.js';
 import { PayloadCursor } from '../../common/payload/payload-cursor.js';
@@ -193,9 +194,5 @@ export function remindersOfColumn(reminders: string | null | undefined): readonl
 }
 
 function fieldsOf(bytes: Uint8Array): Fields | undefined {
-  try {
-    return decodeStored(bytes) as Fields;
-  } catch {
-    return undefined;
-  }
+  return attempt(() => decodeStored(bytes) as Fields);
 }

@@ -1,6 +1,7 @@
 // In WAL mode, SQLite keeps committing to a file that has been deleted or replaced, and those changes are gone after a restart.
 // This is the check that it makes in the other journal modes.
 import { fstatSync, readdirSync, statSync } from 'node:fs';
+import { attempt } from '../../common/errors/attempt.js';
 import type { SqliteDatabase } from './sqlite-client.js';
 
 /** Returns a function that throws if the database's path no longer leads to its current file, or to its log. */
@@ -41,19 +42,11 @@ function opensLog(client: SqliteDatabase): boolean {
 
 /** Returns the inodes of this process's open files, as far as the platform lists them. */
 function openInodes(): Array<number | undefined> {
-  const descriptors = ifPossible(() => readdirSync('/dev/fd')) ?? [];
-  return descriptors.map((descriptor) => ifPossible(() => fstatSync(Number(descriptor)).ino));
+  const descriptors = attempt(() => readdirSync('/dev/fd')) ?? [];
+  return descriptors.map((descriptor) => attempt(() => fstatSync(Number(descriptor)).ino));
 }
 
 /** Returns `undefined` if the path can't be checked. An open file still works after the process has dropped its privileges. */
 function inodeOf(file: string): number | 'missing' | undefined {
-  return ifPossible(() => statSync(file, { throwIfNoEntry: false })?.ino ?? 'missing');
-}
-
-function ifPossible<T>(check: () => T): T | undefined {
-  try {
-    return check();
-  } catch {
-    return undefined;
-  }
+  return attempt(() => statSync(file, { throwIfNoEntry: false })?.ino ?? 'missing');
 }

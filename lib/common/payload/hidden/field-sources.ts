@@ -1,8 +1,9 @@
 // A string or a number doesn't show which object it came from, so each field in the result of a `toJSON()` is compared
 // with the fields that the method has read. docs/internals/architecture.md lists the steps.
 import { isDeepStrictEqual } from 'node:util';
+import { attempt } from '../../errors/attempt.js';
 import { mayHaveRule, type RulesOf } from './class-rules.js';
-import { attempt, type Fields, hasToJson } from './replace-objects.js';
+import { type Fields, hasToJson } from './replace-objects.js';
 import { isWatched } from './watched-fields.js';
 
 /** These limits keep the time linear for results with many keys. */

@@ -1,11 +1,12 @@
 // Serializing an instance drops its class, so that's the last moment to leave out the fields that it hides from users.
+import { attempt } from '../../errors/attempt.js';
 import type { KernelLogger } from '../../runtime/runtime.interface.js';
 import type { RefFactory } from '../payload.interface.js';
 import { kindOf, type PayloadKind } from '../payload-kind.js';
 import { type ClassRules, mayHaveRule, recordOf, type RulesOf } from './class-rules.js';
 import { isCopy, type Place } from './field-sources.js';
 import { JsonTrace } from './json-trace.js';
-import { attempt, type Fields, hasFields, hasToJson, mapItems } from './replace-objects.js';
+import { type Fields, hasFields, hasToJson, mapItems } from './replace-objects.js';
 
 const OMITTED = Symbol();
 

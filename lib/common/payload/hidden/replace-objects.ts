@@ -16,15 +16,6 @@ export const isCollection = (one: object): one is Collection =>
 /** True for a key that leads to an ORM's internals, such as a Mongoose document's connection. */
 export const isOrmKey = (key: string) => key.startsWith('$');
 
-/** Runs application code that the message doesn't need, such as an unused getter. Returns `undefined` if it throws. */
-export function attempt<T>(run: () => T): T | undefined {
-  try {
-    return run();
-  } catch {
-    return undefined;
-  }
-}
-
 /** Returns a shallow copy with the same class and these changes, or the object itself if there are none. */
 export function copyWith(object: object, changes: Array<[string, unknown]>, enumerable = true): object {
   if (changes.length === 0) return object;

@@ -1,10 +1,11 @@
 // A `toJSON()` can store an entity's copy in the application's own data, as in `this.user = this.user.toJSON()`. That data
 // then needs the entity's rules too. If the copy has replaced the entity, no later message could mask it, so that's undone.
 import { isMap } from 'node:util/types';
+import { attempt } from '../../errors/attempt.js';
 import { mayHaveRule, type RulesOf } from './class-rules.js';
 import { hadRules } from './field-sources.js';
 import type { Collection, Fields } from './replace-objects.js';
-import { attempt, hasFields, hasToJson, isCollection, isOrmKey } from './replace-objects.js';
+import { hasFields, hasToJson, isCollection, isOrmKey } from './replace-objects.js';
 import { type Field, isWatched, originalFieldsOf, resetField } from './watched-fields.js';
 
 /** The members of `JsonTrace` that finding its writes needs. */

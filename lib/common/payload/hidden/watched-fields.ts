@@ -2,8 +2,9 @@
 // non-enumerable. That happens in place, because copies would break private fields, arrow functions, and `===`.
 import { env } from 'node:process';
 import { isProxy } from 'node:util/types';
+import { attempt } from '../../errors/attempt.js';
 import { type FieldRule, mayHaveRule, type RulesOf } from './class-rules.js';
-import { attempt, type Fields, hasFields, isCollection, isOrmKey } from './replace-objects.js';
+import { type Fields, hasFields, isCollection, isOrmKey } from './replace-objects.js';
 
 /** `descriptor` is the original, and `getter` what has replaced it. */
 export type Field = { key: string; descriptor: PropertyDescriptor; rule: FieldRule; getter: unknown };

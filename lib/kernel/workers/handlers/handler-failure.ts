@@ -1,3 +1,4 @@
+import { attempt } from '../../../common/errors/attempt.js';
 import { PayloadTooLargeError, RemoteError, type RemoteFailure } from '../../../common/errors/index.js';
 import type { ActivationParts } from './hosted-type.js';
 import { toRemoteFailure } from './remote-failure.js';
@@ -76,9 +77,5 @@ function sentAsJson(payload: unknown, sent: (payload: unknown) => unknown): unkn
 
 /** Stringifies a value, or returns `undefined` if JSON can't represent it (a `bigint`, for example). */
 function jsonOf(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => JSON.stringify(value));
 }
