@@ -1,4 +1,5 @@
 // Combines the nodes' reports about recent calls. Each call is counted by one node, so the counts add up.
+import { groupBy } from '../common/collections/group-by.js';
 import {
   type ActivityReport,
   type HandlerReport,
@@ -76,16 +77,10 @@ export class Activity {
     listOf: (report: ActivityReport) => readonly T[],
     keyOf: (entry: T) => readonly string[],
   ): Array<[Timed<T>, ...Array<Timed<T>>]> {
-    const groups = new Map<string, [Timed<T>, ...Array<Timed<T>>]>();
-    for (const report of this.reports)
-      for (const entry of listOf(report)) {
-        const key = JSON.stringify(keyOf(entry));
-        const timed = { ...entry, periodMs: report.periodMs };
-        const group = groups.get(key);
-        if (group) group.push(timed);
-        else groups.set(key, [timed]);
-      }
-    return [...groups.values()];
+    const entries = this.reports.flatMap((report) =>
+      Array.from(listOf(report), (entry) => ({ ...entry, periodMs: report.periodMs })),
+    );
+    return [...groupBy(entries, (entry) => JSON.stringify(keyOf(entry))).values()];
   }
 }
 

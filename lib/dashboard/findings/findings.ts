@@ -1,5 +1,6 @@
 // Detects cluster problems, called findings. Each one describes its impact and what to do about it, reusing
 // the remedies from docs/reference/events.md if one applies.
+import { groupBy } from '../../common/collections/group-by.js';
 import { REMEDIES } from '../../common/events/index.js';
 import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
 import {
@@ -136,13 +137,9 @@ function unreachableNodes({ picture }: FindingsSource): Finding[] {
 /** Reports nodes that have no lease for a worker type, even though the type has a quorum. */
 function lostLeases({ picture }: FindingsSource): Finding[] {
   const halted = new Set(picture.types.filter((type) => type.halted !== undefined).map(({ type }) => type));
-  const byTypes = new Map<string, NodeView[]>();
-  for (const one of picture.nodes) {
-    const lost = (one.lostLeases ?? []).filter((type) => !halted.has(type));
-    if (lost.length === 0 || one.status !== 'up') continue;
-    const types = lost.join(', ');
-    byTypes.set(types, [...(byTypes.get(types) ?? []), one]);
-  }
+  const lostBy = (one: NodeView) => (one.lostLeases ?? []).filter((type) => !halted.has(type));
+  const affected = picture.nodes.filter((one) => lostBy(one).length > 0 && one.status === 'up');
+  const byTypes = groupBy(affected, (one) => lostBy(one).join(', '));
   return Array.from(byTypes, ([types, nodes]) => ({
     level: 'act',
     title: `${names(nodes)} ${nodes.length === 1 ? 'has' : 'have'} no lease for ${types}`,

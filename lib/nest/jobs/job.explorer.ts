@@ -1,5 +1,6 @@
 import type { Type } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
+import { groupBy } from '../../common/collections/group-by.js';
 import { applicationClasses, generatedNames, workerOptionsOf } from '../pipeline/index.js';
 import { pathToRequestScope, type Provider, scopeOf } from '../internals/dependencies.js';
 import { CRON_PREFIX, SINGLETON_PREFIX } from '../../protocol/hidden-types.js';
@@ -145,14 +146,10 @@ function lostJobWarnings(all: readonly FoundMethod[]): string[] {
 }
 
 function nameProblems(found: readonly FoundMethod[]): string[] {
-  const byName = new Map<string, FoundMethod[]>();
-  for (const one of found) {
-    const job = `${one.method.decorator} "${one.name}"`;
-    byName.set(job, [...(byName.get(job) ?? []), one]);
-  }
+  const byName = groupBy(found, ({ method, name }) => `${method.decorator} "${name}"`);
   return [...byName].flatMap(([job, methods]) => {
     const [first, second] = methods;
-    if (!first || !second) return [];
+    if (!second) return [];
     if (first.cls === second.cls && first.provider !== second.provider) {
       const modules = methods.map(({ provider }) => provider.host?.name ?? 'a module');
       return `${first.cls.name} is provided by ${modules.join(' and ')}, so ${job} is declared more than once; provide the class in one module and export it from there`;

@@ -1,5 +1,6 @@
 // Counts calls and durations by worker type and pattern. Callers choose both strings, and handlers choose their
 // error codes, so all three are limited. Whatever exceeds a limit is counted under `OTHER`.
+import { groupBy } from '../../common/collections/group-by.js';
 import { topOf } from '../../common/collections/top-of.js';
 import type { WorkerDefinition } from '../../kernel/workers/api/worker-definition.interface.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
@@ -84,7 +85,7 @@ export class HandlerMeters {
   }
 
   mailboxWaits(): Map<string, HandlerReport['latency']> {
-    const byType = [...groupedByType(this.run())];
+    const byType = [...groupBy(this.run(), ({ type }) => type)];
     return new Map(byType.map(([type, all]) => [type, mergedLatency(all.map((one) => one.mailboxWaits))]));
   }
 
@@ -93,8 +94,9 @@ export class HandlerMeters {
       const tallies = recent.values();
       return tallies.length === 0 ? [] : [{ type, pattern, ...sumOf(tallies) }];
     });
+    const byType = groupBy(all, ({ type }) => type);
     return {
-      types: Array.from(groupedByType(all), ([type, handlers]) => ({ type, ...sumOf(handlers) })),
+      types: Array.from(byType, ([type, handlers]) => ({ type, ...sumOf(handlers) })),
       handlers: topOf(all, MAX_REPORTED, ({ calls, failures }) => failures + calls / (calls + 1)),
     };
   }
@@ -133,14 +135,4 @@ function sumOf(all: readonly Outcomes[]): Outcomes {
     failures: all.reduce((sum, { failures }) => sum + failures, 0),
     latency: mergedLatency(all.map(({ latency }) => latency)),
   };
-}
-
-function groupedByType<T extends { readonly type: string }>(all: readonly T[]): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of all) {
-    const group = groups.get(one.type);
-    if (group) group.push(one);
-    else groups.set(one.type, [one]);
-  }
-  return groups;
 }

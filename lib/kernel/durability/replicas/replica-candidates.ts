@@ -1,4 +1,5 @@
 // Spreads replicas over a set of nodes: across zones first, and by consistent hashing within each zone.
+import { groupBy } from '../../../common/collections/group-by.js';
 import { keepLatest } from '../../../common/collections/keep-latest.js';
 import type { NodeId, NodeInfo } from '../../../protocol/node-info.js';
 import { ring } from '../../distribution/ring-strategy.js';
@@ -53,13 +54,7 @@ export class ReplicaCandidates {
     /** The zone of the workers' node. Without one, no zone is known to be different, so zones are ignored. */
     ownZone: string | undefined,
   ) {
-    const byZone = new Map<string | undefined, NodeInfo[]>();
-    for (const node of nodes) {
-      const zone = ownZone === undefined ? undefined : node.zone;
-      const group = byZone.get(zone);
-      if (group) group.push(node);
-      else byZone.set(zone, [node]);
-    }
+    const byZone = groupBy(nodes, ({ zone }) => (ownZone === undefined ? undefined : zone));
     const others = [...otherZones(nodes, ownZone)].sort();
     const groups = [...new Set([...others, undefined, ownZone])]
       .map((zone) => byZone.get(zone))
