@@ -48,7 +48,7 @@ export class NameCoordinator {
 
   constructor(
     private readonly parts: NameCoordinatorParts,
-    private readonly inherited: InheritedNames,
+    readonly inherited: InheritedNames,
   ) {}
 
   /** See `StatusChangeFrame.grantees`. This node's own rows precede its status, unless its log is lagging. */
