@@ -47,12 +47,15 @@ export const startMutations: readonly Mutation[] = [
     history: unreachable,
     firstSeed: 4,
     withinSeeds: 8,
-    plant: () =>
+    plant() {
       replaceGetter(
         UnlinkableNodes,
         (self) => self['isAny'],
         () => false,
-      ),
+      );
+      // Searching again would hide this for as long as the nodes keep responding.
+      replaceMethod(JoinBarrier, JoinBarrier.prototype.restart, () => undefined);
+    },
   },
   {
     name: 'stops waiting for all unlinkable nodes as soon as the first has linked',

@@ -84,7 +84,10 @@ it("doesn't bring back a stored worker that was replaced while no node could hos
 });
 
 it('restarts a resumed worker whose successor has moved and fallen asleep', async () => {
-  const { swarm, host, successor, send, call } = await startNotebook({ isStored: true, idleMs: 20_000 });
+  const { swarm, host, successor, send, call, until } = await startNotebook({
+    isStored: true,
+    idleMs: 20_000,
+  });
   // A log is replayed only to a peer that has read some of it.
   await swarm.settle(successor.kernel.registerLocal('session', workerType('Session', {}), {}, false));
   swarm.pause(host);
@@ -97,11 +100,8 @@ it('restarts a resumed worker whose successor has moved and fallen asleep', asyn
   // The host reads of the move, and keeps the successor's row while it waits in vain for the newcomer's.
   swarm.resume(host);
   const stale = send('add', 'stale', host);
-  await swarm.advance(3_000);
-  expect([partsOf(host).rows.get(NAME)?.isSuspended, partsOf(host).peerRows.awaitsSuccessor(NAME)]).toEqual([
-    true,
-    true,
-  ]);
-  await swarm.advance(5_000);
+  const { rows, peerRows } = partsOf(host);
+  await until(() => rows.get(NAME)?.isSuspended === true && peerRows.awaitsSuccessor(NAME));
+  await swarm.advance(8_000);
   expect([await stale, await call('read')]).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', ['first']]);
 });
