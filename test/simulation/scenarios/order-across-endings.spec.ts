@@ -1,5 +1,6 @@
 // Calls that create their worker reach its successor in order, if they arrive while it's being unregistered.
 import { expect, it } from 'vitest';
+import { ignore } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
@@ -33,5 +34,47 @@ it.each([false, true].flatMap((hasDatabase) => [0, 95, 110, 125].map((dieMs) => 
     }
     await swarm.settle(Promise.all(replies));
     expect(handled.join()).toBe(Array.from({ length: CALLS }, (_, index) => index).join());
+  },
+);
+
+it.each([false, true])(
+  "keeps their order if they wait on the former host for the successor's slow start (store: %s)",
+  async (hasDatabase) => {
+    const name = namesWhere(1, (home) => home(7000, 7001) === 7001)[0]!;
+    const handled: unknown[] = [];
+    const wait = (ms: number) =>
+      new Promise<void>((done) => void swarm.scheduler.schedule(swarm.now + ms, done));
+    const type = workerType('Log', {
+      ...{ isReplicated: true, isStored: true, fields: [{ key: 'count', name: 'count' }] },
+      create: () => ({ count: 0 }),
+      // The worker stays on the first node, so only its successor starts on the owner.
+      begin: () => ignore(),
+      start: () => wait(3_000),
+      handler: () => ({ accepts: 'message', invoke: (_, data) => handled.push(data) }),
+    });
+    const definitions = () => new Map([['Log', type]]);
+    const swarm: SimulatedSwarm = new SimulatedSwarm({
+      seed: 1,
+      hasDatabase,
+      definitions,
+      latencyMs: () => 20,
+    });
+    await swarm.form(1);
+    const host = swarm.nodes[0]!;
+    await swarm.settle(host.kernel.register(name, 'Log', undefined, {}));
+    const { node: caller, started } = swarm.boot();
+    await swarm.settle(started);
+    await swarm.advance(1_000);
+    const starter = { missing: { type: 'Log', args: undefined } };
+    const send = ({ kernel }: SimulatedNode, data: string) =>
+      kernel.call(name, { pattern: 'add', data, timeoutMs: 10_000, chain: [], starter });
+    const unregistered = host.kernel.unregister(name);
+    await swarm.scheduler.runUntil(() => !swarm.visibleRow(host, name), 1_000);
+    // The caller doesn't know yet that the worker has ended.
+    const replies = [unregistered, send(host, 'own'), send(caller, 'first')];
+    await swarm.advance(1_500);
+    replies.push(send(caller, 'second'));
+    await swarm.settle(Promise.all(replies));
+    expect(handled.filter((data) => data !== 'own')).toEqual(['first', 'second']);
   },
 );
