@@ -9,7 +9,7 @@ import { NodeUnavailableError, type SwarmError, WorkerNotFoundError } from '../.
 import { backoffMs } from '../../common/runtime/backoff.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Body, CallSender, CallTarget, Message, ReplyTarget } from '../workers/mailbox/message.js';
-import { NotHandledError, wasNotHandled } from '../workers/api/not-handled.error.js';
+import { ConflictLostError, NotHandledError, wasNotHandled } from '../workers/api/not-handled.error.js';
 import { type CallingStep, scopeStorage } from '../workers/handlers/call-scope.js';
 import type { OutgoingCall } from './outgoing-call.js';
 import type { RetryableHandlers, RetryMode } from './retryable-handlers.js';
@@ -145,7 +145,7 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
     if (!(error instanceof NotHandledError)) {
       this.lostError = error;
       this.needsRecord ||= this.mode === 'recorded';
-      this.suspectFence = this.fence;
+      this.suspectFence = error instanceof ConflictLostError ? undefined : this.fence;
     }
     const { deadline, timeoutMs, workerType } = message;
     const replyTo = this.lostError ? this : this.firstTarget;

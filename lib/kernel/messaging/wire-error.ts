@@ -27,7 +27,7 @@ import { httpFieldsOf } from '../../common/errors/remote.error.js';
 import { isErrorLike, messageOf, errorNameOf } from '../../common/errors/thrown.js';
 import type { WireError } from '../../protocol/frame.js';
 import type { RefFactory } from '../../common/payload/payload.interface.js';
-import { NotHandledError } from '../workers/api/not-handled.error.js';
+import { ConflictLostError, NotHandledError } from '../workers/api/not-handled.error.js';
 import { StoreError } from '../../stores/index.js';
 
 /** The cause of a start that failed on another node because the store was unavailable. */
@@ -57,8 +57,10 @@ const FACTORIES: Readonly<
   ERR_SWARM_OPERATION_TIMEOUT: (d) => new OperationTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
   ERR_SWARM_CALL_TIMEOUT: (d) => new CallTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
   ERR_SWARM_REMOTE: (d) => new RemoteError(failure(d['remote'])),
-  ERR_SWARM_NODE_UNAVAILABLE: (d, { isNotHandled }) =>
-    new (isNotHandled ? NotHandledError : NodeUnavailableError)(text(d['node'])),
+  ERR_SWARM_NODE_UNAVAILABLE(d, { isNotHandled }) {
+    const Unknown = d['isConflict'] === true ? ConflictLostError : NodeUnavailableError;
+    return new (isNotHandled ? NotHandledError : Unknown)(text(d['node']));
+  },
   ERR_SWARM_MAILBOX_FULL: ({ workerName, limit, retryAfterMs }, { message }) =>
     // An error in an old call record lacks `retryAfterMs`.
     new MailboxFullError(
@@ -94,6 +96,7 @@ export function toWireError(error: SwarmError): WireError {
   }
   if (error instanceof WorkerStartError) details['cause'] = failureOf(error.cause);
   if (isStoreOutage(error)) details['isStoreOutage'] = true;
+  if (error instanceof ConflictLostError) details['isConflict'] = true;
   const { code, message } = error;
   return { code, message, details, ...(error instanceof NotHandledError && { isNotHandled: true }) };
 }

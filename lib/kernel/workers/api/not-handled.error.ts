@@ -19,10 +19,21 @@ import {
  */
 export class NotHandledError extends NodeUnavailableError {
   static {
-    // Applications know only the public class, and may compare `error.name` or `error.constructor` with it.
-    Object.defineProperty(this, 'name', { value: NodeUnavailableError.name });
-    this.prototype.constructor = NodeUnavailableError;
+    hideSubclass(this);
   }
+}
+
+/** Thrown if a message's activation has lost a conflict. The message may have been handled, but it wasn't the cause. */
+export class ConflictLostError extends NodeUnavailableError {
+  static {
+    hideSubclass(this);
+  }
+}
+
+/** Applications know only the public class, and may compare `error.name` or `error.constructor` with it. */
+function hideSubclass(subclass: typeof NodeUnavailableError): void {
+  Object.defineProperty(subclass, 'name', { value: NodeUnavailableError.name });
+  subclass.prototype.constructor = NodeUnavailableError;
 }
 
 /**

@@ -6,6 +6,7 @@ import {
   UnserializableError,
 } from '../../../common/errors/index.js';
 import { isResent } from '../../../protocol/envelope.js';
+import { ConflictLostError } from '../api/not-handled.error.js';
 import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { handlerFailure } from '../handlers/handler-failure.js';
 import type { OwnLineage } from '../revisions/lineage.js';
@@ -129,5 +130,6 @@ function unknownOutcome({ name, hosted, endReason }: OwningActivation): NodeUnav
   const reason = `"${name}" stopped on this node (${endReason}) before its state changes were saved: the message may or may not have been handled`;
   const { services } = hosted.parts;
   const storeFailure = services.lastStoreErrorOf(name);
-  return new NodeUnavailableError(services.node, storeFailure ? `${reason}. ${storeFailure}` : reason);
+  const Unknown = endReason === 'conflict' ? ConflictLostError : NodeUnavailableError;
+  return new Unknown(services.node, storeFailure ? `${reason}. ${storeFailure}` : reason);
 }
