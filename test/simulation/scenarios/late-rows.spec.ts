@@ -218,3 +218,29 @@ it("keeps a temporary worker's name if its source exits before the target's row 
   expect(partsOf(swarm.nodes[2]!).index.get(NAME)).toBeDefined();
   expect(await call('read')).toEqual(['first']);
 });
+
+it("restarts a worker in place while its new owner is waiting for a slow node's rows", async () => {
+  const name = namesWhere(
+    1,
+    (home) => home(7000, 7001, 7002) === 7000 && home(7000, 7001, 7002, 7003) === 7003,
+  )[0]!;
+  let isSlow = true;
+  const { swarm, host, third, until } = await startNotebook(
+    { isReplicated: true },
+    {
+      loses: (_random, from, to, { kind }) =>
+        isSlow && from.port === 7003 && to.port === 7002 && kind === FrameKind.LogRequest,
+    },
+  );
+  const send = (pattern: string, data?: string) =>
+    swarm.settle(third.kernel.call(name, { pattern, data, timeoutMs: 5_000, chain: [] }));
+  await swarm.settle(third.kernel.register(name, 'Notebook', undefined, {}));
+  await send('add', 'first');
+  const { node } = swarm.boot(7003);
+  await swarm.advance(1_000);
+  expect(await swarm.settle(third.kernel.restart(name))).toBe(true);
+  expect([await send('read'), swarm.visibleRow(third, name)?.node]).toEqual([['first'], host.kernel.self.id]);
+  isSlow = false;
+  await until(() => swarm.visibleRow(third, name)?.node === node.kernel.self.id);
+  expect(await send('read')).toEqual(['first']);
+});
