@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { ignore } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { outcomeOf } from '../harness/notebook.js';
 import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const [NAME] = namesWhere(1, (home) => home(7000, 7001) === 7000) as [string];
@@ -78,3 +79,32 @@ it.each([false, true])(
     expect(handled.filter((data) => data !== 'own')).toEqual(['first', 'second']);
   },
 );
+
+it('stops waiting for a call that hangs in the former worker, even if its successor keeps restarting', async () => {
+  const name = namesWhere(1, (home) => home(7000, 7001) === 7000)[0]!;
+  const wait = (ms: number) =>
+    new Promise<void>((done) => void swarm.scheduler.schedule(swarm.now + ms, done));
+  const type = workerType('Log', {
+    start: () => wait(30),
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke: () => (pattern === 'hang' ? wait(25_000) : pattern),
+    }),
+  });
+  const swarm: SimulatedSwarm = new SimulatedSwarm({ seed: 1, definitions: () => new Map([['Log', type]]) });
+  await swarm.form(2);
+  const [host, caller] = swarm.nodes as [SimulatedNode, SimulatedNode];
+  const starter = { missing: { type: 'Log', args: undefined } };
+  const send = (pattern: string, timeoutMs: number) =>
+    outcomeOf(caller.kernel.call(name, { pattern, data: undefined, timeoutMs, chain: [], starter }));
+  void send('hang', 30_000);
+  await swarm.advance(200);
+  await swarm.settle(host.kernel.unregister(name));
+  await swarm.settle(host.kernel.register(name, 'Log', undefined, {}));
+  const reply = send('read', 3_000);
+  for (let count = 0; count < 8; count++) {
+    await swarm.settle(host.kernel.restart(name));
+    await swarm.advance(500);
+  }
+  expect(await swarm.settle(reply)).toBe('read');
+});
