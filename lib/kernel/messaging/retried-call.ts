@@ -77,6 +77,8 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
   /** The activation that had that attempt, until it's known to be lost. */
   private suspectFence: number | undefined;
   private lostActivations = 0;
+  /** Only the first doesn't count as a lost activation. Retries on unlinked nodes would keep taking the worker from each other. */
+  private lostConflicts = 0;
   /** The step that has made this call with a key, if any. */
   declare private readonly step: CallingStep | undefined;
 
@@ -145,7 +147,8 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
     if (!(error instanceof NotHandledError)) {
       this.lostError = error;
       this.needsRecord ||= this.mode === 'recorded';
-      this.suspectFence = error instanceof ConflictLostError ? undefined : this.fence;
+      const isExcused = error instanceof ConflictLostError && this.lostConflicts++ === 0;
+      this.suspectFence = isExcused ? undefined : this.fence;
     }
     const { deadline, timeoutMs, workerType } = message;
     const replyTo = this.lostError ? this : this.firstTarget;

@@ -2,7 +2,9 @@
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { FrameKind } from '../../../lib/protocol/frame.js';
-import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const RETRIED = { isReplicated: true, retryCalls: true, retryable: { readOnly: [], recorded: ['add'] } };
 
@@ -44,4 +46,36 @@ it('retries a call whose handler throws because a shutdown has cut it off', asyn
   await until(() => runs === 1);
   await swarm.settle(swarm.stop(host));
   expect([await swarm.settle(reply), runs]).toEqual([['retried'], 2]);
+});
+
+it('stops retrying two calls that keep taking a worker from each other on unlinked nodes', async () => {
+  let runs = 0;
+  const type = workerType('Counter', {
+    ...{ isStored: true, fields: [{ key: 'count', name: 'count' }] },
+    create: () => ({ count: 0 }),
+    handler: () => ({
+      accepts: 'message',
+      async invoke(counter) {
+        runs++;
+        await new Promise<void>((done) => void swarm.scheduler.schedule(swarm.now + 300, done));
+        return ++(counter as { count: number }).count;
+      },
+    }),
+  });
+  const definitions = () => new Map([['Counter', type]]);
+  const swarm: SimulatedSwarm = new SimulatedSwarm({ seed: 1, seeds: 0, hasDatabase: true, definitions });
+  await swarm.form(1);
+  const { node, started } = swarm.boot();
+  swarm.network.cut(swarm.nodes[0]!.key, node.key);
+  await swarm.settle(started.then(() => node.kernel.ready({})));
+  await swarm.advance(6_000);
+  const call = { pattern: 'add', data: undefined, timeoutMs: 30_000, chain: [] };
+  const starter = { missing: { type: 'Counter', args: undefined } };
+  const replies = [];
+  for (const { kernel, key } of swarm.nodes) {
+    replies.push(outcomeOf(kernel.call(NAME, { ...call, starter, idempotencyKey: key })));
+    await swarm.advance(150);
+  }
+  expect(await swarm.settle(Promise.all(replies))).not.toContain('ERR_SWARM_CALL_TIMEOUT');
+  expect(runs).toBeLessThanOrEqual(6);
 });
