@@ -45,7 +45,7 @@ const OWNED: Placement = { action: 'stay', reason: 'owned' };
 export type PlacementRulesParts = Pick<
   HandoffParts,
   'self' | 'membership' | 'placements' | 'index' | 'completeness' | 'capableHosts' | 'roster' | 'crashes'
->;
+> & { readonly supervisor: Pick<HandoffParts['supervisor'], 'failedStartsOf'> };
 
 export class PlacementRules {
   constructor(
@@ -59,7 +59,8 @@ export class PlacementRules {
     const isSuspended = row.status === RowStatus.suspended;
     const ringOwner = placements.ownerOf(row.name, row.type);
     // If no node can read its state, a suspended worker keeps trying its owner.
-    const owner = capableHosts.hostFor(row, ringOwner) ?? ringOwner;
+    const target = capableHosts.hostFor(row, ringOwner) ?? ringOwner;
+    const owner = isSuspended && target !== undefined && this.bridgesJoinOf(target, row) ? self : target;
     if (roster?.standsByFor(row.type)) return { action: 'suspend', reason: 'standby' };
     if (owner === self && isSuspended && this.isContested(row))
       return { action: 'stay', reason: 'contested' };
@@ -114,6 +115,17 @@ export class PlacementRules {
     if (quorumSupervisor.areRepliesValid(type)) return { action: 'wait', reason: 'replies-valid' };
     // With an incomplete registry, this node can't tell whether another node has the name.
     return this.parts.completeness.isComplete ? undefined : { action: 'wait', reason: 'registry-incomplete' };
+  }
+
+  /**
+   * Returns true if a suspended worker should restart here because its owner is joining, which can take long. After a failed
+   * start, it waits instead. The owner may have the fix, and a start that hangs here would delay the move.
+   */
+  private bridgesJoinOf(owner: NodeId, row: Row): boolean {
+    const { self, membership, placements, capableHosts, supervisor } = this.parts;
+    if (membership.members.get(owner)?.status !== 'joining' || supervisor.failedStartsOf(row)) return false;
+    if (placements.quorumOf(row.type) !== undefined) return false;
+    return capableHosts.mayKeep(row.type) && capableHosts.mayRead(row, self);
   }
 
   /** Returns true if a node can take a worker that can't wait for its application to finish starting. */

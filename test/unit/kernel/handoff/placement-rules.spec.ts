@@ -25,6 +25,8 @@ const USUAL = {
   areRepliesValid: false,
   mayRestart: true,
   failures: 0,
+  isFit: true,
+  hasFailedStart: false,
 };
 type Facts = typeof USUAL;
 
@@ -60,7 +62,11 @@ const TABLE: ReadonlyArray<readonly [facts: Partial<Facts>, staying: string, lea
   [{ takesWorkers: false, isSuspended }, 'move to b', 'move to b'],
   [{ takesWorkers: false, peerStatus: 'leaving' }, 'move to b', 'move to b'],
   [{ peerStatus: 'joining' }, 'wait: owner-not-ready', 'wait: owner-not-ready'],
-  [{ peerStatus: 'joining', isSuspended }, 'wait: owner-not-ready', 'wait: owner-not-ready'],
+  [{ peerStatus: 'joining', isSuspended }, 'restart', 'wait: owner-not-ready'],
+  [{ peerStatus: 'joining', isSuspended, quorum: 2 }, 'wait: owner-not-ready', 'wait: owner-not-ready'],
+  [{ peerStatus: 'joining', isSuspended, readers: ['b'] }, 'wait: owner-not-ready', 'wait: owner-not-ready'],
+  [{ peerStatus: 'joining', isSuspended, isFit: false }, 'wait: owner-not-ready', 'wait: owner-not-ready'],
+  [{ peerStatus: 'joining', isSuspended, hasFailedStart: true }, 'wait: owner-not-ready', 'wait: owner-not-ready'],
   [{ failures: 1 }, 'move to b', 'move to c'],
   [{ failures: 2 }, 'move to b', 'move to b'],
   [{ failures: 1, readers: ['b'] }, 'move to b', 'move to b'],
@@ -94,7 +100,9 @@ function rulesFor(facts: Facts): PlacementRules {
       hostFor: (_: Row, owner?: string) =>
         owner === undefined || readers.includes(owner) ? owner : readers[0],
       mayRead: (_: Row, node: string) => readers.includes(node),
+      mayKeep: () => facts.isFit,
     },
+    supervisor: { failedStartsOf: () => facts.hasFailedStart },
     roster: { standsByFor: () => facts.standsBy },
     crashes: { delaysStart: () => facts.isDelayed, isBlockedElsewhere: () => facts.isBlocked },
   };
