@@ -37,6 +37,8 @@ export interface OrphanParts {
    * previous registration ends, although the live row's node may not know that yet.
    */
   isNewerRegistration(orphan: Row, holder: Row): boolean;
+  /** Returns false only if the type is known not to be stored. */
+  mayBeStored(type: string): boolean;
   /** Called if the survivors agree on a dead node's rows before all of them have been marked as orphans. */
   readonly orphansKnown: (() => void) | undefined;
   /** Called when the survivors agree on a dead node's rows, or their replies have timed out. */

@@ -23,6 +23,7 @@ export class OrphanRows {
       | 'tombstones'
       | 'isCurrent'
       | 'isNewerRegistration'
+      | 'mayBeStored'
       | 'orphansSettled'
     >,
     private readonly dead: DeadNodes,
@@ -158,7 +159,9 @@ export class OrphanRows {
       // to the holder. A tombstone would also release the replicas that the holder has yet to compare.
       if (!living.has(row.registration)) {
         if (row.replicaNodes.length > 0) displaced.push(row);
-        else if (row.fence > holder.fence) this.parts.tombstones.add(row.name, row.registration);
+        // A tombstone would delete the stored state, although the holder may be a wake that has yet to find it.
+        else if (row.fence > holder.fence && !this.parts.mayBeStored(row.type))
+          this.parts.tombstones.add(row.name, row.registration);
       }
       this.remove(row);
     }

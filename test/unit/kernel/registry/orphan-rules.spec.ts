@@ -12,7 +12,11 @@ function scene() {
   const rules = orphanRules(
     members,
     { isReleased: (row) => released.has(row) },
-    { quorumOf: (type) => (type === 'Lock' ? 2 : undefined) },
+    {
+      quorumOf: (type) => (type === 'Lock' ? 2 : undefined),
+      isProvided: (type) => type !== 'Unknown',
+      isStoredAnywhere: (type) => type === 'Cart',
+    },
   );
   return { members, b, released, rules };
 }
@@ -31,6 +35,10 @@ describe('orphanRules', () => {
     expect(rules.isCurrent(row)).toBe(true);
     released.add(row);
     expect(rules.isCurrent(row)).toBe(false);
+  });
+
+  it('assumes that a type is stored if its only hosts are down', () => {
+    expect(['Cart', 'Unknown', 'Room'].map(scene().rules.mayBeStored)).toEqual([true, true, false]);
   });
 
   it.each([

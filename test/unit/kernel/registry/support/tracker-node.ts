@@ -114,6 +114,7 @@ export class TrackerNode {
       isCurrent: () => true,
       isReleased: (row) => this.peerRows.isReleased(row),
       isNewerRegistration: () => false,
+      mayBeStored: () => false,
       isMember: (node, of) => this.members.get(node) === of,
       orphansKnown: undefined,
       haveAllStores: () => false,
