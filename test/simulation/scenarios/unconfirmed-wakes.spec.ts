@@ -4,7 +4,10 @@ import { expect, it } from 'vitest';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 it("keeps the stored state if such a registration outlives the real one's node", async () => {
-  const { swarm, host, successor, third, call, until } = await startNotebook({ isStored: true, idleMs: 1_500 });
+  const { swarm, host, successor, third, call, until } = await startNotebook({
+    isStored: true,
+    idleMs: 1_500,
+  });
   await until(() => !swarm.visibleRow(third, NAME));
   const release = swarm.database.stall(host.key);
   const starter = { missing: { type: 'Notebook', args: undefined } };
