@@ -189,6 +189,23 @@ it("doesn't delay a task that calls fail() on a single node", () =>
     expect([cluster.attempts.length, cluster.warnings]).toEqual([3, []]);
   }));
 
+it("doesn't count a later crash against an outbox message that has outlived a fail()", () =>
+  withCluster({ nodes: 2 }, async (cluster, world) => {
+    // The first failure puts the message in doubt, so the second one leaves a marker behind.
+    cluster.onAttempt = ({ worker }) => {
+      if (cluster.attempts.length <= 2) worker.fail(new Error('broken'));
+    };
+    await cluster.start('message', 0);
+    while (cluster.attempts.length < 2) await world.sleep(1);
+    // This skips the backoff, so the crash comes before the sender's next attempt.
+    await cluster.swarm.restart(NAME);
+    await cluster.call(NAME, 'add', 0);
+    expect(cluster.attempts).toHaveLength(2);
+    world.crash(cluster.hostOf(NAME));
+    await world.sleep(20_000);
+    expect([cluster.attempts.length, cluster.warnings]).toEqual([3, []]);
+  }));
+
 it("keeps a task's two crashes through a graceful move", () =>
   withCluster({ nodes: 6 }, async (cluster, world) => {
     cluster.attemptMs = MINUTE_MS;

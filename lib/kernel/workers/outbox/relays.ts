@@ -29,6 +29,7 @@ import { OutboxRelay } from './outbox-relay.js';
 import { ProjectionRelay } from './projection-relay.js';
 import { ProjectionWaiters } from './projection-waiters.js';
 import { END, type RelayParts } from './relay-fields.js';
+import { dropOwnMarkers } from './suspects.js';
 
 export class Relays {
   readonly inbox: Inbox | undefined;
@@ -81,6 +82,7 @@ export class Relays {
   track(): void {
     const { owner } = this.parts;
     if (owner.isEnded) return;
+    if (!owner.hasStarted) dropOwnMarkers(this.parts);
     this.outbox?.track();
     for (const projection of this.projections) projection.track();
     this.ending.track();

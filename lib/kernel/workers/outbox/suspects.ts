@@ -19,6 +19,12 @@ export function takeCrashes({ owner, fields }: RelayParts, id: string): number |
   return count.crashes;
 }
 
+/** Called at a start. Drops the markers that this process has outlived, so that its later crash doesn't count. */
+export function dropOwnMarkers({ owner, fields }: RelayParts): void {
+  for (const [id, { isRunning, ...count }] of fields[SUSPECTS] ?? [])
+    if (isRunning === owner.hosted.parts.services.process) fields[SUSPECTS]!.set(id, count);
+}
+
 /** Returns true if a message in doubt must not run yet, because another crash would lose state. */
 export function mustWait({ state, fields }: RelayParts, id: string): boolean {
   return state.reminders.waitsAfter((fields[SUSPECTS]?.get(id) ?? ASSUMED).crashes);
