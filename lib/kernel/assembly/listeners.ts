@@ -97,6 +97,7 @@ export function indexListener(node: FinishedNode): IndexListener {
     rowChanged: (name, row, isVisible) => reactions.rowChanged(node(), name, row, isVisible),
     rowContested: (name, row) => reactions.rowContested(node(), name, row),
     rowRemoved: (row) => reactions.rowRemoved(node(), row),
+    memberHidden: (row) => node().groupMembers.rowRemoved(row),
     rowMoved: (from, to) => node().router.workerMoved(from, to),
     rowHiding: (row) => node().watch.rowHiding(row),
   };

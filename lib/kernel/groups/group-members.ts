@@ -145,7 +145,7 @@ export class GroupMembers implements MemberSource {
     for (const type of this.known) if (this.maySleep(type) && !this.isResident(type)) this.known.delete(type);
   }
 
-  /** Keeps a member that has lost its last row but is still stored, for example because its last host has left. */
+  /** Keeps a member that has lost its visible row but is still stored, for example because its last host has left. */
   rowRemoved(row: Row): void {
     const { name, type } = row;
     if (row.isPinned || !this.isAsleep(row) || !this.isWanted(type)) return;

@@ -9,7 +9,7 @@ import {
 } from '../../common/errors/index.js';
 import type { OutgoingCall } from '../messaging/outgoing-call.js';
 import { fromWireError } from '../messaging/wire-error.js';
-import { type Row, RowStatus } from '../registry/row.js';
+import type { Row } from '../registry/row.js';
 import { FrameKind, type UnregisterFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { remindersOfColumn, type StoredWorker } from '../../stores/index.js';
@@ -107,7 +107,8 @@ export class Unregistrar {
     name: string,
     { registration, type, maxFence, author, chain = [], isStep, isForced = false }: UnregisterOptions = {},
   ): Promise<boolean> {
-    const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements } = this.parts;
+    const { runtime, registerTimeoutMs, tombstones, rows, self, membership, placements, storedNames } =
+      this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
     const isAwaited = chain.includes(name);
     let mayBlockOutbox = !isAwaited && !isStep && this.includesRelays(chain);
@@ -138,6 +139,12 @@ export class Unregistrar {
       // attempt.
       if (unanswered && row?.registration !== unanswered.registration) throw unknownEndError(unanswered);
       if (begun !== undefined && row && row.registration !== begun) return true;
+      // A restarted wake would become a new worker if the stored one were gone, so it has to give up first.
+      const isRestarted = !row && found && (found.isSuspended || found.lacksReplicas);
+      if (isRestarted && (await storedNames!.find(name))?.registration === (registration ?? begun)) {
+        await this.lookup.untilRowChanged(found, deadline);
+        continue;
+      }
       if (!row) {
         const hasEndedIt = await this.endAsleep(name, {
           registration: registration ?? begun,
@@ -176,8 +183,7 @@ export class Unregistrar {
       } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
         if (!isForced && this.hadRelays(row)) throw noRelayHostError(row);
         if (!isForced && !placements.isProvided(row.type)) await this.tasksWithoutHost(row);
-        await this.endOrphan(row, deadline, isForced);
-        return true;
+        if (await this.endOrphan(row, deadline, isForced)) return true;
       } else if (row.node !== self && row.canBeUnregistered && membership.members.get(row.node)?.linked) {
         const request = {
           kind: FrameKind.Unregister,
@@ -360,11 +366,11 @@ export class Unregistrar {
     return this.parts.membership.leases.isHeld(row.type);
   }
 
-  /** Ends the registration of an orphan that has no eligible host. */
-  async endOrphan(row: Row, deadline: number, isForced = false): Promise<void> {
+  /** See `WorkerStops.endOrphan`. */
+  async endOrphan(row: Row, deadline: number, isForced = false): Promise<boolean> {
     this.assertQuorum(row);
     this.assertNoUnreachableHost(row);
-    await this.withinDeadline(row, deadline, this.stops.endOrphan(row, isForced));
+    return this.withinDeadline(row, deadline, this.stops.endOrphan(row, isForced));
   }
 
   /** Reads a sleeping worker's tasks for a warning, which isn't worth failing its deletion for. */
@@ -387,10 +393,14 @@ export class Unregistrar {
   }
 
   /** True if a row doesn't show that `expected` has ended. A wake through `ref()` has its own registration until it finds the stored one. */
-  private mayBeWaking({ registration, status }: Row, expected = registration): boolean {
+  private mayBeWaking({ registration, isRunningOrPrepared }: Row, expected = registration): boolean {
     const { storedNames, tombstones } = this.parts;
-    const isNew = status === RowStatus.claiming || status === RowStatus.starting;
-    return isNew && registration !== expected && storedNames !== undefined && !tombstones.has(expected);
+    return (
+      !isRunningOrPrepared &&
+      registration !== expected &&
+      storedNames !== undefined &&
+      !tombstones.has(expected)
+    );
   }
 
   /**

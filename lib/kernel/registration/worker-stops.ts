@@ -491,14 +491,18 @@ export class WorkerStops {
     if (own?.registration === registration) this.registrationGone(own);
   }
 
-  /** Ends the registration of an orphan that has no eligible host. Unless forced, throws if it has stored messages. */
-  async endOrphan(row: Row, isForced: boolean): Promise<void> {
-    if (this.isInStore(row)) {
-      const stays = isForced ? undefined : hasWaitingMessages;
-      const commit = await this.parts.storedNames?.remove(row, undefined, false, stays);
-      if (commit?.outcome === 'refused') throw strandedMessagesError(row);
-    }
+  /**
+   * Ends the registration of an orphan that has no eligible host. Resolves to false if the store has another
+   * registration for the name. Unless forced, throws if the orphan has stored messages.
+   */
+  async endOrphan(row: Row, isForced: boolean): Promise<boolean> {
+    const stays = isForced ? undefined : hasWaitingMessages;
+    const commit = this.isInStore(row)
+      ? await this.parts.storedNames!.remove(row, undefined, false, stays)
+      : CONFIRMED;
+    if (commit.outcome === 'refused') throw strandedMessagesError(row);
     this.endEverywhere(row);
+    return commit.outcome !== 'superseded' || commit.isUncertain;
   }
 
   /** Ends a registration whose worker isn't running anywhere, and broadcasts the tombstone. */

@@ -18,6 +18,8 @@ export interface IndexListener {
   rowMoved?(from: Row, to: Row): void;
   /** Called when a name's last row has been removed. */
   rowRemoved?(row: Row): void;
+  /** Called when another registration's row hides or outlasts a group member's. It may be a wake that has yet to find the member. */
+  memberHidden?(row: Row): void;
   /**
    * Called just before a row that lookups can find changes or is hidden, while the row still has its old
    * content.
@@ -107,6 +109,7 @@ export class RegistryIndex {
     else if (row.status <= RowStatus.starting) row.lacksPredecessor = !this.visible.has(row.name);
     const before = this.get(row.name);
     this.insert(row);
+    this.reportHidden(before);
     // A new row can arrive before the removal of a replaced local object, or before an earlier move's target is running.
     const isNextHost = before?.isPrepared && row.isRunningOrPrepared && row.fence > before.fence;
     if (row.isPinned ? before?.isRunning : isNextHost) this.reportMove(before);
@@ -115,6 +118,7 @@ export class RegistryIndex {
   remove(row: Row): void {
     const before = this.get(row.name);
     this.takeOut(row);
+    this.reportHidden(before);
     this.leaves.rowRemoved(row, this.get(row.name));
     // A resumed node's row can hide an activation that has taken messages, and its whole move.
     if (before && before.node !== row.node && row.occupiesName && !row.isPinned) {
@@ -129,6 +133,11 @@ export class RegistryIndex {
     const now = before && this.get(before.name);
     if (now && now.node !== before.node) this.listener.rowMoved?.(before, now);
     else if (before && !now) this.listener.rowRemoved?.(before);
+  }
+
+  private reportHidden(before: Row | undefined): void {
+    const now = before?.groups.length ? this.get(before.name) : undefined;
+    if (now && now.registration !== before!.registration) this.listener.memberHidden?.(before!);
   }
 
   private takeOut(row: Row): void {
@@ -176,6 +185,7 @@ export class RegistryIndex {
     this.takeOut(row);
     change();
     this.insert(row);
+    this.reportHidden(before);
     return this.reportMove(before);
   }
 

@@ -2,6 +2,29 @@
 // moment, the other nodes restart a registration that the store has never had.
 import { expect, it } from 'vitest';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import type { SimulationOptions } from '../harness/simulated-swarm.js';
+
+const READ = { pattern: 'read', data: 0, timeoutMs: 20_000, chain: [] };
+const WAKE = { ...READ, timeoutMs: 5_000, starter: { missing: { type: 'Notebook', args: undefined } } };
+
+/** Crashes the host during a wake. Returns at the end of a store outage, while the new registration is suspended. */
+async function crashDuringWake(options: Partial<SimulationOptions> = {}) {
+  const notebook = await startNotebook({ isStored: true, idleMs: 1_500 }, options);
+  const { swarm, host, third, until } = notebook;
+  await swarm.settle(third.kernel.joinGroup('old', NAME));
+  const { registration } = swarm.visibleRow(third, NAME)!;
+  await until(() => !swarm.visibleRow(third, NAME));
+  const release = swarm.database.stall(host.key);
+  void outcomeOf(host.kernel.call(NAME, WAKE));
+  await until(() => swarm.visibleRow(third, NAME) !== undefined);
+  swarm.database.isAway = true;
+  swarm.crash(host);
+  release();
+  await swarm.advance(6_000);
+  await until(() => swarm.visibleRow(third, NAME)?.isSuspended === true);
+  swarm.database.isAway = false;
+  return { ...notebook, registration };
+}
 
 it("keeps the stored state if such a registration outlives the real one's node", async () => {
   const { swarm, host, successor, third, call, until } = await startNotebook({
@@ -10,8 +33,7 @@ it("keeps the stored state if such a registration outlives the real one's node",
   });
   await until(() => !swarm.visibleRow(third, NAME));
   const release = swarm.database.stall(host.key);
-  const starter = { missing: { type: 'Notebook', args: undefined } };
-  void outcomeOf(host.kernel.call(NAME, { pattern: 'read', data: 0, timeoutMs: 5_000, chain: [], starter }));
+  void outcomeOf(host.kernel.call(NAME, WAKE));
   await until(() => swarm.visibleRow(third, NAME) !== undefined);
 
   for (const { key } of [host, successor]) swarm.network.cut(third.key, key);
@@ -32,4 +54,54 @@ it("keeps the stored state if such a registration outlives the real one's node",
   swarm.database.unreachable.clear();
   await swarm.advance(10_000);
   expect(await call('read')).toEqual(['first']);
+});
+
+it.each([
+  ['joinGroup', 'new', ['old', 'new']],
+  ['leaveGroup', 'old', []],
+] as const)('applies %s() to the stored worker', async (method, group, groups) => {
+  const { swarm, third, call } = await crashDuringWake();
+  await swarm.settle(third.kernel[method](group, NAME));
+  await call('read');
+  expect(third.kernel.lookup(NAME)?.groups).toEqual(groups);
+});
+
+it('unregisters the stored worker through its ref', async () => {
+  const { swarm, third, call, registration } = await crashDuringWake();
+  expect(await swarm.settle(third.kernel.unregister(NAME, registration))).toBe(true);
+  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+});
+
+it('unregisters the stored worker while no node can host it', async () => {
+  const { swarm, third, call } = await crashDuringWake({ nodesAt: (port) => ({ hosting: port === 7000 }) });
+  expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+  await swarm.settle(swarm.boot(7000).started);
+  await swarm.advance(1_000);
+  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+});
+
+it("keeps a member in its groups if such a registration outlives the member's node", async () => {
+  const supervision = { restart: 'transient', maxRestarts: 0, withinMs: 60_000 } as const;
+  const { swarm, host, successor, third, send, until } = await startNotebook({ isStored: true, supervision });
+  await swarm.settle(third.kernel.joinGroup('readers', NAME));
+  // A member without `idleMs` sleeps only after it has failed.
+  swarm.database.rejects = ({ state }) => state?.includes('forbidden') === true;
+  void send('add', 'forbidden');
+  await until(() => !swarm.visibleRow(host, NAME));
+  const release = swarm.database.stall(host.key);
+  void outcomeOf(host.kernel.call(NAME, WAKE));
+  await until(() => swarm.visibleRow(third, NAME)?.statusName === 'starting');
+
+  for (const { key } of [host, successor]) swarm.network.cut(third.key, key);
+  const releaseThird = swarm.database.stall(third.key);
+  release();
+  await swarm.advance(6_000);
+  swarm.network.heal();
+  await until(() => partsOf(successor).index.hasSeveralRows(NAME));
+  swarm.crash(host, true);
+  await until(() => !partsOf(successor).index.hasSeveralRows(NAME));
+  await swarm.advance(500);
+  const replies = successor.kernel.multiCall('readers', READ);
+  releaseThird();
+  expect(await swarm.settle(replies)).toMatchObject([{ value: ['first'] }]);
 });

@@ -207,7 +207,7 @@ export class StoredGroups {
 
   /** Changes the store's groups, and then copies them to the registry. */
   private async changeUnclaimed(row: Row, group: string, joins: boolean): Promise<GroupOutcome> {
-    const { self, rows, index, roster, missingRows } = this.parts;
+    const { self, rows, index, roster, missingRows, tombstones } = this.parts;
     const { name, type, registration } = row;
     const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
     const changed = (groups: readonly string[]): readonly string[] => {
@@ -217,6 +217,8 @@ export class StoredGroups {
     await roster.whenClaimable(name, type);
     const found = await this.storeConnection.searches.add({ name });
     if (!isUnclaimed()) return false;
+    // The row may be left over from a wake through `ref()`. Its next start withdraws it, with its groups.
+    if (found && found.registration !== registration && !tombstones.has(found.registration)) return false;
     const isStored = found?.registration === registration && found.revision > 0;
     const groupsIn = (stored: StoredWorker) =>
       changed(missingRows.earlierRelease.has(found!.node) ? row.groups : stored.groups);
