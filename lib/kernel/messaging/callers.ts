@@ -1,6 +1,11 @@
 // Reply targets, which deliver a call's outcome to the local application or back over the link that the call
 // arrived on.
-import { type SwarmError, WorkerNotFoundError, WorkerStartError } from '../../common/errors/index.js';
+import {
+  NodeUnavailableError,
+  type SwarmError,
+  WorkerNotFoundError,
+  WorkerStartError,
+} from '../../common/errors/index.js';
 import { withWholeTimeout } from '../../common/errors/whole-timeout.js';
 import { type AnswerFrame, FrameKind } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
@@ -70,6 +75,7 @@ function isWithdrawn(signal: AbortSignal | undefined): boolean {
 
 /** Dependencies that all `RemoteCaller` instances share. */
 export interface RemoteCallerParts {
+  readonly order: { callFailed(call: Message): void };
   readonly self: NodeId;
   readonly transport: Pick<Transport, 'send'>;
   readonly replyCodec: ReplyCodec;
@@ -89,12 +95,13 @@ export class RemoteCaller implements ReplyTarget {
   ) {}
 
   replied(
-    { isJoint }: Message,
+    message: Message,
     error: SwarmError | undefined,
     answer: Body | undefined,
     goodUntil: number | undefined,
   ): void {
     const { node, id } = this;
+    if (error instanceof NodeUnavailableError) this.parts.order.callFailed(message);
     const { self, transport, replyCodec, maxPayloadBytesFor } = this.parts;
     const validityMs = validForMs(goodUntil, this.receivedAt);
     let refusal = error;
@@ -109,7 +116,7 @@ export class RemoteCaller implements ReplyTarget {
       validityMs === undefined
         ? { kind: FrameKind.Answer, id, body, error: wire }
         : { kind: FrameKind.Answer, id, body, error: wire, validityMs };
-    if (transport.send(node, frame, isJoint) !== 'full') return;
+    if (transport.send(node, frame, message.isJoint) !== 'full') return;
     transport.send(node, { kind: FrameKind.Answer, id, body: NO_BODY, error: unsentReplyError(self, node) });
   }
 }

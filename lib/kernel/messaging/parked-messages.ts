@@ -86,7 +86,7 @@ export class ParkedMessages implements MessageKeeper {
   }
 
   /**
-   * Parks a message that this node has to send again, even if the queue is full. It's sent after the retries of earlier
+   * Parks a message that this node or a peer sends again, even if the queue is full. It's sent after the retries of earlier
    * messages, and before the worker's other messages.
    */
   parkRetry(retry: Message): void {
@@ -225,7 +225,8 @@ export class ParkedMessages implements MessageKeeper {
   private inOrder(name: string): Set<Message> | undefined {
     const waiting = this.byName.get(name);
     if (!waiting || !this.unsorted.delete(name)) return waiting;
-    const placeOf = ({ isResent, serial }: Message): number => (isResent ? serial : Number.MAX_SAFE_INTEGER);
+    const placeOf = ({ isResent, serial, attempt }: Message): number =>
+      isResent ? serial || (attempt?.sequence ?? 0) : Number.MAX_SAFE_INTEGER;
     return new Set([...waiting].sort((one, other) => placeOf(one) - placeOf(other)));
   }
 
