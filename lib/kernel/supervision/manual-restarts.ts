@@ -130,6 +130,7 @@ export class ManualRestarts {
     let oldFence: number | undefined;
     /** The first start that this request has seen, which may have begun before it. */
     let firstStart: number | undefined;
+    let firstStop: number | undefined;
     let obstacle: string | undefined;
     while (runtime.now() < deadline) {
       const row = index.get(name) ?? (await lookup.find(name, leftMs()));
@@ -151,7 +152,9 @@ export class ManualRestarts {
         if (reply.outcome === 'paused') return true;
         if (reply.outcome === 'refused')
           throw new SwarmConfigurationError([reply.reason], `"${name}" can't be restarted`);
-        if (reply.outcome === 'suspended') oldFence = row.fence;
+        // A busy node may see neither a start nor the current row. Like a second start, a second stop follows the request.
+        const hasStoppedAgain = row.isSuspended && !row.crashes && row.fence > (firstStop ??= row.fence);
+        if (reply.outcome === 'suspended' || hasStoppedAgain) oldFence = row.fence;
         obstacle = reply.outcome === 'later' ? reply.reason : undefined;
       }
       const current = index.get(name);
@@ -208,6 +211,8 @@ export class ManualRestarts {
         return objection;
       }
     }
+    // Another restart has overtaken this request, and serves it too. Otherwise, frequent ones would starve it.
+    if (!rows.has(row) && row.isSuspended && !row.crashes && !pauseMs) return { outcome: 'suspended' };
     if (rows.phaseOf(row) !== 'running' && rows.phaseOf(row) !== 'suspended') return CHANGING;
     // Its target is already starting it. If each request canceled that start, the waiting calls would time out.
     if (row.isSuspended && this.parts.isMoving(row)) return CHANGING;

@@ -2,8 +2,9 @@
 import { expect, it, vi } from 'vitest';
 import { FoundReplicas } from '../../../lib/kernel/durability/replicas/found-replicas.js';
 import { Row, RowStatus } from '../../../lib/kernel/registry/row.js';
+import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
-import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 it.each([2, 3])(
@@ -59,4 +60,39 @@ it("corrects a new node's time before it can start a worker", async () => {
   // A worker dates its idempotency keys back to this time, and its next host would then take them for expired.
   const [own, right] = [node, host].map((one) => partsOf(one).host['shared']!.clockBounds.read().latest);
   expect(Math.abs(own! - right!)).toBeLessThan(1_000);
+});
+
+it('resolves a restart that other restarts overtake while it waits for a step', async () => {
+  const { swarm, host, third } = await startNotebook({
+    isReplicated: true,
+    tasks: [{ key: 'job', name: 'job' }],
+    create: () => ({
+      notes: [],
+      job: new DurableTask((task) => task.step('slow', () => new Promise<void>(() => undefined))),
+    }),
+    start: (worker) => void (worker as { job: DurableTask }).job.start(undefined, { key: 'only' }),
+  });
+  const restarts = [];
+  for (let count = 0; count < 40; count++) {
+    restarts.push(outcomeOf((count % 2 === 0 ? host : third).kernel.restart(NAME)));
+    await swarm.advance(1_700);
+  }
+  expect(new Set(await swarm.settle(Promise.all(restarts)))).toEqual(new Set([true]));
+});
+
+it('shares a later restart with a node that sees only outdated stops', async () => {
+  const { swarm, host, third } = await startNotebook({ isReplicated: true });
+  const { index } = partsOf(host);
+  const view = vi.spyOn(partsOf(third).index, 'get');
+  let restarted: Promise<unknown> | undefined;
+  for (let count = 0; count < 3; count++) {
+    const previous = index.get(NAME);
+    await swarm.settle(host.kernel.restart(NAME));
+    view.mockReturnValue(previous);
+    restarted ??= outcomeOf(third.kernel.restart(NAME));
+    await swarm.advance(1_000);
+  }
+  const { fence } = index.get(NAME)!;
+  view.mockRestore();
+  expect([await swarm.settle(restarted!), index.get(NAME)!.fence]).toEqual([true, fence]);
 });
