@@ -126,7 +126,13 @@ export class RivalStates {
       this.overtaken.add(own);
     }
     if (isLoss) this.reportDivergence(row, lineage, keeps, loser.delivered);
-    if (keeps === 'own') return !isLoss || this.merge(row, offer, loser, lineage);
+    // Lineages omit call records. If a successor has saved a refusal, the call's first attempt must not take effect here.
+    const hasNewerRecords =
+      (offer.revision ?? 0) > own.savedRevision &&
+      loser.registration === row.registration &&
+      durability.pausesSaving(row) &&
+      includes(lineage, own.lineage.saved);
+    if (keeps === 'own' && !hasNewerRecords) return !isLoss || this.merge(row, offer, loser, lineage);
     this.stepDown(row);
     return false;
   }

@@ -83,7 +83,8 @@ export interface DurableStateOwner {
 export class DurableState {
   /** The revision this activation started from. */
   readonly foundRevision: number;
-  private savedRevision: number;
+  /** The last revision that the store or the replica nodes have confirmed. */
+  savedRevision: number;
   /** Monotonic time of the last completed save, or `undefined` if this activation hasn't completed one. */
   lastSavedAt: number | undefined;
   /** True from `reject()` until a revision is saved. */

@@ -1,0 +1,33 @@
+// A call's first attempt is in a paused node, while a successor refuses its retry without changing the state (guarantee P12).
+import { expect, it } from 'vitest';
+import { NAME, startNotebook } from '../harness/notebook.js';
+
+it.each(['queued', 'running'])("doesn't apply a refused call whose first attempt was %s", async (phase) => {
+  let pause = (): void => undefined;
+  const { swarm, host, third, send, call, alarms } = await startNotebook({
+    isReplicated: true,
+    retryCalls: true,
+    retryable: { readOnly: [], recorded: ['withdraw', 'read'] },
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke(instance, note) {
+        const { notes } = instance as { notes: unknown[] };
+        if (pattern === 'add') notes.push(note);
+        if (pattern !== 'withdraw') return [...notes];
+        if (!notes.includes('deposit')) return 'refused';
+        notes.push('withdrawal');
+        pause();
+        return 'done';
+      },
+    }),
+  });
+  if (phase === 'queued') swarm.pause(host);
+  else pause = () => swarm.pause(host);
+  third.kernel.cast(NAME, { pattern: 'add', data: 'deposit' });
+  expect(await swarm.settle(send('withdraw'))).toBe('refused');
+  pause = () => undefined;
+  swarm.resume(host);
+  await swarm.advance(5_000);
+  expect(await call('read')).not.toContain('withdrawal');
+  expect(alarms()).toEqual([]);
+});
