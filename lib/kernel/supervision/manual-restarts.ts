@@ -131,10 +131,16 @@ export class ManualRestarts {
     /** The first start that this request has seen, which may have begun before it. */
     let firstStart: number | undefined;
     let firstStop: number | undefined;
+    let awaitsFailover = false;
     let obstacle: string | undefined;
     while (runtime.now() < deadline) {
       const row = index.get(name) ?? (await lookup.find(name, leftMs()));
       if (row) assertType(row, type);
+      // Its node has returned before the failover, so that node has to restart it.
+      if (awaitsFailover && row && !row.orphaned && row.fence === oldFence) {
+        awaitsFailover = false;
+        oldFence = undefined;
+      }
       // Concurrent requests share a restart. If they took turns, a slow start would make some time out.
       if (row?.status === RowStatus.starting && !row.crashes && row.fence > (firstStart ??= row.fence))
         oldFence ??= firstStart;
@@ -146,7 +152,10 @@ export class ManualRestarts {
       } else if (row.orphaned) {
         this.parts.calledWorkers.messageWaits(row);
         // The failover is a restart, unless a crash record has to be cleared first.
-        if (!row.crashes) oldFence ??= row.fence;
+        if (!row.crashes && oldFence === undefined) {
+          awaitsFailover = true;
+          oldFence = row.fence;
+        }
       } else if (oldFence === undefined || pauseMs) {
         const reply = await this.request(row, pauseMs, leftMs());
         if (reply.outcome === 'paused') return true;

@@ -4,6 +4,7 @@ import { FoundReplicas } from '../../../lib/kernel/durability/replicas/found-rep
 import { Row, RowStatus } from '../../../lib/kernel/registry/row.js';
 import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
@@ -95,4 +96,23 @@ it('shares a later restart with a node that sees only outdated stops', async () 
   const { fence } = index.get(NAME)!;
   view.mockRestore();
   expect([await swarm.settle(restarted!), index.get(NAME)!.fence]).toEqual([true, fence]);
+});
+
+it('restarts a worker whose paused node returns before the failover', async () => {
+  // No other node has the class, so the failover can't happen.
+  const { swarm, host, third, until } = await startNotebook(
+    {},
+    {
+      isUnused: true,
+      definitions: ({ key }) => new Map(key.endsWith(':7000') ? [['Notebook', workerType('Notebook')]] : []),
+    },
+  );
+  const { index } = partsOf(third);
+  const { fence } = index.get(NAME)!;
+  swarm.pause(host);
+  await until(() => index.get(NAME)!.orphaned);
+  const restarted = outcomeOf(third.kernel.restart(NAME));
+  swarm.resume(host);
+  expect(await swarm.settle(restarted)).toBe(true);
+  expect(index.get(NAME)!.fence).toBeGreaterThan(fence);
 });
