@@ -15,6 +15,7 @@ import { PRESENCE } from '../../protocol/presence.js';
 import { isRelayCall } from '../../protocol/relay-messages.js';
 import { streamRequestOf } from '../../protocol/stream-request.js';
 import type { RegistryIndex } from '../registry/registry-index.js';
+import type { AwaitedRetries } from './awaited-retries.js';
 import type { CallObserver } from './call-observer.interface.js';
 import type { Body, Message, ReplyTarget } from '../workers/mailbox/message.js';
 import { type ReplyCodec, NO_BODY, unsentReplyError } from './reply-codec.js';
@@ -75,7 +76,7 @@ function isWithdrawn(signal: AbortSignal | undefined): boolean {
 
 /** Dependencies that all `RemoteCaller` instances share. */
 export interface RemoteCallerParts {
-  readonly order: { callFailed(call: Message): void };
+  readonly awaitedRetries: Pick<AwaitedRetries, 'callFailed'>;
   readonly self: NodeId;
   readonly transport: Pick<Transport, 'send'>;
   readonly replyCodec: ReplyCodec;
@@ -101,7 +102,7 @@ export class RemoteCaller implements ReplyTarget {
     goodUntil: number | undefined,
   ): void {
     const { node, id } = this;
-    if (error instanceof NodeUnavailableError) this.parts.order.callFailed(message);
+    if (error instanceof NodeUnavailableError) this.parts.awaitedRetries.callFailed(message, error);
     const { self, transport, replyCodec, maxPayloadBytesFor } = this.parts;
     const validityMs = validForMs(goodUntil, this.receivedAt);
     let refusal = error;
