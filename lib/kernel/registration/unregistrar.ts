@@ -142,7 +142,9 @@ export class Unregistrar {
       // A restarted wake would become a new worker if the stored one were gone, so it has to give up first.
       const isRestarted = !row && found && (found.isSuspended || found.lacksReplicas);
       if (isRestarted && (await storedNames!.find(name))?.registration === (registration ?? begun)) {
-        await this.lookup.untilRowChanged(found, deadline);
+        const wake = this.rowOf(name, found.registration);
+        if (wake && this.lacksHost(wake)) await this.endOrphan(wake, deadline, isForced);
+        else await this.lookup.untilRowChanged(found, deadline);
         continue;
       }
       if (!row) {
@@ -180,7 +182,7 @@ export class Unregistrar {
         if (awaitsRelays) begun = row.registration;
         // A refused ending can leave the row as it was, without any I/O.
         if (rows.has(row)) await jitteredDelay(this.parts, REQUEST_RETRY_MS);
-      } else if (row.orphaned && placements.ownerOf(name, row.type) === undefined) {
+      } else if (this.lacksHost(row)) {
         if (!isForced && this.hadRelays(row)) throw noRelayHostError(row);
         if (!isForced && !placements.isProvided(row.type)) await this.tasksWithoutHost(row);
         if (await this.endOrphan(row, deadline, isForced)) return true;
@@ -364,6 +366,10 @@ export class Unregistrar {
     // A suspended worker may be running on a node whose rows haven't arrived yet.
     if (row.isSuspended && !this.parts.completeness.isComplete) return false;
     return this.parts.membership.leases.isHeld(row.type);
+  }
+
+  private lacksHost({ name, type, orphaned }: Row): boolean {
+    return orphaned && this.parts.placements.ownerOf(name, type) === undefined;
   }
 
   /** See `WorkerStops.endOrphan`. */

@@ -72,9 +72,13 @@ it('unregisters the stored worker through its ref', async () => {
   expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
 });
 
-it('unregisters the stored worker while no node can host it', async () => {
-  const { swarm, third, call } = await crashDuringWake({ nodesAt: (port) => ({ hosting: port === 7000 }) });
-  expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+it.each(['name', 'ref'])('unregisters the stored worker by %s while no node can host it', async (by) => {
+  const { swarm, third, call, registration } = await crashDuringWake({
+    nodesAt: (port) => ({ hosting: port === 7000 }),
+  });
+  expect(await swarm.settle(third.kernel.unregister(NAME, by === 'ref' ? registration : undefined))).toBe(
+    true,
+  );
   await swarm.settle(swarm.boot(7000).started);
   await swarm.advance(1_000);
   expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
