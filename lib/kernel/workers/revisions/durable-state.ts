@@ -171,9 +171,10 @@ export class DurableState {
    *
    * @param isAcknowledgedOnly true to leave the unsaved changes out of the lineage
    * @param maxBytes the receiver's `maxPayloadBytes`. The default is this node's.
+   * @param revision the number that's sent with the bytes. If the lineage has another, it counts as changed.
    */
-  replicaBytes(isAcknowledgedOnly = false, maxBytes?: number): StateBytes {
-    const head = this.replicaHead(isAcknowledgedOnly);
+  replicaBytes(isAcknowledgedOnly = false, maxBytes?: number, revision = this.revision): StateBytes {
+    const head = this.replicaHead(isAcknowledgedOnly, revision);
     const { collections, isVersioned } = this.owner;
     if (!collections) return isVersioned ? asFullState(head) : head;
     const { log, liveBytes } = collections;
@@ -195,8 +196,8 @@ export class DurableState {
     );
   }
 
-  private replicaHead(isAcknowledgedOnly: boolean): StateBytes {
-    const { bytes, lineage, revision } = this;
+  private replicaHead(isAcknowledgedOnly: boolean, revision = this.revision): StateBytes {
+    const { bytes, lineage } = this;
     return lineage ? withLineage(bytes, lineage.textAt(revision, isAcknowledgedOnly)) : bytes;
   }
 

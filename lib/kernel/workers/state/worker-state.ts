@@ -287,11 +287,12 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
       return { fields: bytesOf(this.isVersioned ? asFullState(plain) : plain), revision: 0, extraTimeMs };
     }
     this.packedRevision = durable.revision;
-    const bytes = durable.replicaBytes(isAcknowledgedOnly, maxBytes);
+    const revision = isAcknowledgedOnly ? Math.max(durable.savedRevision, 0) : durable.revision;
+    const bytes = durable.replicaBytes(isAcknowledgedOnly, maxBytes, revision);
     const stateBytes = collections?.savedBytes ?? durable.fields.length;
     return {
       fields: bytesOf(bytes),
-      revision: durable.revision,
+      revision,
       recordBytes: Math.max(bytes.length - Math.min(stateBytes, this.owner.hosted.parts.maxPayloadBytes), 0),
       extraTimeMs,
     };
