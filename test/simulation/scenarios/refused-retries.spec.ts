@@ -31,3 +31,17 @@ it.each(['queued', 'running'])("doesn't apply a refused call whose first attempt
   expect(await call('read')).not.toContain('withdrawal');
   expect(alarms()).toEqual([]);
 });
+
+it("keeps the older activation's groups after a partition in which its successor has only saved a retry", async () => {
+  const { swarm, host, successor, third, call } = await startNotebook({
+    isReplicated: true,
+    retryCalls: true,
+    retryable: { readOnly: [], recorded: ['read'] },
+  });
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  await call('read');
+  await swarm.settle(host.kernel.joinGroup('readers', NAME));
+  swarm.network.heal();
+  await swarm.advance(5_000);
+  expect(third.kernel.members('readers').map(({ name }) => name)).toEqual([NAME]);
+});

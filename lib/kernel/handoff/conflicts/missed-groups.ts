@@ -26,6 +26,11 @@ export class MissedGroups {
       this.common.set(own, own.groups);
   }
 
+  /** True if a worker got its successor while this node was stalled, and not in a partition. */
+  wasReplacedInStall(row: Row): boolean {
+    return this.common.has(row);
+  }
+
   apply(name: string): void {
     const { rows } = this.parts;
     const own = rows.get(name);

@@ -84,6 +84,8 @@ interface Contests {
   isYielding(name: string): boolean;
   /** See `DuplicateActivations.isContested`. */
   isContested(name: string): boolean;
+  /** See `MissedGroups.wasReplacedInStall`. */
+  wasReplacedInStall(row: Row): boolean;
 }
 
 export class RivalStates {
@@ -130,6 +132,7 @@ export class RivalStates {
     const hasNewerRecords =
       (offer.revision ?? 0) > own.savedRevision &&
       loser.registration === row.registration &&
+      this.contests.wasReplacedInStall(row) &&
       durability.pausesSaving(row) &&
       includes(lineage, own.lineage.saved);
     if (keeps === 'own' && !hasNewerRecords) return !isLoss || this.merge(row, offer, loser, lineage);
