@@ -6,6 +6,7 @@ import { Stall } from '../../../lib/kernel/cluster/stall.js';
 import { FoundReplicas } from '../../../lib/kernel/durability/replicas/found-replicas.js';
 import { ReplicaSaver } from '../../../lib/kernel/durability/replicas/replica-saver.js';
 import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
+import { MissedGroups } from '../../../lib/kernel/handoff/conflicts/missed-groups.js';
 import { ReplicaOffers } from '../../../lib/kernel/handoff/conflicts/replica-offers.js';
 import { RivalStates } from '../../../lib/kernel/handoff/conflicts/rival-states.js';
 import { DuplicateActivations } from '../../../lib/kernel/handoff/conflicts/duplicate-activations.js';
@@ -172,8 +173,11 @@ export const rivalMutations: readonly Mutation[] = [
     promise: SILENT_LOSS,
     history: under('pause'),
     withinSeeds: 100,
-    plant: () =>
-      replaceMethod(OwnLineage, OwnLineage.prototype['compare'], () => ({ keeps: 'own', isLoss: false })),
+    plant: () => {
+      replaceMethod(OwnLineage, OwnLineage.prototype['compare'], () => ({ keeps: 'own', isLoss: false }));
+      // After a stall, the successor's higher revision would still make the activation step down.
+      replaceMethod(MissedGroups, MissedGroups.prototype.wasReplacedInStall, () => false);
+    },
   },
   {
     name: "doesn't report that two states have diverged",
