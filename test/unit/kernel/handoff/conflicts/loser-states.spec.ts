@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { LoserStates } from '../../../../../lib/kernel/handoff/conflicts/loser-states.js';
 import type { Row } from '../../../../../lib/kernel/registry/row.js';
 import { resume } from '../../../../../lib/kernel/workers/api/handoff-decision.js';
@@ -37,6 +37,21 @@ it('offers a state only while the node has a lease', async () => {
     { state: 1, hasFields: true },
     { state: undefined, hasFields: false },
   ]);
+});
+
+it('reports no loss for a stored worker that has already stopped', async () => {
+  const worker = await durableAccount({});
+  const logger = { warn: vi.fn<(message: string) => void>() };
+  const states = new LoserStates({
+    ...worker,
+    logger,
+    rows: { has: () => true },
+    handoff: { timeoutMs: 1_000 },
+    membership: { leases: { isHeld: () => true } },
+    isStored: () => true,
+  } as never);
+  const packed = await states.pack({ ...ROW, name: 'stopped' } as Row);
+  expect([logger.warn.mock.calls, packed]).toEqual([[], {}]);
 });
 
 it("waits for an outdated worker's handler before its begin hook", async () => {
