@@ -1,6 +1,6 @@
 // While a host is paused, its stored worker changes its groups elsewhere, and falls asleep. No row then shows that the
 // host's groups are outdated.
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { WorkerStore } from '../../../lib/stores/index.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
@@ -207,4 +207,60 @@ it('saves nothing when a member moves or restarts', async () => {
   await swarm.advance(10_000);
   expect(await call('read')).toEqual(['first']);
   expect(save.mock.calls.flatMap(([requests]) => requests).filter(({ name }) => name === NAME)).toEqual([]);
+});
+
+describe.each(['slow', 'unreachable'])('on a resumed host whose store is %s', (how) => {
+  it.each([
+    ['joinGroup', 'old', ['new', 'old']],
+    ['leaveGroup', 'new', []],
+  ] as const)('%s() undoes the change that a successor has made', async (method, group, groups) => {
+    const { swarm, host, finalGroups } = await startOutdatedHost(false);
+    const { database } = swarm;
+    if (how === 'slow') database.delayMs = (key) => (key === host.key ? 1_500 : 0);
+    else database.unreachable.add(host.key);
+    await swarm.advance(300);
+    const changed = host.kernel[method](group, NAME);
+    await swarm.advance(2_500);
+    database.delayMs = () => 0;
+    database.unreachable.clear();
+    await swarm.settle(changed);
+    expect(await finalGroups()).toEqual(groups);
+  });
+});
+
+it("doesn't acknowledge a repeated change while a slow save has yet to expose the lost claim", async () => {
+  const { swarm, host, successor, third, call, until } = await startNotebook({
+    isStored: true,
+    idleMs: 600_000,
+  });
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(third.kernel.joinGroup('new', NAME));
+  await swarm.settle(partsOf(successor).host.sleepEarly(NAME));
+  await until(() => swarm.visibleRow(third, NAME) === undefined);
+  const { storeConnection, claimChecks } = partsOf(host);
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const save = storeConnection!.save.bind(storeConnection);
+  vi.spyOn(storeConnection!, 'save').mockImplementation((...args) => released.then(() => save(...args)));
+  swarm.resume(host);
+  await swarm.advance(100);
+  await until(() => !claimChecks!.isInDoubt);
+  const left = host.kernel.leaveGroup('new', NAME);
+  await swarm.advance(500);
+  release();
+  await swarm.settle(left);
+  await swarm.advance(20_000);
+  expect(await call('add', 'last')).toEqual(['first', 'last']);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
+});
+
+it("keeps serving reads while a repeated join can't be verified", async () => {
+  const { swarm, host, successor, third, call } = await startNotebook({ isStored: true });
+  await swarm.settle(third.kernel.joinGroup('old', NAME));
+  swarm.database.isAway = true;
+  swarm.pause(successor);
+  await swarm.advance(2_000);
+  expect(await swarm.settle(outcomeOf(host.kernel.joinGroup('old', NAME)))).toMatch(/TIMEOUT/);
+  expect(await call('read')).toEqual(['first']);
 });

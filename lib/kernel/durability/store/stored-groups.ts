@@ -46,7 +46,7 @@ export interface StoredGroupsParts {
   readonly tombstones: Tombstones;
   readonly host: WorkerHost;
   readonly roster: Pick<Roster, 'whenClaimable'>;
-  readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt'>;
+  readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt' | 'isNeeded'>;
   readonly missingRows: Pick<MissingRows, 'earlierRelease'>;
   isResident(type: string): boolean;
   /** Called when a group member with `idleMs` is claimed or saved. */
@@ -167,14 +167,16 @@ export class StoredGroups {
 
   /** Saves the registry's groups for an activation. Resolves to false if it stops first, or has lost its claim. */
   private async saveClaimed(row: Row, status: GroupStatus, deadline: number): Promise<GroupOutcome> {
-    const { host, claimChecks } = this.parts;
+    const { host, runtime, claimChecks } = this.parts;
     const { name, type, registration } = row;
     const isCurrent = (): boolean => this.statuses.get(name) === status;
     const stateOf = () => (row.isRunning ? host.stateOf(name) : status.state);
     if (status.savedGroups === row.groups) {
-      // A newer activation may have undone what this one takes for saved.
-      const found = claimChecks.isInDoubt ? await claimChecks.find(name, type, () => false) : 'skipped';
-      if (found === 'skipped' || found?.fence === status.claim) return true;
+      if (!claimChecks.isNeeded(type)) return true;
+      // A newer activation may have undone what this one takes for saved. The change would be lost, so no outage skips this check.
+      const found = await claimChecks.find(name, type, () => isCurrent() && runtime.now() < deadline, true);
+      if (found === 'skipped') return false;
+      if (found?.fence === status.claim) return true;
       status.savedGroups = undefined;
     }
     if (!stateOf()) {
