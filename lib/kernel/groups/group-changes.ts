@@ -159,7 +159,7 @@ export class GroupChanges {
       // A ref stands for a name, unless that belongs to a local object.
       const ofRef = index.rowsOf(name).some(({ isPinned }) => isPinned) ? registration : null;
       const change = { group, name, joins, registration: isBound ? author.registration : ofRef };
-      const changing = this.changeHere(change, self, deadline, isOwn);
+      const changing = this.changeHere(change, self, deadline, isOwn ? author : undefined);
       const isDone = changing && (await changing);
       // Without a store, a worker's own change ends with its activation's row.
       if (isDone && (!isOwn || this.parts.isStored(author.hosted.definition.type))) return undefined;
@@ -206,15 +206,20 @@ export class GroupChanges {
     respondWith(this.parts, from, id, work());
   }
 
-  /** Applies a group change locally. The result is false if this node doesn't host the worker, or the change has to wait. */
+  /**
+   * Applies a group change locally. The result is false if this node doesn't host the worker, or the change has to wait.
+   *
+   * @param member the local activation that changes its own groups
+   */
   private changeHere(
     change: GroupChange,
     asker: NodeId,
     deadline: number,
-    isOwn = false,
+    member?: ActivationInternals,
   ): Promise<boolean> | false {
     const { group, name, joins, registration } = change;
     const { rows, durability } = this.parts;
+    const isOwn = member !== undefined;
     const own = rows.get(name);
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker, isOwn);
     const row = own?.occupiesName ? own : incoming?.row;
@@ -231,7 +236,11 @@ export class GroupChanges {
       rows.changeGroup(row, group, joins);
     } else {
       if (joins) this.warnIfSleepy(row, group);
-      const saving = durability.changeGroup(row, group, joins, deadline);
+      // Only the worker itself names its registration, which it does from another node while it's starting there.
+      const needsClaim = member
+        ? member.mailbox.isBusy && scopeStorage.getStore()?.isRunning === true
+        : registration === null;
+      const saving = durability.changeGroup(row, { group, joins, deadline, needsClaim });
       if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
       if (!row.isPinned && (row.isRunning || !isOwn))

@@ -37,6 +37,17 @@ interface GroupStatus {
 /** True if a change may be acknowledged, and false if it must be retried. A row is that of a peer that has the claim. */
 export type GroupOutcome = boolean | Row;
 
+export interface GroupRequest {
+  readonly group: string;
+  readonly joins: boolean;
+  readonly deadline: number;
+  /**
+   * True if a caller relies on the change, which a replaced activation would lose. False if the worker's own hook or timer
+   * makes it, because that code ends with the activation, and must keep working in an outage.
+   */
+  readonly needsClaim: boolean;
+}
+
 export interface StoredGroupsParts {
   readonly self: NodeId;
   readonly runtime: Runtime;
@@ -65,6 +76,8 @@ export class StoredGroups {
     private readonly statuses: ReadonlyMap<string, GroupStatus>,
     /** See `StoreSaver.saveGroups`. */
     private readonly saveGroups: (row: Row, state: DurableState) => Promise<boolean>,
+    /** See `StoreSaver.yieldIfTaken`. */
+    private readonly yieldIfTaken: (row: Row) => Promise<boolean>,
   ) {}
 
   /** True if the worker's row needs the mark that wakes it. See `StoredMembers`. */
@@ -136,14 +149,20 @@ export class StoredGroups {
    *
    * @throws StoreError
    */
-  async change(row: Row, group: string, joins: boolean, deadline: number): Promise<GroupOutcome> {
-    const { rows, host, tombstones } = this.parts;
+  async change(row: Row, request: GroupRequest): Promise<GroupOutcome> {
+    const { rows, host, tombstones, claimChecks } = this.parts;
+    const { group, joins, deadline, needsClaim } = request;
     const { name } = row;
     if (this.isLoading(row)) return false;
     const status = this.statuses.get(name);
     if (status || (host.has(name) && !row.isPrepared)) {
       rows.changeGroup(row, group, joins);
-      if (!status || (await this.saveClaimed(row, status, deadline))) return true;
+      if (!status) {
+        // A worker without state works in an outage. Otherwise, a successor may have stored groups with its first reminder.
+        if (!needsClaim || !claimChecks.isInDoubt || this.storeConnection.outage !== undefined) return true;
+        return !(await this.yieldIfTaken(row)) && !this.statuses.has(name);
+      }
+      if (await this.saveClaimed(row, status, request)) return true;
       // After a lost claim, the caller must first check whether the change came from the replaced activation.
       if (this.statuses.has(name) || row.isSuspended) return false;
     }
@@ -166,21 +185,25 @@ export class StoredGroups {
   }
 
   /** Saves the registry's groups for an activation. Resolves to false if it stops first, or has lost its claim. */
-  private async saveClaimed(row: Row, status: GroupStatus, deadline: number): Promise<GroupOutcome> {
+  private async saveClaimed(row: Row, status: GroupStatus, request: GroupRequest): Promise<GroupOutcome> {
     const { host, runtime, claimChecks } = this.parts;
+    const { deadline, needsClaim } = request;
     const { name, type, registration } = row;
     const isCurrent = (): boolean => this.statuses.get(name) === status;
     const stateOf = () => (row.isRunning ? host.stateOf(name) : status.state);
-    if (status.savedGroups === row.groups) {
-      if (!claimChecks.isNeeded(type)) return true;
-      // A newer activation may have undone what this one takes for saved. The change would be lost, so no outage skips this check.
-      const found = await claimChecks.find(name, type, () => isCurrent() && runtime.now() < deadline, true);
-      if (found === 'skipped') return false;
+    const isFirstStart = (): boolean => !stateOf() && status.savedRevision === 0;
+    if (isFirstStart() && !needsClaim) return true;
+    // Without a write, only a check shows whether a newer activation has other groups.
+    if (status.savedGroups === row.groups || isFirstStart()) {
+      if (!(needsClaim ? claimChecks.isNeeded(type) : claimChecks.isInDoubt)) return true;
+      const isWanted = (): boolean => needsClaim && isCurrent() && runtime.now() < deadline;
+      const found = await claimChecks.find(name, type, isWanted, needsClaim);
+      if (found === 'skipped') return !needsClaim;
       if (found?.fence === status.claim) return true;
       status.savedGroups = undefined;
+      if (isFirstStart()) return (found?.fence ?? 0) < status.claim!;
     }
     if (!stateOf()) {
-      if (status.savedRevision === 0) return true;
       const isSaved = await this.inTurn(name, deadline, async () => {
         if (status.savedGroups === row.groups) return true;
         const claimed = await this.claim({ name, registration, node: this.parts.self }, status.claim!);
