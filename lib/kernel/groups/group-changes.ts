@@ -13,6 +13,7 @@ import type { GroupOutcome } from '../durability/store/stored-groups.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
+import { protocolHas } from '../../protocol/versions.js';
 import type { Row } from '../registry/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
@@ -236,10 +237,7 @@ export class GroupChanges {
       rows.changeGroup(row, group, joins);
     } else {
       if (joins) this.warnIfSleepy(row, group);
-      // Only the worker itself names its registration, which it does from another node while it's starting there.
-      const needsClaim = member
-        ? member.mailbox.isBusy && scopeStorage.getStore()?.isRunning === true
-        : registration === null;
+      const needsClaim = member ? isInHandler(member) : !this.isFromTarget(change, asker);
       const saving = durability.changeGroup(row, { group, joins, deadline, needsClaim });
       if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
@@ -247,6 +245,13 @@ export class GroupChanges {
         return this.whenReplicated(row, asker, deadline, isOwn).then(confirm);
     }
     return this.whenSent();
+  }
+
+  /** True if the worker itself asks from another node, where it's starting. Only then does a request name its registration. */
+  private isFromTarget({ name, registration }: GroupChange, asker: NodeId): boolean {
+    const { host, transport } = this.parts;
+    const canTell = protocolHas(transport.protocolOf(asker) ?? Infinity, 'ChangeGroup.registration');
+    return canTell ? registration !== null : host.isPaused(name);
   }
 
   private isSteppingDown({ name }: ActivationInternals): boolean {
@@ -364,4 +369,10 @@ export class GroupChanges {
   private whenSent(): Promise<boolean> {
     return new Promise((resolve) => this.parts.logPublisher.log.whenFlushed(() => resolve(true)));
   }
+}
+
+/** True if one of the worker's handlers is making the change. A read-only one runs outside the mailbox. */
+function isInHandler({ mailbox }: ActivationInternals): boolean {
+  const scope = scopeStorage.getStore();
+  return scope?.isRunning === true && (mailbox.isBusy || scope.actor.isReadOnly === true);
 }

@@ -1,6 +1,7 @@
 // A stored worker's hooks and timers often join groups that it's already in. That must not depend on the store.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+import { OLDEST_PEER } from '../../../lib/protocol/versions.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 describe.each(['a linearizable class', 'a node in doubt'])('in an outage, with %s', (reason) => {
@@ -13,8 +14,9 @@ describe.each(['a linearizable class', 'a node in doubt'])('in an outage, with %
       start: (_instance, worker) => (context = worker).join('a'),
       handler: (pattern) => ({
         accepts: 'message',
+        isReadOnly: pattern === 'read-only',
         async invoke(_instance, _data, { worker }) {
-          if (pattern === 'join') handled.push(await outcomeOf(worker.join('a')));
+          if (pattern !== 'add') handled.push(await outcomeOf(worker.join('a')));
         },
       }),
     });
@@ -36,14 +38,26 @@ describe.each(['a linearizable class', 'a node in doubt'])('in an outage, with %
     expect(await swarm.settle(swarm.stop(host))).toMatchObject({ moved: 1, left: [] });
   });
 
+  it('moves it to a node whose requests name no registration', async () => {
+    const { swarm, host } = await startMember();
+    const { transport, groupChanges } = partsOf(host);
+    const receive = groupChanges.onChangeGroup.bind(groupChanges);
+    groupChanges.onChangeGroup = (from, frame) => {
+      const asOldPeer = vi.spyOn(transport, 'protocolOf').mockReturnValue(OLDEST_PEER);
+      receive(from, { ...frame, registration: null });
+      asOldPeer.mockRestore();
+    };
+    expect(await swarm.settle(swarm.stop(host))).toMatchObject({ moved: 1, left: [] });
+  });
+
   it("resolves a timer's join", async () => {
     const { swarm, context } = await startMember();
     expect(await swarm.settle(outcomeOf(context.join('a')))).toBeUndefined();
   });
 
-  it("doesn't acknowledge a handler's join", async () => {
+  it.each(['plain', 'read-only'])("doesn't acknowledge the join of a %s handler", async (pattern) => {
     const { call, handled } = await startMember();
-    await call('join');
+    await call(pattern);
     expect(handled).toEqual([expect.stringMatching(/TIMEOUT/)]);
   });
 });

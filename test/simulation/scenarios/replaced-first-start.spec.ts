@@ -1,5 +1,5 @@
 // A host is paused before its worker has saved anything. The successor saves the worker's first state and groups.
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 /** Resumes a host whose first start is still running, after the successor has fallen asleep in the group "new". */
@@ -60,9 +60,15 @@ const withoutState = {
   isStored: true,
   fields: undefined,
   create: () => ({}),
-  handler: () => ({
+  handler: (pattern) => ({
     accepts: 'message' as const,
-    invoke: (_instance, _data, { worker }) => void worker.remind('never', { inMs: 1e9 }),
+    async invoke(_instance, _data, { worker }) {
+      if (pattern === 'enter') void worker.join('a');
+      if (pattern === 'enter' || pattern === 'remind') worker.remind('never', { inMs: 1e9 });
+      if (pattern === 'exit') await worker.leave('a');
+      if (pattern === 'rejoin') await Promise.all([worker.leave('a'), worker.join('a')]);
+      return 'done';
+    },
   }),
 } satisfies Parameters<typeof startNotebook>[0];
 
@@ -85,12 +91,44 @@ it.each(changes)(
   },
 );
 
-it('changes the groups of a worker without state during an outage, even in doubt', async () => {
-  const { swarm, host, successor, third } = await startNotebook(withoutState, { isUnused: true });
-  swarm.database.isAway = true;
-  swarm.pause(successor);
-  await swarm.advance(2_000);
-  expect(partsOf(host).claimChecks!.isInDoubt).toBe(true);
-  await swarm.settle(third.kernel.joinGroup('new', NAME));
-  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['new']);
+it('checks a linearizable worker without state on a host that had no reason for doubt', async () => {
+  const { swarm, host, successor, third, call, until } = await startNotebook(
+    { ...withoutState, isLinearizable: true },
+    { isUnused: true, canSuspend: true },
+  );
+  await swarm.advance(20_000);
+  swarm.suspend(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await call('remind');
+  swarm.resume(host);
+  await swarm.settle(host.kernel.joinGroup('a', NAME));
+  await swarm.advance(60_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['a']);
+});
+
+describe('a worker without state, on a node in doubt', () => {
+  async function startInDoubt(seed = 1) {
+    const notebook = await startNotebook(withoutState, { isUnused: true, seed });
+    const { swarm, host, successor, third } = notebook;
+    await swarm.advance(10_000);
+    swarm.pause(successor);
+    await swarm.advance(2_000);
+    expect(partsOf(host).claimChecks!.isInDoubt).toBe(true);
+    return { ...notebook, groups: () => swarm.visibleRow(third, NAME)!.groups };
+  }
+
+  it('keeps the order of its changes around its first reminder', async () => {
+    const { swarm, call, groups } = await startInDoubt();
+    expect([await call('enter'), await call('exit')]).toEqual(['done', 'done']);
+    await swarm.advance(3_000);
+    expect(groups()).toEqual([]);
+  });
+
+  it.each([1, 2, 3, 4])('changes its groups in order when an outage begins (seed %i)', async (seed) => {
+    const { swarm, call, groups } = await startInDoubt(seed);
+    swarm.database.isAway = true;
+    expect(await call('rejoin')).toBe('done');
+    await swarm.advance(1_000);
+    expect(groups()).toEqual(['a']);
+  });
 });

@@ -77,7 +77,7 @@ export class StoredGroups {
     /** See `StoreSaver.saveGroups`. */
     private readonly saveGroups: (row: Row, state: DurableState) => Promise<boolean>,
     /** See `StoreSaver.yieldIfTaken`. */
-    private readonly yieldIfTaken: (row: Row) => Promise<boolean>,
+    private readonly yieldIfTaken: (row: Row, found: StoredWorker | undefined) => boolean,
   ) {}
 
   /** True if the worker's row needs the mark that wakes it. See `StoredMembers`. */
@@ -150,18 +150,14 @@ export class StoredGroups {
    * @throws StoreError
    */
   async change(row: Row, request: GroupRequest): Promise<GroupOutcome> {
-    const { rows, host, tombstones, claimChecks } = this.parts;
-    const { group, joins, deadline, needsClaim } = request;
+    const { rows, host, tombstones } = this.parts;
+    const { group, joins, deadline } = request;
     const { name } = row;
     if (this.isLoading(row)) return false;
     const status = this.statuses.get(name);
     if (status || (host.has(name) && !row.isPrepared)) {
       rows.changeGroup(row, group, joins);
-      if (!status) {
-        // A worker without state works in an outage. Otherwise, a successor may have stored groups with its first reminder.
-        if (!needsClaim || !claimChecks.isInDoubt || this.storeConnection.outage !== undefined) return true;
-        return !(await this.yieldIfTaken(row)) && !this.statuses.has(name);
-      }
+      if (!status) return this.confirmStateless(row, request);
       if (await this.saveClaimed(row, status, request)) return true;
       // After a lost claim, the caller must first check whether the change came from the replaced activation.
       if (this.statuses.has(name) || row.isSuspended) return false;
@@ -182,6 +178,21 @@ export class StoredGroups {
     const kept = { name, fence, node, revision, base: { revision }, state, entries, keeps: { reminders } };
     const isMember = this.needsMark(type, groups);
     return (await this.storeConnection.saveHere({ ...kept, groups, isMember })).isDone;
+  }
+
+  /** Resolves to false if a successor has stored the worker's groups, with its first reminder. Doesn't wait for an outage. */
+  private async confirmStateless(row: Row, request: GroupRequest): Promise<GroupOutcome> {
+    const { runtime, claimChecks } = this.parts;
+    const { name, type } = row;
+    const mayAsk = (): boolean =>
+      this.storeConnection.outage === undefined && runtime.now() < request.deadline;
+    if (!request.needsClaim || !claimChecks.isNeeded(type) || this.storeConnection.outage !== undefined)
+      return true;
+    // A needless retry would apply the change again, after later ones.
+    const found = await claimChecks.find(name, type, mayAsk, true);
+    if (found === 'skipped') return runtime.now() < request.deadline;
+    const status = this.statuses.get(name);
+    return status ? this.saveClaimed(row, status, request) : !this.yieldIfTaken(row, found);
   }
 
   /** Saves the registry's groups for an activation. Resolves to false if it stops first, or has lost its claim. */
