@@ -127,6 +127,7 @@ export class GroupChanges {
       this.logged.add(error as object);
       catchUnhandled(
         parts,
+        error,
         (other) =>
           !this.logged.has(other as object) &&
           parts.handlerFailed(definition.type, author.name, 'a callback', other),

@@ -8,6 +8,7 @@ import { promiseHooks } from 'node:v8';
 import { NativePromise } from '../../../common/runtime/thenables.js';
 import { scopeStorage } from './call-scope.js';
 import type { ActivationParts } from './hosted-type.js';
+import { tolerate } from './uncaught-errors.js';
 
 /** The number of a run's errors that are remembered for `unawaited`. */
 const MAX_ERRORS = 100;
@@ -64,17 +65,20 @@ export class BranchGuard {
   }
 }
 
-/** Call it before rejecting code that may be a timer or a listener. For a while, its unhandled errors go to `report`. */
+/** Call it before rejecting code that may be a timer or a listener with a logged error. For a while, its unhandled errors go to `report`. */
 export function catchUnhandled(
   { runtime, saveTimeoutMs }: ActivationParts,
+  rejection: unknown,
   report: (error: unknown) => void,
 ): void {
   const scope = scopeStorage.getStore();
   if (!scope) return;
+  const endExemption = tolerate(rejection);
   const guard = new BranchGuard({ isOwnCode: true, isStepCode: false }, scope);
   guard.open();
   // The error may pass through `finally` blocks that await.
   (runtime.afterOrAtExit ?? runtime.after).call(runtime, saveTimeoutMs, () => {
+    endExemption();
     for (const error of guard.unawaited) report(error);
     if (guards.get(scope) !== guard) return;
     guard.close();

@@ -92,7 +92,8 @@ export class RolledBackHandler implements Rollback {
     const { name, hosted } = this.owner;
     const { parts, definition } = hosted;
     this.discard('save()');
-    catchUnhandled(parts, (error) => parts.handlerFailed(definition.type, name, 'save()', error));
-    return new NodeUnavailableError(parts.services.node, `the state was not saved: ${this.reason}`);
+    const refusal = new NodeUnavailableError(parts.services.node, `the state was not saved: ${this.reason}`);
+    catchUnhandled(parts, refusal, (error) => parts.handlerFailed(definition.type, name, 'save()', error));
+    return refusal;
   }
 }
