@@ -55,7 +55,10 @@ export class NameLookup {
         throw error;
       });
     }
-    return row ?? storedNames?.find(name);
+    if (!row || !storedNames) return row ?? storedNames?.find(name);
+    if (!this.mayBeWaking(row) || runtime.now() >= deadline) return row;
+    const stored = await storedNames.ifPrompt(name, () => storedNames.find(name));
+    return stored && stored.registration !== row.registration ? stored : row;
   }
 
   /**
@@ -133,6 +136,13 @@ export class NameLookup {
       row.name,
       isShown ? deadline : Math.min(deadline, runtime.now() + UNREAD_ROW_RETRY_MS),
     );
+  }
+
+  /** True if the row may belong to a wake through `ref()`, which has its own registration until it finds the stored one. */
+  private mayBeWaking({ type, isPinned, isRunningOrPrepared }: Row): boolean {
+    const { placements } = this.parts;
+    if (isPinned || isRunningOrPrepared) return false;
+    return placements.isStoredAnywhere(type) || !placements.isProvided(type);
   }
 
   /** True if the worker is starting, or if its node is down and another one can host it. */

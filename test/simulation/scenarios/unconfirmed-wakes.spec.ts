@@ -109,3 +109,28 @@ it("keeps a member in its groups if such a registration outlives the member's no
   releaseThird();
   expect(await swarm.settle(replies)).toMatchObject([{ value: ['first'] }]);
 });
+
+it('locates the stored worker instead of such a registration', async () => {
+  const { swarm, third, call } = await crashDuringWake();
+  const located = await swarm.settle(third.kernel.locate(NAME, {}));
+  expect(await swarm.settle(third.kernel.unregister(NAME, located!.registration))).toBe(true);
+  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+});
+
+it('locates the stored worker for a worker that may not wait for the wake', async () => {
+  const { swarm, host, third, until } = await startNotebook({ isStored: true, idleMs: 1_500 });
+  const { registration } = swarm.visibleRow(third, NAME)!;
+  await until(() => !swarm.visibleRow(third, NAME));
+  swarm.database.stall(host.key);
+  void outcomeOf(host.kernel.call(NAME, WAKE));
+  await until(() => swarm.visibleRow(third, NAME)?.statusName === 'starting');
+  expect(await swarm.settle(partsOf(third).lookup.locate(NAME, 5_000, false))).toMatchObject({
+    registration,
+  });
+});
+
+it('locates a suspended worker during a store outage', async () => {
+  const { swarm, third } = await crashDuringWake();
+  swarm.database.isAway = true;
+  expect(await swarm.settle(third.kernel.locate(NAME, {}), 1_100)).toMatchObject({ name: NAME });
+});
