@@ -69,6 +69,7 @@ export interface ManualRestartsParts extends Pick<
   | 'runtime'
   | 'membership'
   | 'index'
+  | 'orphans'
   | 'rows'
   | 'waiters'
   | 'host'
@@ -126,21 +127,21 @@ export class ManualRestarts {
     const { runtime, index, lookup, waiters, notRunningReasons } = this.parts;
     const deadline = runtime.now() + timeoutMs;
     const leftMs = (): number => Math.max(1, Math.ceil(deadline - runtime.now()));
-    /** Any activation with a higher fencing token has started after the request. */
+    /** Any activation with a higher fencing token on a `vacated` node has started after the request. */
     let oldFence: number | undefined;
     /** The first start that this request has seen, which may have begun before it. */
     let firstStart: number | undefined;
     let firstStop: number | undefined;
-    let awaitsFailover = false;
+    /** The nodes that have had no running activation at some time since the request. */
+    const vacated = new Set<NodeId>();
     let obstacle: string | undefined;
     while (runtime.now() < deadline) {
       const row = index.get(name) ?? (await lookup.find(name, leftMs()));
       if (row) assertType(row, type);
-      // Its node has returned before the failover, so that node has to restart it.
-      if (awaitsFailover && row && !row.orphaned && row.fence === oldFence) {
-        awaitsFailover = false;
-        oldFence = undefined;
-      }
+      // A node that returns from a pause or a partition can have an old activation, even with a new token.
+      if (row && !row.orphaned && !vacated.has(row.node)) oldFence = undefined;
+      if (row?.orphaned && oldFence === undefined) vacated.delete(row.node);
+      for (const node of this.nodesWithout(name)) vacated.add(node);
       // Concurrent requests share a restart. If they took turns, a slow start would make some time out.
       if (row?.status === RowStatus.starting && !row.crashes && row.fence > (firstStart ??= row.fence))
         oldFence ??= firstStart;
@@ -152,10 +153,7 @@ export class ManualRestarts {
       } else if (row.orphaned) {
         this.parts.calledWorkers.messageWaits(row);
         // The failover is a restart, unless a crash record has to be cleared first.
-        if (!row.crashes && oldFence === undefined) {
-          awaitsFailover = true;
-          oldFence = row.fence;
-        }
+        if (!row.crashes) oldFence ??= row.fence;
       } else if (oldFence === undefined || pauseMs) {
         const reply = await this.request(row, pauseMs, leftMs());
         if (reply.outcome === 'paused') return true;
@@ -163,12 +161,20 @@ export class ManualRestarts {
           throw new SwarmConfigurationError([reply.reason], `"${name}" can't be restarted`);
         // A busy node may see neither a start nor the current row. Like a second start, a second stop follows the request.
         const hasStoppedAgain = row.isSuspended && !row.crashes && row.fence > (firstStop ??= row.fence);
-        if (reply.outcome === 'suspended' || hasStoppedAgain) oldFence = row.fence;
+        if (reply.outcome === 'suspended' || hasStoppedAgain) {
+          oldFence = row.fence;
+          vacated.add(row.node);
+        }
         obstacle = reply.outcome === 'later' ? reply.reason : undefined;
       }
       const current = index.get(name);
       if (current) assertType(current, type);
-      if (!pauseMs && current?.isRunning && current.fence > (oldFence ?? Infinity)) {
+      if (
+        !pauseMs &&
+        current?.isRunning &&
+        vacated.has(current.node) &&
+        current.fence > (oldFence ?? Infinity)
+      ) {
         await this.rebuildProjections(current);
         return true;
       }
@@ -176,6 +182,17 @@ export class ManualRestarts {
     }
     const why = (await notRunningReasons.reasonFor(name, REASON_TIMEOUT_MS)) ?? obstacle;
     throw new OperationTimeoutError(`restarting "${name}"`, timeoutMs, why);
+  }
+
+  /** Returns the members that are known not to be running a worker. */
+  private nodesWithout(name: string): NodeId[] {
+    const { self, index, orphans, membership } = this.parts;
+    const rows = index.rowsOf(name).filter((row) => row.isRunning || orphans.isReviving(row));
+    // After a pause, the peers' rows are outdated.
+    const peers = membership.stall.isStalled ? [] : membership.members.linkedIds();
+    return [self, ...peers].filter(
+      (id) => membership.members.isSynced(id) && !rows.some(({ node }) => node === id),
+    );
   }
 
   /**

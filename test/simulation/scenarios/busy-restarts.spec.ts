@@ -6,7 +6,7 @@ import { DurableTask } from '../../../lib/kernel/workers/api/durable-task.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
-import { SimulatedSwarm } from '../harness/simulated-swarm.js';
+import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 it.each([2, 3])(
   "keeps searching if the roster of %i nodes is from the node's own predecessor",
@@ -115,4 +115,70 @@ it('restarts a worker whose paused node returns before the failover', async () =
   swarm.resume(host);
   expect(await swarm.settle(restarted)).toBe(true);
   expect(index.get(NAME)!.fence).toBeGreaterThan(fence);
+});
+
+/** Starts a replicated worker whose `die` hook is slow. Its `restart` also returns the nodes that have started it meanwhile. */
+async function startSlowToStop(options?: Parameters<typeof startNotebook>[1]) {
+  const starts: string[] = [];
+  const notebook = await startNotebook(
+    {
+      isReplicated: true,
+      start: (_, { node }) => void starts.push(node),
+      die: () => new Promise<void>((resolve) => void swarm.scheduler.schedule(swarm.now + 4_500, resolve)),
+    },
+    options,
+  );
+  const { swarm } = notebook;
+  const restart = async ({ kernel }: SimulatedNode) => {
+    starts.length = 0;
+    return { isRestarted: await outcomeOf(kernel.restart(NAME)), starts: [...starts] };
+  };
+  return { ...notebook, restart };
+}
+
+it.each(['host', 'successor', 'third'] as const)(
+  'restarts the winner of a conflict if a partition heals during a request of the %s',
+  async (caller) => {
+    const notebook = await startSlowToStop();
+    const { swarm, host, successor, third, restart } = notebook;
+    for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await swarm.advance(10_000);
+    const restarted = restart(notebook[caller]);
+    await swarm.advance(100);
+    swarm.network.heal();
+    const { isRestarted, starts } = await swarm.settle(restarted);
+    expect([isRestarted, starts.at(-1)]).toEqual([true, swarm.visibleRow(notebook[caller], NAME)!.node]);
+  },
+);
+
+it.each([3, 18])(
+  'restarts the successor if the request comes from a resuming host (seed %i)',
+  async (seed) => {
+    const { swarm, host, restart } = await startSlowToStop({ seed });
+    swarm.pause(host);
+    await swarm.advance(7_200);
+    swarm.resume(host);
+    const { isRestarted, starts } = await swarm.settle(restart(host));
+    expect([isRestarted, starts.at(-1)]).toEqual([true, swarm.visibleRow(host, NAME)!.node]);
+  },
+);
+
+it('takes a failover for the restart if the node crashes during the request', async () => {
+  const { swarm, host, successor, third, restart } = await startSlowToStop();
+  const restarted = restart(third);
+  await swarm.advance(100);
+  swarm.crash(host);
+  expect(await swarm.settle(restarted)).toEqual({ isRestarted: true, starts: [successor.kernel.self.id] });
+});
+
+it('takes a failover to a replacement node for the restart', async () => {
+  const { swarm, host, third, until, restart } = await startSlowToStop({
+    nodesAt: (port) => ({ hosting: port === 7000 }),
+  });
+  swarm.crash(host);
+  await until(() => swarm.visibleRow(third, NAME)!.orphaned);
+  const restarted = restart(third);
+  await swarm.advance(1_000);
+  swarm.boot(7000);
+  expect(await swarm.settle(restarted)).toEqual({ isRestarted: true, starts: [host.kernel.self.id] });
 });
