@@ -13,6 +13,8 @@ export interface Call {
   /** Identifies the caller's process. */
   readonly node: object;
   readonly sentAt: number;
+  /** Set if the call was sent right after a block of its node's event loop, to the time when that block began. */
+  readonly blockedSince?: number | undefined;
   /** For `remove`, the ID of the entry. */
   readonly target?: number | undefined;
   /** Set if the caller has received a reply. */
@@ -95,9 +97,10 @@ export class Callers {
     const { world, calls } = this;
     const node = this.anyReadyNode();
     if (!node) return undefined;
+    const blockedSince = node.blocks > 0 ? node.blockedAt : undefined;
     // A busy node reads a request only between two blocks.
     if (node.blocks > 0) await node.sleep(0);
-    const call: Call = { id: calls.length, name, pattern, node, target, sentAt: world.now };
+    const call: Call = { id: calls.length, name, pattern, node, target, sentAt: world.now, blockedSince };
     calls.push(call);
     let outcome = 'ok';
     try {

@@ -32,6 +32,8 @@ describe('the oracle', () => {
   const [first, second] = [call(1, 'put'), call(2, 'put')];
   const refused = call(2, 'tryPut', { acknowledgedAt: undefined, isRefused: true });
   const notFound = { acknowledgedAt: undefined, failedAt: 31, isNotFound: true };
+  const afterBlock = (blockedSince: number, error: string) =>
+    call(2, 'put', { acknowledgedAt: undefined, failedAt: 21, blockedSince, error });
 
   it.each<[string, Call[], number[] | undefined]>([
     ['', [first, second], [1, 2]],
@@ -51,6 +53,10 @@ describe('the oracle', () => {
       [call(1, 'unregister'), call(2, 'put', { acknowledgedAt: undefined, failedAt: 21, error: 'timeout' })],
       [],
     ],
+    ['', [first, call(1.5, 'unregister'), afterBlock(14, 'NodeUnavailableError')], []],
+    ['failed', [first, call(1.5, 'unregister'), afterBlock(17, 'NodeUnavailableError')], []],
+    ['failed', [first, call(1.5, 'unregister'), afterBlock(14, 'CallTimeoutError')], []],
+    ['failed', [first, afterBlock(14, 'NodeUnavailableError')], [1]],
     ['stale', [first, call(2, 'read', { seen: [] })], [1]],
     ['reordered', [first, second], [2, 1]],
     ['unavailable', [first], undefined],

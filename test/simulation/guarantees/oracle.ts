@@ -90,8 +90,11 @@ class ListHistory {
 
   /** True if the call's worker may have been unregistered during the call. Its replies are deleted with it. */
   private overlapsEnding(call: Call): boolean {
+    // A blocked node learns of an ending only afterward. If the former host crashes, it can't tell whether that worker had the call.
+    const isInterrupted = call.error?.startsWith('NodeUnavailableError');
+    const since = (isInterrupted ? call.blockedSince : undefined) ?? call.sentAt;
     const overlaps = (one: Call): boolean =>
-      one.sentAt <= call.failedAt! && (one.acknowledgedAt ?? one.failedAt ?? Infinity) >= call.sentAt;
+      one.sentAt <= call.failedAt! && (one.acknowledgedAt ?? one.failedAt ?? Infinity) >= since;
     return this.deletions.some((one) => one.pattern === 'unregister' && overlaps(one));
   }
 
