@@ -80,6 +80,62 @@ it.each([false, true])(
   },
 );
 
+it.each([false, true])(
+  "keeps their order if they wait on the former host for the successor's paused owner (store: %s)",
+  async (hasDatabase) => {
+    const name = namesWhere(1, (home) => home(7000, 7001) === 7000 && home(7000, 7001, 7002) === 7002)[0]!;
+    const handled: unknown[] = [];
+    const type = workerType('Log', {
+      ...{ isReplicated: true, isStored: true, fields: [{ key: 'count', name: 'count' }] },
+      create: () => ({ count: 0 }),
+      begin: () => ignore(),
+      handler: () => ({ accepts: 'message', invoke: (_, data) => handled.push(data) }),
+    });
+    const definitions = () => new Map([['Log', type]]);
+    const swarm = new SimulatedSwarm({ seed: 1, hasDatabase, definitions, latencyMs: () => 20 });
+    await swarm.form(2);
+    const [host, caller] = swarm.nodes as [SimulatedNode, SimulatedNode];
+    await swarm.settle(host.kernel.register(name, 'Log', undefined, {}));
+    const { node: owner, started } = swarm.boot();
+    await swarm.settle(started);
+    await swarm.advance(1_000);
+    const starter = { missing: { type: 'Log', args: undefined } };
+    const send = ({ kernel }: SimulatedNode, data: string) =>
+      kernel.call(name, { pattern: 'add', data, timeoutMs: 10_000, chain: [], starter });
+    const unregistered = host.kernel.unregister(name);
+    await swarm.scheduler.runUntil(() => !swarm.visibleRow(host, name), 1_000);
+    swarm.pause(owner);
+    // The caller doesn't know yet that the worker has ended.
+    const replies = [unregistered, send(host, 'own'), send(caller, 'first')];
+    await swarm.advance(1_500);
+    replies.push(send(caller, 'second'));
+    swarm.resume(owner);
+    await swarm.settle(Promise.all(replies));
+    expect(handled.filter((data) => data !== 'own')).toEqual(['first', 'second']);
+  },
+);
+
+it("doesn't wait again after the successor's start for a call that hangs in the former worker", async () => {
+  const name = namesWhere(1, (home) => home(7000, 7001) === 7000)[0]!;
+  const type = workerType('Log', {
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke: () => (pattern === 'hang' ? new Promise(() => undefined) : pattern),
+    }),
+  });
+  const swarm = new SimulatedSwarm({ seed: 1, definitions: () => new Map([['Log', type]]) });
+  await swarm.form(2);
+  const [host, caller] = swarm.nodes as [SimulatedNode, SimulatedNode];
+  const starter = { missing: { type: 'Log', args: undefined } };
+  const send = (pattern: string, timeoutMs: number) =>
+    outcomeOf(caller.kernel.call(name, { pattern, data: undefined, timeoutMs, chain: [], starter }));
+  void send('hang', 30_000);
+  await swarm.advance(200);
+  await swarm.settle(host.kernel.unregister(name));
+  await swarm.advance(1_500);
+  expect(await swarm.settle(send('read', 500))).toBe('read');
+});
+
 it('stops waiting for a call that hangs in the former worker, even if its successor keeps restarting', async () => {
   const name = namesWhere(1, (home) => home(7000, 7001) === 7000)[0]!;
   const wait = (ms: number) =>
