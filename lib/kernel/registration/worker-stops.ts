@@ -295,7 +295,7 @@ export class WorkerStops {
     const mayHaveLeftover = storedNames !== undefined && !row.isPinned && reason !== 'failed';
     if (!needsWitness && !mayHaveLeftover) return undefined;
     return async () => {
-      if (mayHaveLeftover) await storedNames.removeLeftover(row);
+      if (mayHaveLeftover) await storedNames.removeLeftover(row, cause === 'elsewhere');
       return needsWitness ? this.witness.commit(row, reason === 'stopped') : CONFIRMED;
     };
   }

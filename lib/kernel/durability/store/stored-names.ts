@@ -201,10 +201,13 @@ export class StoredNames {
   /**
    * Removes the database row left over from when a worker's class used the store. Otherwise, the next message
    * would wake the worker from that row.
+   *
+   * @param isOutlived true if the registration ended on another node, so a newer one may have the name
    */
-  async removeLeftover({ name, type, fence }: Row): Promise<void> {
+  async removeLeftover({ name, type, fence, registration }: Row, isOutlived: boolean): Promise<void> {
     await this.ifAvailable(name, async () => {
       const found = await this.storeConnection.searches.add({ name });
+      if (isOutlived && found?.registration !== registration) return;
       if (found?.type === type && found.fence < fence) await this.removeAsleep(found);
     });
   }
