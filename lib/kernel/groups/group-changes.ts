@@ -220,7 +220,8 @@ export class GroupChanges {
     member?: ActivationInternals,
   ): Promise<boolean> | false {
     const { group, name, joins, registration } = change;
-    const { rows, durability } = this.parts;
+    const { rows, durability, membership } = this.parts;
+    const { members, stall } = membership;
     const isOwn = member !== undefined;
     const own = rows.get(name);
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker, isOwn);
@@ -239,7 +240,9 @@ export class GroupChanges {
     } else {
       if (joins) this.warnIfSleepy(row, group);
       const needsClaim = member ? isInHandler(member) : !this.isFromTarget(change, asker);
-      const saving = durability.changeGroup(row, { group, joins, deadline, needsClaim });
+      const link = members.linkedSince(asker);
+      const mayBeOutdated = (): boolean => stall.isStalled || members.linkedSince(asker) !== link;
+      const saving = durability.changeGroup(row, { group, joins, deadline, needsClaim, mayBeOutdated });
       if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
       if (!row.isPinned && (row.isRunning || !isOwn))

@@ -46,6 +46,8 @@ export interface GroupRequest {
    * makes it, because that code ends with the activation, and must keep working in an outage.
    */
   readonly needsClaim: boolean;
+  /** True if the sender may have repeated the request on another node, and made later changes there. */
+  mayBeOutdated(): boolean;
 }
 
 export interface StoredGroupsParts {
@@ -76,8 +78,8 @@ export class StoredGroups {
     private readonly statuses: ReadonlyMap<string, GroupStatus>,
     /** See `StoreSaver.saveGroups`. */
     private readonly saveGroups: (row: Row, state: DurableState) => Promise<boolean>,
-    /** See `StoreSaver.yieldIfTaken`. */
-    private readonly yieldIfTaken: (row: Row, found: StoredWorker | undefined) => boolean,
+    /** See `StoreSaver.restartIfTaken`. */
+    private readonly restartIfTaken: (row: Row, found: StoredWorker | undefined) => boolean,
   ) {}
 
   /** True if the worker's row needs the mark that wakes it. See `StoredMembers`. */
@@ -162,7 +164,7 @@ export class StoredGroups {
       // After a lost claim, the caller must first check whether the change came from the replaced activation.
       if (this.statuses.has(name) || row.isSuspended) return false;
     }
-    const outcome = await this.inTurn(name, deadline, () => this.changeUnclaimed(row, group, joins));
+    const outcome = await this.inTurn(name, deadline, () => this.changeUnclaimed(row, request));
     return outcome || tombstones.has(row.registration);
   }
 
@@ -192,7 +194,7 @@ export class StoredGroups {
     const found = await claimChecks.find(name, type, mayAsk, true);
     if (found === 'skipped') return runtime.now() < request.deadline;
     const status = this.statuses.get(name);
-    return status ? this.saveClaimed(row, status, request) : !this.yieldIfTaken(row, found);
+    return status ? this.saveClaimed(row, status, request) : !this.restartIfTaken(row, found);
   }
 
   /** Saves the registry's groups for an activation. Resolves to false if it stops first, or has lost its claim. */
@@ -204,12 +206,13 @@ export class StoredGroups {
     const stateOf = () => (row.isRunning ? host.stateOf(name) : status.state);
     const isFirstStart = (): boolean => !stateOf() && status.savedRevision === 0;
     if (isFirstStart() && !needsClaim) return true;
-    // Without a write, only a check shows whether a newer activation has other groups.
+    // Without a write, only a check shows whether a newer activation has other groups. Doubt can miss a takeover.
     if (status.savedGroups === row.groups || isFirstStart()) {
-      if (!(needsClaim ? claimChecks.isNeeded(type) : claimChecks.isInDoubt)) return true;
-      const isWanted = (): boolean => needsClaim && isCurrent() && runtime.now() < deadline;
-      const found = await claimChecks.find(name, type, isWanted, needsClaim);
-      if (found === 'skipped') return !needsClaim;
+      if (!needsClaim && !claimChecks.isInDoubt) return true;
+      const isRequired = needsClaim && claimChecks.isNeeded(type);
+      const isWanted = (): boolean => isRequired && isCurrent() && runtime.now() < deadline;
+      const found = await claimChecks.find(name, type, isWanted, isRequired);
+      if (found === 'skipped') return !isRequired;
       if (found?.fence === status.claim) return true;
       status.savedGroups = undefined;
       if (isFirstStart()) return (found?.fence ?? 0) < status.claim!;
@@ -242,7 +245,8 @@ export class StoredGroups {
   }
 
   /** Changes the store's groups, and then copies them to the registry. */
-  private async changeUnclaimed(row: Row, group: string, joins: boolean): Promise<GroupOutcome> {
+  private async changeUnclaimed(row: Row, request: GroupRequest): Promise<GroupOutcome> {
+    const { group, joins } = request;
     const { self, rows, index, roster, missingRows, tombstones } = this.parts;
     const { name, type, registration } = row;
     const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
@@ -252,7 +256,7 @@ export class StoredGroups {
     };
     await roster.whenClaimable(name, type);
     const found = await this.storeConnection.searches.add({ name });
-    if (!isUnclaimed()) return false;
+    if (!isUnclaimed() || request.mayBeOutdated()) return false;
     // The row may be left over from a wake through `ref()`. Its next start withdraws it, with its groups.
     if (found && found.registration !== registration && !tombstones.has(found.registration)) return false;
     const isStored = found?.registration === registration && found.revision > 0;

@@ -1,0 +1,192 @@
+// Callers and handlers change a worker's groups, one change at a time, while its nodes fail. Every acknowledged change must last.
+import { describe, expect, it } from 'vitest';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { NAME, outcomeOf, partsOf } from '../harness/notebook.js';
+import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+type Failure = 'crash' | 'deploy' | 'pause' | 'suspension' | 'partition';
+interface Setup {
+  readonly worker: Partial<WorkerDefinition>;
+  readonly failures: readonly Failure[];
+  readonly rejectsRoster?: boolean;
+}
+
+const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, at) => at + 1);
+const ALL: Failure[] = ['crash', 'deploy', 'pause', 'suspension', 'partition'];
+const SETUPS: Record<string, Setup> = {
+  'a stored worker': { worker: { isStored: true }, failures: ALL },
+  'a worker that sleeps': { worker: { isStored: true, idleMs: 2_500 }, failures: ALL },
+  'a concurrent worker': { worker: { isStored: true, concurrency: 4 }, failures: ALL },
+  'a store without a roster': { worker: { isStored: true }, failures: ['partition'], rejectsRoster: true },
+  'a replicated worker': { worker: { isReplicated: true }, failures: ['crash', 'deploy', 'pause'] },
+};
+
+class Run {
+  readonly swarm: SimulatedSwarm;
+  readonly lost: string[] = [];
+  acknowledged = 0;
+  /** The last acknowledged change of each group. */
+  private readonly ledger = new Map<string, boolean>();
+  private readonly groups = ['a', 'b'];
+  /** The nodes that are starting or shutting down. */
+  private readonly unready = new Set<SimulatedNode>();
+  private isolated: SimulatedNode | undefined;
+  private startMs = 0;
+
+  constructor(
+    private readonly setup: Setup,
+    seed: number,
+  ) {
+    this.swarm = new SimulatedSwarm({
+      seed,
+      canSuspend: true,
+      hasDatabase: setup.worker.isStored === true,
+      rejectsRoster: setup.rejectsRoster === true,
+      definitions: ({ runtime }) => {
+        const sleep = (ms: number) => new Promise<void>((resolve) => runtime.after(ms, resolve));
+        const member = workerType('Member', {
+          fields: [{ key: 'count', name: 'count' }],
+          create: () => ({ count: 0 }),
+          start: async (_instance, worker) => {
+            if (seed % 3 === 0) await worker.join('started');
+            if (this.startMs > 0) await sleep(this.startMs);
+          },
+          handler: (pattern) => ({
+            accepts: 'message',
+            async invoke(instance, data, { worker }) {
+              if (pattern === 'add') (instance as { count: number }).count++;
+              else if (pattern === 'wait') await sleep(data as number);
+              else if (pattern === 'fail') worker.fail(new Error('it failed'));
+              else await worker[pattern as 'join' | 'leave'](data as string);
+            },
+          }),
+          ...setup.worker,
+        });
+        return new Map([['Member', member]]);
+      },
+    });
+  }
+
+  async play(): Promise<void> {
+    const { swarm } = this;
+    await swarm.form(3);
+    await swarm.settle(this.anyNode().kernel.register(NAME, 'Member', undefined, {}));
+    await swarm.settle(this.send('add'));
+    await swarm.advance(6_000);
+    for (let step = 0; step < 30; step++) {
+      if (this.chance(0.25)) await (this.isolated ? this.heal() : this.breakHost());
+      await this.keepBusy();
+      await this.changeGroup();
+      if (this.setup.worker.isStored) this.check('the store', this.storedGroups());
+    }
+    this.heal();
+    this.startMs = 0;
+    await swarm.advance(40_000);
+    expect(await swarm.settle(this.send('add'))).toBeUndefined();
+    await swarm.advance(200);
+    for (const node of this.readyNodes()) this.check(node.key, swarm.visibleRow(node, NAME)!.groups);
+  }
+
+  private async breakHost(): Promise<void> {
+    const { swarm, unready } = this;
+    if (this.readyNodes().length < 3) return;
+    const host = this.readyNodes().find((node) => partsOf(node).rows.get(NAME)) ?? this.anyNode();
+    if (this.chance(0.3)) {
+      void this.send('fail');
+      await swarm.advance(swarm.random() * 100);
+    }
+    const failure = this.pick(this.setup.failures);
+    if (failure === 'pause') swarm.pause(host);
+    else if (failure === 'suspension') swarm.suspend(host);
+    else if (failure === 'partition')
+      for (const { key } of swarm.alive) key !== host.key && swarm.network.cut(key, host.key);
+    else {
+      unready.add(host);
+      if (failure === 'crash') swarm.crash(host, this.chance(0.5));
+      else void swarm.stop(host);
+      const { node, started } = swarm.boot();
+      unready.add(node);
+      void started.then(() => unready.delete(node));
+      return swarm.advance(swarm.random() * 50);
+    }
+    this.isolated = host;
+    await swarm.advance(swarm.random() * 9_000);
+  }
+
+  private heal(): void {
+    this.swarm.network.heal();
+    if (this.isolated) this.swarm.resume(this.isolated);
+    this.isolated = undefined;
+  }
+
+  private async keepBusy(): Promise<void> {
+    const { swarm } = this;
+    this.startMs = this.chance(0.2) ? swarm.random() * 2_000 : 0;
+    if (this.chance(0.2)) void this.send('wait', swarm.random() * 6_000);
+    if (this.chance(0.3)) void this.send('add');
+    if (this.chance(0.07)) void this.send('fail');
+    if (this.chance(0.07)) void outcomeOf(this.anyNode().kernel.restart(NAME));
+    await swarm.advance(this.pick([0, 0, 5, 50, 500, 3_000]) * swarm.random());
+  }
+
+  private async changeGroup(): Promise<void> {
+    const { swarm, groups, ledger } = this;
+    const group = this.pick(groups);
+    const change = this.pick(['join', 'leave'] as const);
+    const isOwn = this.chance(0.5);
+    const node = this.anyNode();
+    swarm.log(`${node.key} sends ${change} "${group}"${isOwn ? ' to a handler' : ''}`);
+    const error = await swarm.settle(
+      isOwn ? this.send(change, group, node) : outcomeOf(node.kernel[`${change}Group`](group, NAME)),
+    );
+    swarm.log(`${change} "${group}": ${String(error ?? 'acknowledged')}`);
+    if (error === undefined) {
+      this.acknowledged++;
+      ledger.set(group, change === 'join');
+    } else {
+      // A failed change may take effect at any time, so its group is retired.
+      ledger.delete(group);
+      groups[groups.indexOf(group)] = `${group}+`;
+    }
+  }
+
+  private check(where: string, groups: readonly string[]): void {
+    for (const [group, isMember] of this.ledger)
+      if (groups.includes(group) !== isMember)
+        this.lost.push(`${where} lacks the last change of "${group}" at ${Math.round(this.swarm.now)}`);
+  }
+
+  private storedGroups(): string[] {
+    return JSON.parse((this.swarm.database.table.get(NAME) as { groups: string }).groups) as string[];
+  }
+
+  private send(pattern: string, data?: unknown, { kernel } = this.anyNode()): Promise<unknown> {
+    return outcomeOf(kernel.call(NAME, { pattern, data, timeoutMs: 8_000, chain: [] }));
+  }
+
+  private readyNodes(): SimulatedNode[] {
+    return this.swarm.awake.filter((node) => !this.unready.has(node));
+  }
+
+  private anyNode(): SimulatedNode {
+    return this.pick(this.readyNodes());
+  }
+
+  private pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.swarm.random() * items.length)]!;
+  }
+
+  private chance(probability: number): boolean {
+    return this.swarm.random() < probability;
+  }
+}
+
+describe.each(Object.keys(SETUPS))('with %s', (name) => {
+  it.each(SEEDS)('keeps every acknowledged change (seed %i)', async (seed) => {
+    const run = new Run(SETUPS[name]!, seed);
+    await run.play();
+    expect(run.lost, run.lost.length > 0 ? run.swarm.story.join('\n') : '').toEqual([]);
+    expect(run.acknowledged).toBeGreaterThan(5);
+  });
+});

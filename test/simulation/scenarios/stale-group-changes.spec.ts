@@ -1,0 +1,124 @@
+// A replaced host must neither acknowledge a group change that its successor lacks, nor undo one that the successor has acknowledged.
+import { describe, expect, it, vi } from 'vitest';
+import type { StoreBackend } from '../../../lib/stores/index.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import type { SimulatedSwarm } from '../harness/simulated-swarm.js';
+
+const storedGroups = ({ database }: SimulatedSwarm) =>
+  JSON.parse((database.table.get(NAME) as { groups: string }).groups) as unknown;
+
+it.each(['before', 'after'])("applies a repeated change %s an earlier save's late result", async (when) => {
+  const { swarm, host, successor, third, send, call, until } = await startNotebook(
+    { isStored: true, idleMs: 600_000 },
+    // The takeover and the doubt must both fit into the statement's timeout.
+    { kernel: { heartbeatMs: 500, suspectAfterMs: 1_500 } },
+  );
+  await swarm.advance(10_000);
+  // The host's saves take effect immediately, but their results wait.
+  const results: Array<() => void> = [];
+  const client = (partsOf(host).storeConnection as unknown as { store: { backend: StoreBackend } }).store
+    .backend;
+  const save = client.save.bind(client);
+  const slow = vi.spyOn(client, 'save').mockImplementation(async (cluster, requests, ...rest) => {
+    const result = await save(cluster, requests, ...rest);
+    if (requests[0]!.name === NAME) await new Promise<void>((resolve) => results.push(resolve));
+    return result;
+  });
+  void send('add', 'late');
+  await until(() => results.length > 0);
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(third.kernel.joinGroup('new', NAME));
+  await swarm.settle(partsOf(successor).host.sleepEarly(NAME));
+  await until(() => swarm.visibleRow(third, NAME) === undefined);
+  swarm.resume(host);
+  await until(() => partsOf(host).claimChecks!.isInDoubt);
+  await until(() => !partsOf(host).claimChecks!.isInDoubt);
+  expect(results).toHaveLength(1);
+  if (when === 'after') results.shift()!();
+  await swarm.advance(20);
+  const left = host.kernel.leaveGroup('new', NAME);
+  await swarm.advance(200);
+  slow.mockRestore();
+  for (const deliver of results) deliver();
+  await swarm.settle(left);
+  await swarm.advance(20_000);
+  await call('add', 'last');
+  expect(storedGroups(swarm)).toEqual([]);
+});
+
+describe.each(['pause', 'suspend'] as const)(
+  'a worker that awaits its restart when its host has to %s',
+  (stop) => {
+    async function pauseFailedHost() {
+      const notebook = await startNotebook({ isStored: true }, { canSuspend: true });
+      const { swarm, host, until } = notebook;
+      const { supervisor, rows } = partsOf(host);
+      await swarm.advance(10_000);
+      for (let failures = 0; failures < 2; failures++) {
+        await until(() => rows.get(NAME)!.isRunning);
+        supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
+        await swarm.advance(20);
+      }
+      expect(rows.get(NAME)!.isSuspended).toBe(true);
+      swarm[stop](host);
+      return notebook;
+    }
+
+    it("doesn't repeat a queued request that the successor has handled", async () => {
+      const { swarm, host, third, call } = await pauseFailedHost();
+      await swarm.settle(third.kernel.leaveGroup('a', NAME));
+      await swarm.settle(third.kernel.joinGroup('a', NAME));
+      await swarm.advance(2_000);
+      swarm.resume(host);
+      await swarm.advance(30_000);
+      await call('add', 'last');
+      expect(storedGroups(swarm)).toEqual(['a']);
+    });
+
+    it("doesn't change the groups behind a running successor's back", async () => {
+      const { swarm, host, successor, third, call, until } = await pauseFailedHost();
+      await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+      await swarm.settle(third.kernel.joinGroup('a', NAME));
+      await swarm.advance(10_000);
+      swarm.resume(host);
+      await swarm.settle(host.kernel.leaveGroup('a', NAME));
+      await swarm.settle(successor.kernel.joinGroup('a', NAME));
+      await swarm.advance(30_000);
+      await call('add', 'last');
+      expect(storedGroups(swarm)).toEqual(['a']);
+    });
+  },
+);
+
+it("applies a repeated change on a partitioned host that isn't in doubt", async () => {
+  const { swarm, host, successor, third, call, until } = await startNotebook(
+    { isStored: true },
+    { rejectsRoster: true },
+  );
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(third.kernel.joinGroup('a', NAME));
+  await call('read', undefined, host);
+  await until(() => partsOf(host).rows.get(NAME)?.isRunning === true);
+  await swarm.advance(20_000);
+  await swarm.settle(host.kernel.leaveGroup('a', NAME));
+  await swarm.settle(third.kernel.joinGroup('a', NAME));
+  expect(storedGroups(swarm)).toEqual(['a']);
+});
+
+it("rejects a sleeping worker's change if its start fails", async () => {
+  let isBroken = false;
+  const { swarm, host, third, until } = await startNotebook({
+    isStored: true,
+    idleMs: 600_000,
+    start() {
+      if (isBroken) throw new Error('it is broken');
+    },
+  });
+  await swarm.settle(partsOf(host).host.sleepEarly(NAME));
+  await until(() => swarm.visibleRow(third, NAME) === undefined);
+  isBroken = true;
+  const outcome = await swarm.settle(outcomeOf(third.kernel.joinGroup('a', NAME)));
+  expect([outcome, storedGroups(swarm)]).toEqual(['ERR_SWARM_WORKER_START', []]);
+});
