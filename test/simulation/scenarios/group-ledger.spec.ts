@@ -100,7 +100,7 @@ class Run {
     if (failure === 'pause') swarm.pause(host);
     else if (failure === 'suspension') swarm.suspend(host);
     else if (failure === 'partition')
-      for (const { key } of swarm.alive) key !== host.key && swarm.network.cut(key, host.key);
+      for (const { key } of swarm.alive.filter((node) => node !== host)) swarm.network.cut(key, host.key);
     else {
       unready.add(host);
       if (failure === 'crash') swarm.crash(host, this.chance(0.5));
