@@ -10,6 +10,7 @@ import { type Reply, REQUEST_RETRY_MS, type RequestParts, respondWith, sendReque
 import type { InheritedNames } from './inherited-names.js';
 import type { RegistrationParts } from './registration-parts.js';
 import { jitteredDelay } from '../../common/runtime/backoff.js';
+import { withTimeout } from '../../common/runtime/with-timeout.js';
 
 /** How long `hasStopped` waits for a tombstone that may still be in transit. */
 const PROPAGATION_MS = 1_000;
@@ -57,8 +58,11 @@ export class NameLookup {
     }
     if (!row || !storedNames) return row ?? storedNames?.find(name);
     if (!this.mayBeWaking(row) || runtime.now() >= deadline) return row;
-    const stored = await storedNames.ifPrompt(name, () => storedNames.find(name));
-    return stored && stored.registration !== row.registration ? stored : row;
+    const find = () => storedNames.ifPrompt(name, () => storedNames.find(name));
+    const stored = await withTimeout(runtime, deadline - runtime.now(), 'no reply', find).catch(
+      () => undefined,
+    );
+    return stored?.type === row.type && stored.registration !== row.registration ? stored : row;
   }
 
   /**

@@ -59,3 +59,21 @@ export async function startNotebook(
 export function outcomeOf(work: Promise<unknown>): Promise<unknown> {
   return work.catch((error: { code?: string }) => error.code ?? error);
 }
+
+/** Returns the worker's groups in the database. */
+export function storedGroups({ database }: SimulatedSwarm): string[] {
+  return JSON.parse((database.table.get(NAME) as { groups: string }).groups) as string[];
+}
+
+/** Fails the worker until it's waiting for a restart. Each failure makes that wait longer. */
+export async function failRepeatedly(
+  { swarm, host, until }: Awaited<ReturnType<typeof startNotebook>>,
+  times: number,
+) {
+  const { supervisor, rows } = partsOf(host);
+  for (let failures = 0; failures < times; failures++) {
+    await until(() => rows.get(NAME)!.isRunning);
+    supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
+    await swarm.advance(20);
+  }
+}

@@ -1,7 +1,8 @@
 // A wake through `ref()` starts as a new registration, until it finds the stored one. If its node seems to fail in that
 // moment, the other nodes restart a registration that the store has never had.
 import { expect, it } from 'vitest';
-import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
+import { failRepeatedly, NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 import type { SimulationOptions } from '../harness/simulated-swarm.js';
 
 const READ = { pattern: 'read', data: 0, timeoutMs: 20_000, chain: [] };
@@ -133,4 +134,42 @@ it('locates a suspended worker during a store outage', async () => {
   const { swarm, third } = await crashDuringWake();
   swarm.database.isAway = true;
   expect(await swarm.settle(third.kernel.locate(NAME, {}), 1_100)).toMatchObject({ name: NAME });
+});
+
+it("doesn't locate another class's row for a worker without a host", async () => {
+  const stored = workerType('Notebook', {
+    isStored: true,
+    idleMs: 1_000,
+    fields: [{ key: 'notes', name: 'notes' }],
+    create: () => ({ notes: [] }),
+  });
+  const plain = workerType('Plain', { isStored: false });
+  const { swarm, third, until } = await startNotebook(
+    { isStored: true },
+    {
+      isUnused: true,
+      definitions: ({ key }) => new Map([key.endsWith(':7003') ? ['Plain', plain] : ['Notebook', stored]]),
+    },
+  );
+  await until(() => !swarm.visibleRow(third, NAME));
+  const { node, started } = swarm.boot();
+  await swarm.settle(started);
+  await swarm.advance(3_000);
+  await swarm.settle(node.kernel.register(NAME, 'Plain', undefined, {}));
+  await swarm.advance(3_000);
+  swarm.crash(node);
+  await swarm.advance(15_000);
+  const { type, registration } = swarm.visibleRow(third, NAME)!;
+  expect(type).toBe('Plain');
+  expect(await swarm.settle(third.kernel.locate(NAME, {}))).toMatchObject({ type, registration });
+});
+
+it('keeps the timeout of locate() if the store hangs', async () => {
+  const notebook = await startNotebook({ isStored: true });
+  const { swarm, third } = notebook;
+  await failRepeatedly(notebook, 2);
+  swarm.database.stall(third.key);
+  const before = swarm.now;
+  expect(await swarm.settle(third.kernel.locate(NAME, { timeoutMs: 100 }))).toMatchObject({ name: NAME });
+  expect(swarm.now - before).toBeLessThan(110);
 });
