@@ -25,6 +25,7 @@ import type { ActivationInternals } from '../workers/activation-internals.interf
 import { scopeStorage } from '../workers/handlers/call-scope.js';
 import { catchUnhandled } from '../workers/handlers/branch-guard.js';
 import { type AuthorParts, checkClaim, isNameReused, isReplaced } from '../registration/change-author.js';
+import { ChangeOrder, type GroupChange, type Series } from './change-order.js';
 
 /** The delay before retrying a request to the worker's host, with ±50% jitter. */
 const RETRY_MS = 25;
@@ -52,8 +53,6 @@ type GroupChangesParts = RequestParts &
     | 'registerTimeoutMs'
   >;
 
-type GroupChange = Pick<ChangeGroupFrame, 'group' | 'name' | 'joins' | 'registration'>;
-
 /** The row of a worker that is moving here. */
 export interface IncomingRow {
   readonly row: Row;
@@ -74,6 +73,7 @@ export class GroupChanges {
   private readonly warnings = new WarningThrottle();
   /** The errors that have been logged here. Logged again, they would use up the limit for a callback's other errors. */
   private readonly logged = new WeakSet<object>();
+  private readonly order = new ChangeOrder();
 
   constructor(
     private readonly parts: GroupChangesParts,
@@ -91,25 +91,40 @@ export class GroupChanges {
    * Adds a worker to a group or removes it. Resolves once the change is visible in this node's registry.
    *
    * @param context belongs to the activation that makes the change
+   * @param wakesFirst true to wake a sleeping worker, even for its own former activation
    * @throws NodeUnavailableError if that activation has been replaced (see `refuse`)
    * @throws WorkerNotFoundError, OperationTimeoutError
    * @throws NoNodeAvailableError if the worker's host is down and no other node is eligible
    */
-  async changeMembership(
+  changeMembership(
     group: string,
     name: string,
     joins: boolean,
     registration: string | null = null,
     context?: WorkerContext,
+    wakesFirst = false,
+  ): Promise<void> {
+    const change = { group, name, joins, registration };
+    const author = ActivationContext.activationOf(context);
+    return this.order.run(change, author, async (series) => {
+      if (wakesFirst) await this.wake(name, this.parts.registerTimeoutMs);
+      await this.changeOrLog(change, author, series);
+    });
+  }
+
+  private async changeOrLog(
+    change: GroupChange,
+    author: ActivationInternals | undefined,
+    series: Series,
   ): Promise<void> {
     const { index, tombstones, idleWaiters, durability, logger } = this.parts;
-    const author = ActivationContext.activationOf(context);
+    const { group, name, joins } = change;
     const row = index.get(name);
     const member = author?.name === name ? author : row;
     const wasStarting = author?.hosted.isStored && !(row?.isRunning && durability.claimOf(name));
     this.size++;
     try {
-      await this.change({ group, name, joins, registration }, author);
+      await this.change(change, author, series);
     } catch (error) {
       // Cleanup code often races with its worker's deletion, which ends the membership too.
       const isDeleted = error instanceof WorkerNotFoundError && member && tombstones.has(member.registration);
@@ -141,6 +156,7 @@ export class GroupChanges {
   private async change(
     { group, name, joins, registration }: GroupChange,
     author: ActivationInternals | undefined,
+    series: Series,
   ): Promise<void> {
     const { runtime, registerTimeoutMs, index, waiters, membership, placements, refs, self } = this.parts;
     const deadline = runtime.now() + registerTimeoutMs;
@@ -153,7 +169,15 @@ export class GroupChanges {
     const claim = checking && (await checking);
     if (author && (claim === 'lost' || isReplaced(this.parts, author))) return this.refuse(author, group);
     if (claim instanceof Error) throw claim;
+    const timedOut = () =>
+      new OperationTimeoutError(`${joins ? 'joining' : 'leaving'} "${group}"`, registerTimeoutMs);
+    const succeeds = (later: Promise<boolean>): Promise<boolean> =>
+      new Promise((resolve, reject) => {
+        const timer = runtime.after(deadline - runtime.now(), () => reject(timedOut()));
+        void later.then(resolve).then(() => timer.cancel());
+      });
     while (runtime.now() < deadline) {
+      if (series.reversal && (await succeeds(series.reversal))) return undefined;
       if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author)))
         return this.refuse(author, group);
       if (isBound && isNameReused(this.parts, author)) return this.refuse(author, group);
@@ -166,7 +190,7 @@ export class GroupChanges {
       // Without a store, a worker's own change ends with its activation's row.
       if (isDone && (!isOwn || this.parts.isStored(author.hosted.definition.type))) return undefined;
       if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
-      if (isDone) return undefined;
+      if (isDone || (series.reversal && (await succeeds(series.reversal)))) return undefined;
       const row = index.get(name);
       const { isComplete } = this.parts.completeness;
       if (!row && isComplete) {
@@ -195,7 +219,7 @@ export class GroupChanges {
         break;
       }
     }
-    throw new OperationTimeoutError(`${joins ? 'joining' : 'leaving'} "${group}"`, registerTimeoutMs);
+    throw timedOut();
   }
 
   onChangeGroup(from: NodeId, frame: ChangeGroupFrame): void {

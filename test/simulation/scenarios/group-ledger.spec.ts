@@ -1,8 +1,11 @@
-// Callers and handlers change a worker's groups, one change at a time, while its nodes fail. Every acknowledged change must last.
+// Callers and handlers change a worker's groups while its nodes fail. Every acknowledged change must last.
 import { describe, expect, it } from 'vitest';
-import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import {
+  DEFAULT_SUPERVISION,
+  type WorkerDefinition,
+} from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
-import { NAME, outcomeOf, partsOf } from '../harness/notebook.js';
+import { NAME, outcomeOf, partsOf, storedGroups } from '../harness/notebook.js';
 import { type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 type Failure = 'crash' | 'deploy' | 'pause' | 'suspension' | 'partition';
@@ -48,6 +51,7 @@ class Run {
         const member = workerType('Member', {
           fields: [{ key: 'count', name: 'count' }],
           create: () => ({ count: 0 }),
+          supervision: { ...DEFAULT_SUPERVISION, restart: 'permanent' },
           start: async (_instance, worker) => {
             if (seed % 3 === 0) await worker.join('started');
             if (this.startMs > 0) await sleep(this.startMs);
@@ -78,7 +82,7 @@ class Run {
       if (this.chance(0.25)) await (this.isolated ? this.heal() : this.breakHost());
       await this.keepBusy();
       await this.changeGroup();
-      if (this.setup.worker.isStored) this.check('the store', this.storedGroups());
+      if (this.setup.worker.isStored) this.check('the store', storedGroups(swarm));
     }
     this.heal();
     this.startMs = 0;
@@ -137,9 +141,10 @@ class Run {
     const isOwn = this.chance(0.5);
     const node = this.anyNode();
     swarm.log(`${node.key} sends ${change} "${group}"${isOwn ? ' to a handler' : ''}`);
-    const error = await swarm.settle(
-      isOwn ? this.send(change, group, node) : outcomeOf(node.kernel[`${change}Group`](group, NAME)),
-    );
+    const apply = (how: typeof change) => outcomeOf(node.kernel[`${how}Group`](group, NAME));
+    const unawaited = !isOwn && this.chance(0.3) ? apply(change === 'join' ? 'leave' : 'join') : undefined;
+    const outcomes = [unawaited, isOwn ? this.send(change, group, node) : apply(change)];
+    const error = (await swarm.settle(Promise.all(outcomes))).find((outcome) => outcome !== undefined);
     swarm.log(`${change} "${group}": ${String(error ?? 'acknowledged')}`);
     if (error === undefined) {
       this.acknowledged++;
@@ -155,10 +160,6 @@ class Run {
     for (const [group, isMember] of this.ledger)
       if (groups.includes(group) !== isMember)
         this.lost.push(`${where} lacks the last change of "${group}" at ${Math.round(this.swarm.now)}`);
-  }
-
-  private storedGroups(): string[] {
-    return JSON.parse((this.swarm.database.table.get(NAME) as { groups: string }).groups) as string[];
   }
 
   private send(pattern: string, data?: unknown, { kernel } = this.anyNode()): Promise<unknown> {

@@ -1,11 +1,14 @@
 // A replaced host must neither acknowledge a group change that its successor lacks, nor undo one that the successor has acknowledged.
 import { describe, expect, it, vi } from 'vitest';
 import type { StoreBackend } from '../../../lib/stores/index.js';
-import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
-import type { SimulatedSwarm } from '../harness/simulated-swarm.js';
-
-const storedGroups = ({ database }: SimulatedSwarm) =>
-  JSON.parse((database.table.get(NAME) as { groups: string }).groups) as unknown;
+import {
+  failRepeatedly,
+  NAME,
+  outcomeOf,
+  partsOf,
+  startNotebook,
+  storedGroups,
+} from '../harness/notebook.js';
 
 it.each(['before', 'after'])("applies a repeated change %s an earlier save's late result", async (when) => {
   const { swarm, host, successor, third, send, call, until } = await startNotebook(
@@ -52,15 +55,10 @@ describe.each(['pause', 'suspend'] as const)(
   (stop) => {
     async function pauseFailedHost() {
       const notebook = await startNotebook({ isStored: true }, { canSuspend: true });
-      const { swarm, host, until } = notebook;
-      const { supervisor, rows } = partsOf(host);
+      const { swarm, host } = notebook;
       await swarm.advance(10_000);
-      for (let failures = 0; failures < 2; failures++) {
-        await until(() => rows.get(NAME)!.isRunning);
-        supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
-        await swarm.advance(20);
-      }
-      expect(rows.get(NAME)!.isSuspended).toBe(true);
+      await failRepeatedly(notebook, 2);
+      expect(partsOf(host).rows.get(NAME)!.isSuspended).toBe(true);
       swarm[stop](host);
       return notebook;
     }

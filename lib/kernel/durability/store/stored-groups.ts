@@ -168,6 +168,11 @@ export class StoredGroups {
     return outcome || tombstones.has(row.registration);
   }
 
+  /** Makes the changes of a worker that isn't running wait for a write of its groups. */
+  holdChanges(name: string, write: Promise<void>): void {
+    void this.inTurn(name, Infinity, () => write.then(() => true));
+  }
+
   /**
    * Saves only the groups of a claimed row. Resolves to false if the row has changed since the claim.
    *
