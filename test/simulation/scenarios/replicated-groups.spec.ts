@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { resume, staticQuorumRing } from '../../../lib/index.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
-import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import { failRepeatedly, NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 it('acknowledges no change that only a failing host has', async () => {
   const { swarm, host, successor, third } = await startNotebook({});
@@ -117,4 +117,18 @@ it("warns about a timer's change while its worker hands over its data", async ()
   await swarm.advance(2_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
   expect(swarm.story.join('\n')).toContain('Ignored a change of the group "late"');
+});
+
+it("keeps the successor's change if both are waiting for a restart", async () => {
+  const notebook = await startNotebook({ isReplicated: true });
+  const { swarm, host, successor, third, until } = notebook;
+  await failRepeatedly(notebook, 2);
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  await swarm.advance(5_000);
+  await failRepeatedly({ ...notebook, host: successor }, 2);
+  swarm.resume(host);
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
 });

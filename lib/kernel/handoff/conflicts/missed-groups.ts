@@ -15,14 +15,13 @@ export class MissedGroups {
 
   /** True while a worker may have a successor whose row hasn't arrived. */
   areUnknown(row: Row): boolean {
-    const { membership, durability } = this.parts;
-    return row.isRunning && !row.isPinned && membership.stall.isStalled && !durability.loadsGroups(row);
+    return row.isRunning && this.mayBeOutdated(row);
   }
 
   /** Called immediately when a name has another row, because the stall may end before the conflict is checked. */
   note(name: string): void {
     const own = this.parts.rows.get(name);
-    if (own && !this.common.has(own) && this.areUnknown(own) && this.successorOf(own))
+    if (own && !this.common.has(own) && this.mayBeOutdated(own) && this.successorOf(own))
       this.common.set(own, own.groups);
   }
 
@@ -41,6 +40,11 @@ export class MissedGroups {
     for (const group of [...before, ...after])
       if (before.includes(group) !== after.includes(group))
         rows.changeGroup(own, group, after.includes(group));
+  }
+
+  private mayBeOutdated(row: Row): boolean {
+    const { membership, durability } = this.parts;
+    return !row.isPinned && membership.stall.isStalled && !durability.loadsGroups(row);
   }
 
   private successorOf({ name, registration, fence }: Row): Row | undefined {
