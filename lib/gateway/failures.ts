@@ -33,6 +33,11 @@ export function tooMany(what: string, limit: number): Refusal {
   return new Refusal({ status: 429, code: 'ERR_SWARM_TOO_MANY_REQUESTS', message }, 'limit');
 }
 
+/** For a subscription that is resuming. Every released client retries a 503, but gives up after a 429. */
+export function overloaded({ code }: SwarmError): Refusal {
+  return new Refusal({ status: 503, code, message: statusText(503) });
+}
+
 export function invalidPayload(): Refusal {
   const message = 'the payload is malformed or nested too deeply';
   return new Refusal({ status: 400, code: 'ERR_SWARM_INVALID_PAYLOAD', message }, 'malformed');

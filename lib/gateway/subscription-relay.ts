@@ -2,12 +2,13 @@
 // subscribes again once the client has caught up, which yields the current result or a new snapshot. So a stalled
 // client costs only its socket's buffer, however many subscriptions it has.
 import { type Observable, Subscription } from 'rxjs';
-import { WorkerNotFoundError } from '../common/errors/index.js';
+import { MailboxFullError, WorkerNotFoundError } from '../common/errors/index.js';
 import type { SharedValue } from '../kernel/streams/shared-item.js';
 import type { StreamHandle } from '../kernel/streams/stream-observer.interface.js';
 import { RELAY, type RelayOptions } from '../nest/services/open-stream.js';
 import type { WorkerRef } from '../nest/services/worker-ref.interface.js';
 import type { Controls, Exchange, Updates } from './exchange.interface.js';
+import { overloaded } from './failures.js';
 import { LiveSender } from './live-sender.js';
 
 /** The unsent bytes up to which a client gets every event, because a new snapshot is usually larger than the events. */
@@ -54,7 +55,7 @@ export class SubscriptionRelay implements Controls, Updates {
     const end = (error?: unknown): void => {
       this.live?.flush();
       if (!error || (hasStarted && error instanceof WorkerNotFoundError)) exchange.done();
-      else exchange.fail(error);
+      else exchange.fail(hasStarted && error instanceof MailboxFullError ? overloaded(error) : error);
     };
     // The first item can arrive before `subscribe` returns.
     const subscription = (this.subscription = new Subscription());

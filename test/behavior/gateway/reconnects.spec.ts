@@ -1,6 +1,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
-import { SwarmCluster, SwarmRegistry } from '../../../lib/index.js';
+import { throwError } from 'rxjs';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { MailboxFullError, SwarmCluster, SwarmRegistry } from '../../../lib/index.js';
 import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
 import { RawClient } from './support/raw-client.js';
@@ -26,6 +27,23 @@ describe('after a lost connection, a client', () => {
     expect(await Promise.all(calls)).toEqual([2, 3, 4, 5]);
     expect(await first.room.call('recent')).toEqual(['ann:1', 'ann:2', 'ann:3', 'ann:4', 'ann:5']);
     expect(user.fetches).toBe(1);
+  });
+
+  it('resumes a live query whose worker is overloaded, although a new one fails', async () => {
+    const site = await Site.start();
+    const user = new User(site);
+    const resumed = watch(user.room.live('recent'));
+    await eventually(() => expect(resumed.items).toEqual([[]]));
+    const live = vi.spyOn(Object.getPrototypeOf(site.room), 'live');
+    onTestFinished(() => live.mockRestore());
+    live.mockImplementation(() => throwError(() => new MailboxFullError('room', 1)));
+    user.disconnect();
+    const added = watch(user.room.live('recent'));
+    await eventually(() => expect([added.error?.status, live.mock.calls.length > 1]).toEqual([429, true]));
+    live.mockRestore();
+    await user.room.call('say', 'hi');
+    await eventually(() => expect(resumed.items.at(-1)).toEqual(['ann:hi']));
+    expect([resumed.error, site.logs]).toEqual([undefined, []]);
   });
 
   it('keeps the order of many calls while its worker and its gateway move', async () => {
