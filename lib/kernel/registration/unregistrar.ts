@@ -158,7 +158,13 @@ export class Unregistrar {
         if (!hasEndedIt && !hasEnded) this.assertNotInMinority(name);
         return hasEndedIt || begun !== undefined;
       }
-      if (registration !== undefined && row.registration !== registration) return false;
+      if (registration !== undefined && row.registration !== registration) {
+        // After a pause, the row may belong to the registration's predecessor.
+        if (!membership.stall.isStalled) return false;
+        await jitteredDelay(this.parts, REQUEST_RETRY_MS);
+        if (runtime.now() >= deadline) throw timeoutError();
+        continue;
+      }
       assertType(row, type);
       if (this.sparesSuccessor(row, maxFence)) return false;
       awaitsRelays = !isForced && this.hasRelays(row);
