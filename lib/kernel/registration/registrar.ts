@@ -351,7 +351,7 @@ export class Registrar {
 
   /**
    * Abandons the start requests from a disconnected node, which may have retried them with another owner.
-   * Starts that have already begun continue.
+   * Starts that have already begun continue, unless they are still reading the store.
    */
   nodeUnlinked(node: NodeId): void {
     for (const pending of this.pendingStarts.items())
@@ -416,6 +416,7 @@ export class Registrar {
     if (tombstones.has(registration)) return failed(endedSinceError(self, name));
     if (request.isDetour) this.capableHosts.noteDetour(name, placements.ownerOf(name, type));
     const pending = new PendingStart(requester);
+    const isAbandoned = (): boolean => pending.isAbandoned;
     const isWanted = (): boolean =>
       !pending.isAbandoned &&
       !tombstones.has(registration) &&
@@ -447,7 +448,7 @@ export class Registrar {
     const origin = request.isAsleep ? 'wake' : 'new';
     appendItem(this.pendingStarts, pending);
     const row = this.starts.startOrFindHolder(
-      withProperties(request, { groups: [], crashes: undefined, origin, isWanted } as const),
+      withProperties(request, { groups: [], crashes: undefined, origin, isWanted, isAbandoned } as const),
       deadline,
     );
     if (isPromise(row)) row.then(started, gaveUp);

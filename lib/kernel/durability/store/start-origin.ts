@@ -37,6 +37,8 @@ export const ORIGINS: Readonly<Record<StartOrigin, OriginRules>> = {
 /** Says where to look for a starting worker's state. */
 export interface LoadSpec {
   readonly origin: StartOrigin;
+  /** For `new`: returns true if the link to the requester was lost, so it may have asked another node. */
+  readonly isAbandoned?: (() => boolean) | undefined;
   /** For `restart`: the worker's last row, which says where its replicas should be. */
   readonly previous?: FormerRow | undefined;
   /** For `restart`: returns true if the worker shouldn't start, provided that the store has its state. */
