@@ -120,3 +120,19 @@ it("rejects a sleeping worker's change if its start fails", async () => {
   const outcome = await swarm.settle(outcomeOf(third.kernel.joinGroup('a', NAME)));
   expect([outcome, storedGroups(swarm)]).toEqual(['ERR_SWARM_WORKER_START', []]);
 });
+
+it('passes a change on to the successor of a worker that has never saved', async () => {
+  const { swarm, host, successor, third, until } = await startNotebook(
+    { isStored: true },
+    { isUnused: true, canSuspend: true, latencyMs: () => 20 },
+  );
+  await swarm.advance(5_000);
+  swarm.suspend(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.advance(2_000);
+  swarm.resume(host);
+  await swarm.advance(2);
+  await swarm.settle(host.kernel.joinGroup('a', NAME));
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['a']);
+});

@@ -265,11 +265,15 @@ export class StoredGroups {
     // The row may be left over from a wake through `ref()`. Its next start withdraws it, with its groups.
     if (found && found.registration !== registration && !tombstones.has(found.registration)) return false;
     const isStored = found?.registration === registration && found.revision > 0;
+    const holder = index.rowsOf(name).find(({ node }) => node === found?.node && node !== self);
+    // Only the registry has the groups of a worker that has never saved, and a successor's row would replace this one.
+    const hasSuccessor =
+      found?.registration === registration && found.node !== self && found.fence > row.fence;
+    if (!isStored && hasSuccessor && !holder?.isPrepared) return false;
     const groupsIn = (stored: StoredWorker) =>
       changed(missingRows.earlierRelease.has(found!.node) ? row.groups : stored.groups);
     let groups = isStored ? groupsIn(found) : changed(row.groups);
     if (isStored && !isSameList(groups, found.groups)) {
-      const holder = index.rowsOf(name).find(({ node }) => node === found.node && node !== self);
       if (holder && !holder.orphaned) return holder;
       // The lowest possible token doesn't refuse a start whose claim is on its way.
       const claimed = await this.claim(found, found.node === self ? found.fence : found.fence + 1);
