@@ -1,5 +1,5 @@
 // Without a store, only the registry has a worker's groups. Its host changes them while it's out of touch.
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { resume, staticQuorumRing } from '../../../lib/index.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { failRepeatedly, NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
@@ -131,4 +131,38 @@ it("keeps the successor's change if both are waiting for a restart", async () =>
   swarm.resume(host);
   await swarm.advance(20_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
+
+// The hook joins once its node resumes, before its successor's hook has done so.
+describe.each([{}, { isReplicated: true }])('a start that spans a pause (%o)', (kind) => {
+  // After 500 ms, the hook is still running when the successor's row arrives. After 20 ms, it has ended.
+  it.each([500, 20])('keeps the group that it joins %i ms before it ends', async (tailMs) => {
+    let isSlow = false;
+    let starts = 0;
+    const notebook = await startNotebook(
+      {
+        ...kind,
+        async start(_instance, worker) {
+          if (!isSlow) return;
+          const { runtime } = starts++ === 1 ? notebook.successor : notebook.host;
+          await new Promise<void>((resolve) => runtime.after(1_000, resolve));
+          await worker.join('g');
+          await new Promise<void>((resolve) => runtime.after(tailMs, resolve));
+        },
+      },
+      { isUnused: true, latencyMs: () => 5 },
+    );
+    const { swarm, host, third, until } = notebook;
+    await swarm.advance(10_000);
+    isSlow = true;
+    await failRepeatedly(notebook, 1);
+    await until(() => starts === 1);
+    await swarm.advance(50);
+    swarm.pause(host);
+    await until(() => starts === 2);
+    await swarm.advance(100);
+    swarm.resume(host);
+    await swarm.advance(30_000);
+    expect(swarm.visibleRow(third, NAME)).toMatchObject({ isRunning: true, groups: ['g'] });
+  });
 });

@@ -7,6 +7,8 @@ import type { OutgoingMoves } from '../outgoing-moves.js';
 export class MissedGroups {
   /** The groups that each worker last had in common with its successor. */
   private readonly common = new WeakMap<Row, readonly string[]>();
+  /** The groups that a start had before it changed them during a stall. A successor hasn't inherited those changes. */
+  private readonly inherited = new WeakMap<Row, { stall: number; groups: readonly string[] }>();
 
   constructor(
     private readonly parts: Pick<HandoffParts, 'membership' | 'index' | 'rows' | 'durability'>,
@@ -18,11 +20,20 @@ export class MissedGroups {
     return row.isRunning && this.mayBeOutdated(row);
   }
 
+  /** Called before a group change. Returns true if it has to wait. A start's own change never does. */
+  holdsChange(row: Row, isOwn: boolean): boolean {
+    if (!this.mayBeOutdated(row)) return false;
+    if (row.isRunning) return true;
+    if (this.inheritedBy(row)) return !isOwn;
+    if (isOwn) this.inherited.set(row, { stall: this.parts.membership.stall.count, groups: row.groups });
+    return false;
+  }
+
   /** Called immediately when a name has another row, because the stall may end before the conflict is checked. */
   note(name: string): void {
     const own = this.parts.rows.get(name);
     if (own && !this.common.has(own) && this.mayBeOutdated(own) && this.successorOf(own))
-      this.common.set(own, own.groups);
+      this.common.set(own, this.inheritedBy(own) ?? own.groups);
   }
 
   /** True if a worker got its successor while this node was stalled, and not in a partition. */
@@ -40,6 +51,11 @@ export class MissedGroups {
     for (const group of [...before, ...after])
       if (before.includes(group) !== after.includes(group))
         rows.changeGroup(own, group, after.includes(group));
+  }
+
+  private inheritedBy(row: Row): readonly string[] | undefined {
+    const inherited = this.inherited.get(row);
+    return inherited?.stall === this.parts.membership.stall.count ? inherited.groups : undefined;
   }
 
   private mayBeOutdated(row: Row): boolean {
