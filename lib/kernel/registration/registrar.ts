@@ -315,9 +315,15 @@ export class Registrar {
    * because the coordinator learns of a new registration before other nodes do.
    *
    * @param missing the worker to register if the name is free
+   * @param isWanted returns false once no message needs that worker. Another round could bring a deleted name back.
    * @throws WorkerNotFoundError if the name isn't registered
    */
-  async awaitRow(name: string, timeoutMs: number, missing?: NewWorker): Promise<void> {
+  async awaitRow(
+    name: string,
+    timeoutMs: number,
+    missing?: NewWorker,
+    isWanted?: () => boolean,
+  ): Promise<void> {
     const { index, waiters, runtime } = this.parts;
     const deadline = runtime.now() + timeoutMs;
     for (let retryMs = MISSING_ROW_RETRY_MS; !index.get(name); retryMs *= 2) {
@@ -339,6 +345,7 @@ export class Registrar {
       if (index.get(name)) return;
       if (found && this.parts.tombstones.has(found.registration)) throw new WorkerNotFoundError(name);
       await waiters.untilChanged(name, Math.min(deadline, runtime.now() + retryMs));
+      if (missing && isWanted?.() === false) return;
       if (runtime.now() >= deadline && !index.get(name))
         throw new OperationTimeoutError(`waiting for "${name}" to appear in the registry`, timeoutMs);
     }

@@ -173,3 +173,22 @@ it('keeps the timeout of locate() if the store hangs', async () => {
   expect(await swarm.settle(third.kernel.locate(NAME, { timeoutMs: 100 }))).toMatchObject({ name: NAME });
   expect(swarm.now - before).toBeLessThan(110);
 });
+
+it("doesn't create a deleted worker again for a call that has been handled", async () => {
+  const { swarm, host, successor, third, call, until } = await startNotebook({
+    isStored: true,
+    idleMs: 1_500,
+  });
+  await swarm.settle(third.kernel.unregister(NAME));
+  await swarm.advance(5_000);
+  // The host's registration waits for its peers, while the worker replies and falls asleep.
+  const replied = host.kernel.call(NAME, { ...WAKE, pattern: 'add', data: 'a' });
+  await until(() => swarm.visibleRow(successor, NAME) !== undefined);
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  expect(await swarm.settle(replied)).toEqual(['a']);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+  swarm.network.heal();
+  await swarm.advance(30_000);
+  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+});
