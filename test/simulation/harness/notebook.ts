@@ -4,6 +4,7 @@ import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.j
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { withRelays } from '../../../lib/kernel/workers/outbox/relay-fields.js';
 import type { Frame } from '../../../lib/protocol/frame.js';
+import type { StoreBackend } from '../../../lib/stores/index.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, type SimulatedNode, SimulatedSwarm, type SimulationOptions } from './simulated-swarm.js';
 
@@ -11,6 +12,11 @@ export const NAME = namesWhere(1, (home) => home(7000, 7001, 7002) === 7000 && h
 
 export function partsOf({ kernel }: Pick<SimulatedNode, 'kernel'>): Assembly {
   return (kernel as unknown as { assembly: Assembly }).assembly;
+}
+
+/** Returns a node's own client of the database, so that a test can delay single statements. */
+export function backendOf(node: SimulatedNode): StoreBackend {
+  return (partsOf(node).storeConnection as unknown as { store: { backend: StoreBackend } }).store.backend;
 }
 
 /** Starts the worker on the first of three nodes, and adds the note "first" unless it's to stay unused. */

@@ -8,6 +8,28 @@ import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simul
 const [NAME] = namesWhere(1, (home) => home(7000, 7001) === 7000) as [string];
 const CALLS = 60;
 
+/** Unregisters a worker. The host then sends "own", and the caller "first" and, 1.5 s later, "second". */
+async function callDuringDeletion(
+  swarm: SimulatedSwarm,
+  name: string,
+  host: SimulatedNode,
+  caller: SimulatedNode,
+  paused?: SimulatedNode,
+): Promise<void> {
+  const starter = { missing: { type: 'Log', args: undefined } };
+  const send = ({ kernel }: SimulatedNode, data: string) =>
+    kernel.call(name, { pattern: 'add', data, timeoutMs: 10_000, chain: [], starter });
+  const unregistered = host.kernel.unregister(name);
+  await swarm.scheduler.runUntil(() => !swarm.visibleRow(host, name), 1_000);
+  if (paused) swarm.pause(paused);
+  // The caller doesn't know yet that the worker has ended.
+  const replies = [unregistered, send(host, 'own'), send(caller, 'first')];
+  await swarm.advance(1_500);
+  replies.push(send(caller, 'second'));
+  if (paused) swarm.resume(paused);
+  await swarm.settle(Promise.all(replies));
+}
+
 it.each([false, true].flatMap((hasDatabase) => [0, 95, 110, 125].map((dieMs) => ({ hasDatabase, dieMs }))))(
   'keeps their order with a die hook of $dieMs ms (store: $hasDatabase)',
   async ({ hasDatabase, dieMs }) => {
@@ -66,16 +88,7 @@ it.each([false, true])(
     const { node: caller, started } = swarm.boot();
     await swarm.settle(started);
     await swarm.advance(1_000);
-    const starter = { missing: { type: 'Log', args: undefined } };
-    const send = ({ kernel }: SimulatedNode, data: string) =>
-      kernel.call(name, { pattern: 'add', data, timeoutMs: 10_000, chain: [], starter });
-    const unregistered = host.kernel.unregister(name);
-    await swarm.scheduler.runUntil(() => !swarm.visibleRow(host, name), 1_000);
-    // The caller doesn't know yet that the worker has ended.
-    const replies = [unregistered, send(host, 'own'), send(caller, 'first')];
-    await swarm.advance(1_500);
-    replies.push(send(caller, 'second'));
-    await swarm.settle(Promise.all(replies));
+    await callDuringDeletion(swarm, name, host, caller);
     expect(handled.filter((data) => data !== 'own')).toEqual(['first', 'second']);
   },
 );
@@ -99,18 +112,7 @@ it.each([false, true])(
     const { node: owner, started } = swarm.boot();
     await swarm.settle(started);
     await swarm.advance(1_000);
-    const starter = { missing: { type: 'Log', args: undefined } };
-    const send = ({ kernel }: SimulatedNode, data: string) =>
-      kernel.call(name, { pattern: 'add', data, timeoutMs: 10_000, chain: [], starter });
-    const unregistered = host.kernel.unregister(name);
-    await swarm.scheduler.runUntil(() => !swarm.visibleRow(host, name), 1_000);
-    swarm.pause(owner);
-    // The caller doesn't know yet that the worker has ended.
-    const replies = [unregistered, send(host, 'own'), send(caller, 'first')];
-    await swarm.advance(1_500);
-    replies.push(send(caller, 'second'));
-    swarm.resume(owner);
-    await swarm.settle(Promise.all(replies));
+    await callDuringDeletion(swarm, name, host, caller, owner);
     expect(handled.filter((data) => data !== 'own')).toEqual(['first', 'second']);
   },
 );

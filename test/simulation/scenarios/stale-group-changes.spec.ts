@@ -1,7 +1,7 @@
 // A replaced host must neither acknowledge a group change that its successor lacks, nor undo one that the successor has acknowledged.
 import { describe, expect, it, vi } from 'vitest';
-import type { StoreBackend } from '../../../lib/stores/index.js';
 import {
+  backendOf,
   failRepeatedly,
   NAME,
   outcomeOf,
@@ -19,8 +19,7 @@ it.each(['before', 'after'])("applies a repeated change %s an earlier save's lat
   await swarm.advance(10_000);
   // The host's saves take effect immediately, but their results wait.
   const results: Array<() => void> = [];
-  const client = (partsOf(host).storeConnection as unknown as { store: { backend: StoreBackend } }).store
-    .backend;
+  const client = backendOf(host);
   const save = client.save.bind(client);
   const slow = vi.spyOn(client, 'save').mockImplementation(async (cluster, requests, ...rest) => {
     const result = await save(cluster, requests, ...rest);

@@ -1,8 +1,14 @@
 // A caller makes opposite changes without awaiting the first one. If that one is retried, it must not undo the second.
 import { expect, it, vi } from 'vitest';
 import { FrameKind } from '../../../lib/protocol/frame.js';
-import type { StoreBackend } from '../../../lib/stores/index.js';
-import { failRepeatedly, NAME, partsOf, startNotebook, storedGroups } from '../harness/notebook.js';
+import {
+  backendOf,
+  failRepeatedly,
+  NAME,
+  partsOf,
+  startNotebook,
+  storedGroups,
+} from '../harness/notebook.js';
 
 it.each([
   ['host', 'restart'],
@@ -14,8 +20,7 @@ it.each([
   const { swarm, host, third } = notebook;
   await swarm.settle(third.kernel.joinGroup('other', NAME));
   await swarm.advance(10_000);
-  const client = (partsOf(host).storeConnection as unknown as { store: { backend: StoreBackend } }).store
-    .backend;
+  const client = backendOf(host);
   const find = client.find.bind(client);
   vi.spyOn(client, 'find').mockImplementationOnce(async (...request) => {
     await new Promise<void>((resolve) => void swarm.scheduler.schedule(swarm.now + 100, resolve));
@@ -84,8 +89,7 @@ it("doesn't let a failed activation's running save undo a later change", async (
   const { swarm, host, third, successor } = notebook;
   await failRepeatedly(notebook, 3);
   await notebook.call('read');
-  const client = (partsOf(host).storeConnection as unknown as { store: { backend: StoreBackend } }).store
-    .backend;
+  const client = backendOf(host);
   const save = client.save.bind(client);
   vi.spyOn(client, 'save').mockImplementationOnce(async (...request) => {
     await new Promise<void>((resolve) => host.runtime.after(200, resolve));
