@@ -28,7 +28,12 @@ export default defineConfig({
           // Isolation would reload and recompile the library for each file, which takes a third of the run time.
           isolate: false,
           // Tests allocate many short-lived objects, so a large young generation saves most collections.
-          execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=128'],
+          // Pretenuring would make the tests that measure promotion depend on which earlier objects survived.
+          execArgv: [
+            '--min-semi-space-size=64',
+            '--max-semi-space-size=128',
+            '--no-allocation-site-pretenuring',
+          ],
           // Long enough that only a hung test times out, even on a busy machine.
           testTimeout: 120_000,
           hookTimeout: 120_000,
