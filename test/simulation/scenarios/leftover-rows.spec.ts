@@ -12,17 +12,18 @@ describe('during a deploy that makes a class stored', () => {
       create: () => ({ notes: [] }),
       handler: () => ({
         accepts: 'message',
-        invoke(instance, note) {
+        invoke(instance, note, { worker }) {
           const { notes } = instance as { notes: unknown[] };
-          if (note) notes.push(note);
+          if (note === 'stop') worker.stop();
+          else if (note) notes.push(note);
           return [...notes];
         },
       }),
     });
 
-  it.each([false, true])(
-    "keeps a newer registration's row when a partition heals (old worker restarted: %s)",
-    async (restarts) => {
+  it.each(['keeps running', 'restarts', 'restarts and stops itself'])(
+    "keeps a newer registration's row if the partitioned old worker %s",
+    async (what) => {
       const { swarm, host, successor, third, call, register, until } = await startNotebook(
         {},
         { hasDatabase: true, definitions: ({ key }) => new Map([['Notebook', notebookOn(key)]]) },
@@ -36,8 +37,9 @@ describe('during a deploy that makes a class stored', () => {
       await swarm.settle(partsOf(successor).host.sleepEarly(NAME));
       await until(() => swarm.visibleRow(third, NAME) === undefined);
       const { supervisor, rows } = partsOf(host);
-      if (restarts) supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
+      if (what !== 'keeps running') supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
       await swarm.advance(5_000);
+      if (what.endsWith('itself')) expect(await call('add', 'stop', host)).toEqual([]);
       swarm.network.heal();
       await swarm.advance(30_000);
       await swarm.settle(swarm.stop(host));

@@ -207,7 +207,9 @@ export class StoredNames {
   async removeLeftover({ name, type, fence, registration }: Row, isOutlived: boolean): Promise<void> {
     await this.ifAvailable(name, async () => {
       const found = await this.storeConnection.searches.add({ name });
-      if (isOutlived && found?.registration !== registration) return;
+      // Fencing tokens don't order the registrations on two sides of a partition.
+      const mayBeNewer = isOutlived || this.parts.claimChecks.isInDoubt;
+      if (mayBeNewer && found?.registration !== registration) return;
       if (found?.type === type && found.fence < fence) await this.removeAsleep(found);
     });
   }
