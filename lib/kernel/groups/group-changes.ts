@@ -266,7 +266,14 @@ export class GroupChanges {
       const needsClaim = member ? isInHandler(member) : !this.isFromTarget(change, asker);
       const link = members.linkedSince(asker);
       const mayBeOutdated = (): boolean => stall.isStalled || members.linkedSince(asker) !== link;
-      const saving = durability.changeGroup(row, { group, joins, deadline, needsClaim, mayBeOutdated });
+      const saving = durability.changeGroup(row, {
+        group,
+        joins,
+        deadline,
+        isOwn,
+        needsClaim,
+        mayBeOutdated,
+      });
       if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
       if (!row.isPinned && (row.isRunning || !isOwn))

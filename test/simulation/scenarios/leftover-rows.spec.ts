@@ -37,7 +37,8 @@ describe('during a deploy that makes a class stored', () => {
       await swarm.settle(partsOf(successor).host.sleepEarly(NAME));
       await until(() => swarm.visibleRow(third, NAME) === undefined);
       const { supervisor, rows } = partsOf(host);
-      if (what !== 'keeps running') supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
+      if (what !== 'keeps running')
+        supervisor.requestFailure(NAME, rows.get(NAME)!.fence, new Error('it failed'));
       await swarm.advance(5_000);
       if (what.endsWith('itself')) expect(await call('add', 'stop', host)).toEqual([]);
       swarm.network.heal();

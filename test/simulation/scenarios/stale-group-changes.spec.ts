@@ -1,5 +1,6 @@
 // A replaced host must neither acknowledge a group change that its successor lacks, nor undo one that the successor has acknowledged.
 import { describe, expect, it, vi } from 'vitest';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import {
   backendOf,
   failRepeatedly,
@@ -102,6 +103,47 @@ it("applies a repeated change on a partitioned host that isn't in doubt", async 
   await swarm.settle(host.kernel.leaveGroup('a', NAME));
   await swarm.settle(third.kernel.joinGroup('a', NAME));
   expect(storedGroups(swarm)).toEqual(['a']);
+});
+
+describe("a handler's change that has nothing to write", () => {
+  const member: Partial<WorkerDefinition> = {
+    isStored: true,
+    handler: (pattern) => ({
+      accepts: 'message',
+      async invoke(instance, group, { worker }) {
+        if (pattern === 'add') (instance as { notes: unknown[] }).notes.push(group);
+        else if (pattern !== 'read') await worker[pattern as 'join' | 'leave'](group as string);
+        return 'done';
+      },
+    }),
+  };
+
+  it("doesn't hold up the mailbox if the store is slow", async () => {
+    const { swarm, send, call } = await startNotebook(member);
+    await call('join', 'a');
+    await swarm.advance(10_000);
+    swarm.database.delayMs = () => 300;
+    const startedAt = swarm.now;
+    const replies = await swarm.settle(Promise.all(Array.from({ length: 20 }, () => send('join', 'a'))));
+    expect(replies).toEqual(Array(20).fill('done'));
+    expect(swarm.now - startedAt).toBeLessThan(1_000);
+  });
+
+  it("isn't acknowledged by a replaced activation that isn't in doubt", async () => {
+    const { swarm, host, successor, third, call, until } = await startNotebook(member, {
+      rejectsRoster: true,
+    });
+    for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    await call('join', 'a');
+    await call('read', undefined, host);
+    await until(() => partsOf(host).rows.get(NAME)?.isRunning === true);
+    await swarm.advance(20_000);
+    await swarm.settle(third.kernel.leaveGroup('a', NAME));
+    const { claimChecks, rows } = partsOf(host);
+    expect([claimChecks!.isInDoubt, rows.get(NAME)!.groups, storedGroups(swarm)]).toEqual([false, ['a'], []]);
+    expect(await call('join', 'a', host)).toBe('ERR_SWARM_NODE_UNAVAILABLE');
+  });
 });
 
 it("rejects a sleeping worker's change if its start fails", async () => {

@@ -41,6 +41,8 @@ export interface GroupRequest {
   readonly group: string;
   readonly joins: boolean;
   readonly deadline: number;
+  /** True if the worker changes its own groups. */
+  readonly isOwn: boolean;
   /**
    * True if a caller relies on the change, which a replaced activation would lose. False if the worker's own hook or timer
    * makes it, because that code ends with the activation, and must keep working in an outage.
@@ -215,6 +217,12 @@ export class StoredGroups {
     if (status.savedGroups === row.groups || isFirstStart()) {
       if (!needsClaim && !claimChecks.isInDoubt) return true;
       const isRequired = needsClaim && claimChecks.isNeeded(type);
+      // A handler that waited for each check would hold up its mailbox, so its reply waits instead.
+      const gate = request.isOwn && needsClaim && !isRequired && stateOf();
+      if (gate) {
+        gate.requireCheck();
+        return true;
+      }
       const isWanted = (): boolean => isRequired && isCurrent() && runtime.now() < deadline;
       const found = await claimChecks.find(name, type, isWanted, isRequired);
       if (found === 'skipped') return !isRequired;

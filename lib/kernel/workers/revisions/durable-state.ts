@@ -23,7 +23,7 @@ import type { Outgoing } from './outgoing.interface.js';
 import { withLineage } from './record-format.js';
 import { asFullState, deltaOf, fullStateOf, type SavedEntries } from '../../../common/entries/index.js';
 import type { RevisionEntries } from './revision-entries.interface.js';
-import { OutputGate } from './output-gate.js';
+import { type HeldBatch, OutputGate } from './output-gate.js';
 
 /** Data that is saved with each revision, but doesn't count as a state change. See `CallRecords`. */
 export interface RevisionRecords {
@@ -456,9 +456,14 @@ export class DurableState {
     // Revisions have no timestamps, so restart the clock. This can only underestimate the wait.
     this.waitingSince = this.isLatestRevisionSaved ? Infinity : now;
     this.outputGate?.flush(this.savedRevision);
-    if (this.outputGate?.size === 0) this.outputGate = undefined;
+    if (this.outputGate?.batches.length === 0) this.outputGate = undefined;
     this.checkClaimIfDue();
     if (this.isSaved) this.owner.stateSaved();
+  }
+
+  /** Makes all later messages wait for a claim check, or for the save of a later revision. */
+  requireCheck(): void {
+    if (this.checks !== 'closed') this.enqueue({ revision: this.revision, messages: [], needsCheck: true });
   }
 
   /** Starts a claim check if messages are waiting, and no pending save will release them. */
@@ -588,7 +593,10 @@ export class DurableState {
       for (const message of messages) message.send();
       return;
     }
-    const batch = { revision: this.revision, messages, needsCheck, isRead };
+    this.enqueue({ revision: this.revision, messages, needsCheck, isRead });
+  }
+
+  private enqueue(batch: HeldBatch): void {
     if (this.outputGate) this.outputGate.add(batch);
     else this.outputGate = new OutputGate(batch);
     this.checkClaimIfDue();

@@ -1,7 +1,7 @@
 import type { Outgoing } from './outgoing.interface.js';
 
 /** Messages to send once `revision` is saved. */
-interface HeldBatch {
+export interface HeldBatch {
   readonly revision: number;
   readonly messages: Outgoing[];
   /** True until a claim check has succeeded that started after the messages were queued. */
