@@ -268,6 +268,7 @@ export class Unregistrar {
       return false;
     assertType(asleep, type);
     if (this.sparesSuccessor(asleep, maxFence)) return false;
+    this.assertQuorum(asleep);
     this.assertNotStandingBy(asleep);
     if (!isForced && this.hasRelays(asleep)) {
       await this.wake(name).catch((error: unknown) => {
@@ -496,7 +497,7 @@ export class Unregistrar {
    * Throws if the type is below its quorum. Unreachable nodes could then be running or restarting the worker,
    * so it can't be unregistered.
    */
-  private assertQuorum({ name, type }: Row): void {
+  private assertQuorum({ name, type }: Pick<Row, 'name' | 'type'>): void {
     const { placements } = this.parts;
     if (placements.isBelowQuorum(type) && placements.isProvided(type))
       throw noOwnerError(placements, name, type);
