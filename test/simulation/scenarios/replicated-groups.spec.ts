@@ -136,7 +136,13 @@ it("keeps the successor's change if both are waiting for a restart", async () =>
 // The hook joins once its node resumes, before its successor's hook has done so.
 describe.each([{}, { isReplicated: true }])('a start that spans a pause (%o)', (kind) => {
   // After 500 ms, the hook is still running when the successor's row arrives. After 20 ms, it has ended.
-  it.each([500, 20])('keeps the group that it joins %i ms before it ends', async (tailMs) => {
+  // A timer of 60 ms fires before the node has detected its pause.
+  it.each([
+    [1_000, 500],
+    [1_000, 20],
+    [60, 500],
+    [60, 20],
+  ])('keeps the group that it joins after %i ms, and %i ms before it ends', async (headMs, tailMs) => {
     let isSlow = false;
     let starts = 0;
     const notebook = await startNotebook(
@@ -144,8 +150,9 @@ describe.each([{}, { isReplicated: true }])('a start that spans a pause (%o)', (
         ...kind,
         async start(_instance, worker) {
           if (!isSlow) return;
-          const { runtime } = starts++ === 1 ? notebook.successor : notebook.host;
-          await new Promise<void>((resolve) => runtime.after(1_000, resolve));
+          const isSuccessor = starts++ === 1;
+          const { runtime } = isSuccessor ? notebook.successor : notebook.host;
+          await new Promise<void>((resolve) => runtime.after(isSuccessor ? 1_000 : headMs, resolve));
           await worker.join('g');
           await new Promise<void>((resolve) => runtime.after(tailMs, resolve));
         },

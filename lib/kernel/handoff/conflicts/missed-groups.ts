@@ -8,10 +8,10 @@ export class MissedGroups {
   /** The groups that each worker last had in common with its successor. */
   private readonly common = new WeakMap<Row, readonly string[]>();
   /** The groups that a start had before it changed them during a stall. A successor hasn't inherited those changes. */
-  private readonly inherited = new WeakMap<Row, { stall: number; groups: readonly string[] }>();
+  private readonly inherited = new WeakMap<Row, { at: number; pauses: number; groups: readonly string[] }>();
 
   constructor(
-    private readonly parts: Pick<HandoffParts, 'membership' | 'index' | 'rows' | 'durability'>,
+    private readonly parts: Pick<HandoffParts, 'runtime' | 'membership' | 'index' | 'rows' | 'durability'>,
     private readonly moves: Pick<OutgoingMoves, 'has'>,
   ) {}
 
@@ -25,7 +25,9 @@ export class MissedGroups {
     if (!this.mayBeOutdated(row)) return false;
     if (row.isRunning) return true;
     if (this.inheritedBy(row)) return !isOwn;
-    if (isOwn) this.inherited.set(row, { stall: this.parts.membership.stall.count, groups: row.groups });
+    const { runtime, membership } = this.parts;
+    if (isOwn)
+      this.inherited.set(row, { at: runtime.now(), pauses: membership.detector.pauses, groups: row.groups });
     return false;
   }
 
@@ -53,9 +55,13 @@ export class MissedGroups {
         rows.changeGroup(own, group, after.includes(group));
   }
 
+  /** A start can change its groups before the stall is detected, so `stall.count` can't identify that stall. */
   private inheritedBy(row: Row): readonly string[] | undefined {
+    const { detector, stall } = this.parts.membership;
     const inherited = this.inherited.get(row);
-    return inherited?.stall === this.parts.membership.stall.count ? inherited.groups : undefined;
+    return inherited?.pauses === detector.pauses && stall.includes(inherited.at)
+      ? inherited.groups
+      : undefined;
   }
 
   private mayBeOutdated(row: Row): boolean {
