@@ -2,9 +2,10 @@
 // is free, the nodes disagree about the owners of new names. Calls to those names must wait, not fail.
 import { expect, it } from 'vitest';
 import { type DistributionStrategy, staticQuorumRing } from '../../../lib/kernel/distribution/index.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { changedCounter } from '../harness/changed-counter.js';
 import { QuorumLedgers } from '../harness/quorum-ledgers.js';
-import { SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
+import { namesWhere, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
 
 const LEASE_MS = 3_000;
 const STEPS = 3;
@@ -81,4 +82,30 @@ it("keeps every state if a node loses power while a leaver's seat is vacant", as
   );
   expect(reads).toEqual(ledgers.names.map(() => [expect.any(Number)]));
   expect(ledgers.violations).toEqual([]);
+});
+
+// A node without workers can't exit while it has a needed replica, so the others may choose it as a temporary host.
+it.each([7000, 7001, 7002])('hands off a worker of node %i if all old nodes stop together', async (port) => {
+  const counter = workerType('Counter', {
+    strategy: staticQuorumRing({ size: 2 }),
+    isReplicated: true,
+    fields: [{ key: 'total', name: 'total' }],
+    create: () => ({ total: 0 }),
+    handler: () => ({ accepts: 'message', invoke: (instance) => ++(instance as { total: number }).total }),
+  });
+  for (const name of namesWhere(3, (home) => home(7000, 7001, 7002) === port)) {
+    const swarm = new SimulatedSwarm({ seed: 1, definitions: () => new Map([['Counter', counter]]) });
+    const starter = { missing: { type: 'Counter', args: undefined } };
+    const call = { pattern: 'add', data: undefined, timeoutMs: undefined, chain: [], starter };
+    await swarm.form(3);
+    const old = swarm.alive;
+    await swarm.settle(old[0]!.kernel.call(name, call));
+    await swarm.settle(Promise.all(old.map(() => swarm.boot().started)));
+    await swarm.advance(2 * LEASE_MS);
+    const stoppedAt = swarm.now;
+    const reports = await swarm.settle(Promise.all(old.map((node) => swarm.stop(node))));
+    expect(reports.flatMap(({ left }) => left)).toEqual([]);
+    expect(swarm.now - stoppedAt).toBeLessThan(3 * LEASE_MS);
+    expect(await swarm.settle(swarm.alive[0]!.kernel.call(name, call))).toBe(2);
+  }
 });
