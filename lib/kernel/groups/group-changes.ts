@@ -245,7 +245,7 @@ export class GroupChanges {
   ): Promise<boolean> | false {
     const { group, name, joins, registration } = change;
     const { rows, durability, membership } = this.parts;
-    const { members, stall } = membership;
+    const { members, stall, leases } = membership;
     const isOwn = member !== undefined;
     const own = rows.get(name);
     const incoming = own?.occupiesName ? undefined : this.incoming(name, asker, isOwn);
@@ -262,6 +262,8 @@ export class GroupChanges {
     } else if (incoming?.isCopy) {
       rows.changeGroup(row, group, joins);
     } else {
+      // Without a lease, a quorum worker may be running elsewhere, with other groups.
+      if (!isOwn && !row.isPinned && !leases.isHeld(row.type)) return false;
       if (joins) this.warnIfSleepy(row, group);
       const needsClaim = member ? isInHandler(member) : !this.isFromTarget(change, asker);
       const link = members.linkedSince(asker);

@@ -1,5 +1,6 @@
 // Callers and handlers change a worker's groups while its nodes fail. Every acknowledged change must last.
 import { describe, expect, it } from 'vitest';
+import { staticQuorumRing } from '../../../lib/index.js';
 import {
   DEFAULT_SUPERVISION,
   type WorkerDefinition,
@@ -17,12 +18,21 @@ interface Setup {
 
 const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, at) => at + 1);
 const ALL: Failure[] = ['crash', 'deploy', 'pause', 'suspension', 'partition'];
+const QUORUM = staticQuorumRing({ size: 2 });
 const SETUPS: Record<string, Setup> = {
   'a stored worker': { worker: { isStored: true }, failures: ALL },
   'a worker that sleeps': { worker: { isStored: true, idleMs: 2_500 }, failures: ALL },
   'a concurrent worker': { worker: { isStored: true, concurrency: 4 }, failures: ALL },
   'a store without a roster': { worker: { isStored: true }, failures: ['partition'], rejectsRoster: true },
   'a replicated worker': { worker: { isReplicated: true }, failures: ['crash', 'deploy', 'pause'] },
+  'a quorum': {
+    worker: { isReplicated: true, strategy: QUORUM },
+    failures: ['deploy', 'pause', 'partition'],
+  },
+  'a store and a quorum': {
+    worker: { isStored: true, strategy: QUORUM },
+    failures: ['deploy', 'pause', 'partition'],
+  },
 };
 
 class Run {

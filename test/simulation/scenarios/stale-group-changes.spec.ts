@@ -1,5 +1,6 @@
 // A replaced host must neither acknowledge a group change that its successor lacks, nor undo one that the successor has acknowledged.
 import { describe, expect, it, vi } from 'vitest';
+import { staticQuorumRing } from '../../../lib/index.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import {
   backendOf,
@@ -177,3 +178,24 @@ it('passes a change on to the successor of a worker that has never saved', async
   await swarm.advance(20_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['a']);
 });
+
+it.each([{ isReplicated: true }, { isStored: true }])(
+  "keeps a minority from changing a quorum worker's groups, with %o",
+  async (durability) => {
+    const { swarm, host, successor, third, call, until } = await startNotebook({
+      strategy: staticQuorumRing({ size: 2 }),
+      ...durability,
+    });
+    await swarm.advance(8_000);
+    for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    await swarm.settle(third.kernel.joinGroup('a', NAME));
+    const left = await swarm.settle(outcomeOf(host.kernel.leaveGroup('a', NAME)));
+    expect([left, await call('add', 'last')]).toEqual(['ERR_SWARM_OPERATION_TIMEOUT', ['first', 'last']]);
+    swarm.network.heal();
+    await swarm.advance(30_000);
+    expect(swarm.visibleRow(host, NAME)!.groups).toEqual(['a']);
+    await swarm.settle(host.kernel.leaveGroup('a', NAME));
+    expect(swarm.visibleRow(host, NAME)!.groups).toEqual([]);
+  },
+);
