@@ -71,6 +71,8 @@ export interface StoredGroupsParts {
 export class StoredGroups {
   /** The rows whose start has yet to read the store, which would overwrite a change. */
   readonly loading = new WeakSet<Row>();
+  /** The fencing token of the row that each start's groups come from, or 0. A restart changes only the row's own token. */
+  private readonly sourceFences = new WeakMap<FormerRow, number>();
   /** Each name's last write. Such writes add no revision, so the store couldn't order them. */
   private readonly writes = new Map<string, Promise<GroupOutcome>>();
 
@@ -99,14 +101,18 @@ export class StoredGroups {
       : undefined;
   }
 
-  /** True if the worker's last host ran an earlier release, which also acknowledges changes that it hasn't saved. */
-  mayBeUnsaved({ name, node = '' }: FormerRow): Promise<boolean> | boolean {
-    const { earlierRelease } = this.parts.missingRows;
-    if (earlierRelease.size === 0) return false;
-    return (
-      earlierRelease.has(node) ||
-      this.storeConnection.searches.add({ name }).then((found) => earlierRelease.has(found?.node ?? ''))
-    );
+  /** Called when a start begins. `previous` can be a rival's row, with other groups. */
+  startLoading(row: Row, previous: FormerRow | undefined): void {
+    this.loading.add(row);
+    const isSource = previous && isSameList(previous.groups, row.groups);
+    this.sourceFences.set(row, isSource ? (this.sourceFences.get(previous) ?? previous.fence) : 0);
+  }
+
+  /** See `mayBeAhead`. */
+  mayBeUnsaved(row: Row, previous: FormerRow): Promise<boolean> | boolean {
+    if (this.parts.missingRows.earlierRelease.size === 0) return false;
+    const search = this.storeConnection.searches.add({ name: row.name });
+    return search.then((found) => found !== undefined && this.mayBeAhead(row, found, previous.node));
   }
 
   /** See `DurabilityRouter.loadsGroups`. */
@@ -125,15 +131,14 @@ export class StoredGroups {
    * @throws StoreError
    */
   async adoptIfTaken({ name, groups }: Row): Promise<boolean> {
-    const { self, rows, missingRows, host, runtime } = this.parts;
+    const { self, rows, host, runtime } = this.parts;
     const found = await this.storeConnection.searches.add({ name });
     const row = rows.get(name);
     if (!row || !found?.revision || found.registration !== row.registration || found.node === self)
       return true;
     const claim = this.statuses.get(name)?.claim;
     // A restart has a newer token, but hasn't read the store yet.
-    const willLoad =
-      claim === undefined && !row.isRunningOrPrepared && !missingRows.earlierRelease.has(found.node);
+    const willLoad = claim === undefined && !row.isRunningOrPrepared && !this.mayBeAhead(row, found);
     if (!willLoad && found.fence <= (claim ?? row.fence)) return true;
     if (row.groups !== groups) return false;
     this.adopt(row, found.groups);
@@ -260,7 +265,7 @@ export class StoredGroups {
   /** Changes the store's groups, and then copies them to the registry. */
   private async changeUnclaimed(row: Row, request: GroupRequest): Promise<GroupOutcome> {
     const { group, joins } = request;
-    const { self, rows, index, roster, missingRows, tombstones } = this.parts;
+    const { self, rows, index, roster, tombstones } = this.parts;
     const { name, type, registration } = row;
     const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
     const changed = (groups: readonly string[]): readonly string[] => {
@@ -279,7 +284,7 @@ export class StoredGroups {
       found?.registration === registration && found.node !== self && found.fence > row.fence;
     if (!isStored && hasSuccessor && !holder?.isPrepared) return false;
     const groupsIn = (stored: StoredWorker) =>
-      changed(missingRows.earlierRelease.has(found!.node) ? row.groups : stored.groups);
+      changed(this.mayBeAhead(row, found!) ? row.groups : stored.groups);
     let groups = isStored ? groupsIn(found) : changed(row.groups);
     if (isStored && !isSameList(groups, found.groups)) {
       if (holder && !holder.orphaned) return holder;
@@ -292,6 +297,13 @@ export class StoredGroups {
     }
     this.adopt(row, groups);
     return true;
+  }
+
+  /** True if a row can have changes that an earlier release acknowledged without saving them. A later claim outdates the row. */
+  private mayBeAhead(row: Row, found: StoredWorker, lastHost = ''): boolean {
+    const { earlierRelease } = this.parts.missingRows;
+    const isLatest = (this.sourceFences.get(row) ?? row.fence) >= found.fence;
+    return isLatest && (earlierRelease.has(lastHost) || earlierRelease.has(found.node));
   }
 
   private isLoading(row: Row): boolean {
