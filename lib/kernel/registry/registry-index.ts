@@ -220,8 +220,10 @@ export class RegistryIndex {
       this.unlist(best);
       // If a prepared row arrived first, the new row is its predecessor.
       if (row.occupiesName) best.lacksPredecessor = false;
+      // The listener must see both rows.
+      this.visible.set(row.name, row);
       this.shadow(best);
-      return this.show(row);
+      return this.list(row);
     }
     return this.shadow(row);
   }

@@ -173,3 +173,31 @@ describe.each([{}, { isReplicated: true }])('a start that spans a pause (%o)', (
     expect(swarm.visibleRow(third, NAME)).toMatchObject({ isRunning: true, groups: ['g'] });
   });
 });
+
+it.each([1, 2, 3, 4])(
+  "keeps the successor's change if a start ends just after a stall (seed %i)",
+  async (seed) => {
+    let started: Promise<void> | undefined;
+    let finishStart!: () => void;
+    const notebook = await startNotebook(
+      {
+        isReplicated: true,
+        start: (_instance, worker) => (worker.node.endsWith(':7000') ? started : undefined),
+      },
+      { seed },
+    );
+    const { swarm, host, successor, third, until } = notebook;
+    await swarm.advance(6_000);
+    started = new Promise((resolve) => (finishStart = resolve));
+    await failRepeatedly(notebook, 1);
+    await swarm.advance(500);
+    swarm.pause(host);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    await swarm.settle(third.kernel.joinGroup('g', NAME));
+    swarm.resume(host);
+    await until(() => !partsOf(host).membership.stall.isStalled);
+    finishStart();
+    await swarm.advance(20_000);
+    expect(swarm.visibleRow(third, NAME)).toMatchObject({ isRunning: true, groups: ['g'] });
+  },
+);
