@@ -14,7 +14,7 @@ import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
-import type { Row } from '../registry/row.js';
+import { type Row, RowStatus } from '../registry/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { RowAcks } from '../registration/row-acks.js';
@@ -192,6 +192,8 @@ export class GroupChanges {
       if (author && isReplaced(this.parts, author)) return this.refuse(author, group);
       if (isDone || (series.reversal && (await succeeds(series.reversal)))) return undefined;
       const row = index.get(name);
+      // Only a start's save would show that it has lost its claim, so it isn't marked as replaced yet.
+      if (isOwn && row && this.isOvertakenStart(author, row)) return this.refuse(author, group);
       const { isComplete } = this.parts.completeness;
       if (!row && isComplete) {
         if (!mayWake) throw new WorkerNotFoundError(name);
@@ -289,6 +291,11 @@ export class GroupChanges {
     const { host, transport } = this.parts;
     const canTell = protocolHas(transport.protocolOf(asker) ?? Infinity, 'ChangeGroup.registration');
     return canTell ? registration !== null : host.isPaused(name);
+  }
+
+  private isOvertakenStart({ name, fence }: ActivationInternals, visible: Row): boolean {
+    const own = this.parts.rows.get(name);
+    return own?.status === RowStatus.starting && own.fence === fence && visible.fence > fence;
   }
 
   private isSteppingDown({ name }: ActivationInternals): boolean {

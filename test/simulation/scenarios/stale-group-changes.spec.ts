@@ -199,3 +199,29 @@ it.each([{ isReplicated: true }, { isStored: true }])(
     expect(swarm.visibleRow(host, NAME)!.groups).toEqual([]);
   },
 );
+
+it("rejects a start's pending change instead of passing it on to the successor", async () => {
+  let joined: Promise<unknown> | undefined;
+  let mayJoin = false;
+  const notebook = await startNotebook({
+    isStored: true,
+    async start(_instance, worker) {
+      if (!mayJoin || joined) return;
+      const joining = worker.join('g');
+      joined = outcomeOf(joining);
+      notebook.swarm.pause(notebook.host);
+      await joining;
+    },
+  });
+  const { swarm, host, successor, third, call, until } = notebook;
+  await swarm.advance(6_000);
+  mayJoin = true;
+  await failRepeatedly(notebook, 1);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(third.kernel.leaveGroup('g', NAME));
+  swarm.resume(host);
+  await swarm.advance(20_000);
+  expect(storedGroups(swarm)).toEqual([]);
+  expect(await joined).toBe('ERR_SWARM_NODE_UNAVAILABLE');
+  expect(await call('read')).toEqual(['first']);
+});
