@@ -27,11 +27,13 @@ const SAME_ENTRIES = { format: RowFormat.entries, replacesAll: false, written: [
 
 /** The part of an activation's persistence status that concerns its groups. */
 interface GroupStatus {
-  readonly claim: number | undefined;
+  claim: number | undefined;
   readonly state: DurableState | undefined;
   readonly savedRevision: number;
   savedGroups: readonly string[] | undefined;
   repeatsGroups?: boolean;
+  /** True if a write of only the groups may still commit. The next one then needs a new token. */
+  hasOpenWrite?: boolean;
 }
 
 /** True if a change may be acknowledged, and false if it must be retried. A row is that of a peer that has the claim. */
@@ -238,11 +240,16 @@ export class StoredGroups {
     if (!stateOf()) {
       const isSaved = await this.inTurn(name, deadline, async () => {
         if (status.savedGroups === row.groups) return true;
-        const claimed = await this.claim({ name, registration, node: this.parts.self }, status.claim!);
+        const fence = status.claim! + (status.hasOpenWrite ? 1 : 0);
+        const claimed = await this.claim({ name, registration, node: this.parts.self }, fence);
         if (!claimed.isDone || !isCurrent() || stateOf()) return false;
         const { groups } = row;
+        status.claim = fence;
         status.savedGroups = undefined;
-        if (!(await this.write(claimed, groups)) || status.state) return false;
+        status.hasOpenWrite = true;
+        const isDone = await this.write(claimed, groups);
+        status.hasOpenWrite = false;
+        if (!isDone || status.state) return false;
         status.savedGroups = groups;
         status.repeatsGroups = true;
         return true;
@@ -288,8 +295,8 @@ export class StoredGroups {
     let groups = isStored ? groupsIn(found) : changed(row.groups);
     if (isStored && !isSameList(groups, found.groups)) {
       if (holder && !holder.orphaned) return holder;
-      // The lowest possible token doesn't refuse a start whose claim is on its way.
-      const claimed = await this.claim(found, found.node === self ? found.fence : found.fence + 1);
+      // A new token refuses the writes that timed out. The lowest one doesn't refuse a start whose claim is on its way.
+      const claimed = await this.claim(found, found.fence + 1);
       if (!claimed.isDone) return false;
       groups = groupsIn(claimed.worker);
       if (!(await this.write(claimed, groups))) return false;
