@@ -3,6 +3,13 @@
 import { RedisScript } from './redis-client.js';
 import { MAX_SCANNED_ROWS, type ScanPage, type ScanRequest } from '../backend/store-backend.js';
 
+/** Defines a Lua function that identifies the server process. Its result is empty if the user may not run INFO. */
+export const SERVER_ID = `
+local function server_id()
+  local info = redis.pcall('INFO', 'server')
+  return type(info) == 'string' and string.match(info, 'run_id:(%x+)') or ''
+end`;
+
 /**
  * KEYS and ARGV[1] are as in `redis-script.ts`. The other arguments are the prefix, the type or an empty string, the limit, and a
  * `Position`. Returns the next position without its surplus, and then a name and a type for each row.
@@ -14,8 +21,8 @@ export const scanScript = new RedisScript(`
 local keyspaces = {KEYS[1], ARGV[1] ~= '' and ARGV[1] or nil}
 local prefix, wanted, limit = ARGV[2], ARGV[3], tonumber(ARGV[4])
 local keyspace, cursor = tonumber(ARGV[6]), ARGV[7]
-local info = redis.pcall('INFO', 'server')
-local server = type(info) == 'string' and string.match(info, 'run_id:(%x+)') or ''
+${SERVER_ID}
+local server = server_id()
 if server ~= ARGV[5] then keyspace, cursor = 1, '0' end
 
 local result, found = {}, 0

@@ -8,6 +8,7 @@
 // client's own. Rows never move, so a node that reads only its own keyspace still finds them. ARGV[1] is the alternate keyspace's
 // sorted set, or empty. It can't be in KEYS, where the client would prefix it.
 import { RedisScript } from './redis-client.js';
+import { SERVER_ID } from './redis-scan.js';
 import { CLAIMED_ENTRIES, DELETION_MARK_TYPE, MAX_ROW_FORMAT, RowFormat } from '../backend/store-backend.js';
 import { OUTBOX_TASK } from '../json/state-columns.js';
 
@@ -96,6 +97,16 @@ local function entry_fields(key)
   return fields
 end
 
+${SERVER_ID}
+
+-- An HSCAN cursor is valid only in the server process that issued it, so any other one starts over.
+local function entry_page(key, position, count)
+  local server, cursor = string.match(position, '^(%x*):(%d+)$')
+  local page = redis.call('HSCAN', key, server and server == server_id() and cursor or '0', 'MATCH', '#*', 'COUNT', count)
+  if page[1] ~= '0' then page[1] = server_id() .. ':' .. page[1] end
+  return page
+end
+
 local function reject(row, reason)
   return redis.error_reply('${ROW_ERROR} key "' .. row.key .. '": ' .. reason)
 end
@@ -166,7 +177,7 @@ end
 if operation == 'entries' then
   local request = requests[1]
   if not (request.is_own and request.has_revision) then return {} end
-  return redis.call('HSCAN', request.row.key, ARGV[at], 'MATCH', '#*', 'COUNT', ARGV[at + 1])
+  return entry_page(request.row.key, ARGV[at], ARGV[at + 1])
 end
 
 local is_read = operation == 'read' or operation == 'read state'
@@ -213,7 +224,7 @@ for index, request in ipairs(requests) do
       end
     end
     if request.done and request.entries == 'first' and row.format == ${RowFormat.entries} then
-      table.insert(result, redis.call('HSCAN', row.key, '0', 'MATCH', '#*', 'COUNT', ${CLAIMED_ENTRIES}))
+      table.insert(result, entry_page(row.key, '0', ${CLAIMED_ENTRIES}))
     end
     results[index] = result
   end

@@ -3,6 +3,7 @@ import { createClient, RESP_TYPES } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { redisStore } from '../../../lib/stores/redis/redis-store.js';
 import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
+import { eventually } from '../../support/eventually.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { countThroughCrashes } from './support/crashes.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
@@ -173,6 +174,35 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
       );
       await client.hset('swarm:{shop}:readable', '#7', '{ "value": [1],\n "field": "lines" }');
       expect(await entriesOf(node, 'readable')).toEqual([entryOf(7, [1])]);
+    });
+
+    it.each(['claim', 'page'])('reads them all if the server restarts after the first %s', async (first) => {
+      const node = nodeStore(redisStore(client));
+      const name = `restarted ${first}`;
+      const written = Array.from({ length: 1_000 }, (_, id) => entryOf(id));
+      await firstSave(node, name, {});
+      await node.save([entrySave(name, 2, { replacesAll: true, written })], TIMEOUT_MS);
+      const request = { name, fence: 1, node: 'a', ifRevision: 2, limit: 200 };
+      const [claimed] = await node.claim([{ ...request, withEntries: true }], TIMEOUT_MS);
+      const firstPage = claimed!.isDone ? claimed!.firstPage : undefined;
+      let page = first === 'claim' ? firstPage : await node.entries(request, TIMEOUT_MS);
+      await server.kill();
+      await server.start();
+      await eventually(() => client.ping());
+      const pages = [page!];
+      while (page!.cursor !== undefined) {
+        page = await node.entries({ ...request, cursor: page!.cursor }, TIMEOUT_MS);
+        pages.push(page!);
+      }
+      expect(new Set(pages.flatMap(({ entries }) => entries.map(({ id }) => id))).size).toBe(1_000);
+    });
+
+    it('reads them all even if the user may not run INFO', async () => {
+      const node = nodeStore(redisStore(await restrictedClient('no-run-id', '~*', '+@all', '-info')));
+      const written = Array.from({ length: 1_000 }, (_, id) => entryOf(id));
+      await firstSave(node, 'unidentified', {});
+      await node.save([entrySave('unidentified', 2, { replacesAll: true, written })], TIMEOUT_MS);
+      expect(await entriesOf(node, 'unidentified', 100)).toEqual(written);
     });
 
     it.each(['hkeys', 'hscan'])(
