@@ -120,7 +120,9 @@ export class RemainingWorkers {
     // A worker that is still starting hasn't changed its stored state.
     const { begin, fields = [] } = host.definition(type) ?? {};
     if (isStored(type) && fields.length > 0) return 'safe';
-    return begin || fields.length > 0 || host.remindersOf(name).length > 0 ? 'lost' : 'safe';
+    // A singleton's hook hands over no data.
+    const hasData = begin !== undefined && !isHiddenType(type);
+    return hasData || fields.length > 0 || host.remindersOf(name).length > 0 ? 'lost' : 'safe';
   }
 
   private async saveOne({ name, type, isRunning }: Row, deadline: number): Promise<void> {

@@ -159,3 +159,14 @@ it("doesn't run a singleton on a node where it's disabled", async () => {
   expect(calls).toEqual([]);
   expect(await job.swarm.settle(node!.client.list())).toMatchObject([{ node: undefined, running: false }]);
 });
+
+it('reports no lost state when the last node stops its singleton', async () => {
+  const { job, calls } = feed();
+  await job.form(1);
+  await job.until(() => calls.length === 1);
+  const { logger } = job.swarm.nodes[0]!;
+  await job.stop(job.nodes[0]!);
+  expect(logger.lines.filter((line) => line.includes('Drained'))).toEqual([
+    expect.stringMatching(/1 stopped here$/),
+  ]);
+});
