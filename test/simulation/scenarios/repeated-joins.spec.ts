@@ -71,3 +71,27 @@ it('keeps a worker in the group that its start leaves and joins again during a m
   await swarm.advance(5_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['a']);
 });
+
+it('moves a worker whose read-only handlers keep repeating a join on a slow store', async () => {
+  const { swarm, host, send } = await startNotebook({
+    isStored: true,
+    start: (_instance, worker) => worker.join('a'),
+    handler: (pattern) => ({
+      accepts: 'message',
+      isReadOnly: pattern === 'read-only',
+      invoke: (_instance, _data, { worker }) => worker.join('a').then(() => 'done'),
+    }),
+  });
+  await swarm.advance(10_000);
+  swarm.database.delayMs = () => 30;
+  const replies: Array<Promise<unknown>> = [];
+  let stopped: Promise<unknown> | undefined;
+  while (host.alive && replies.length < 100) {
+    replies.push(send('read-only'));
+    await swarm.advance(20);
+    if (replies.length === 10) stopped = swarm.stop(host);
+  }
+  expect(host.alive).toBe(false);
+  expect(await stopped).toMatchObject({ moved: 1, left: [] });
+  expect(await swarm.settle(Promise.all(replies))).toEqual(replies.map(() => 'done'));
+});

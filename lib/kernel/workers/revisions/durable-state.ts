@@ -463,7 +463,9 @@ export class DurableState {
 
   /** Makes all later messages wait for a claim check, or for the save of a later revision. */
   requireCheck(): void {
-    if (this.checks !== 'closed') this.enqueue({ revision: this.revision, messages: [], needsCheck: true });
+    if (this.checks === 'closed') return;
+    // The batch is empty, so only the messages behind it may delay a move.
+    this.enqueue({ revision: this.revision, messages: [], needsCheck: true, isRead: true });
   }
 
   /** Starts a claim check if messages are waiting, and no pending save will release them. */
