@@ -1,5 +1,5 @@
 // A write of a stored worker's groups times out, and reaches the database after a later change.
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { DEFAULT_SUPERVISION } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import {
   backendOf,
@@ -72,6 +72,39 @@ it("keeps a starting worker's later change, and lets that start save", async () 
   expect(await notebook.call('add', 'second')).toEqual(['first', 'second']);
   expect(rows.get(NAME)!.fence).toBe(fence);
 });
+
+it.each(['before', 'after'])(
+  "keeps a start's claim if its new token arrives %s the next save",
+  async (when) => {
+    let started: Promise<void> | undefined;
+    let finishStart!: () => void;
+    const notebook = await startNotebook({ ...OPTIONS, start: () => started });
+    const { swarm, host, third, call, until } = notebook;
+    const { rows } = partsOf(host);
+    started = new Promise((resolve) => (finishStart = resolve));
+    await failRepeatedly(notebook, 1);
+    await swarm.advance(200);
+    const { fence } = rows.get(NAME)!;
+    const backend = backendOf(host);
+    const claim = backend.claim.bind(backend);
+    const save = vi.spyOn(backend, 'save').mockRejectedValueOnce(new Error('the connection was reset'));
+    const joined = third.kernel.joinGroup('first', NAME);
+    await until(() => save.mock.calls.length > 0);
+    let release: (() => void) | undefined;
+    backend.claim = (...request) => {
+      if (release || request[1][0]!.name !== NAME) return claim(...request);
+      return new Promise<void>((resolve) => (release = resolve)).then(() => claim(...request));
+    };
+    await until(() => release !== undefined);
+    finishStart();
+    if (when === 'before') release!();
+    await swarm.settle(joined);
+    release!();
+    await swarm.advance(50);
+    expect(await call('add', 'second')).toEqual(['first', 'second']);
+    expect([rows.get(NAME)!.fence, storedGroups(swarm)]).toEqual([fence, ['first']]);
+  },
+);
 
 it('keeps a change that was made while the save was queued', async () => {
   const { swarm, host } = await startNotebook(OPTIONS);
