@@ -268,7 +268,7 @@ export class Unregistrar {
       return false;
     assertType(asleep, type);
     if (this.sparesSuccessor(asleep, maxFence)) return false;
-    this.assertQuorum(asleep);
+    if (!this.awaitsOnlyVacantSeats(asleep.type)) this.assertQuorum(asleep);
     this.assertNotStandingBy(asleep);
     if (!isForced && this.hasRelays(asleep)) {
       await this.wake(name).catch((error: unknown) => {
@@ -501,6 +501,12 @@ export class Unregistrar {
     const { placements } = this.parts;
     if (placements.isBelowQuorum(type) && placements.isProvided(type))
       throw noOwnerError(placements, name, type);
+  }
+
+  /** True if new nodes are waiting for a seat, and every missing host has shut down gracefully, so none can be running a worker. */
+  private awaitsOnlyVacantSeats(type: string): boolean {
+    const { placements, membership } = this.parts;
+    return placements.awaitedSeat(type) === 'left' && !membership.fencing.isAnyUnreachable(type);
   }
 
   /** Throws if a quorum that this node can't reach may have registered the name, and no store would show that. */

@@ -1,7 +1,7 @@
 // A side without a quorum can reach the store, but has no registry row for a worker that was asleep when the partition began.
 import { expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/index.js';
-import { NAME, outcomeOf, startNotebook } from '../harness/notebook.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 it.each(['asleep', 'running'])("doesn't let a minority delete a stored worker that's %s", async (status) => {
   const { swarm, host, successor, third, call } = await startNotebook({
@@ -18,4 +18,19 @@ it.each(['asleep', 'running'])("doesn't let a minority delete a stored worker th
   swarm.network.heal();
   await swarm.advance(25_000);
   expect(await swarm.settle(third.kernel.unregister(NAME))).toBe(true);
+});
+
+it('deletes a sleeping worker while new nodes wait for the seats of nodes that have left', async () => {
+  const { swarm, host, successor, third } = await startNotebook({
+    strategy: staticQuorumRing({ size: 2 }),
+    isStored: true,
+    idleMs: 10_000,
+  });
+  await swarm.settle(Promise.all([swarm.boot().started, swarm.boot().started]));
+  await swarm.advance(15_000);
+  await swarm.settle(Promise.all([swarm.stop(host), swarm.stop(successor)]));
+  await swarm.advance(100);
+  expect(partsOf(third).placements.isBelowQuorum('Notebook')).toBe(true);
+  expect(await swarm.settle(outcomeOf(third.kernel.unregister(NAME)))).toBe(true);
+  expect(swarm.database.table.has(NAME)).toBe(false);
 });
