@@ -1,6 +1,13 @@
 // A stored worker's groups change beside a node of 0.6.0, which also acknowledges changes that it hasn't saved.
 import { describe, expect, it } from 'vitest';
-import { failRepeatedly, NAME, partsOf, startNotebook, storedGroups } from '../harness/notebook.js';
+import {
+  failRepeatedly,
+  NAME,
+  outcomeOf,
+  partsOf,
+  startNotebook,
+  storedGroups,
+} from '../harness/notebook.js';
 
 describe('a partitioned host whose successor runs the latest release', () => {
   /** Without a roster, both sides of the partition can claim the worker. */
@@ -80,5 +87,42 @@ it('ignores the groups of an outdated row on a node of the latest release', asyn
   await until(() => swarm.visibleRow(third, NAME)?.node === host.kernel.self.id);
   swarm.crash(host);
   await swarm.advance(30_000);
+  expect(storedGroups(swarm)).toEqual(['g']);
+});
+
+it("keeps a change that the latest release hasn't saved, if a failed move has taken the claim", async () => {
+  let nextStart: (() => Promise<void>) | undefined;
+  let failStart: ((error: Error) => void) | undefined;
+  const notebook = await startNotebook(
+    { isStored: true, start: () => nextStart?.() },
+    { isReleased: (index) => index === 0 },
+  );
+  const { swarm, host, third, until } = notebook;
+  await failRepeatedly(notebook, 1);
+  nextStart = () => new Promise((_resolve, reject) => (failStart = reject));
+  const stopped = swarm.stop(host);
+  await until(() => failStart !== undefined);
+  nextStart = undefined;
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  expect(storedGroups(swarm)).toEqual([]);
+  failStart!(new Error('it failed to start'));
+  await swarm.settle(stopped);
+  await swarm.advance(5_000);
+  expect([storedGroups(swarm), swarm.visibleRow(third, NAME)!.groups]).toEqual([['g'], ['g']]);
+});
+
+it("restarts with the store's groups right after a suspension", async () => {
+  const notebook = await startNotebook(
+    { isStored: true },
+    { canSuspend: true, isReleased: (index) => index === 1 },
+  );
+  const { swarm, host, successor, third, until } = notebook;
+  swarm.suspend(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  await swarm.advance(10_000);
+  swarm.resume(host);
+  await swarm.settle(outcomeOf(host.kernel.restart(NAME)));
+  await swarm.advance(10_000);
   expect(storedGroups(swarm)).toEqual(['g']);
 });

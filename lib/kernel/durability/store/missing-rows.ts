@@ -38,6 +38,8 @@ export class MissingRows {
   private readonly peers = new Map<NodeId, NodeInfo['store']>();
   /** Those of them that use the store with a release before protocol 10. */
   readonly earlierRelease = new Map<NodeId, true>();
+  /** True if a peer has gone down or lost its link without leaving gracefully, since the first link to an earlier release. */
+  hasLostPeer = false;
 
   constructor(private readonly parts: MissingRowsParts) {}
 
@@ -45,6 +47,10 @@ export class MissingRows {
     keepLatest(this.peers, id, store, MAX_PEERS);
     if (store && !store.resident) keepLatest(this.earlierRelease, id, true, MAX_PEERS);
     else this.earlierRelease.delete(id);
+  }
+
+  nodeLost(): void {
+    this.hasLostPeer ||= this.earlierRelease.size > 0;
   }
 
   /** Returns true if the last activation of a class with stored fields had a row in the store. */

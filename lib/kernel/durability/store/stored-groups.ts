@@ -64,7 +64,8 @@ export interface StoredGroupsParts {
   readonly host: WorkerHost;
   readonly roster: Pick<Roster, 'whenClaimable'>;
   readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt' | 'isNeeded'>;
-  readonly missingRows: Pick<MissingRows, 'earlierRelease'>;
+  readonly missingRows: Pick<MissingRows, 'earlierRelease' | 'hasLostPeer'>;
+  readonly membership: { readonly stall: { readonly count: number } };
   isResident(type: string): boolean;
   /** Called when a group member with `idleMs` is claimed or saved. */
   savesUnmarkedMember(type: string): void;
@@ -306,10 +307,14 @@ export class StoredGroups {
     return true;
   }
 
-  /** True if a row can have changes that an earlier release acknowledged without saving them. A later claim outdates the row. */
+  /**
+   * True if a row can have changes that an earlier release acknowledged without saving them. A later claim outdates the row, but
+   * only after a failure or a pause. Otherwise, that claim comes from the target of a move that didn't finish.
+   */
   private mayBeAhead(row: Row, found: StoredWorker, lastHost = ''): boolean {
-    const { earlierRelease } = this.parts.missingRows;
-    const isLatest = (this.sourceFences.get(row) ?? row.fence) >= found.fence;
+    const { earlierRelease, hasLostPeer } = this.parts.missingRows;
+    const mayBeReplaced = hasLostPeer || this.parts.membership.stall.count > 0;
+    const isLatest = !mayBeReplaced || (this.sourceFences.get(row) ?? row.fence) >= found.fence;
     return isLatest && (earlierRelease.has(lastHost) || earlierRelease.has(found.node));
   }
 
