@@ -283,8 +283,8 @@ it.each(SEEDS)(
         .index.rowsOf(name)
         .some(({ groups }) => groups.includes('solo'));
     swarm.database.delayMs = (key) => (key === paused.key ? 500 : 0);
-    // A successor yields to an activation without a claim only while the store is failing.
-    partsOf(paused).durability.storeFailureOf = () => 'the store is failing';
+    // A successor yields to an activation without a claim only during an outage, which would skip the check.
+    Object.assign(partsOf(paused).conflicts, { mayLackClaim: () => false });
     swarm.resume(paused);
     for (let ms = 0; ms < 3_000 && isListed(); ms++) await swarm.advance(1);
     expect(isListed()).toBe(false);
