@@ -59,17 +59,18 @@ describe.runIf(RUNS_ALL_COMBINATIONS)('sizes', () => {
     "writes little to PostgreSQL's log for one entry",
     async () => {
       const title = 'PostgreSQL WAL to change one entry in 1 MB';
-      let bytes: number | undefined;
+      const samples: number[] = [];
       await collectionsCase.run({
         execArgv: [],
         async measure(plans) {
           const plan = plans.find(({ rows }) => rows[0]?.title === title);
           // The first change of a page after a checkpoint logs the whole page.
           await plan?.sample();
-          if (plan) bytes = (await sampleOf(plan))[title];
+          if (plan) while (samples.length < 5) samples.push((await sampleOf(plan))[title]!);
         },
       });
-      expect(bytes).toBeLessThanOrEqual(1_000);
+      // The log is the whole server's, so a sample can include its background work, such as autovacuum.
+      expect(samples.toSorted((a, b) => a - b)[2], String(samples)).toBeLessThanOrEqual(1_000);
     },
   );
 });
