@@ -9,7 +9,8 @@ import type { Tombstones } from '../../registry/tombstones.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { DeletionMarks } from './deletion-marks.js';
 
-const MAX_PEERS = 1_024;
+/** How many current and former peers a node remembers. */
+export const MAX_PEERS = 1_024;
 
 /** The registry row of a worker's last activation. */
 export type FormerRow = RowContent & { readonly node?: NodeId; readonly orphaned?: boolean };
@@ -36,21 +37,11 @@ export function mayLackRow({ status, replicaNodes, lacksReplicas }: Partial<RowC
 export class MissingRows {
   /** How the current and former peers use the store. During a deploy, they can have another version of a class. */
   private readonly peers = new Map<NodeId, NodeInfo['store']>();
-  /** Those of them that use the store with a release before protocol 10. */
-  readonly earlierRelease = new Map<NodeId, true>();
-  /** True if a peer has gone down or lost its link without leaving gracefully, since the first link to an earlier release. */
-  hasLostPeer = false;
 
   constructor(private readonly parts: MissingRowsParts) {}
 
   nodeLinked({ id, store }: NodeInfo): void {
     keepLatest(this.peers, id, store, MAX_PEERS);
-    if (store && !store.resident) keepLatest(this.earlierRelease, id, true, MAX_PEERS);
-    else this.earlierRelease.delete(id);
-  }
-
-  nodeLost(): void {
-    this.hasLostPeer ||= this.earlierRelease.size > 0;
   }
 
   /** Returns true if the last activation of a class with stored fields had a row in the store. */

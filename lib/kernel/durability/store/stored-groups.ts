@@ -15,7 +15,8 @@ import type { Tombstones } from '../../registry/tombstones.js';
 import type { DurableState } from '../../workers/revisions/durable-state.js';
 import type { WorkerHost } from '../../workers/worker-host.js';
 import type { ClaimChecks } from './claim-checks.js';
-import type { FormerRow, MissingRows } from './missing-rows.js';
+import type { EarlierRelease } from './earlier-release.js';
+import type { FormerRow } from './missing-rows.js';
 import type { Roster } from '../roster/roster.js';
 import type { StoreConnection } from '../connection/store-connection.js';
 
@@ -64,8 +65,7 @@ export interface StoredGroupsParts {
   readonly host: WorkerHost;
   readonly roster: Pick<Roster, 'whenClaimable'>;
   readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt' | 'isNeeded'>;
-  readonly missingRows: Pick<MissingRows, 'earlierRelease' | 'hasLostPeer'>;
-  readonly membership: { readonly stall: { readonly count: number } };
+  readonly earlierRelease: EarlierRelease;
   isResident(type: string): boolean;
   /** Called when a group member with `idleMs` is claimed or saved. */
   savesUnmarkedMember(type: string): void;
@@ -74,8 +74,6 @@ export interface StoredGroupsParts {
 export class StoredGroups {
   /** The rows whose start has yet to read the store, which would overwrite a change. */
   readonly loading = new WeakSet<Row>();
-  /** The fencing token of the row that each start's groups come from, or 0. A restart changes only the row's own token. */
-  private readonly sourceFences = new WeakMap<FormerRow, number>();
   /** Each name's last write. Such writes add no revision, so the store couldn't order them. */
   private readonly writes = new Map<string, Promise<GroupOutcome>>();
 
@@ -104,18 +102,19 @@ export class StoredGroups {
       : undefined;
   }
 
-  /** Called when a start begins. `previous` can be a rival's row, with other groups. */
   startLoading(row: Row, previous: FormerRow | undefined): void {
     this.loading.add(row);
-    const isSource = previous && isSameList(previous.groups, row.groups);
-    this.sourceFences.set(row, isSource ? (this.sourceFences.get(previous) ?? previous.fence) : 0);
+    this.parts.earlierRelease.workerStarting(row, previous);
   }
 
-  /** See `mayBeAhead`. */
+  /** See `EarlierRelease.mayBeUnsaved`. */
   mayBeUnsaved(row: Row, previous: FormerRow): Promise<boolean> | boolean {
-    if (this.parts.missingRows.earlierRelease.size === 0) return false;
+    const { earlierRelease } = this.parts;
+    if (earlierRelease.nodes.size === 0) return false;
     const search = this.storeConnection.searches.add({ name: row.name });
-    return search.then((found) => found !== undefined && this.mayBeAhead(row, found, previous.node));
+    return search.then(
+      (found) => found !== undefined && earlierRelease.mayBeUnsaved(row, found, previous.node),
+    );
   }
 
   /** See `DurabilityRouter.loadsGroups`. */
@@ -134,14 +133,15 @@ export class StoredGroups {
    * @throws StoreError
    */
   async adoptIfTaken({ name, groups }: Row): Promise<boolean> {
-    const { self, rows, host, runtime } = this.parts;
+    const { self, rows, host, runtime, earlierRelease } = this.parts;
     const found = await this.storeConnection.searches.add({ name });
     const row = rows.get(name);
     if (!row || !found?.revision || found.registration !== row.registration || found.node === self)
       return true;
     const claim = this.statuses.get(name)?.claim;
     // A restart has a newer token, but hasn't read the store yet.
-    const willLoad = claim === undefined && !row.isRunningOrPrepared && !this.mayBeAhead(row, found);
+    const willLoad =
+      claim === undefined && !row.isRunningOrPrepared && !earlierRelease.mayBeUnsaved(row, found);
     if (!willLoad && found.fence <= (claim ?? row.fence)) return true;
     if (row.groups !== groups) return false;
     this.adopt(row, found.groups);
@@ -273,7 +273,7 @@ export class StoredGroups {
   /** Changes the store's groups, and then copies them to the registry. */
   private async changeUnclaimed(row: Row, request: GroupRequest): Promise<GroupOutcome> {
     const { group, joins } = request;
-    const { self, rows, index, roster, tombstones } = this.parts;
+    const { self, rows, index, roster, tombstones, earlierRelease } = this.parts;
     const { name, type, registration } = row;
     const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
     const changed = (groups: readonly string[]): readonly string[] => {
@@ -292,7 +292,7 @@ export class StoredGroups {
       found?.registration === registration && found.node !== self && found.fence > row.fence;
     if (!isStored && hasSuccessor && !holder?.isPrepared) return false;
     const groupsIn = (stored: StoredWorker) =>
-      changed(this.mayBeAhead(row, found!) ? row.groups : stored.groups);
+      changed(earlierRelease.mayBeUnsaved(row, found!) ? row.groups : stored.groups);
     let groups = isStored ? groupsIn(found) : changed(row.groups);
     if (isStored && !isSameList(groups, found.groups)) {
       if (holder && !holder.orphaned) return holder;
@@ -305,17 +305,6 @@ export class StoredGroups {
     }
     this.adopt(row, groups);
     return true;
-  }
-
-  /**
-   * True if a row can have changes that an earlier release acknowledged without saving them. A later claim outdates the row, but
-   * only after a failure or a pause. Otherwise, that claim comes from the target of a move that didn't finish.
-   */
-  private mayBeAhead(row: Row, found: StoredWorker, lastHost = ''): boolean {
-    const { earlierRelease, hasLostPeer } = this.parts.missingRows;
-    const mayBeReplaced = hasLostPeer || this.parts.membership.stall.count > 0;
-    const isLatest = !mayBeReplaced || (this.sourceFences.get(row) ?? row.fence) >= found.fence;
-    return isLatest && (earlierRelease.has(lastHost) || earlierRelease.has(found.node));
   }
 
   private isLoading(row: Row): boolean {
