@@ -115,3 +115,30 @@ it('keeps a change that was made while the save was queued', async () => {
   await swarm.advance(50);
   expect(storedGroups(swarm)).toEqual(['first', 'later']);
 });
+
+it.each([
+  ['after', false],
+  ['during', true],
+])("keeps a moving worker's change %s the write, and finishes the move", async (_, isOverlapping) => {
+  let started: Promise<void> | undefined;
+  let finishStart!: () => void;
+  const { swarm, host, successor, third, call, until } = await startNotebook({
+    ...OPTIONS,
+    start: () => started,
+  });
+  started = new Promise((resolve) => (finishStart = resolve));
+  const stopped = swarm.stop(host);
+  await until(() => partsOf(successor).rows.get(NAME) !== undefined);
+  await swarm.advance(200);
+  const release = holdNextSave(host);
+  const joined = third.kernel.joinGroup('first', NAME);
+  await (isOverlapping ? swarm.advance(50) : swarm.settle(joined));
+  await swarm.settle(Promise.all([joined, third.kernel.joinGroup('later', NAME)]));
+  release();
+  await swarm.advance(50);
+  expect(storedGroups(swarm)).toEqual(['first', 'later']);
+  finishStart();
+  expect(await swarm.settle(stopped)).toMatchObject({ moved: 1 });
+  expect(await call('add', 'second')).toEqual(['first', 'second']);
+  expect(swarm.visibleRow(third, NAME)?.groups).toEqual(['first', 'later']);
+});

@@ -26,15 +26,21 @@ type Granted = Extract<ClaimResult, { readonly isDone: true }>;
 const STOP_WAIT_MS = 1_000;
 const SAME_ENTRIES = { format: RowFormat.entries, replacesAll: false, written: [], deleted: [] };
 
+/** An activation's failed writes. They may still commit, and would undo a group change that has their token and revision. */
+export interface OpenWrites {
+  /** True if a starting worker's write of only the groups may still commit. The next one then needs a new token. */
+  hasOpenWrite?: boolean;
+  /** The revision of the last save that failed. */
+  failedRevision?: number;
+}
+
 /** The part of an activation's persistence status that concerns its groups. */
-interface GroupStatus {
+interface GroupStatus extends OpenWrites {
   claim: number | undefined;
   readonly state: DurableState | undefined;
   readonly savedRevision: number;
   savedGroups: readonly string[] | undefined;
   repeatsGroups?: boolean;
-  /** True if a write of only the groups may still commit. The next one then needs a new token. */
-  hasOpenWrite?: boolean;
 }
 
 /** True if a change may be acknowledged, and false if it must be retried. A row is that of a peer that has the claim. */
@@ -260,7 +266,8 @@ export class StoredGroups {
     const state = isCurrent() && stateOf();
     if (!state) return false;
     // A new revision would outdate the move, which would have to start over.
-    if (state.isHandedOver && state.revision > 0) return this.saveGroups(row, state);
+    if (state.isHandedOver && state.revision > (status.failedRevision ?? 0))
+      return this.saveGroups(row, state);
     state.renew();
     return new Promise((resolve) =>
       state.whenSaved(
