@@ -101,9 +101,10 @@ ${SERVER_ID}
 
 -- An HSCAN cursor is valid only in the server process that issued it, so any other one starts over.
 local function entry_page(key, position, count)
-  local server, cursor = string.match(position, '^(%x*):(%d+)$')
-  local page = redis.call('HSCAN', key, server and server == server_id() and cursor or '0', 'MATCH', '#*', 'COUNT', count)
-  if page[1] ~= '0' then page[1] = server_id() .. ':' .. page[1] end
+  local issuer, cursor = string.match(position, '^(%x*):(%d+)$')
+  local server = issuer and server_id()
+  local page = redis.call('HSCAN', key, issuer == server and cursor or '0', 'MATCH', '#*', 'COUNT', count)
+  if page[1] ~= '0' then page[1] = (server or server_id()) .. ':' .. page[1] end
   return page
 end
 

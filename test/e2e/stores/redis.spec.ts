@@ -197,6 +197,18 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
       expect(new Set(pages.flatMap(({ entries }) => entries.map(({ id }) => id))).size).toBe(1_000);
     });
 
+    it('runs INFO once for a page', async () => {
+      const node = nodeStore(redisStore(client));
+      const written = Array.from({ length: 1_000 }, (_, id) => entryOf(id));
+      await firstSave(node, 'paged', {});
+      await node.save([entrySave('paged', 2, { replacesAll: true, written })], TIMEOUT_MS);
+      const request = { name: 'paged', fence: 1, node: 'a', ifRevision: 2, limit: 200 };
+      const { cursor } = (await node.entries(request, TIMEOUT_MS))!;
+      await client.config('RESETSTAT');
+      await node.entries({ ...request, cursor }, TIMEOUT_MS);
+      expect(await client.info('commandstats')).toContain('cmdstat_info:calls=1,');
+    });
+
     it('reads them all even if the user may not run INFO', async () => {
       const node = nodeStore(redisStore(await restrictedClient('no-run-id', '~*', '+@all', '-info')));
       const written = Array.from({ length: 1_000 }, (_, id) => entryOf(id));
