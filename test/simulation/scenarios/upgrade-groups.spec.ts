@@ -1,5 +1,6 @@
 // A stored worker's groups change beside a node of 0.6.0, which also acknowledges changes that it hasn't saved.
 import { describe, expect, it } from 'vitest';
+import { rowContentOf } from '../../../lib/protocol/row-content.js';
 import {
   failRepeatedly,
   NAME,
@@ -37,6 +38,15 @@ describe('a partitioned host whose successor runs the latest release', () => {
 
   it("applies a change to the store's groups", async () => {
     const { swarm, host } = await joinOnSuccessor();
+    await swarm.settle(host.kernel.joinGroup('other', NAME));
+    expect(storedGroups(swarm)).toEqual(['g', 'other']);
+  });
+
+  it("keeps the store's groups under a newer token, as after an aborted move", async () => {
+    const { swarm, host } = await joinOnSuccessor();
+    const { rows, clock, host: workers } = partsOf(host);
+    const row = rows.get(NAME)!;
+    workers.resume(NAME, rows.replace(row, { ...rowContentOf(row), fence: clock.next() }).fence);
     await swarm.settle(host.kernel.joinGroup('other', NAME));
     expect(storedGroups(swarm)).toEqual(['g', 'other']);
   });

@@ -13,7 +13,7 @@ export class EarlierRelease {
   readonly nodes = new Map<NodeId, number>();
   /** True if a peer has gone down or lost its link without leaving gracefully, since the first link to one of `nodes`. */
   private hasLostPeer = false;
-  /** The fencing token of the row that each start's groups come from, or 0. A restart changes only the row's own token. */
+  /** The fencing token under which each row got its groups, or 0. A restart or an aborted move changes only the row's own token. */
   private readonly sourceFences = new WeakMap<FormerRow, number>();
 
   constructor(
@@ -34,6 +34,10 @@ export class EarlierRelease {
   workerStarting(row: Row, previous: FormerRow | undefined): void {
     const isSource = previous && isSameList(previous.groups, row.groups);
     this.sourceFences.set(row, isSource ? (this.sourceFences.get(previous) ?? previous.fence) : 0);
+  }
+
+  activationEnded(row: Row, claim: number): void {
+    this.sourceFences.set(row, claim);
   }
 
   /**
