@@ -68,6 +68,22 @@ it('applies a message once if its sender crashes before it records the reply', a
   expect([await creditsOf('b'), kit.instance!.outbox.size]).toEqual([[1, 0], 0]);
 });
 
+it.each([
+  ['a synchronous', () => undefined],
+  ['an asynchronous', () => Promise.resolve()],
+])("retries a message, ahead of the next, after %s handler's serialization error", async (_, finish) => {
+  const { run, advance, creditsOf, outside, reasons } = await startBank();
+  let receiver!: Account;
+  await run((b) => void (receiver = b), 'b');
+  outside.onCredit = (cents) => (cents === 1 && receiver.credits.push(Symbol() as never), finish());
+  await run((a) => a.pay('b', 1, 2));
+  await advance();
+  expect([await creditsOf('b'), await reasons()]).toEqual([[], [expect.stringContaining('serialized')]]);
+  outside.onCredit = () => undefined;
+  await advance(MINUTE);
+  expect(await creditsOf('b')).toEqual([1, 2]);
+});
+
 it('returns the messages that a handler or an operator skips', async () => {
   const { run, advance, creditsOf, outside, swarm } = await startBank();
   outside.onCredit = (cents) => cents < 3 && decline();

@@ -30,7 +30,7 @@ export class Bank {
   isClosed = false;
   payerHasInbox = false;
   onStart: (node: Node) => unknown = () => undefined;
-  onCredit: (cents: number, node: Node, ctx: SwarmContext) => unknown = () => undefined;
+  onCredit: (cents: number, node: Node, ctx: SwarmContext, credits: unknown[]) => unknown = () => undefined;
   onWrite: (name: string, node: Node) => unknown = () => undefined;
 
   constructor(hasStore: boolean, options: SwarmModuleOptions) {
@@ -110,7 +110,7 @@ function accountOf(bank: Bank, node: Node, type: 'Account' | 'Payer'): Type {
     @MessagePattern('credit')
     credit(@Payload() cents: number, @Ctx() ctx: SwarmContext): unknown {
       this.credits.push(cents);
-      return bank.onCredit(cents, node, ctx);
+      return bank.onCredit(cents, node, ctx, this.credits);
     }
 
     /** Passes a text along a route, whose last account is credited with its length. */

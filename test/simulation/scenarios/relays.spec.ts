@@ -90,6 +90,20 @@ describe('an outbox', () => {
     ),
   );
 
+  it("doesn't confirm the repeat of a message that a serialization error rolls back", () =>
+    withBank(
+      async (bank, world) => {
+        let attempts = 0;
+        // The first attempt times out, so its repeat waits right behind it.
+        bank.onCredit = (_, node, __, credits) =>
+          ++attempts === 1 && node.sleep(3_000).then(() => credits.push(Symbol()));
+        await bank.call('a', 'pay', ['b', [1]]);
+        await world.sleep(20_000);
+        expect(await bank.call('b', 'read')).toEqual([[1], 0]);
+      },
+      { options: { callTimeoutMs: 2_000 } },
+    ));
+
   it('lets a receiver unregister all of its senders', () =>
     withBank(async (bank, world) => {
       const players = ['ada', 'bob'];

@@ -66,8 +66,9 @@ export class Inbox {
     // This attempt may have been on its way for as long as its timeout.
     const isSuspect = this.parts.state.now() - this.startedAt <= (delivery.doubtMs ?? -Infinity) + timeoutMs;
     const reply = result ?? (isSuspect && takeCrashes(this.parts, message.deliveryId));
-    // Like any reply, this one waits until the mark is saved.
-    if (reply) return run({ accepts: 'message', invoke: () => reply }, message);
+    // Like any reply, this one waits until the mark is saved. It checks the marks again, as `apply` does.
+    const invoke = () => (this.resultWithoutHandler(delivery) === result ? reply : 'early');
+    if (reply) return run({ accepts: 'message', invoke }, message);
     if (isSuspect && mustWait(this.parts, message.deliveryId)) {
       if (this.marks.keepWaiting(delivery)) this.parts.owner.fields!.saveSoon();
       // After this error, the sender keeps its doubt, and retries without an alarm.
@@ -160,7 +161,9 @@ export class Inbox {
   }
 
   private apply(delivery: Delivery, handler: HandlerEntry, context: MessageContext): unknown {
-    const { instance } = this.parts;
+    const { instance, fields } = this.parts;
+    // This handler's start has rolled back the latest marks if their changes couldn't be serialized.
+    if (fields[HORIZON] === undefined || this.resultWithoutHandler(delivery)) return 'early';
     if (this.marks.isWithdrawn(delivery))
       throw new Error("it was skipped, but the sender didn't save that; skip it again");
     this.assertRemembered(delivery);
