@@ -52,7 +52,8 @@ describe('a worker without a row that sets its first reminder as it arrives', ()
     );
     const { swarm, host, successor, row } = notebook;
     expect(row()).toBeUndefined();
-    if (isDeleted) vi.spyOn(partsOf(successor).missingRows!, 'isDeleted').mockResolvedValue(true);
+    if (isDeleted)
+      vi.spyOn(partsOf(successor).storeSaver!['parts'].missingRows, 'isDeleted').mockResolvedValue(true);
     await swarm.settle(swarm.stop(host));
     await swarm.advance(1_000);
     return notebook;

@@ -1,21 +1,15 @@
 // Decides what it means that an existing registration has no row in the store (guarantee P15). Either the worker was
 // unregistered, or the database has lost the row, or there never was one. A row is inserted only in the last two cases.
 // Otherwise, deleted data would return, and the registration's tombstone would later erase acknowledged changes.
-import { keepLatest } from '../../../common/collections/keep-latest.js';
-import type { NodeId, NodeInfo } from '../../../protocol/node-info.js';
 import type { RowContent } from '../../../protocol/row-content.js';
 import { type Row, RowStatus } from '../../registry/row.js';
 import type { Tombstones } from '../../registry/tombstones.js';
 import type { ClaimChecks } from './claim-checks.js';
 import type { DeletionMarks } from './deletion-marks.js';
-
-/** How many current and former peers a node remembers. */
-export const MAX_PEERS = 1_024;
-
-/** The registry row of a worker's last activation. */
-export type FormerRow = RowContent & { readonly node?: NodeId; readonly orphaned?: boolean };
+import type { FormerRow, PeerHistory } from './peer-history.js';
 
 export interface MissingRowsParts {
+  readonly peerHistory: Pick<PeerHistory, 'stores'>;
   readonly tombstones: Pick<Tombstones, 'has'>;
   readonly deletionMarks: Pick<DeletionMarks, 'find'>;
   readonly claimChecks: Pick<ClaimChecks, 'isLinearizable' | 'isNeeded'>;
@@ -35,14 +29,7 @@ export function mayLackRow({ status, replicaNodes, lacksReplicas }: Partial<RowC
 }
 
 export class MissingRows {
-  /** How the current and former peers use the store. During a deploy, they can have another version of a class. */
-  private readonly peers = new Map<NodeId, NodeInfo['store']>();
-
   constructor(private readonly parts: MissingRowsParts) {}
-
-  nodeLinked({ id, store }: NodeInfo): void {
-    keepLatest(this.peers, id, store, MAX_PEERS);
-  }
 
   /** Returns true if the last activation of a class with stored fields had a row in the store. */
   hadRow(row: FormerRow): boolean {
@@ -50,8 +37,9 @@ export class MissingRows {
     if (mayLackRow(row) || row.lacksReplicas) return false;
     // A running worker that moves here without a state has none.
     if (status === RowStatus.running && !orphaned) return false;
-    if (node === undefined || !this.peers.has(node)) return true;
-    const store = this.peers.get(node);
+    const { stores } = this.parts.peerHistory;
+    if (node === undefined || !stores.has(node)) return true;
+    const store = stores.get(node);
     return store?.types.includes(type) === true && !store.fieldless?.includes(type);
   }
 

@@ -1,5 +1,5 @@
 // The kinds of start, and how they differ.
-import type { FormerRow } from './missing-rows.js';
+import type { FormerRow } from './peer-history.js';
 import type { Claimed } from './stored-names.js';
 
 /**

@@ -15,8 +15,7 @@ import type { Tombstones } from '../../registry/tombstones.js';
 import type { DurableState } from '../../workers/revisions/durable-state.js';
 import type { WorkerHost } from '../../workers/worker-host.js';
 import type { ClaimChecks } from './claim-checks.js';
-import type { EarlierRelease } from './earlier-release.js';
-import type { FormerRow } from './missing-rows.js';
+import type { FormerRow, PeerHistory } from './peer-history.js';
 import type { Roster } from '../roster/roster.js';
 import type { StoreConnection } from '../connection/store-connection.js';
 
@@ -71,7 +70,7 @@ export interface StoredGroupsParts {
   readonly host: WorkerHost;
   readonly roster: Pick<Roster, 'whenClaimable'>;
   readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt' | 'isNeeded'>;
-  readonly earlierRelease: EarlierRelease;
+  readonly peerHistory: PeerHistory;
   isResident(type: string): boolean;
   /** Called when a group member with `idleMs` is claimed or saved. */
   savesUnmarkedMember(type: string): void;
@@ -110,17 +109,15 @@ export class StoredGroups {
 
   startLoading(row: Row, previous: FormerRow | undefined): void {
     this.loading.add(row);
-    this.parts.earlierRelease.workerStarting(row, previous);
+    this.parts.peerHistory.workerStarting(row, previous);
   }
 
-  /** See `EarlierRelease.mayBeUnsaved`. */
+  /** See `PeerHistory.mayBeUnsaved`. */
   mayBeUnsaved(row: Row, previous: FormerRow): Promise<boolean> | boolean {
-    const { earlierRelease } = this.parts;
-    if (earlierRelease.nodes.size === 0) return false;
+    const { peerHistory } = this.parts;
+    if (peerHistory.earlierRelease.size === 0) return false;
     const search = this.storeConnection.searches.add({ name: row.name });
-    return search.then(
-      (found) => found !== undefined && earlierRelease.mayBeUnsaved(row, found, previous.node),
-    );
+    return search.then((found) => found !== undefined && peerHistory.mayBeUnsaved(row, found, previous.node));
   }
 
   /** See `DurabilityRouter.loadsGroups`. */
@@ -139,15 +136,14 @@ export class StoredGroups {
    * @throws StoreError
    */
   async adoptIfTaken({ name, groups }: Row): Promise<boolean> {
-    const { self, rows, host, runtime, earlierRelease } = this.parts;
+    const { self, rows, host, runtime, peerHistory } = this.parts;
     const found = await this.storeConnection.searches.add({ name });
     const row = rows.get(name);
     if (!row || !found?.revision || found.registration !== row.registration || found.node === self)
       return true;
     const claim = this.statuses.get(name)?.claim;
     // A restart has a newer token, but hasn't read the store yet.
-    const willLoad =
-      claim === undefined && !row.isRunningOrPrepared && !earlierRelease.mayBeUnsaved(row, found);
+    const willLoad = claim === undefined && !row.isRunningOrPrepared && !peerHistory.mayBeUnsaved(row, found);
     if (!willLoad && found.fence <= (claim ?? row.fence)) return true;
     if (row.groups !== groups) return false;
     this.adopt(row, found.groups);
@@ -280,7 +276,7 @@ export class StoredGroups {
   /** Changes the store's groups, and then copies them to the registry. */
   private async changeUnclaimed(row: Row, request: GroupRequest): Promise<GroupOutcome> {
     const { group, joins } = request;
-    const { self, rows, index, roster, tombstones, earlierRelease } = this.parts;
+    const { self, rows, index, roster, tombstones, peerHistory } = this.parts;
     const { name, type, registration } = row;
     const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
     const changed = (groups: readonly string[]): readonly string[] => {
@@ -299,7 +295,7 @@ export class StoredGroups {
       found?.registration === registration && found.node !== self && found.fence > row.fence;
     if (!isStored && hasSuccessor && !holder?.isPrepared) return false;
     const groupsIn = (stored: StoredWorker) =>
-      changed(earlierRelease.mayBeUnsaved(row, found!) ? row.groups : stored.groups);
+      changed(peerHistory.mayBeUnsaved(row, found!) ? row.groups : stored.groups);
     let groups = isStored ? groupsIn(found) : changed(row.groups);
     if (isStored && !isSameList(groups, found.groups)) {
       if (holder && !holder.orphaned) return holder;
