@@ -7,7 +7,7 @@ import { isThenable } from '../../common/runtime/thenables.js';
 import type { HandlerEntry } from './api/worker-definition.interface.js';
 import { CallScope } from './handlers/call-scope.js';
 import { MessageContext } from './handlers/message-context.js';
-import { rollbackDependencyError } from './handlers/rollback-dependency.js';
+import { lostChangesError, rollbackDependencyError } from './handlers/rollback-dependency.js';
 import type { Body, Message, RunHandler } from './mailbox/message.js';
 import { END_OF_ITEMS } from './readers/outgoing-stream.js';
 import { attemptRefusal } from './deduplication/attempt-refusal.js';
@@ -83,6 +83,7 @@ function runHandler(
     invoke = activation.fields?.handlerStarts(message, handler, scope) ?? invoke;
     activation.enterHandler();
   }
+  const rollbacks = activation.fields?.rollbacks;
   let result: unknown;
   try {
     // One of the captures above has failed, and this handler's changes could go to the objects that it has discarded.
@@ -95,8 +96,10 @@ function runHandler(
       if (wasSynchronous !== false) isSynchronous.set(message.pattern, false);
       return Promise.resolve(result).then(
         (value) => {
-          const failure =
-            activation.fields?.awaitsRestart && context.failure(rollbackDependencyError(activation));
+          const { fields } = activation;
+          let failure: SwarmError | undefined;
+          if (fields?.awaitsRestart) failure = context.failure(rollbackDependencyError(activation));
+          else if (fields?.rollbacks !== rollbacks) failure = context.failure(lostChangesError(activation));
           return endHandler(activation, message, scope, context, now, failure, value);
         },
         (error: unknown) =>

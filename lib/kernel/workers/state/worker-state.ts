@@ -75,6 +75,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   /** Stops the worker as failed. Set while a `fail()` from a reminder's handler or a task waits for a save. */
   private failWorker: (() => void) | undefined;
   declare awaitsRestart: true | undefined;
+  declare rollbacks: number | undefined;
 
   /**
    * Restores an earlier activation's state, if any, into a new instance.
@@ -243,6 +244,8 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   }
 
   restoreFields(bytes: Uint8Array): void {
+    // If the only running handler's `save()` has failed, that handler gets the error.
+    if (this.owner.concurrency > 1 || !this.isInHandler) this.rollbacks = (this.rollbacks ?? 0) + 1;
     const revision = this.serializer.decode(bytes);
     for (const part of REVERSED_PARTS) part.rollBack(this, revision);
     if (this.outsideReminders)

@@ -15,6 +15,7 @@ const ABORT_MS = 5_200;
 let account: DurableAccount;
 const instance = () => account.host.instanceOf('lamp') as Account;
 const warnings = () => account.logger.lines.filter((line) => line.includes('WARN'));
+const spoil = (own: Account) => void (own.notes = () => undefined);
 
 describe('the rollback of a reminder', () => {
   /** Starts a reminder that fails after 100 ms, and returns in the middle of it. */
@@ -221,4 +222,34 @@ it("keeps a handler whose rollback has failed out of an earlier handler's revisi
     [{ checking: 99 }],
     { error: 'ERR_SWARM_NODE_UNAVAILABLE' },
   ]);
+});
+
+function saveSpoiled(): Promise<unknown> {
+  spoil(instance());
+  return Promise.allSettled([account.context().save()]);
+}
+
+describe.each([
+  ["another handler's", 2, () => account.send('spoil')],
+  ["a timer's", 1, saveSpoiled],
+])('%s serialization error', (_, concurrency, interfere) => {
+  async function interrupt<T>(start: () => T): Promise<T> {
+    const pay = (own: Account) => ((own.checking -= 10), account.wait(100));
+    account = await durableAccount({ pay, spoil }, { concurrency });
+    const started = start();
+    await account.advance(50);
+    void interfere();
+    await account.advance(5_000);
+    return started;
+  }
+
+  it('fails a running call whose changes it undoes', async () => {
+    const call = await interrupt(() => account.send('pay'));
+    expect([call, instance().checking]).toEqual([{ error: 'ERR_SWARM_REMOTE' }, 100]);
+  });
+
+  it('retries a running reminder whose changes it undoes', async () => {
+    await interrupt(() => account.context().remind('pay', { inMs: 10 }));
+    expect([account.saved().checking, account.context().reminders()]).toEqual([90, []]);
+  });
 });
