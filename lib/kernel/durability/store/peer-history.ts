@@ -14,7 +14,7 @@ const MAX_PEERS = 1_024;
 export type FormerRow = RowContent & { readonly node?: NodeId; readonly orphaned?: boolean };
 
 export class PeerHistory {
-  /** During a deploy, a peer can have another version of a class. */
+  /** Each peer's stored classes. During a deploy, a peer can have another version of a class. */
   readonly stores = new Map<NodeId, NodeInfo['store']>();
   /** The peers that use the store with a release before protocol 10, each with the clock stamp of its latest link. */
   readonly earlierRelease = new Map<NodeId, number>();

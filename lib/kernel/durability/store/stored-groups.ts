@@ -261,7 +261,7 @@ export class StoredGroups {
     }
     const state = isCurrent() && stateOf();
     if (!state) return false;
-    // A new revision would outdate the move, which would have to start over.
+    // A new revision would make the move start over. It's needed only to refuse a failed save that may still commit.
     if (state.isHandedOver && state.revision > (status.failedRevision ?? 0))
       return this.saveGroups(row, state);
     state.renew();

@@ -69,7 +69,7 @@ export abstract class WorkerContext<W = unknown> {
    *
    * The handler runs at least once. If it throws, it's retried with exponential backoff, from one second up
    * to five minutes. With `concurrency: 1`, a failed attempt's state changes, reminders, and unsent casts are
-   * rolled back, unless anything has called `save()` in the meantime.
+   * rolled back, except for those that a `save()` has already saved, even from a timer.
    *
    * @example
    * ```ts
