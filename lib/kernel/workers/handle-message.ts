@@ -7,7 +7,7 @@ import { isThenable } from '../../common/runtime/thenables.js';
 import type { HandlerEntry } from './api/worker-definition.interface.js';
 import { CallScope } from './handlers/call-scope.js';
 import { MessageContext } from './handlers/message-context.js';
-import { lostChangesError, rollbackDependencyError } from './handlers/rollback-dependency.js';
+import { lostChangesError } from './handlers/lost-changes.js';
 import type { Body, Message, RunHandler } from './mailbox/message.js';
 import { END_OF_ITEMS } from './readers/outgoing-stream.js';
 import { attemptRefusal } from './deduplication/attempt-refusal.js';
@@ -83,7 +83,7 @@ function runHandler(
     invoke = activation.fields?.handlerStarts(message, handler, scope) ?? invoke;
     activation.enterHandler();
   }
-  const rollbacks = activation.fields?.rollbacks;
+  if (activation.fields?.rollbacks) scope.rollbacks = activation.fields.rollbacks;
   let result: unknown;
   try {
     // One of the captures above has failed, and this handler's changes could go to the objects that it has discarded.
@@ -96,11 +96,8 @@ function runHandler(
       if (wasSynchronous !== false) isSynchronous.set(message.pattern, false);
       return Promise.resolve(result).then(
         (value) => {
-          const { fields } = activation;
-          let failure: SwarmError | undefined;
-          if (fields?.awaitsRestart) failure = context.failure(rollbackDependencyError(activation));
-          else if (fields?.rollbacks !== rollbacks) failure = context.failure(lostChangesError(activation));
-          return endHandler(activation, message, scope, context, now, failure, value);
+          const lost = lostChangesError(activation, scope);
+          return endHandler(activation, message, scope, context, now, lost && context.failure(lost), value);
         },
         (error: unknown) =>
           endHandler(activation, message, scope, context, now, context.failure(error), undefined),

@@ -71,6 +71,8 @@ export class CallScope {
   declare suspectId: string | undefined;
   /** Set once the method's changes have been undone. */
   declare rollback: Rollback | undefined;
+  /** How many of its worker's rollbacks the method needn't fail for: those before its start, and those of its own `save()`. */
+  declare rollbacks: number | undefined;
 
   constructor(
     private readonly callers: readonly string[],

@@ -37,6 +37,8 @@ export interface OwningActivation extends ActingWorker, ActivationStatus, GateWa
           | undefined;
         readonly relays: { holds(message: Message): boolean } | undefined;
         readonly collections: { excessAfter(bytes: number): number } | undefined;
+        readonly awaitsRestart: true | undefined;
+        readonly rollbacks: number | undefined;
         encodeFields(): StateBytes;
         isSerializable(): boolean;
         assertRoom(bytes: number): void;

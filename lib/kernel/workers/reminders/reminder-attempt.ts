@@ -9,7 +9,7 @@ import type { Snapshot } from '../fields/field-serializer.js';
 import { handlerFailure } from '../handlers/handler-failure.js';
 import { isThenable } from '../../../common/runtime/thenables.js';
 import { MessageContext } from '../handlers/message-context.js';
-import { lostChangesError, rollbackDependencyError } from '../handlers/rollback-dependency.js';
+import { lostChangesError } from '../handlers/lost-changes.js';
 import { nextOccurrence } from './reminder-time.js';
 import type { Effect } from '../leases/stale-activation.js';
 import type { WorkerContext } from '../api/worker-context.js';
@@ -99,12 +99,12 @@ export class ReminderAttempt implements ActingWorker {
     const { definition, parts } = owner.hosted;
     const scope = new CallScope([], this);
     if (definition.concurrency === 1) state.openCheckpoint(scope, this.snapshot());
-    const { rollbacks } = state;
+    scope.rollbacks = owner.fields?.rollbacks;
     let next: SavedReminder | undefined;
     try {
       await this.invoke(scope, now);
-      if (state.awaitsRestart) throw rollbackDependencyError(owner);
-      if (state.rollbacks !== rollbacks) throw lostChangesError(owner);
+      const lost = lostChangesError(owner, scope);
+      if (lost) throw lost;
       // Serialize now, so that an unserializable value fails only this reminder, not the others in the same
       // `ReminderTurn`.
       if (state.durable && state.checkpoint?.fields !== undefined) state.serializer.snapshot();

@@ -75,6 +75,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   /** Stops the worker as failed. Set while a `fail()` from a reminder's handler or a task waits for a save. */
   private failWorker: (() => void) | undefined;
   declare awaitsRestart: true | undefined;
+  /** Counts the rollbacks to the latest revision. See `lostChangesError`. */
   declare rollbacks: number | undefined;
 
   /**
@@ -244,8 +245,7 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
   }
 
   restoreFields(bytes: Uint8Array): void {
-    // If the only running handler's `save()` has failed, that handler gets the error.
-    if (this.owner.concurrency > 1 || !this.isInHandler) this.rollbacks = (this.rollbacks ?? 0) + 1;
+    this.rollbacks = (this.rollbacks ?? 0) + 1;
     const revision = this.serializer.decode(bytes);
     for (const part of REVERSED_PARTS) part.rollBack(this, revision);
     if (this.outsideReminders)
@@ -486,7 +486,12 @@ export class WorkerState implements DurableStateOwner, RevertibleState, StateHol
       const reminderId = this.ownReminders?.suspectIdOf(ReminderAttempt.current(owner)?.reminder);
       const scope = scopeStorage.getStore();
       const soleAuthor = soleAuthorOf(owner, reminderId ?? (scope?.isRunning ? scope.suspectId : undefined));
-      durable.capture(true);
+      try {
+        durable.capture(true);
+      } catch (error) {
+        if (scope?.actor.context === owner.context) scope.rollbacks = (scope.rollbacks ?? 0) + 1;
+        throw error;
+      }
       if (soleAuthor) durable.blockUntilSaved(owner, soleAuthor);
       this.setCheckpoint();
     }

@@ -253,3 +253,36 @@ describe.each([
     expect([account.saved().checking, account.context().reminders()]).toEqual([90, []]);
   });
 });
+
+describe.each([1, 2])(
+  'a handler that catches the error of its own save(), with concurrency %i',
+  (concurrency) => {
+    async function recover(own: Account): Promise<string> {
+      await account.wait(100);
+      await saveSpoiled();
+      own.checking -= 1;
+      return 'recovered';
+    }
+
+    it('succeeds', async () => {
+      account = await durableAccount({ recover }, { concurrency });
+      const calls = [account.send('recover')];
+      await account.advance(1_000);
+      calls.push(account.send('recover'));
+      await account.advance(1_000);
+      expect([calls, account.saved().checking]).toEqual([
+        [{ value: 'recovered' }, { value: 'recovered' }],
+        98,
+      ]);
+    });
+
+    it('fails if an earlier rollback has undone its changes', async () => {
+      account = await durableAccount({ recover }, { concurrency });
+      const call = account.send('recover');
+      await account.advance(50);
+      void saveSpoiled();
+      await account.advance(1_000);
+      expect(call).toEqual({ error: 'ERR_SWARM_REMOTE' });
+    });
+  },
+);
