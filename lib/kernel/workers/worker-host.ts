@@ -1,4 +1,4 @@
-import { ClockBounds, type ClockDoubt } from '../../common/runtime/clock-bounds.js';
+import { ClockBounds, type ClockDoubt, type TimeBounds } from '../../common/runtime/clock-bounds.js';
 import type { StateBytes } from '../../common/payload/state-bytes.js';
 import { UnknownWorkerTypeError, WorkerNotFoundError, WorkerStartError } from '../../common/errors/index.js';
 import { inspectableError } from '../../common/errors/thrown.js';
@@ -178,6 +178,10 @@ export class WorkerHost {
   observeClock(doubt: ClockDoubt | undefined): void {
     if (doubt) this.shared?.clockBounds.doubt(doubt);
     this.shared?.clockBounds.read();
+  }
+
+  timeBounds(): TimeBounds {
+    return this.shared!.clockBounds.read();
   }
 
   /** Returns a type's definition, even if this node lacks the labels to host it. */

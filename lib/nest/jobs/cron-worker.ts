@@ -79,7 +79,7 @@ export class CronWorker {
 
   start(context: WorkerContext): void {
     this.context = context;
-    if (this.decided === 0) this.decided = this.waker.decided ?? this.node.wallClock();
+    if (this.decided === 0) this.decided = this.waker.decided ?? this.node.timeBounds().confirmed;
   }
 
   /**
@@ -88,7 +88,7 @@ export class CronWorker {
    */
   async whenDecided(): Promise<number> {
     await this.claim;
-    const now = this.node.wallClock();
+    const now = this.node.timeBounds().earliest;
     const next = this.job.schedule.after(this.decided) ?? Infinity;
     return next > now ? Math.max(this.decided, now) : this.decided;
   }
@@ -110,7 +110,7 @@ export class CronWorker {
     const scheduled = this.startDueRun();
     if (node.isRunning(job.type) || this.again !== undefined)
       return { outcome: Promise.resolve('running'), running: scheduled };
-    const running = this.run(Math.floor(node.wallClock()), this.decided);
+    const running = this.run(Math.floor(node.timeBounds().earliest), this.decided);
     return { outcome: this.claim!.then((isClaimed) => (isClaimed ? 'started' : 'unavailable')), running };
   }
 
