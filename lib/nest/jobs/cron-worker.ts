@@ -49,6 +49,8 @@ interface CurrentRun {
   record: CronRun;
   /** The monotonic time when the run's record was saved. Until then, the run can be withdrawn, and skips no due times. */
   startedAt?: number;
+  /** Undoes the run's changes, so that it doesn't start. Unset once the run has started or been withdrawn. */
+  withdraw?: (() => void) | undefined;
 }
 
 export class CronWorker {
@@ -120,14 +122,19 @@ export class CronWorker {
   learn(finished: CronRun): void {
     const latest = this.runs.at(-1);
     this.runs = withRun(this.runs, finished);
-    if (latest && isSameRun(latest, finished)) this.again = undefined;
+    if (latest && isSameRun(latest, finished) && this.again === finished.due) this.again = undefined;
   }
 
   /**
-   * Merges in the state from the other side of a network partition, so that runs started there aren't
-   * repeated here.
+   * Merges in the state from the other side of a partition or a pause, so that runs started there aren't
+   * repeated here, unless they need another attempt.
    */
-  merge({ decided, runs }: Pick<CronWorker, 'decided' | 'runs'>): void {
+  merge({ decided, runs, again }: Pick<CronWorker, 'decided' | 'runs' | 'again'>): void {
+    this.current?.withdraw?.();
+    // The conflict aborts the other side's run.
+    const open = runs.find(({ tookMs, abortedBy }) => tookMs === null && abortedBy !== 'timeout');
+    const interrupted = again ?? open?.due;
+    if (this.job.rerun && !this.runs.some(({ due }) => due === interrupted)) this.again ??= interrupted;
     this.decided = Math.max(this.decided, decided);
     this.runs = mergedRuns(this.runs, runs);
   }
@@ -187,6 +194,11 @@ export class CronWorker {
     const crashes = crashesOf(runs, due);
     const record = { due, startedAt: node.wallClock(), node: context.node, tookMs: null };
     const current: CurrentRun = { record: crashes > 0 ? { ...record, crashes } : record };
+    current.withdraw = () => {
+      current.withdraw = undefined;
+      Object.assign(this, { decided, runs, again });
+      tenure.abort(undefined);
+    };
     this.current = current;
     this.decided = decidedWithRun;
     this.runs = [...runs.slice(1 - RECORDED_RUNS), current.record];
@@ -195,8 +207,9 @@ export class CronWorker {
     this.claim = this.isSaved(due, tenure.signal);
     if (await this.claim) {
       current.startedAt = node.now();
+      current.withdraw = undefined;
       this.finish(current, await this.callMethod(current, tenure));
-    } else Object.assign(this, { decided, runs, again });
+    } else current.withdraw?.();
     this.current = undefined;
     await this.trySave();
     tenure.end();
@@ -204,17 +217,19 @@ export class CronWorker {
   }
 
   /**
-   * Saves the state, retrying on errors. Resolves to false if the run is aborted, or if a save fails when the
-   * run is already more than `lateMs` late.
+   * Saves the state, retrying on errors. Resolves to false if the run is aborted, if the node was paused, or if a
+   * save fails when the run is already more than `lateMs` late.
    */
   private async isSaved(due: number, signal: AbortSignal): Promise<boolean> {
     const { node, job } = this;
+    const { pauses } = node;
     while (!signal.aborted) {
       try {
         await this.context.save();
         // The lease may have expired during the save, for example while the process was suspended.
         assertMayAct('change');
-        return !signal.aborted;
+        // During a pause, another node may have started this run. The next wake-up waits for that node's history.
+        return !signal.aborted && node.pauses === pauses;
       } catch (error) {
         if (node.wallClock() - due > job.lateMs) {
           node.warn(`${job.type} can't start, because its state can't be saved: ${messageOf(error)}`);

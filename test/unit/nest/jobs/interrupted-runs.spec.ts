@@ -1,8 +1,9 @@
 import { once } from 'node:events';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import type { SwarmTick } from '../../../../lib/index.js';
 import { promiseWithResolvers } from '../../../../lib/common/runtime/promise-with-resolvers.js';
+import { CronWorker } from '../../../../lib/nest/jobs/cron-worker.js';
 import { memoryStore } from '../../../../lib/stores/memory-store.js';
 import { JobSwarm, type JobSwarmOptions } from './support/job-swarm.js';
 
@@ -104,6 +105,48 @@ it("reports that the outcome of a silent node's run is unknown", async () => {
   job.pause(job.host());
   await job.until(() => job.missed.length === 1);
   expect(job.missed[0]!.reason).toMatch(/^its outcome is unknown, because .* went silent/);
+});
+
+describe('a paused node that gets its job back, without a store', () => {
+  /** Pauses the job's node for ten seconds, just before it records the run, or just after the record has left. */
+  async function pausedAtRecord(options: JobSwarmOptions, hasLeft: boolean): Promise<JobSwarm> {
+    const job = new JobSwarm({ expression: ONCE, ...options });
+    await job.form(3);
+    await job.advance(5 * SECOND);
+    const host = job.host();
+    const worker = CronWorker.prototype as unknown as { run(): Promise<void> };
+    const run = vi.spyOn(worker, 'run');
+    await job.until(() => run.mock.calls.length > 0);
+    run.mockRestore();
+    if (hasLeft) await job.advance(0.5);
+    job.pause(host);
+    await job.advance(10 * SECOND);
+    job.resume(host);
+    await job.advance(60 * SECOND);
+    return job;
+  }
+
+  it("doesn't repeat the run that it was recording", async () => {
+    const { runs } = await pausedAtRecord({ rerun: false }, false);
+    expect(runs).toHaveLength(1);
+  });
+
+  it('makes the attempt that the other node was waiting for', async () => {
+    const { runs, missed } = await pausedAtRecord({ rerun: true, lateMs: 5 * SECOND }, true);
+    expect([runs.length, missed]).toEqual([1, []]);
+  });
+
+  it("reruns the other node's run that its return has aborted", async () => {
+    const job = new JobSwarm({ expression: ONCE, rerun: true, work: ({ signal }) => once(signal, 'abort') });
+    await job.form(3);
+    await job.advance(5 * SECOND);
+    const host = job.host();
+    job.pause(host);
+    await job.until(() => job.runs.length === 1);
+    job.resume(host);
+    await job.advance(30 * SECOND);
+    expect([job.runs.map(({ node }) => node === host.key), job.missed]).toEqual([[false, true], []]);
+  });
 });
 
 describe('a node that was fenced during a run', () => {
