@@ -134,7 +134,8 @@ export class CronWorker {
     // The conflict aborts the other side's run.
     const open = runs.find(({ tookMs, abortedBy }) => tookMs === null && abortedBy !== 'timeout');
     const interrupted = again ?? open?.due;
-    if (this.job.rerun && !this.runs.some(({ due }) => due === interrupted)) this.again ??= interrupted;
+    if (this.job.rerun && interrupted !== undefined && !this.runs.some(({ due }) => due === interrupted))
+      this.attemptAgain(interrupted);
     this.decided = Math.max(this.decided, decided);
     this.runs = mergedRuns(this.runs, runs);
   }
@@ -293,7 +294,7 @@ export class CronWorker {
     this.update(current, { tookMs, ...(error !== undefined && { error }) });
     this.skipDueTimes(current);
     if (!isInterrupted) this.waker.report(current.record);
-    else if (job.rerun) this.again = due;
+    else if (job.rerun) this.attemptAgain(due);
     else this.miss(due, interruption);
   }
 
@@ -346,7 +347,13 @@ export class CronWorker {
     if (!job.rerun || isStale) this.miss(due, reason);
     else if (backoffMs === undefined)
       this.miss(due, `${reason}; it isn't rerun after losing ${crashes} nodes`);
-    else this.again = due;
+    else this.attemptAgain(due);
+  }
+
+  /** The state has room for one pending attempt. Only a merge can bring a second. */
+  private attemptAgain(due: number): void {
+    this.again ??= due;
+    if (this.again !== due) this.miss(due, 'it was interrupted while another run was waiting for an attempt');
   }
 
   private miss(due: number, reason: string): void {

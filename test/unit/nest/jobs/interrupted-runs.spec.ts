@@ -149,6 +149,27 @@ describe('a paused node that gets its job back, without a store', () => {
   });
 });
 
+it('reruns or reports the interrupted run of each side of a partition', async () => {
+  const job: JobSwarm = new JobSwarm({
+    expression: '0 0 0 1 1 * 2030',
+    rerun: true,
+    work: ({ signal }) => (job.runs.length <= 2 ? once(signal, 'abort') : undefined),
+  });
+  const [one, two, three] = await job.form(3);
+  await job.advance(5 * SECOND);
+  for (const other of [two!, three!]) job.swarm.network.cut(one!.key, other.key);
+  for (const { client } of [one!, two!]) {
+    await job.advance(10 * SECOND);
+    expect(await job.swarm.settle(client.run('Reports.send'))).toBe(true);
+  }
+  job.swarm.network.heal();
+  await job.advance(10 * SECOND);
+  await job.stop(job.host());
+  await job.advance(60 * SECOND);
+  const [first, second, ...reruns] = job.runs.map(({ due }) => due);
+  expect([...reruns, ...job.missed.map(({ due }) => due)].sort()).toEqual([first, second]);
+});
+
 describe('a node that was fenced during a run', () => {
   async function afterPause(firstRun: (tick: SwarmTick) => unknown): Promise<JobSwarm> {
     let runs = 0;
