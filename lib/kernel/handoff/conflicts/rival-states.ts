@@ -113,7 +113,7 @@ export class RivalStates {
     const own = host.stateOf(row.name);
     if (!own?.lineage || !offer.fields) return this.merge(row, offer, loser);
     const lineage = this.lineageOf(row, offer.fields, offer.revision ?? 0, loser);
-    const { keeps, isLoss } = own.lineage.compare(lineage);
+    const { keeps, isLoss } = own.lineage.compare(lineage, this.isUnconfirmed(row));
     const runsHook = mergesEveryConflict(host.definition(row.type));
     if (runsHook && this.isOutdated(row, lineage)) return this.handOver(row, offer.fields);
     if (this.hasHook(row, offer)) {
@@ -200,7 +200,7 @@ export class RivalStates {
     clock.observe(fence);
     const state = { fields: bytesOf(replica.state), revision };
     const lineage = this.lineageOf(row, state.fields, revision, { registration, fence });
-    const { keeps, isLoss } = own.compare(lineage);
+    const { keeps, isLoss } = own.compare(lineage, this.isUnconfirmed(row));
     const needsMerge = isLoss || (keeps === 'other' && this.isMerging(row.name));
     if (needsMerge && this.hasHook(row, state))
       return this.merge(row, state, { registration, fence }, lineage);
@@ -261,6 +261,16 @@ export class RivalStates {
     const deadline = runtime.now() + handoff.timeoutMs;
     while ((lostNodes.isAnySilent || !completeness.isComplete) && runtime.now() < deadline)
       await jitteredDelay(this.parts, HEAL_POLL_MS);
+  }
+
+  /**
+   * True if a pause came before an activation's first save. A restart inherits the failed activation's unsaved changes,
+   * which must not outrank those that a successor has acknowledged.
+   */
+  private isUnconfirmed(row: Row): boolean {
+    return (
+      this.contests.wasReplacedInStall(row) && this.parts.host.stateOf(row.name)?.lastSavedAt === undefined
+    );
   }
 
   /** Returns true if the other state has every acknowledged change of the local worker, and more. */

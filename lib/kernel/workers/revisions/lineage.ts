@@ -189,13 +189,15 @@ export class OwnLineage {
   /**
    * Like `compareLineages`, but gives up changes that nobody is relying on, such as a reminder's, or those of a call
    * whose caller was cut off. A reader may have seen them, so that's still a loss.
+   *
+   * @param isUnconfirmed true if nobody relies on the inherited changes that the other state lacks either
    */
-  compare(other: Lineage): Verdict {
+  compare(other: Lineage, isUnconfirmed = false): Verdict {
     const verdict = compareLineages(this.current, other, this.saved);
     const yields =
       verdict.isLoss &&
       other.createdAt === this.createdAt &&
-      includes(other, this.upTo(this.lastConfirmedChange));
+      (isUnconfirmed || includes(other, this.upTo(this.lastConfirmedChange)));
     return yields ? { keeps: 'other', isLoss: true } : verdict;
   }
 
