@@ -11,6 +11,8 @@ import { ParkedMessages } from './parked-messages.js';
 interface RetryWait extends LimitedWait {
   /** The sequence number of each peer's last failed attempt. */
   readonly last: Map<NodeId, number>;
+  /** The latest deadline of the failed calls. No sender retries after that. */
+  until: number;
 }
 
 export class AwaitedRetries {
@@ -27,15 +29,16 @@ export class AwaitedRetries {
   }
 
   /** Called when a peer's call gets an error that its sender may retry. */
-  callFailed({ name, from, attempt, link }: Message, error: SwarmError): void {
+  callFailed({ name, from, attempt, link, deadline }: Message, error: SwarmError): void {
     const { self, index } = this.parts;
     if (!attempt || attempt.isReadOnly || link?.isLost || from === self || index.get(name)?.node !== self)
       return;
     // The sender gives up now. See `MAX_LOST_ACTIVATIONS`.
     if (attempt.isRetry && !wasNotHandled(error)) return;
-    if (!this.waits.has(name)) this.waits.set(name, { last: new Map() });
-    const { last } = this.waits.get(name)!;
-    last.set(from, Math.max(attempt.sequence, last.get(from) ?? 0));
+    if (!this.waits.has(name)) this.waits.set(name, { last: new Map(), until: deadline });
+    const wait = this.waits.get(name)!;
+    wait.last.set(from, Math.max(attempt.sequence, wait.last.get(from) ?? 0));
+    wait.until = Math.max(wait.until, deadline);
     this.rowChanged(name);
   }
 
@@ -60,13 +63,14 @@ export class AwaitedRetries {
 
   rowChanged(name: string): void {
     const wait = this.waitFor(name);
-    if (!wait) return;
+    if (!wait) return undefined;
+    if (this.parts.runtime.now() >= wait.until) return this.stopWaiting(name);
     const row = this.parts.index.get(name);
     limitWait(this.parts, wait, row?.node === this.parts.self && !row.isRunning, () =>
       this.stopWaiting(name),
     );
     // If the worker is leaving, its messages have to follow it.
-    this.release(name);
+    return this.release(name);
   }
 
   private waitFor(name: string): RetryWait | undefined {

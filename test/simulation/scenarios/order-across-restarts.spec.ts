@@ -73,6 +73,21 @@ describe.each([{ isReplicated: true }, { isStored: true }])('with %o', (durabili
     expect(notes.filter((note) => note !== 'other')).toEqual(['first', 'a', 'b', 'c']);
   });
 
+  it("doesn't wait for a retry that has timed out while the host was paused", async () => {
+    const { swarm, host, third, call, until } = await startFailing(durability, 1);
+    const failing = third.kernel.call(NAME, { pattern: 'fail', data: 'a', timeoutMs: 1_000, chain: [] });
+    void outcomeOf(failing);
+    await until(() => !swarm.visibleRow(host, NAME)?.isRunning);
+    await swarm.advance(20);
+    swarm.pause(host);
+    await swarm.advance(8_000);
+    swarm.resume(host);
+    await swarm.advance(2_000);
+    const sentAt = swarm.now;
+    expect(await call('read')).toContain('first');
+    expect(swarm.now - sentAt).toBeLessThan(500);
+  });
+
   it("doesn't delay a call without retries once the caller has given up", async () => {
     const { swarm, call } = await startFailing(durability, Infinity);
     await call('fail', 'a');
