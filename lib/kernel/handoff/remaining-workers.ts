@@ -111,14 +111,17 @@ export class RemainingWorkers {
   }
 
   /** Returns what will happen to a worker's state. Must be called before the worker is stopped. */
-  fateOf({ name, type, node, replicaNodes, outlivesNode }: Row): StateFate {
+  fateOf({ name, type, node, replicaNodes, outlivesNode, isSuspended }: Row): StateFate {
     const { host, isStored, membership } = this.parts;
     const state = host.stateOf(name);
     if (state && isStored(type)) return state.isSaved ? 'safe' : 'unsaved';
     const isAnyHostStaying = membership.members.ring().some(({ info }) => info.hosting && info.id !== node);
-    if (outlivesNode && isAnyHostStaying && replicaNodes.some((other) => other !== node)) return 'replicated';
+    const { begin, fields = [], isReplicated } = host.definition(type) ?? {};
+    // A suspended worker's state is passed on as spares, which its row doesn't list.
+    const hasReplicas =
+      (isSuspended && isReplicated && !isStored(type)) || replicaNodes.some((other) => other !== node);
+    if (outlivesNode && isAnyHostStaying && hasReplicas) return 'replicated';
     // A worker that is still starting hasn't changed its stored state.
-    const { begin, fields = [] } = host.definition(type) ?? {};
     if (isStored(type) && fields.length > 0) return 'safe';
     // A singleton's hook hands over no data.
     const hasData = begin !== undefined && !isHiddenType(type);

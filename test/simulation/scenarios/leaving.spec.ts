@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
-import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
 const SLOW_MS = 4_000;
+const PERMANENT = { restart: 'permanent', maxRestarts: 0, withinMs: 1 } as const;
 
 it('keeps a busy worker on its leaving node until the handler finishes, even if links break', async () => {
   const swarm = new SimulatedSwarm({ seed: 1 });
@@ -56,4 +57,25 @@ it('hands off a suspended worker once its leaving node has a complete registry',
   swarm.resume(newcomer);
   expect(await swarm.settle(reply)).toEqual(['first', 'second']);
   expect(await swarm.settle(stopped)).toMatchObject({ moved: 1, left: [] });
+});
+
+it('reports a worker that stays behind because it has crashed a process', async () => {
+  const { swarm, host, successor } = await startNotebook({ isReplicated: true });
+  host.kernel.reportUncaughtError(NAME, new Error('boom'));
+  swarm.crash(host);
+  await swarm.advance(3_000);
+  expect(partsOf(successor).rows.get(NAME)?.isSuspended).toBe(true);
+  const { left } = await swarm.settle(swarm.stop(successor));
+  expect(left).toEqual([{ name: NAME, type: 'Notebook', reason: "it isn't running" }]);
+  expect(swarm.story.join('\n')).toContain(`from their replicas once a node can host them: "${NAME}"`);
+});
+
+it('logs that the last node loses the state of a suspended worker', async () => {
+  const notebook = await startNotebook({ isReplicated: true, supervision: PERMANENT });
+  const { swarm, host, successor, third } = notebook;
+  for (const node of [third, successor]) await swarm.settle(swarm.stop(node));
+  await failRepeatedly(notebook, 6);
+  const { left } = await swarm.settle(swarm.stop(host));
+  expect(left).toEqual([{ name: NAME, type: 'Notebook', reason: 'no other node can host it' }]);
+  expect(swarm.story.join('\n')).toContain('No other node can take 1 worker(s), so their state is lost');
 });
