@@ -1,5 +1,5 @@
-// Gives a worker the group changes that its successor acknowledged while this node was stalled. The older activation can win
-// their conflict, and unless the worker has been stored, only the loser's row has those changes.
+// Gives a worker the group changes that its successor acknowledged while this node was stalled or lacked a quorum. The older
+// row can win their conflict, and unless the worker has been stored, only the loser's row has those changes.
 import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 import type { OutgoingMoves } from '../outgoing-moves.js';
@@ -11,8 +11,11 @@ export class MissedGroups {
   private readonly inherited = new WeakMap<Row, { at: number; pauses: number; groups: readonly string[] }>();
 
   constructor(
-    private readonly parts: Pick<HandoffParts, 'runtime' | 'membership' | 'index' | 'rows' | 'durability'>,
-    private readonly moves: Pick<OutgoingMoves, 'has'>,
+    private readonly parts: Pick<
+      HandoffParts,
+      'runtime' | 'membership' | 'index' | 'rows' | 'durability' | 'placements'
+    >,
+    private readonly moves: Pick<OutgoingMoves, 'has' | 'abortedFences'>,
   ) {}
 
   /** True while a worker may have a successor whose row hasn't arrived. */
@@ -34,11 +37,11 @@ export class MissedGroups {
   /** Called immediately when a name has another row, because the stall may end before the conflict is checked. */
   note(name: string): void {
     const own = this.parts.rows.get(name);
-    if (own && !this.common.has(own) && this.mayBeOutdated(own) && this.successorOf(own))
-      this.common.set(own, this.inheritedBy(own) ?? own.groups);
+    if (!own || this.common.has(own) || !(this.mayBeOutdated(own) || this.mayBeFenced(own))) return;
+    if (this.successorOf(own)) this.common.set(own, this.inheritedBy(own) ?? own.groups);
   }
 
-  /** True if a worker got its successor while this node was stalled, and not in a partition. */
+  /** True if a running worker got its successor while this node was stalled, and not in a partition. */
   wasReplacedInStall(row: Row): boolean {
     return this.common.has(row);
   }
@@ -69,7 +72,15 @@ export class MissedGroups {
     return !row.isPinned && membership.stall.isStalled && !durability.loadsGroups(row);
   }
 
-  private successorOf({ name, registration, fence }: Row): Row | undefined {
+  /** With a quorum, only one side of a partition changes groups, and the other side's worker is suspended. */
+  private mayBeFenced(row: Row): boolean {
+    const { placements, durability } = this.parts;
+    return row.isSuspended && placements.quorumOf(row.type) !== undefined && !durability.loadsGroups(row);
+  }
+
+  private successorOf(own: Row): Row | undefined {
+    const { name, registration } = own;
+    const fence = Math.max(own.fence, this.moves.abortedFences.get(own) ?? 0);
     const isOwnMove = (row: Row): boolean => row.isPrepared && this.moves.has(name);
     return this.parts.index
       .rowsOf(name)
