@@ -134,10 +134,17 @@ export class CronWorker {
     // The conflict aborts the other side's run.
     const open = runs.find(({ tookMs, abortedBy }) => tookMs === null && abortedBy !== 'timeout');
     const interrupted = again ?? open?.due;
-    if (this.job.rerun && interrupted !== undefined && !this.runs.some(({ due }) => due === interrupted))
+    if (this.job.rerun && interrupted !== undefined && !this.hasAttempted(interrupted))
       this.attemptAgain(interrupted);
     this.decided = Math.max(this.decided, decided);
     this.runs = mergedRuns(this.runs, runs);
+  }
+
+  /** True if the history has a run for this time, or has moved past that part of the schedule. */
+  private hasAttempted(time: number): boolean {
+    const { runs, job } = this;
+    const isDropped = runs.length === RECORDED_RUNS && runs.every(({ due }) => due > time);
+    return isDropped ? job.schedule.after(time - 1) === time : runs.some(({ due }) => due === time);
   }
 
   private startDueRun(): Promise<void> | undefined {

@@ -170,6 +170,19 @@ it('reruns or reports the interrupted run of each side of a partition', async ()
   expect([...reruns, ...job.missed.map(({ due }) => due)].sort()).toEqual([first, second]);
 });
 
+it("doesn't repeat a finished run that has left the history during a partition", async () => {
+  const job: JobSwarm = new JobSwarm({ rerun: true, work: () => job.advanceInRun(600) });
+  const nodes = await job.form(3);
+  await job.until(() => job.runs.length === 5);
+  await job.advance(100);
+  const host = job.host();
+  for (const other of nodes) if (other !== host) job.swarm.network.cut(host.key, other.key);
+  await job.advance(25 * SECOND);
+  job.swarm.network.heal();
+  await job.advance(40 * SECOND);
+  expect(job.runs.filter(({ due }) => due === job.runs[4]!.due)).toHaveLength(1);
+});
+
 describe('a node that was fenced during a run', () => {
   async function afterPause(firstRun: (tick: SwarmTick) => unknown): Promise<JobSwarm> {
     let runs = 0;
