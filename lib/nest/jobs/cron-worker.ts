@@ -112,7 +112,7 @@ export class CronWorker {
     const scheduled = this.startDueRun();
     if (node.isRunning(job.type) || this.again !== undefined)
       return { outcome: Promise.resolve('running'), running: scheduled };
-    const running = this.run(Math.floor(node.timeBounds().earliest), this.decided);
+    const running = this.run(Math.floor(node.timeBounds().earliest), this.decided, true);
     return { outcome: this.claim!.then((isClaimed) => (isClaimed ? 'started' : 'unavailable')), running };
   }
 
@@ -196,7 +196,7 @@ export class CronWorker {
   }
 
   /** @param decidedWithRun the value to assign to `decided` when the run starts */
-  private async run(due: number, decidedWithRun: number): Promise<void> {
+  private async run(due: number, decidedWithRun: number, isManual = false): Promise<void> {
     const { node, job, context, decided, runs, again } = this;
     const tenure = node.beginTenure(job.type, context);
     const crashes = crashesOf(runs, due);
@@ -212,7 +212,7 @@ export class CronWorker {
     this.runs = [...runs.slice(1 - RECORDED_RUNS), current.record];
     this.again = undefined;
     // Save the run before calling the method. Otherwise, another node would repeat it after a crash.
-    this.claim = this.isSaved(due, tenure.signal);
+    this.claim = this.isSaved(due, tenure.signal, isManual);
     if (await this.claim) {
       current.startedAt = node.now();
       current.withdraw = undefined;
@@ -225,10 +225,10 @@ export class CronWorker {
   }
 
   /**
-   * Saves the state, retrying on errors. Resolves to false if the run is aborted, if the node was paused, or if a
-   * save fails when the run is already more than `lateMs` late.
+   * Saves the state, retrying on errors. Resolves to false if the run is aborted, if the node was paused (unless
+   * the run is manual), or if a save fails when the run is already more than `lateMs` late.
    */
-  private async isSaved(due: number, signal: AbortSignal): Promise<boolean> {
+  private async isSaved(due: number, signal: AbortSignal, isManual: boolean): Promise<boolean> {
     const { node, job } = this;
     const { pauses } = node;
     while (!signal.aborted) {
@@ -237,7 +237,8 @@ export class CronWorker {
         // The lease may have expired during the save, for example while the process was suspended.
         assertMayAct('change');
         // During a pause, another node may have started this run. The next wake-up waits for that node's history.
-        return !signal.aborted && node.pauses === pauses;
+        // No wake-up would start a manual run again.
+        return !signal.aborted && (isManual || node.pauses === pauses);
       } catch (error) {
         if (node.wallClock() - due > job.lateMs) {
           node.warn(`${job.type} can't start, because its state can't be saved: ${messageOf(error)}`);

@@ -183,6 +183,23 @@ it("doesn't repeat a finished run that has left the history during a partition",
   expect(job.runs.filter(({ due }) => due === job.runs[4]!.due)).toHaveLength(1);
 });
 
+it('starts a manual run whose save spans a pause', async () => {
+  const job = new JobSwarm({ expression: '0 0 0 1 1 * 2030' });
+  await job.form(3);
+  await job.advance(5 * SECOND);
+  const host = job.host();
+  const run = vi.spyOn(CronWorker.prototype, 'startNow').mockImplementation(function (this: CronWorker) {
+    run.mockRestore();
+    job.pause(host);
+    return this.startNow();
+  });
+  const started = host.client.run('Reports.send').catch((error: unknown) => error);
+  await job.advance(3 * SECOND);
+  job.resume(host);
+  await job.advance(10 * SECOND);
+  expect([await started, job.runs.length]).toEqual([true, 1]);
+});
+
 describe('a node that was fenced during a run', () => {
   async function afterPause(firstRun: (tick: SwarmTick) => unknown): Promise<JobSwarm> {
     let runs = 0;
