@@ -15,7 +15,7 @@ export class MissedGroups {
       HandoffParts,
       'runtime' | 'membership' | 'index' | 'rows' | 'durability' | 'placements'
     >,
-    private readonly moves: Pick<OutgoingMoves, 'has' | 'abortedFences'>,
+    private readonly moves: Pick<OutgoingMoves, 'has' | 'targetFences'>,
   ) {}
 
   /** True while a worker may have a successor whose row hasn't arrived. */
@@ -80,7 +80,7 @@ export class MissedGroups {
 
   private successorOf(own: Row): Row | undefined {
     const { name, registration } = own;
-    const fence = Math.max(own.fence, this.moves.abortedFences.get(own) ?? 0);
+    const fence = Math.max(own.fence, this.moves.targetFences.get(own) ?? 0);
     const isOwnMove = (row: Row): boolean => row.isPrepared && this.moves.has(name);
     return this.parts.index
       .rowsOf(name)
