@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { staticQuorumRing } from '../../../lib/index.js';
 import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import { SimulatedSwarm } from '../harness/simulated-swarm.js';
 
@@ -78,4 +79,16 @@ it('logs that the last node loses the state of a suspended worker', async () => 
   const { left } = await swarm.settle(swarm.stop(host));
   expect(left).toEqual([{ name: NAME, type: 'Notebook', reason: 'no other node can host it' }]);
   expect(swarm.story.join('\n')).toContain('No other node can take 1 worker(s), so their state is lost');
+});
+
+it('logs no loss for a worker that the majority of a partition is running', async () => {
+  const { swarm, host, successor, third, call } = await startNotebook({
+    isReplicated: true,
+    strategy: staticQuorumRing({ size: 2 }),
+  });
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  await swarm.advance(25_000);
+  await swarm.settle(swarm.stop(host));
+  expect(await call('add', 'second')).toEqual(['first', 'second']);
+  expect(swarm.story.join('\n')).not.toContain('state is lost');
 });
