@@ -15,7 +15,7 @@ export class MissedGroups {
       HandoffParts,
       'runtime' | 'membership' | 'index' | 'rows' | 'durability' | 'placements'
     >,
-    private readonly moves: Pick<OutgoingMoves, 'has' | 'targetFences'>,
+    private readonly moves: Pick<OutgoingMoves, 'targetFences'>,
   ) {}
 
   /** True while a worker may have a successor whose row hasn't arrived. */
@@ -81,10 +81,9 @@ export class MissedGroups {
   private successorOf(own: Row): Row | undefined {
     const { name, registration } = own;
     const fence = Math.max(own.fence, this.moves.targetFences.get(own) ?? 0);
-    const isOwnMove = (row: Row): boolean => row.isPrepared && this.moves.has(name);
     return this.parts.index
       .rowsOf(name)
-      .filter((row) => row.registration === registration && row.fence > fence && !isOwnMove(row))
+      .filter((row) => row.registration === registration && row.fence > fence)
       .toSorted((one, other) => other.fence - one.fence)[0];
   }
 }
