@@ -117,9 +117,9 @@ export class RemainingWorkers {
     if (state && isStored(type)) return state.isSaved ? 'safe' : 'unsaved';
     const isAnyHostStaying = membership.members.ring().some(({ info }) => info.hosting && info.id !== node);
     const { begin, fields = [], isReplicated } = host.definition(type) ?? {};
-    // A suspended worker's state is passed on as spares, which its row doesn't list.
-    const hasReplicas =
-      (isSuspended && isReplicated && !isStored(type)) || replicaNodes.some((other) => other !== node);
+    // A suspended worker's only state in memory is passed on as spares, which its row doesn't list.
+    if (isSuspended && (!isReplicated || isStored(type) || fields.length === 0)) return 'safe';
+    const hasReplicas = isSuspended || replicaNodes.some((other) => other !== node);
     if (outlivesNode && isAnyHostStaying && hasReplicas) return 'replicated';
     // A worker that is still starting hasn't changed its stored state.
     if (isStored(type) && fields.length > 0) return 'safe';

@@ -92,3 +92,12 @@ it('logs no loss for a worker that the majority of a partition is running', asyn
   expect(await call('add', 'second')).toEqual(['first', 'second']);
   expect(swarm.story.join('\n')).not.toContain('state is lost');
 });
+
+it('logs no loss for a suspended worker whose state a crash has already lost', async () => {
+  const { swarm, host, successor } = await startNotebook({});
+  host.kernel.reportUncaughtError(NAME, new Error('boom'));
+  swarm.crash(host);
+  await swarm.advance(3_000);
+  expect((await swarm.settle(swarm.stop(successor))).left).toHaveLength(1);
+  expect(swarm.story.filter((line) => line.includes('state is lost'))).toEqual([]);
+});
