@@ -27,7 +27,14 @@ export type StateFate = 'safe' | 'replicated' | 'unsaved' | 'lost';
 
 export interface RemainingWorkersParts extends Pick<
   HandoffParts,
-  'runtime' | 'membership' | 'host' | 'durability' | 'idleWaiters' | 'isStored' | 'typeLogger'
+  | 'runtime'
+  | 'membership'
+  | 'host'
+  | 'durability'
+  | 'idleWaiters'
+  | 'isStored'
+  | 'typeLogger'
+  | 'hostedReplicas'
 > {
   /** True if messages are waiting for their worker, or workers are starting. */
   hasQueuedWork(): boolean;
@@ -110,22 +117,29 @@ export class RemainingWorkers {
     isOver = true;
   }
 
-  /** Returns what will happen to a worker's state. Must be called before the worker is stopped. */
-  fateOf({ name, type, node, replicaNodes, outlivesNode, isSuspended }: Row): StateFate {
-    const { host, isStored, membership } = this.parts;
+  /**
+   * Returns what will happen to a worker's state. Must be called before the worker is stopped.
+   *
+   * @param wasSuspended true if it was suspended before the drain, which then isn't what discarded its state
+   */
+  fateOf(row: Row, wasSuspended: boolean): StateFate {
+    const { name, type, node, registration, replicaNodes, outlivesNode, isSuspended } = row;
+    const { host, isStored, membership, hostedReplicas } = this.parts;
     const state = host.stateOf(name);
     if (state && isStored(type)) return state.isSaved ? 'safe' : 'unsaved';
     const isAnyHostStaying = membership.members.ring().some(({ info }) => info.hosting && info.id !== node);
     const { begin, fields = [], isReplicated } = host.definition(type) ?? {};
     // A suspended worker's only state in memory is passed on as spares, which its row doesn't list.
-    if (isSuspended && (!isReplicated || isStored(type) || fields.length === 0)) return 'safe';
-    const hasReplicas = isSuspended || replicaNodes.some((other) => other !== node);
+    const hasState = fields.length > 0 || hostedReplicas.find(name, registration) !== undefined;
+    const hasSpares = isSuspended && isReplicated && !isStored(type) && hasState;
+    if (isSuspended && wasSuspended && !hasSpares) return 'safe';
+    const hasReplicas = hasSpares || replicaNodes.some((other) => other !== node);
     if (outlivesNode && isAnyHostStaying && hasReplicas) return 'replicated';
     // A worker that is still starting hasn't changed its stored state.
     if (isStored(type) && fields.length > 0) return 'safe';
     // A singleton's hook hands over no data.
     const hasData = begin !== undefined && !isHiddenType(type);
-    return hasData || fields.length > 0 || host.remindersOf(name).length > 0 ? 'lost' : 'safe';
+    return hasData || hasSpares || fields.length > 0 || host.remindersOf(name).length > 0 ? 'lost' : 'safe';
   }
 
   private async saveOne({ name, type, isRunning }: Row, deadline: number): Promise<void> {

@@ -101,3 +101,42 @@ it('logs no loss for a suspended worker whose state a crash has already lost', a
   expect((await swarm.settle(swarm.stop(successor))).left).toHaveLength(1);
   expect(swarm.story.filter((line) => line.includes('state is lost'))).toEqual([]);
 });
+
+it.each([0, 5_000])(
+  'logs the state that a drain loses by ending the quorum (notice %i ms)',
+  async (noticeMs) => {
+    const { swarm, host, call } = await startNotebook({ strategy: staticQuorumRing({ size: 3 }) });
+    await swarm.settle(swarm.stop(host, noticeMs));
+    await swarm.settle(swarm.boot(7000).started);
+    await swarm.advance(15_000);
+    expect(await call('add', 'second')).toEqual(['second']);
+    expect(swarm.story.filter((line) => line.includes('state is lost'))).toHaveLength(1);
+  },
+);
+
+it.each([true, false])(
+  "logs that the last node loses a suspended worker's reminder (begin hook: %s)",
+  async (hasBegin) => {
+    const notebook = await startNotebook({
+      isReplicated: true,
+      supervision: PERMANENT,
+      fields: [],
+      ...(hasBegin && { begin: () => undefined }),
+      handler: (pattern) => ({
+        accepts: 'message',
+        invoke(_instance, _note, { worker }) {
+          if (pattern === 'add') worker.remind('later', { inMs: 3_600_000 });
+          return worker.reminders().length;
+        },
+      }),
+    });
+    const { swarm, host, successor, third, call } = notebook;
+    for (const node of [third, successor]) await swarm.settle(swarm.stop(node));
+    await failRepeatedly(notebook, 1);
+    expect(await call('count', undefined, host), 'it survives a failure').toBe(1);
+    await failRepeatedly(notebook, 6);
+    expect(partsOf(host).rows.get(NAME)?.isSuspended).toBe(true);
+    await swarm.settle(swarm.stop(host));
+    expect(swarm.story.filter((line) => line.includes('state is lost'))).toHaveLength(1);
+  },
+);
