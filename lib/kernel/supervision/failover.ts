@@ -9,7 +9,7 @@ import { FifoMap } from '../../common/collections/fifo-map.js';
 import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { type Row, RowStatus } from '../registry/row.js';
+import { currentGroups, type Row } from '../registry/row.js';
 import { latestCrashes } from './process-crashes.js';
 import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
@@ -227,17 +227,12 @@ export class Failover {
 
   private restartOf(orphan: Row): StartSpec {
     const { name, type, args, registration } = orphan;
-    // A suspended worker keeps its token if its move's target crashes, so its later group changes are in the older row.
-    const isSource = (row: Row): boolean =>
-      row.status === RowStatus.suspended && row.registration === registration;
-    const source =
-      orphan.status === RowStatus.prepared ? this.parts.index.rowsOf(name).find(isSource) : undefined;
     return {
       name,
       type,
       args,
       registration,
-      groups: this.changedGroups.get(orphan) ?? (source ?? orphan).groups,
+      groups: this.changedGroups.get(orphan) ?? currentGroups(orphan, this.parts.index.rowsOf(name)),
       crashes: latestCrashes(this.parts.index, orphan),
       isWanted: () => this.isWanted(orphan),
       origin: 'restart',

@@ -1,12 +1,11 @@
 // Gives a worker the group changes that its successor acknowledged while this node was stalled or lacked a quorum. The older
 // row can win their conflict, and unless the worker has been stored, only the loser's row has those changes.
-import type { Row } from '../../registry/row.js';
+import { currentGroups, type Row, RowStatus } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
-import type { OutgoingMoves } from '../outgoing-moves.js';
 
 export class MissedGroups {
-  /** The groups that each worker last had in common with its successor. */
-  private readonly common = new WeakMap<Row, readonly string[]>();
+  /** The groups that each worker last had in common with its successor, and the newest token among its rivals then. */
+  private readonly common = new WeakMap<Row, { groups: readonly string[]; seen: number }>();
   /** The groups that a start had before it changed them during a stall. A successor hasn't inherited those changes. */
   private readonly inherited = new WeakMap<Row, { at: number; pauses: number; groups: readonly string[] }>();
 
@@ -15,7 +14,6 @@ export class MissedGroups {
       HandoffParts,
       'runtime' | 'membership' | 'index' | 'rows' | 'durability' | 'placements'
     >,
-    private readonly moves: Pick<OutgoingMoves, 'targetFences'>,
   ) {}
 
   /** True while a worker may have a successor whose row hasn't arrived. */
@@ -38,7 +36,8 @@ export class MissedGroups {
   note(name: string): void {
     const own = this.parts.rows.get(name);
     if (!own || this.common.has(own) || !(this.mayBeOutdated(own) || this.mayBeFenced(own))) return;
-    if (this.successorOf(own)) this.common.set(own, this.inheritedBy(own) ?? own.groups);
+    if (this.successorsOf(own, 0).length > 0)
+      this.common.set(own, { groups: this.inheritedBy(own) ?? own.groups, seen: 0 });
   }
 
   /** True if a running worker got its successor while this node was stalled, and not in a partition. */
@@ -49,10 +48,13 @@ export class MissedGroups {
   apply(name: string): void {
     const { rows } = this.parts;
     const own = rows.get(name);
-    const before = own && this.common.get(own);
-    const after = before && this.successorOf(own)?.groups;
-    if (!own || !before || !after) return;
-    this.common.set(own, after);
+    const common = own && this.common.get(own);
+    if (!common) return;
+    const successors = this.successorsOf(own, common.seen);
+    const [newest] = successors;
+    if (!newest) return;
+    const [before, after] = [common.groups, currentGroups(newest, successors)];
+    this.common.set(own, { groups: after, seen: Math.max(common.seen, newest.fence) });
     for (const group of [...before, ...after])
       if (before.includes(group) !== after.includes(group))
         rows.changeGroup(own, group, after.includes(group));
@@ -78,12 +80,17 @@ export class MissedGroups {
     return row.isSuspended && placements.quorumOf(row.type) !== undefined && !durability.loadsGroups(row);
   }
 
-  private successorOf(own: Row): Row | undefined {
-    const { name, registration } = own;
-    const fence = Math.max(own.fence, this.moves.targetFences.get(own) ?? 0);
+  /** Returns the newer rows, newest first. A move's target counts only once, because it can outlast its source's row. */
+  private successorsOf(own: Row, seen: number): Row[] {
+    const { name, node, registration } = own;
+    const fence = this.parts.rows.successorFloorOf(own);
+    const isOldCopy = (row: Row): boolean => row.status === RowStatus.prepared && row.fence <= seen;
     return this.parts.index
       .rowsOf(name)
-      .filter((row) => row.registration === registration && row.fence > fence)
-      .toSorted((one, other) => other.fence - one.fence)[0];
+      .filter(
+        (row) =>
+          row.node !== node && row.registration === registration && row.fence > fence && !isOldCopy(row),
+      )
+      .toSorted((one, other) => other.fence - one.fence);
   }
 }

@@ -1,0 +1,112 @@
+// A move's target has a newer token than its source, but only a copy of the groups.
+import { expect, it } from 'vitest';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+
+/** Starts a worker whose start and `begin` hook hang on request. */
+async function startSlowMover(isReplicated: boolean) {
+  const hangs = { start: false, begin: false };
+  const waiting = { start: [] as Array<() => void>, begin: [] as Array<() => void> };
+  const hook = (name: keyof typeof hangs) => () =>
+    hangs[name] ? new Promise<void>((resolve) => waiting[name].push(resolve)) : undefined;
+  const notebook = await startNotebook(
+    { isReplicated, start: hook('start'), begin: hook('begin') },
+    { kernel: { handoff: { timeoutMs: 20_000, concurrency: 64, forwardMs: 10_000 } } },
+  );
+  const { swarm, third, until } = notebook;
+  const change = (how: 'joinGroup' | 'leaveGroup', group: string) =>
+    swarm.settle(third.kernel[how](group, NAME));
+  await change('joinGroup', 'old');
+  return {
+    ...notebook,
+    waiting,
+    /** Returns the target of a move that is stuck in a hook. */
+    async moveUntil(name: keyof typeof hangs) {
+      const before = waiting[name].length;
+      hangs[name] = true;
+      const target = swarm.boot(7004).node;
+      await until(() => waiting[name].length > before);
+      hangs[name] = false;
+      return target;
+    },
+    async switchGroups() {
+      await change('joinGroup', 'new');
+      await change('leaveGroup', 'old');
+    },
+    groups: () => swarm.visibleRow(third, NAME)!.groups,
+  };
+}
+
+it.each([
+  { fault: 'pause', isReplicated: true },
+  { fault: 'pause', isReplicated: false },
+  { fault: 'crash', isReplicated: false },
+] as const)(
+  "keeps a move's group changes after its source's $fault and its target's crash",
+  async (rules) => {
+    const { swarm, host, moveUntil, switchGroups, groups } = await startSlowMover(rules.isReplicated);
+    const target = await moveUntil('start');
+    await switchGroups();
+    swarm[rules.fault](host);
+    swarm.crash(target);
+    await swarm.advance(9_000);
+    if (rules.fault === 'pause') swarm.resume(host);
+    await swarm.advance(30_000);
+    expect(groups()).toEqual(['new']);
+  },
+);
+
+it.each([2, 10, 20, 50])("gives a resumed node its moving successor's groups (%i ms)", async (ms) => {
+  const { swarm, host, successor, until, moveUntil, switchGroups, groups } = await startSlowMover(true);
+  const first = await moveUntil('begin');
+  swarm.pause(host);
+  await swarm.advance(200);
+  swarm.crash(first);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  const target = await moveUntil('start');
+  await switchGroups();
+  swarm.resume(host);
+  await swarm.advance(ms);
+  swarm.crash(target);
+  await swarm.advance(40_000);
+  expect(groups()).toEqual(['new']);
+});
+
+it.each([
+  { isReplicated: false, successorCrashes: false },
+  { isReplicated: false, successorCrashes: true },
+  { isReplicated: true, successorCrashes: true },
+])("keeps a successor's groups although a resumed node took a newer token (%o)", async (rules) => {
+  const { swarm, host, successor, until, moveUntil, switchGroups, groups } = await startSlowMover(
+    rules.isReplicated,
+  );
+  const first = await moveUntil('start');
+  swarm.pause(host);
+  await swarm.advance(200);
+  swarm.crash(first);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await moveUntil('start');
+  await switchGroups();
+  await swarm.advance(200);
+  swarm.resume(host);
+  await swarm.advance(300);
+  if (rules.successorCrashes) swarm.crash(successor);
+  await swarm.advance(50_000);
+  expect(groups()).toEqual(['new']);
+});
+
+it('holds a change on the target of a crashed source until the worker is there', async () => {
+  const { swarm, host, waiting, moveUntil, groups } = await startSlowMover(false);
+  const target = await moveUntil('start');
+  swarm.crash(host);
+  await swarm.advance(1_000);
+  let outcome: unknown = 'waiting';
+  void outcomeOf(target.kernel.joinGroup('new', NAME)).then((result) => (outcome = result));
+  await swarm.advance(500);
+  expect(outcome).toBe('waiting');
+  waiting.start[0]!();
+  await swarm.advance(1_000);
+  expect(outcome).toBeUndefined();
+  swarm.crash(target);
+  await swarm.advance(15_000);
+  expect(groups()).toEqual(['old', 'new']);
+});
