@@ -281,7 +281,7 @@ export class Registrar {
     } catch (error) {
       this.parts.typeLogger.warn(
         type,
-        `A local object has taken the name "${name}", but any sleeping worker of that name stays in the store: ${messageOf(error)}`,
+        `A local object has taken the name "${name}", but the store couldn't be checked for a sleeping worker of that name. If there is one, it stays stored: ${messageOf(error)}`,
       );
     }
   }
