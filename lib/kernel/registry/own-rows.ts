@@ -1,7 +1,7 @@
 // The only writer of this node's rows. Each change goes to both the log, which peers replicate, and the
 // index, which lookups read. Also tracks each name's phase (see local-name.ts).
 import type { NodeId } from '../../protocol/node-info.js';
-import { type Crashes, type RowContent, rowContentOf } from '../../protocol/row-content.js';
+import type { Crashes, RowContent } from '../../protocol/row-content.js';
 import {
   type EndRequest,
   type LocalName,
@@ -18,6 +18,8 @@ import { Row, RowStatus, UntrackReason } from './row.js';
 export class OwnRows {
   private readonly records = new Map<string, LocalName>();
   private readonly successorFloors = new WeakMap<Row, number>();
+  /** The floors that rows have inherited during the current stall. */
+  private stallFloors = new WeakMap<Row, number>();
 
   constructor(
     private readonly node: NodeId,
@@ -111,32 +113,28 @@ export class OwnRows {
 
   /**
    * Replaces a local row with one for the same worker under a new fencing token. The phase doesn't change.
+   *
+   * @param isStalled true if that token may exceed the token of a successor whose row hasn't arrived
    */
-  replace(previous: Row, content: RowContent, successorFloor?: number): Row {
+  replace(previous: Row, content: RowContent, isStalled = false): Row {
     const row = new Row(content, this.node);
-    if (successorFloor !== undefined) this.successorFloors.set(row, successorFloor);
+    if (isStalled) this.stallFloors.set(row, this.successorFloorOf(previous));
     this.log.track(row);
     this.index.replace(previous, row);
     return row;
   }
 
-  /** Gives a worker a new token. During a stall, it may exceed that of a successor whose row hasn't arrived. */
-  renew(row: Row, fence: number, isStalled: boolean): Row {
-    return this.replace(
-      row,
-      { ...rowContentOf(row), fence },
-      isStalled ? this.successorFloorOf(row) : undefined,
-    );
+  stallEnded(): void {
+    this.stallFloors = new WeakMap();
   }
 
-  /** Records the token of a worker's move. Its target's row can outlast the move, but is no successor. */
-  noteMove(row: Row, fence: number): void {
+  setSuccessorFloor(row: Row, fence: number): void {
     this.successorFloors.set(row, fence);
   }
 
   /** Returns the token above which another node's row belongs to a successor of a local worker. */
   successorFloorOf(row: Row): number {
-    return this.successorFloors.get(row) ?? row.fence;
+    return this.successorFloors.get(row) ?? this.stallFloors.get(row) ?? row.fence;
   }
 
   untrack(row: Row, why: UntrackReason): void {

@@ -41,6 +41,8 @@ export class RegistryIndex {
   /** Each name's lower-ranking rows. */
   private readonly shadowed = new Map<string, Row[]>();
   private readonly byGroup = new Map<string, Set<Row>>();
+  /** The move targets that have changed their groups since their source went down. */
+  private readonly targetsWithOwnGroups = new WeakSet<Row>();
 
   constructor(private readonly listener: IndexListener) {}
 
@@ -75,6 +77,16 @@ export class RegistryIndex {
   rowsOf(name: string): Row[] {
     const best = this.get(name);
     return best ? [best, ...(this.shadowed.get(name) ?? [])] : [];
+  }
+
+  /**
+   * Returns a worker's latest groups. A move's target has the newer token, but only a copy of its source's groups.
+   *
+   * @param rows the rows in which to look for that source
+   */
+  groupsOf(newest: Row, rows = this.rowsOf(newest.name)): readonly string[] {
+    const isCopy = newest.status === RowStatus.prepared && !this.targetsWithOwnGroups.has(newest);
+    return ((isCopy && sourceOf(newest, rows)) || newest).groups;
   }
 
   /** True if any name has several rows. */
@@ -192,6 +204,7 @@ export class RegistryIndex {
   /** Runs `change`, which adds the row to a group or removes it, and updates the index. Idempotent. */
   changeGroup(row: Row, group: string, joins: boolean, change: () => void): void {
     if (row.groups.includes(group) === joins) return;
+    if (row.isPrepared && sourceOf(row, this.rowsOf(row.name))?.orphaned) this.targetsWithOwnGroups.add(row);
     const isVisible = this.get(row.name) === row;
     if (isVisible && row.isListed) this.listener.rowHiding?.(row);
     change();
@@ -319,4 +332,10 @@ export function winsConflict(a: Row, b: Row): boolean {
 /** Returns true for two running local objects. The older one is typically a connection whose client has reconnected. */
 export function areLocalObjects(a: Row, b: Row): boolean {
   return a.isPinned && b.isPinned && a.isRunning && b.isRunning;
+}
+
+function sourceOf(target: Row, rows: readonly Row[]): Row | undefined {
+  const mayBeSource = ({ registration, status }: Row): boolean =>
+    registration === target.registration && (status === RowStatus.running || status === RowStatus.suspended);
+  return rows.filter(mayBeSource).toSorted((one, other) => other.fence - one.fence)[0];
 }

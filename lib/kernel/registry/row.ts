@@ -270,18 +270,6 @@ export class Row implements RowContent {
  */
 export const BYTES_PER_FRAME = 64 * 1024;
 
-/**
- * Returns a worker's latest groups. A move's target has the newer token, but its source changes the groups until it
- * releases its row.
- *
- * @param rows the rows in which to look for that source, in order of preference
- */
-export function currentGroups(newest: Row, rows: readonly Row[]): readonly string[] {
-  const isSource = ({ registration, status }: Row): boolean =>
-    registration === newest.registration && (status === RowStatus.running || status === RowStatus.suspended);
-  return ((newest.status === RowStatus.prepared && rows.find(isSource)) || newest).groups;
-}
-
 /** Estimates a row's encoded size, assuming a typical name length. */
 export function wireBytes(args: Uint8Array | null, groups: readonly string[]): number {
   let bytes = 128 + (args ? args.length : 0);

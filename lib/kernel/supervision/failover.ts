@@ -9,7 +9,7 @@ import { FifoMap } from '../../common/collections/fifo-map.js';
 import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { currentGroups, type Row } from '../registry/row.js';
+import type { Row } from '../registry/row.js';
 import { latestCrashes } from './process-crashes.js';
 import type { TombstoneQuery } from '../registration/tombstone-query.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
@@ -232,7 +232,7 @@ export class Failover {
       type,
       args,
       registration,
-      groups: this.changedGroups.get(orphan) ?? currentGroups(orphan, this.parts.index.rowsOf(name)),
+      groups: this.changedGroups.get(orphan) ?? this.parts.index.groupsOf(orphan),
       crashes: latestCrashes(this.parts.index, orphan),
       isWanted: () => this.isWanted(orphan),
       origin: 'restart',

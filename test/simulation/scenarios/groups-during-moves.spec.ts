@@ -1,6 +1,6 @@
 // A move's target has a newer token than its source, but only a copy of the groups.
 import { expect, it } from 'vitest';
-import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 /** Starts a worker whose start and `begin` hook hang on request. */
 async function startSlowMover(isReplicated: boolean) {
@@ -18,7 +18,6 @@ async function startSlowMover(isReplicated: boolean) {
   await change('joinGroup', 'old');
   return {
     ...notebook,
-    waiting,
     /** Returns the target of a move that is stuck in a hook. */
     async moveUntil(name: keyof typeof hangs) {
       const before = waiting[name].length;
@@ -94,19 +93,57 @@ it.each([
   expect(groups()).toEqual(['new']);
 });
 
-it('holds a change on the target of a crashed source until the worker is there', async () => {
-  const { swarm, host, waiting, moveUntil, groups } = await startSlowMover(false);
+it("keeps a change that the target made after its source's crash", async () => {
+  const { swarm, host, moveUntil, groups } = await startSlowMover(false);
   const target = await moveUntil('start');
   swarm.crash(host);
   await swarm.advance(1_000);
-  let outcome: unknown = 'waiting';
-  void outcomeOf(target.kernel.joinGroup('new', NAME)).then((result) => (outcome = result));
-  await swarm.advance(500);
-  expect(outcome).toBe('waiting');
-  waiting.start[0]!();
-  await swarm.advance(1_000);
-  expect(outcome).toBeUndefined();
+  const began = swarm.now;
+  await swarm.settle(target.kernel.joinGroup('new', NAME));
+  expect(swarm.now - began, 'the start may be waiting for it').toBeLessThan(100);
+  await swarm.advance(100);
   swarm.crash(target);
   await swarm.advance(15_000);
   expect(groups()).toEqual(['old', 'new']);
+});
+
+it("doesn't take an earlier activation's orphan for the source", async () => {
+  const { swarm, host, successor, third, until, moveUntil, groups } = await startSlowMover(false);
+  const client = swarm.boot(7003, { hosting: false });
+  await swarm.settle(client.started);
+  await swarm.advance(2_000);
+  swarm.pause(third);
+  await swarm.advance(6_000);
+  swarm.crash(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(client.node.kernel.joinGroup('new', NAME));
+  const target = await moveUntil('start');
+  await swarm.advance(200);
+  swarm.crash(successor);
+  swarm.crash(target);
+  swarm.resume(third);
+  await swarm.advance(40_000);
+  expect(groups()).toEqual(['old', 'new']);
+});
+
+it.each([3_000, 3_200, 3_600])("ignores an old successor's groups in a later stall of %i ms", async (ms) => {
+  const { swarm, host, successor, until, call, moveUntil, switchGroups, groups } = await startSlowMover(true);
+  const target = await moveUntil('start');
+  swarm.pause(host);
+  await swarm.advance(200);
+  swarm.crash(target);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.advance(500);
+  swarm.pause(successor);
+  await swarm.advance(1_000);
+  swarm.resume(host);
+  await swarm.advance(15_000);
+  await switchGroups();
+  await call('add', 'second');
+  swarm.pause(host);
+  await swarm.advance(ms);
+  swarm.resume(successor);
+  swarm.resume(host);
+  await swarm.advance(40_000);
+  expect(groups()).toEqual(['new']);
 });

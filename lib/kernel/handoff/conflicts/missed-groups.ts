@@ -1,6 +1,6 @@
 // Gives a worker the group changes that its successor acknowledged while this node was stalled or lacked a quorum. The older
 // row can win their conflict, and unless the worker has been stored, only the loser's row has those changes.
-import { currentGroups, type Row, RowStatus } from '../../registry/row.js';
+import { type Row, RowStatus } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 
 export class MissedGroups {
@@ -36,8 +36,10 @@ export class MissedGroups {
   note(name: string): void {
     const own = this.parts.rows.get(name);
     if (!own || this.common.has(own) || !(this.mayBeOutdated(own) || this.mayBeFenced(own))) return;
-    if (this.successorsOf(own, 0).length > 0)
-      this.common.set(own, { groups: this.inheritedBy(own) ?? own.groups, seen: 0 });
+    if (this.successorsOf(own, 0).length === 0) return;
+    // The conflict can outlast the stall.
+    this.parts.rows.setSuccessorFloor(own, this.parts.rows.successorFloorOf(own));
+    this.common.set(own, { groups: this.inheritedBy(own) ?? own.groups, seen: 0 });
   }
 
   /** True if a running worker got its successor while this node was stalled, and not in a partition. */
@@ -53,7 +55,7 @@ export class MissedGroups {
     const successors = this.successorsOf(own, common.seen);
     const [newest] = successors;
     if (!newest) return;
-    const [before, after] = [common.groups, currentGroups(newest, successors)];
+    const [before, after] = [common.groups, this.parts.index.groupsOf(newest, successors)];
     this.common.set(own, { groups: after, seen: Math.max(common.seen, newest.fence) });
     for (const group of [...before, ...after])
       if (before.includes(group) !== after.includes(group))
