@@ -246,7 +246,7 @@ export class GroupChanges {
     member?: ActivationInternals,
   ): Promise<boolean> | false {
     const { group, name, joins, registration } = change;
-    const { rows, durability, membership } = this.parts;
+    const { rows, index, durability, membership } = this.parts;
     const { members, stall, leases } = membership;
     const isOwn = member !== undefined;
     const own = rows.get(name);
@@ -264,8 +264,10 @@ export class GroupChanges {
     } else if (incoming?.isCopy) {
       rows.changeGroup(row, group, joins);
     } else {
-      // Without a lease, a quorum worker may be running elsewhere, with other groups.
-      if (!isOwn && !row.isPinned && !leases.isHeld(row.type)) return false;
+      // Without a lease, a quorum worker may be running elsewhere, with other groups. A move's target has one.
+      const isTarget = (other: Row): boolean => other.isPrepared && other.node === asker;
+      if (!isOwn && !row.isPinned && !leases.isHeld(row.type) && !index.rowsOf(name).some(isTarget))
+        return false;
       if (joins) this.warnIfSleepy(row, group);
       const needsClaim = member ? isInHandler(member) : !this.isFromTarget(change, asker);
       const link = members.linkedSince(asker);

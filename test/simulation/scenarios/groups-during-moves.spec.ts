@@ -1,5 +1,6 @@
 // A move's target has a newer token than its source, but only a copy of the groups.
 import { expect, it } from 'vitest';
+import { staticQuorumRing } from '../../../lib/index.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 /** Starts a worker whose start and `begin` hook hang on request. */
@@ -146,4 +147,26 @@ it.each([3_000, 3_200, 3_600])("ignores an old successor's groups in a later sta
   swarm.resume(host);
   await swarm.advance(40_000);
   expect(groups()).toEqual(['new']);
+});
+
+it('moves a worker that joins a group in its start off a node without a quorum seat', async () => {
+  const { swarm, until, call } = await startNotebook({
+    isReplicated: true,
+    strategy: staticQuorumRing({ size: 3 }),
+    start: (_instance, worker) => worker.join('started'),
+  });
+  const runner = () => swarm.awake.find((node) => partsOf(node).rows.get(NAME)?.isRunning);
+  const addNodes = async (...ports: number[]) => {
+    for (const port of ports) await swarm.settle(swarm.boot(port).started);
+    await swarm.advance(5_000);
+  };
+  await addNodes(7003, 7004);
+  const former = runner()!;
+  swarm.pause(former);
+  await until(() => runner() !== undefined);
+  await addNodes(7005, 7006);
+  swarm.crash(runner()!);
+  swarm.resume(former);
+  await swarm.advance(15_000);
+  expect(await call('add', 'second', swarm.awake.at(-1))).toEqual(['first', 'second']);
 });
