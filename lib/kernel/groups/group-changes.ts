@@ -63,6 +63,7 @@ export interface IncomingRow {
 /** Implemented by `Conflicts`. */
 interface GroupConflicts {
   holdsGroups(row: Row, isOwn: boolean): boolean;
+  groupChanged(row: Row, group: string, joins: boolean): void;
   isHandingOver(row: Row): boolean;
 }
 
@@ -282,8 +283,10 @@ export class GroupChanges {
       });
       if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
-      if (!row.isPinned && (row.isRunning || !isOwn))
+      if (!row.isPinned && (row.isRunning || !isOwn)) {
+        this.conflicts().groupChanged(row, group, joins);
         return this.whenReplicated(row, asker, deadline, isOwn).then(confirm);
+      }
     }
     return this.whenSent();
   }

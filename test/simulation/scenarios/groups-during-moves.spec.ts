@@ -19,6 +19,8 @@ async function startSlowMover(isReplicated: boolean) {
   await change('joinGroup', 'old');
   return {
     ...notebook,
+    hangs,
+    waiting,
     /** Returns the target of a move that is stuck in a hook. */
     async moveUntil(name: keyof typeof hangs) {
       const before = waiting[name].length;
@@ -169,4 +171,21 @@ it('moves a worker that joins a group in its start off a node without a quorum s
   swarm.resume(former);
   await swarm.advance(15_000);
   expect(await call('add', 'second', swarm.awake.at(-1))).toEqual(['first', 'second']);
+});
+
+it('keeps the groups of a leaving target that took over from a paused source', async () => {
+  const { swarm, host, until, hangs, waiting, moveUntil, switchGroups, groups } = await startSlowMover(true);
+  const target = await moveUntil('start');
+  swarm.pause(host);
+  const stopped = swarm.stop(target);
+  await swarm.advance(5_000);
+  hangs.start = true;
+  waiting.start[0]!();
+  await until(() => partsOf(target).rows.get(NAME)?.isSuspended === true);
+  await switchGroups();
+  hangs.start = false;
+  swarm.resume(host);
+  await swarm.settle(stopped);
+  await swarm.advance(30_000);
+  expect(groups()).toEqual(['new']);
 });

@@ -84,15 +84,16 @@ export class MissedGroups {
 
   /** Returns the newer rows, newest first. A move's target counts only once, because it can outlast its source's row. */
   private successorsOf(own: Row, seen: number): Row[] {
-    const { name, node, registration } = own;
-    const fence = this.parts.rows.successorFloorOf(own);
-    const isOldCopy = (row: Row): boolean => row.status === RowStatus.prepared && row.fence <= seen;
-    return this.parts.index
+    const { name, node, type, registration } = own;
+    const { index, rows, placements } = this.parts;
+    const floor = rows.successorFloorOf(own);
+    // Without a quorum to lose, a target is suspended under its move's token only once it has taken over.
+    const first = placements.quorumOf(type) === undefined ? floor : floor + 1;
+    const isNewer = ({ status, fence }: Row): boolean =>
+      status === RowStatus.prepared ? fence > Math.max(floor, seen) : fence >= first;
+    return index
       .rowsOf(name)
-      .filter(
-        (row) =>
-          row.node !== node && row.registration === registration && row.fence > fence && !isOldCopy(row),
-      )
+      .filter((row) => row.node !== node && row.registration === registration && isNewer(row))
       .toSorted((one, other) => other.fence - one.fence);
   }
 }
