@@ -63,7 +63,6 @@ export interface IncomingRow {
 /** Implemented by `Conflicts`. */
 interface GroupConflicts {
   holdsGroups(row: Row, isOwn: boolean): boolean;
-  groupChanged(row: Row, group: string, joins: boolean): void;
   isHandingOver(row: Row): boolean;
 }
 
@@ -283,10 +282,8 @@ export class GroupChanges {
       });
       if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
-      if (!row.isPinned && (row.isRunning || !isOwn)) {
-        this.conflicts().groupChanged(row, group, joins);
+      if (!row.isPinned && (row.isRunning || !isOwn))
         return this.whenReplicated(row, asker, deadline, isOwn).then(confirm);
-      }
     }
     return this.whenSent();
   }

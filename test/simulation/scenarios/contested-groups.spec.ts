@@ -1,9 +1,11 @@
-// Of two starts, the older one wins and takes group changes, but only until the other one is running.
-import { expect, it } from 'vitest';
-import { failRepeatedly, NAME, startNotebook } from '../harness/notebook.js';
+// Of two starts, the older one wins, but only until the other one is running.
+import { expect, it, vi } from 'vitest';
+import { Row } from '../../../lib/kernel/registry/row.js';
+import { rowContentOf } from '../../../lib/protocol/row-content.js';
+import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 it.each([false, true])(
-  "keeps the group changes of a conflict's loser (replicated: %s)",
+  'keeps group changes when the winner changes (replicated: %s)',
   async (isReplicated) => {
     let hangs = false;
     const starts: Array<() => void> = [];
@@ -18,12 +20,39 @@ it.each([false, true])(
     await until(() => starts.length === 2);
     hangs = false;
     swarm.resume(host);
-    await swarm.settle(
-      Promise.all([host.kernel.joinGroup('new', NAME), host.kernel.leaveGroup('old', NAME)]),
-    );
+    const changed = Promise.all([host.kernel.joinGroup('new', NAME), host.kernel.leaveGroup('old', NAME)]);
+    let isAcknowledged = false;
+    void changed.then(() => (isAcknowledged = true));
+    await swarm.scheduler.runUntil(() => isAcknowledged, 30);
     starts[1]!();
+    await swarm.settle(changed);
+
     await swarm.advance(20_000);
     expect(swarm.ownRows(NAME)).toHaveLength(1);
     expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['new']);
   },
 );
+
+it("doesn't go back to an earlier successor's groups once the latest one has yielded", async () => {
+  const { swarm, host, successor, third, until } = await startNotebook({});
+  const { node: fourth, started } = swarm.boot(7003, { hosting: false });
+  await swarm.settle(started);
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(fourth.kernel.joinGroup('old', NAME));
+  const earlier = rowContentOf(partsOf(successor).rows.get(NAME)!);
+  swarm.crash(successor);
+  await until(() => partsOf(third).rows.get(NAME)?.isRunning === true);
+  await swarm.settle(
+    Promise.all([fourth.kernel.joinGroup('new', NAME), fourth.kernel.leaveGroup('old', NAME)]),
+  );
+  swarm.resume(host);
+  const { rows, index, conflicts } = partsOf(host);
+  await until(() => rows.get(NAME)!.groups.join() === 'new');
+  // A peer that missed the second failover can still pass on the first successor's orphan.
+  const orphan = new Row(earlier, 'crashed');
+  orphan.orphaned = true;
+  vi.spyOn(index, 'rowsOf').mockReturnValueOnce([rows.get(NAME)!, orphan]);
+  conflicts.missedGroups.apply(NAME);
+  expect(rows.get(NAME)!.groups).toEqual(['new']);
+});

@@ -55,6 +55,9 @@ export class MissedGroups {
     const successors = this.successorsOf(own, common.seen);
     const [newest] = successors;
     if (!newest) return;
+    // Once the latest successor has yielded, an earlier one's row must not bring its groups back.
+    const activation = successors.find((row) => row.status !== RowStatus.prepared);
+    if (activation) rows.setSuccessorFloor(own, Math.max(rows.successorFloorOf(own), activation.fence - 1));
     const [before, after] = [common.groups, this.parts.index.groupsOf(newest, successors)];
     this.common.set(own, { groups: after, seen: Math.max(common.seen, newest.fence) });
     for (const group of [...before, ...after])

@@ -42,7 +42,7 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
     rowSettled: ignore,
     durability: states,
   };
-  const conflicts = new Conflicts(parts as never, { has: () => false } as never, vi.fn());
+  const conflicts = new Conflicts(parts as never, { has: () => false } as never);
 
   conflicts.check('lamp');
   await scheduler.advance(1);

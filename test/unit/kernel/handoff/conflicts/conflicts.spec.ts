@@ -47,9 +47,7 @@ describe('a worker that lost a conflict', () => {
         idleWaiters: { recheck: nothing },
         rowSettled,
       } as unknown as HandoffParts;
-      new Conflicts(parts, { has: () => isMoving } as unknown as OutgoingMoves, async () => undefined).check(
-        'lamp',
-      );
+      new Conflicts(parts, { has: () => isMoving } as unknown as OutgoingMoves).check('lamp');
     });
     expect(resumed).toEqual([]);
   });
