@@ -74,8 +74,8 @@ it.each(['reminder', 'outbox message'])('pays once for a retried %s', async (kin
   expect([attempts, await creditsOf('b')]).toEqual([3, [1]]);
 });
 
-it('rejects a late save() without an unhandled rejection', async () => {
-  const { run } = await startBank();
+it('rejects a late save() without an unhandled rejection', { timeout: 60_000 }, async () => {
+  const { run, logs } = await startBank();
   const late = lateBranch();
   const steps: string[] = [];
   const refused = run((_, worker) =>
@@ -92,6 +92,8 @@ it('rejects a late save() without an unhandled rejection', async () => {
   await expect(refused).rejects.toThrow('declined');
   await late.finish();
   await eventually(() => expect(steps).toEqual(['released']));
+  // The error is logged only after `callTimeoutMs`, and must not reach a later test's logger.
+  await expect.poll(() => logs.join(), { timeout: 30_000 }).toContain('Account "a" threw in "save()"');
 });
 
 it("keeps the changes of a later handler's callback on a socket that the rolled-back one opened", async () => {
