@@ -264,7 +264,7 @@ export class GroupChanges {
     } else if (incoming?.isCopy) {
       rows.changeGroup(row, group, joins);
     } else {
-      // Without a lease, a quorum worker may be running elsewhere, with other groups. A move's target has one.
+      // Without a lease, a quorum worker may be running elsewhere, with other groups. A move's target has a lease.
       const isTarget = (other: Row): boolean => other.isPrepared && other.node === asker;
       if (!isOwn && !row.isPinned && !leases.isHeld(row.type) && !index.rowsOf(name).some(isTarget))
         return false;

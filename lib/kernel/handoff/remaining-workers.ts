@@ -120,7 +120,7 @@ export class RemainingWorkers {
   /**
    * Returns what will happen to a worker's state. Must be called before the worker is stopped.
    *
-   * @param wasSuspended true if it was suspended before the drain, which then isn't what discarded its state
+   * @param wasSuspended true if it was already suspended when the drain began
    */
   fateOf(row: Row, wasSuspended: boolean): StateFate {
     const { name, type, node, registration, replicaNodes, outlivesNode, isSuspended } = row;
