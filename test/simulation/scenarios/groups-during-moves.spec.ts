@@ -189,3 +189,22 @@ it('keeps the groups of a leaving target that took over from a paused source', a
   await swarm.advance(30_000);
   expect(groups()).toEqual(['new']);
 });
+
+it("doesn't resume a conflict's loser while its winner is between two nodes", async () => {
+  const { swarm, host, successor, until, send, call, waiting, moveUntil } = await startSlowMover(false);
+  const first = await moveUntil('start');
+  swarm.pause(host);
+  swarm.crash(first);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  const target = await moveUntil('start');
+  await swarm.advance(200);
+  swarm.resume(host);
+  await until(() => partsOf(host).conflicts.size > 0);
+  // The call waits for the move, whose source then forwards it to the only running row.
+  const reply = send('add', 'late');
+  await swarm.advance(100);
+  waiting.start.at(-1)!();
+  expect(await swarm.settle(reply)).toContain('late');
+  await swarm.advance(5_000);
+  expect(await call('get', undefined, target)).toContain('late');
+});
