@@ -4,13 +4,13 @@ import { staticQuorumRing } from '../../../lib/index.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 /** Starts a worker whose start and `begin` hook hang on request. */
-async function startSlowMover(isReplicated: boolean) {
+async function startSlowMover(isReplicated: boolean, strategy?: ReturnType<typeof staticQuorumRing>) {
   const hangs = { start: false, begin: false };
   const waiting = { start: [] as Array<() => void>, begin: [] as Array<() => void> };
   const hook = (name: keyof typeof hangs) => () =>
     hangs[name] ? new Promise<void>((resolve) => waiting[name].push(resolve)) : undefined;
   const notebook = await startNotebook(
-    { isReplicated, start: hook('start'), begin: hook('begin') },
+    { isReplicated, start: hook('start'), begin: hook('begin'), ...(strategy && { strategy }) },
     { kernel: { handoff: { timeoutMs: 20_000, concurrency: 64, forwardMs: 10_000 } } },
   );
   const { swarm, third, until } = notebook;
@@ -173,22 +173,30 @@ it('moves a worker that joins a group in its start off a node without a quorum s
   expect(await call('add', 'second', swarm.awake.at(-1))).toEqual(['first', 'second']);
 });
 
-it('keeps the groups of a leaving target that took over from a paused source', async () => {
-  const { swarm, host, until, hangs, waiting, moveUntil, switchGroups, groups } = await startSlowMover(true);
-  const target = await moveUntil('start');
-  swarm.pause(host);
-  const stopped = swarm.stop(target);
-  await swarm.advance(5_000);
-  hangs.start = true;
-  waiting.start[0]!();
-  await until(() => partsOf(target).rows.get(NAME)?.isSuspended === true);
-  await switchGroups();
-  hangs.start = false;
-  swarm.resume(host);
-  await swarm.settle(stopped);
-  await swarm.advance(30_000);
-  expect(groups()).toEqual(['new']);
-});
+it.each([false, true])(
+  'keeps the groups of a leaving target that took over from a paused source (quorum: %s)',
+  async (hasQuorum) => {
+    const { swarm, host, until, hangs, waiting, moveUntil, switchGroups, groups } = await startSlowMover(
+      true,
+      hasQuorum ? staticQuorumRing({ size: 3 }) : undefined,
+    );
+    if (hasQuorum) await swarm.settle(swarm.boot(7003).started);
+    const target = await moveUntil('start');
+    swarm.pause(host);
+    const stopped = swarm.stop(target);
+    await swarm.advance(5_000);
+    hangs.start = true;
+    waiting.start[0]!();
+    await until(() => partsOf(target).rows.get(NAME)?.isSuspended === true);
+    await switchGroups();
+    await swarm.advance(200);
+    hangs.start = false;
+    swarm.resume(host);
+    await swarm.settle(stopped);
+    await swarm.advance(30_000);
+    expect(groups()).toEqual(['new']);
+  },
+);
 
 it("doesn't resume a conflict's loser while its winner is between two nodes", async () => {
   const { swarm, host, successor, until, send, call, waiting, moveUntil } = await startSlowMover(false);

@@ -87,13 +87,11 @@ export class MissedGroups {
 
   /** Returns the newer rows, newest first. A move's target counts only once, because it can outlast its source's row. */
   private successorsOf(own: Row, seen: number): Row[] {
-    const { name, node, type, registration } = own;
-    const { index, rows, placements } = this.parts;
+    const { name, node, registration } = own;
+    const { index, rows } = this.parts;
     const floor = rows.successorFloorOf(own);
-    // Without a quorum to lose, a target is suspended under its move's token only once it has taken over.
-    const first = placements.quorumOf(type) === undefined ? floor : floor + 1;
     const isNewer = ({ status, fence }: Row): boolean =>
-      status === RowStatus.prepared ? fence > Math.max(floor, seen) : fence >= first;
+      fence > (status === RowStatus.prepared ? Math.max(floor, seen) : floor);
     return index
       .rowsOf(name)
       .filter((row) => row.node !== node && row.registration === registration && isNewer(row))
