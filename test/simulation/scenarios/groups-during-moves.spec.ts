@@ -1,7 +1,7 @@
 // A move's target has a newer token than its source, but only a copy of the groups.
 import { expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/index.js';
-import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 /** Starts a worker whose start and `begin` hook hang on request. */
 async function startSlowMover(isReplicated: boolean, strategy?: ReturnType<typeof staticQuorumRing>) {
@@ -215,4 +215,21 @@ it("doesn't resume a conflict's loser while its winner is between two nodes", as
   expect(await swarm.settle(reply)).toContain('late');
   await swarm.advance(5_000);
   expect(await call('get', undefined, target)).toContain('late');
+});
+
+it("doesn't give a suspended quorum worker the groups of a resumed source", async () => {
+  const mover = await startSlowMover(true, staticQuorumRing({ size: 3 }));
+  const { swarm, host, until, moveUntil, switchGroups, groups } = mover;
+  await swarm.settle(swarm.boot(7003).started);
+  const target = await moveUntil('start');
+  swarm.pause(host);
+  swarm.crash(target);
+  const runner = () => swarm.awake.find((node) => partsOf(node).rows.get(NAME)?.isRunning);
+  await until(() => runner() !== undefined);
+  await switchGroups();
+  await failRepeatedly({ ...mover, host: runner()! }, 3);
+  expect(runner(), 'it waits for its restart').toBeUndefined();
+  swarm.resume(host);
+  await swarm.advance(30_000);
+  expect(groups()).toEqual(['new']);
 });
