@@ -159,6 +159,6 @@ it('stops at its deadline if the store is down, and logs what it could not save'
   bank.accounts.get('payer')!.balance = 7;
   await stop();
   expect(lossLines()).toEqual([
-    expect.stringMatching(/latest changes reached the store, so those changes are lost: "payer"/),
+    expect.stringMatching(/latest changes reached the store, so those changes may be lost: "payer"/),
   ]);
 });
