@@ -63,7 +63,7 @@ export interface IncomingRow {
 /** Implemented by `Conflicts`. */
 interface GroupConflicts {
   holdsGroups(row: Row, isOwn: boolean): boolean;
-  isHandingOver(row: Row): boolean;
+  isSteppingDown(row: Row): boolean;
 }
 
 export class GroupChanges {
@@ -302,7 +302,7 @@ export class GroupChanges {
 
   private isSteppingDown({ name }: ActivationInternals): boolean {
     const row = this.parts.rows.get(name);
-    return row !== undefined && this.conflicts().isHandingOver(row);
+    return row !== undefined && this.conflicts().isSteppingDown(row);
   }
 
   /** True if a deleted worker is waiting for the change, which therefore can't wait for that worker's row to go. */

@@ -23,6 +23,8 @@ export class MissedGroups {
 
   /** Called before a group change. Returns true if it has to wait. A start's own change never does. */
   holdsChange(row: Row, isOwn: boolean): boolean {
+    // The successor's row can arrive just as the stall ends, and its older changes must come first.
+    this.apply(row.name);
     if (!this.mayBeOutdated(row)) return false;
     if (row.isRunning) return true;
     if (this.inheritedBy(row)) return !isOwn;
