@@ -63,7 +63,7 @@ export interface IncomingRow {
 /** Implemented by `Conflicts`. */
 interface GroupConflicts {
   holdsGroups(row: Row, isOwn: boolean): boolean;
-  isSteppingDown(row: Row): boolean;
+  isSteppingDown(row: Row, isOwnInHandler: boolean): boolean;
 }
 
 export class GroupChanges {
@@ -178,7 +178,7 @@ export class GroupChanges {
       });
     while (runtime.now() < deadline) {
       if (series.reversal && (await succeeds(series.reversal))) return undefined;
-      if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author)))
+      if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author, isOwn)))
         return this.refuse(author, group);
       if (isBound && isNameReused(this.parts, author)) return this.refuse(author, group);
       if (!isOwn && this.isAwaitedByDyingWorker(name)) return undefined;
@@ -300,9 +300,9 @@ export class GroupChanges {
     return own?.status === RowStatus.starting && own.fence === fence && visible.fence > fence;
   }
 
-  private isSteppingDown({ name }: ActivationInternals): boolean {
-    const row = this.parts.rows.get(name);
-    return row !== undefined && this.conflicts().isSteppingDown(row);
+  private isSteppingDown(author: ActivationInternals, isOwn = false): boolean {
+    const row = this.parts.rows.get(author.name);
+    return row !== undefined && this.conflicts().isSteppingDown(row, isOwn && isInHandler(author));
   }
 
   /** True if a deleted worker is waiting for the change, which therefore can't wait for that worker's row to go. */

@@ -29,7 +29,11 @@ it("doesn't let a quorum worker outrank its crashed successor's replicas until i
     isStored: () => false,
     membership: { stall: { isStalled: false }, members: { isSynced: () => true } },
     index: { rowsOf: () => [own, ...orphans] },
-    rows: { get: () => own, replace: (_: Row, content: RowContent) => (own = new Row(content, 'a')) },
+    rows: {
+      get: () => own,
+      successorFloorOf: (row: Row) => row.fence,
+      replace: (_: Row, content: RowContent) => (own = new Row(content, 'a')),
+    },
     peerRows: { rowContested: ignore, isReleased: () => false },
     orphans: {
       dropSuperseded: (_: string, holder: Row) => {

@@ -21,7 +21,7 @@ describe('a worker that lost a conflict', () => {
       const parts = {
         runtime: new NodeRuntime(),
         index: { rowsOf: () => all },
-        rows: { get: () => own, has: () => true },
+        rows: { get: () => own, has: () => true, successorFloorOf: (row: Row) => row.fence },
         peerRows: { rowContested: nothing, isReleased: () => false },
         tombstones: { has: () => false },
         membership: {

@@ -1,0 +1,101 @@
+// A resumed loser's group changes are refused only where its reply could acknowledge them.
+import { expect, it, vi } from 'vitest';
+import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
+import type { WorkerContext } from '../../../lib/index.js';
+import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+
+type Instance = { worker: WorkerContext };
+
+/** The host is paused in a move, its target takes over, and the host will come back as the loser. */
+async function resumedLoser(onBegin: (worker: WorkerContext) => Promise<unknown>, queued?: string) {
+  let hangs = false;
+  let isResumed = false;
+  const starts: Array<() => void> = [];
+  const workers: WorkerContext[] = [];
+  const merged: unknown[] = [];
+  const seen = { slow: 0, begins: 0 };
+  const notebook = await startNotebook({
+    create: () => ({ notes: [] }),
+    start: (instance, worker) => {
+      workers.push(((instance as Instance).worker = worker));
+      return hangs ? new Promise<void>((resolve) => starts.push(resolve)) : undefined;
+    },
+    async begin(instance) {
+      const { worker } = instance as Instance;
+      if (isResumed && worker === workers[0]) {
+        seen.begins++;
+        await onBegin(worker);
+      }
+      return resume('session');
+    },
+    end: () => undefined,
+    conflict: (_instance, state) => void merged.push(state),
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke: (_i, _d, { worker }) => {
+        if (pattern !== 'slow' || worker !== workers[0]) return 1;
+        seen.slow++;
+        return new Promise(() => undefined);
+      },
+    }),
+  });
+  const { swarm, host, until } = notebook;
+  hangs = true;
+  const target = swarm.boot(7004).node;
+  await until(() => starts.length === 1);
+  hangs = false;
+  if (queued)
+    void outcomeOf(host.kernel.call(NAME, { pattern: queued, data: 1, timeoutMs: 60_000, chain: [] }));
+  await swarm.advance(5);
+  swarm.pause(host);
+  await swarm.advance(4_000);
+  starts[0]!();
+  await until(() => partsOf(target).rows.get(NAME)?.isRunning === true);
+  await swarm.advance(300);
+  isResumed = true;
+  return { ...notebook, target, workers, merged, seen };
+}
+
+it("keeps a listener's acknowledged join if the loser wins after all", async () => {
+  let finish!: () => void;
+  const { swarm, host, third, target, workers, until, seen } = await resumedLoser(() =>
+    seen.begins > 1 ? Promise.resolve() : new Promise<void>((resolve) => (finish = resolve)),
+  );
+  swarm.resume(host);
+  await until(() => seen.begins === 1);
+  swarm.crash(target);
+  const joined = outcomeOf(workers[0]!.join('g'));
+  await swarm.advance(50);
+  finish();
+  expect(await swarm.settle(joined)).toBeUndefined();
+  await swarm.advance(20_000);
+  expect(workers, 'the first activation is still the worker').toHaveLength(2);
+  expect(swarm.visibleRow(third, NAME)!.node).toBe(partsOf(host).self);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
+
+it('merges the result of a begin hook that leaves a group while a handler hangs', async () => {
+  const { swarm, host, merged, until, seen } = await resumedLoser((worker) => worker.leave('g'), 'slow');
+  const conflicts = partsOf(host).conflicts as unknown as { startYielding(): void };
+  const spy = vi.spyOn(conflicts, 'startYielding').mockImplementation(() => undefined);
+  swarm.resume(host);
+  await until(() => seen.slow > 0);
+  spy.mockRestore();
+  conflicts.startYielding();
+  await swarm.advance(40_000);
+  expect(merged).toEqual(['session']);
+});
+
+it("applies a begin hook's change of another worker's groups", async () => {
+  let outcome: unknown = 'none';
+  const { swarm, host, third, merged, successor } = await resumedLoser(async (worker) => {
+    outcome = await outcomeOf(partsOf(host).groupChanges.changeMembership('g', 'other', false, null, worker));
+  });
+  await swarm.settle(third.kernel.register('other', 'Notebook', undefined, {}));
+  await swarm.settle(third.kernel.joinGroup('g', 'other'));
+  swarm.resume(host);
+  await swarm.advance(20_000);
+  expect(outcome).toBeUndefined();
+  expect(merged).toEqual(['session']);
+  expect(swarm.visibleRow(successor, 'other')!.groups).toEqual([]);
+});
