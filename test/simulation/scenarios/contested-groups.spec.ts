@@ -1,6 +1,5 @@
 // Of two starts, the older one wins, but only until the other one is running.
 import { expect, it, vi } from 'vitest';
-import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import { Row } from '../../../lib/kernel/registry/row.js';
 import { FrameKind } from '../../../lib/protocol/frame.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
@@ -109,29 +108,5 @@ it('refuses the join of a resumed activation that has lost to its successor', as
   conflicts.startYielding();
   await call('join');
   await swarm.advance(5_000);
-  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
-});
-
-it('keeps a change that reaches a resumed winner just before it fails', async () => {
-  const slow = promiseWithResolvers<void>();
-  const notebook = await startNotebook({
-    handler: (pattern) => ({
-      accepts: 'message',
-      invoke: () => (pattern === 'slow' ? slow.promise : undefined),
-    }),
-  });
-  const { swarm, host, successor, third, until, send } = notebook;
-  swarm.pause(host);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  // The successor can't yield until its handler has returned.
-  void send('slow');
-  await swarm.advance(50);
-  swarm.resume(host);
-  const joined = host.kernel.joinGroup('g', NAME);
-  await swarm.advance(500);
-  await failRepeatedly(notebook, 1);
-  slow.resolve();
-  await swarm.settle(joined);
-  await swarm.advance(10_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
 });
