@@ -91,3 +91,35 @@ it('keeps the groups of a leaving target that took over a deferred move', async 
   await swarm.advance(60_000);
   expect(swarm.visibleRow(client.node, NAME)!.groups).toEqual(['new']);
 });
+
+it('reports no loss if a deferred takeover finds the replicas of a source that aborted', async () => {
+  let fails = false;
+  const { swarm, links, host, until, call, alarms } = await startNotebook({
+    isReplicated: true,
+    start: () => {
+      if (fails) throw new Error('a dependency is down');
+    },
+    begin: () => resume('session'),
+    end: () => undefined,
+  });
+  fails = true;
+  await swarm.settle(swarm.stop(host), 120_000);
+  const source = swarm.awake.find((node) => partsOf(node).rows.get(NAME))!;
+  const client = swarm.boot(7009, { hosting: false });
+  await swarm.settle(client.started);
+  links.lose = ({ kind }) => kind === FrameKind.MovePrepared || kind === FrameKind.MoveDecision;
+  const target = swarm.boot(7004).node;
+  await until(() => partsOf(target).rows.get(NAME)?.isPrepared === true);
+  swarm.pause(target);
+  fails = false;
+  await until(() => partsOf(source).rows.get(NAME)?.isRunning === true);
+  await call('add', 'second', source);
+  await swarm.advance(200);
+  swarm.crash(source);
+  await swarm.advance(0);
+  links.lose = () => false;
+  swarm.resume(target);
+  await swarm.advance(60_000);
+  expect(await call('get', undefined, client.node)).toEqual(['first', 'second']);
+  expect(alarms()).toEqual([]);
+});
