@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { Row } from '../../../lib/kernel/registry/row.js';
 import { FrameKind } from '../../../lib/protocol/frame.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
-import { failRepeatedly, NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
+import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 it.each([false, true])(
   'keeps group changes when the winner changes (replicated: %s)',
@@ -75,38 +75,4 @@ it("applies a successor's join before a leave that waited for the stall", async 
   await swarm.advance(30_000);
   expect(swarm.ownRows(NAME)).toHaveLength(1);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
-});
-
-it('refuses the join of a resumed activation that has lost to its successor', async () => {
-  let hangs = false;
-  const starts: Array<() => void> = [];
-  const { swarm, host, third, until, call } = await startNotebook({
-    start: () => (hangs ? new Promise<void>((resolve) => starts.push(resolve)) : undefined),
-    handler: (pattern) => ({
-      accepts: 'message',
-      invoke: (_instance, _data, { worker }) =>
-        pattern === 'join' ? outcomeOf(worker.join('g')) : undefined,
-    }),
-  });
-  hangs = true;
-  const target = swarm.boot(7004).node;
-  await until(() => starts.length === 1);
-  hangs = false;
-  const reply = outcomeOf(host.kernel.call(NAME, { pattern: 'join', data: 1, timeoutMs: 30_000, chain: [] }));
-  await swarm.advance(5);
-  swarm.pause(host);
-  await swarm.advance(4_000);
-  starts[0]!();
-  await until(() => partsOf(target).rows.get(NAME)?.isRunning === true);
-  await swarm.advance(300);
-  // The stall can end before the loser is paused, so that it handles the call.
-  const conflicts = partsOf(host).conflicts as unknown as { startYielding(): void };
-  const yielding = vi.spyOn(conflicts, 'startYielding').mockImplementation(() => undefined);
-  swarm.resume(host);
-  expect(await swarm.settle(reply)).toBe('ERR_SWARM_NODE_UNAVAILABLE');
-  yielding.mockRestore();
-  conflicts.startYielding();
-  await call('join');
-  await swarm.advance(5_000);
-  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
 });

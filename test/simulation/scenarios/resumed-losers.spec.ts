@@ -33,6 +33,7 @@ async function resumedLoser(onBegin: (worker: WorkerContext) => Promise<unknown>
     handler: (pattern) => ({
       accepts: 'message',
       invoke: (_i, _d, { worker }) => {
+        if (pattern === 'join') return outcomeOf(worker.join('g'));
         if (pattern !== 'slow' || worker !== workers[0]) return 1;
         seen.slow++;
         return new Promise(() => undefined);
@@ -44,8 +45,8 @@ async function resumedLoser(onBegin: (worker: WorkerContext) => Promise<unknown>
   const target = swarm.boot(7004).node;
   await until(() => starts.length === 1);
   hangs = false;
-  if (queued)
-    void outcomeOf(host.kernel.call(NAME, { pattern: queued, data: 1, timeoutMs: 60_000, chain: [] }));
+  const reply =
+    queued && outcomeOf(host.kernel.call(NAME, { pattern: queued, data: 1, timeoutMs: 60_000, chain: [] }));
   await swarm.advance(5);
   swarm.pause(host);
   await swarm.advance(4_000);
@@ -53,7 +54,7 @@ async function resumedLoser(onBegin: (worker: WorkerContext) => Promise<unknown>
   await until(() => partsOf(target).rows.get(NAME)?.isRunning === true);
   await swarm.advance(300);
   isResumed = true;
-  return { ...notebook, target, workers, merged, seen };
+  return { ...notebook, target, workers, merged, seen, reply };
 }
 
 it("keeps a listener's acknowledged join if the loser wins after all", async () => {
@@ -98,4 +99,18 @@ it("applies a begin hook's change of another worker's groups", async () => {
   expect(outcome).toBeUndefined();
   expect(merged).toEqual(['session']);
   expect(swarm.visibleRow(successor, 'other')!.groups).toEqual([]);
+});
+
+it('refuses the join of a resumed activation that has lost to its successor', async () => {
+  const { swarm, host, third, call, reply } = await resumedLoser(async () => undefined, 'join');
+  // The stall can end before the loser is paused, so that it handles the call.
+  const conflicts = partsOf(host).conflicts as unknown as { startYielding(): void };
+  const yielding = vi.spyOn(conflicts, 'startYielding').mockImplementation(() => undefined);
+  swarm.resume(host);
+  expect(await swarm.settle(Promise.resolve(reply))).toBe('ERR_SWARM_NODE_UNAVAILABLE');
+  yielding.mockRestore();
+  conflicts.startYielding();
+  await call('join');
+  await swarm.advance(5_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
 });

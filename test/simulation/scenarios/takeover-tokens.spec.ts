@@ -76,7 +76,6 @@ it('keeps the groups of a leaving target that took over a deferred move', async 
   await until(() => partsOf(target).rows.get(NAME)?.isPrepared === true);
   swarm.pause(source);
   await swarm.advance(50);
-  links.lose = () => false;
   const stopped = swarm.stop(target);
   links.lose = ({ kind }) => kind === FrameKind.PrepareMove;
   await until(() => partsOf(target).rows.get(NAME)?.isSuspended === true);

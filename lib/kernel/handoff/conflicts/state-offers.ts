@@ -12,7 +12,7 @@ import type { HandoffParts } from '../handoff-parts.js';
 /** The delay before a rejected offer is retried, with ±50% jitter. */
 const RETRY_MS = 50;
 /** How long to wait before rechecking a winner that isn't running yet or is unreachable. */
-const RECHECK_MS = 1_000;
+export const RECHECK_MS = 1_000;
 /** The number of merge results to remember, so that a state isn't merged twice if the reply is lost. */
 const MAX_MERGED = 65_536;
 
