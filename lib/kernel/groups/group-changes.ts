@@ -12,6 +12,7 @@ import { withTimeout } from '../../common/runtime/with-timeout.js';
 import type { GroupOutcome } from '../durability/store/stored-groups.js';
 import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
+import { stampOf } from '../../protocol/group-stamps.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import { protocolHas } from '../../protocol/versions.js';
 import { type Row, RowStatus } from '../registry/row.js';
@@ -39,11 +40,13 @@ type GroupChangesParts = RequestParts &
   AuthorParts &
   Pick<
     RegistrationParts,
+    | 'clock'
     | 'membership'
     | 'placements'
     | 'rows'
     | 'peerRows'
     | 'completeness'
+    | 'lostNodes'
     | 'tombstones'
     | 'waiters'
     | 'idleWaiters'
@@ -63,7 +66,7 @@ export interface IncomingRow {
 /** Implemented by `Conflicts`. */
 interface GroupConflicts {
   holdsGroups(row: Row, isOwn: boolean): boolean;
-  isSteppingDown(row: Row, isOwnInHandler: boolean): boolean;
+  isSteppingDown(row: Row, isOwnInBegin: boolean): boolean;
 }
 
 export class GroupChanges {
@@ -262,7 +265,8 @@ export class GroupChanges {
       // The ref's object has been replaced, so it's in no group.
       if (joins) throw new WorkerNotFoundError(name);
     } else if (incoming?.isCopy) {
-      rows.changeGroup(row, group, joins);
+      // The stamp of the source's change comes with its row.
+      rows.changeGroup(row, group, joins, isOwn ? this.stampFor(row, change, asker, isOwn) : 0);
     } else {
       // Without a lease, a quorum worker may be running elsewhere, with other groups. A move's target has a lease.
       const isTarget = (other: Row): boolean => other.isPrepared && other.node === asker;
@@ -275,17 +279,38 @@ export class GroupChanges {
       const saving = durability.changeGroup(row, {
         group,
         joins,
+        stamp: this.stampFor(row, change, asker, isOwn),
         deadline,
         isOwn,
         needsClaim,
         mayBeOutdated,
       });
-      if (saving !== true) return this.whenSaved(saving, row, change, deadline).then(confirm);
       // A local object's groups end with its node, and the next start repeats a start's changes.
-      if (!row.isPinned && (row.isRunning || !isOwn))
-        return this.whenReplicated(row, asker, deadline, isOwn).then(confirm);
+      const replicated = (): Promise<boolean> =>
+        !row.isPinned && (row.isRunning || !isOwn)
+          ? this.whenReplicated(row, asker, deadline, isOwn)
+          : this.whenSent();
+      return (
+        saving === true ? replicated() : this.whenSaved(saving, row, change, deadline, replicated)
+      ).then(confirm);
     }
     return this.whenSent();
+  }
+
+  /** Returns a change's stamp, or 0 if no other row needs the change. See `MissedGroups`. */
+  private stampFor(row: Row, change: GroupChange, asker: NodeId, isOwn: boolean): number {
+    const { clock, index, durability, lostNodes, completeness, membership } = this.parts;
+    const { name, group, joins } = change;
+    if (row.isPinned || durability.loadsGroups(row)) return 0;
+    if (row.groups.includes(group) === joins) {
+      // Only another activation can have made the opposite change, and a start merely repeats the previous start's.
+      const mayHaveRival = index.hasSeveralRows(name) || lostNodes.isAnySilent || !completeness.isComplete;
+      if (!mayHaveRival || (isOwn ? !row.isRunning : this.isFromTarget(change, asker))) return 0;
+    }
+    // A successor repeats a first start, so its joins need no memory, unless a successor may already be running.
+    const isFirstStart = isOwn && row.status === RowStatus.starting && row.lacksPredecessor;
+    if (isFirstStart && !membership.stall.isStalled) return 0;
+    return Math.max(clock.next(), stampOf(row.groupStamps, group) + 1);
   }
 
   /** True if the worker itself asks from another node, where it's starting. Only then does a request name its registration. */
@@ -300,9 +325,9 @@ export class GroupChanges {
     return own?.status === RowStatus.starting && own.fence === fence && visible.fence > fence;
   }
 
-  private isSteppingDown(author: ActivationInternals, isOwn = false): boolean {
+  private isSteppingDown(author: ActivationInternals, isOwn: boolean): boolean {
     const row = this.parts.rows.get(author.name);
-    return row !== undefined && this.conflicts().isSteppingDown(row, isOwn && isInHandler(author));
+    return row !== undefined && this.conflicts().isSteppingDown(row, isOwn && isInBegin());
   }
 
   /** True if a deleted worker is waiting for the change, which therefore can't wait for that worker's row to go. */
@@ -319,11 +344,12 @@ export class GroupChanges {
     const why = `this activation of "${name}" has been replaced`;
     const error = new NodeUnavailableError(this.parts.self, `${why}, so it can't change groups`);
     // A `begin` hook must succeed, or its data would be lost.
-    const mayBeBegin = !mailbox.isBusy && this.isSteppingDown(author);
-    if (!hosted.isPinned && !mayBeBegin && scopeStorage.getStore()?.isRunning) throw error;
-    // Their replies could acknowledge the change.
-    for (const call of mailbox.runningCalls.concat(readers?.reads.mailbox.runningCalls ?? []))
-      call.reply(error);
+    if (!isInBegin() || !this.isSteppingDown(author, true)) {
+      if (!hosted.isPinned && scopeStorage.getStore()?.isRunning) throw error;
+      // Their replies could acknowledge the change.
+      for (const call of mailbox.runningCalls.concat(readers?.reads.mailbox.runningCalls ?? []))
+        call.reply(error);
+    }
     if (this.warnings.allowsOnce(`replaced ${hosted.definition.type}`))
       this.parts.logger.warn(`Ignored a change of the group "${group}", because ${why}`);
   }
@@ -370,6 +396,7 @@ export class GroupChanges {
     row: Row,
     change: GroupChange,
     deadline: number,
+    replicated: () => Promise<boolean>,
   ): Promise<boolean> {
     const { rows, runtime, durability, logger, registerTimeoutMs } = this.parts;
     const { name, group, joins } = change;
@@ -384,6 +411,7 @@ export class GroupChanges {
         return false;
       },
     );
+    if (outcome === 'unsaved') return replicated();
     if (typeof outcome === 'boolean') return outcome && this.whenSent();
     // The target of a move without a state has the claim, and its start may be waiting for this change.
     if (!outcome.isPrepared) return false;
@@ -395,7 +423,7 @@ export class GroupChanges {
   }
 
   /**
-   * Resolves to true once peers have the change of a worker without a store, or to false if a successor may need it instead.
+   * Resolves to true once peers have a change that no store has, or to false if a successor may need it instead.
    *
    * @throws OperationTimeoutError
    */
@@ -415,6 +443,11 @@ export class GroupChanges {
   private whenSent(): Promise<boolean> {
     return new Promise((resolve) => this.parts.logPublisher.log.whenFlushed(() => resolve(true)));
   }
+}
+
+function isInBegin(): boolean {
+  const scope = scopeStorage.getStore();
+  return scope?.hook === 'begin' && scope.isRunning;
 }
 
 /** True if one of the worker's handlers is making the change. A read-only one runs outside the mailbox. */

@@ -199,7 +199,7 @@ function nextSlice(from: Iterator<Row>): Slice {
     const next = from.next();
     if (next.done) return { rows, last: true };
     rows.push(rowContentOf(next.value));
-    bytes += wireBytes(next.value.args, next.value.groups);
+    bytes += wireBytes(next.value.args, next.value.groups, next.value.groupStamps);
   }
   return { rows, last: false };
 }

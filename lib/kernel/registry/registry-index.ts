@@ -80,13 +80,11 @@ export class RegistryIndex {
   }
 
   /**
-   * Returns a worker's latest groups. A move's target has the newer token, but only a copy of its source's groups.
-   *
-   * @param rows the rows in which to look for that source
+   * Returns the row with a worker's latest groups. A move's target has the newer token, but only a copy of its source's groups.
    */
-  groupsOf(newest: Row, rows = this.rowsOf(newest.name)): readonly string[] {
+  groupSourceOf(newest: Row): Row {
     const isCopy = newest.status === RowStatus.prepared && !this.targetsWithOwnGroups.has(newest);
-    return ((isCopy && sourceOf(newest, rows)) || newest).groups;
+    return (isCopy && sourceOf(newest, this.rowsOf(newest.name))) || newest;
   }
 
   /** True if any name has several rows. */
@@ -201,9 +199,9 @@ export class RegistryIndex {
     return this.reportMove(before);
   }
 
-  /** Runs `change`, which adds the row to a group or removes it, and updates the index. Idempotent. */
+  /** Runs `change`, which adds the row to a group or removes it, or only stamps that, and updates the index. */
   changeGroup(row: Row, group: string, joins: boolean, change: () => void): void {
-    if (row.groups.includes(group) === joins) return;
+    if (row.groups.includes(group) === joins) return this.restamp(row, change);
     if (row.isPrepared && sourceOf(row, this.rowsOf(row.name))?.orphaned) this.targetsWithOwnGroups.add(row);
     const isVisible = this.get(row.name) === row;
     if (isVisible && row.isListed) this.listener.rowHiding?.(row);
@@ -224,6 +222,12 @@ export class RegistryIndex {
     const wasBlocked = row.isBlocked;
     row.crashes = crashes;
     if (row.isBlocked !== wasBlocked) this.listener.rowChanged(row.name, this.get(row.name), false);
+  }
+
+  /** Runs `change`, which alters only the row's `groupStamps`. Only the worker's other rows need to know. */
+  restamp(row: Row, change: () => void): void {
+    change();
+    if (this.hasSeveralRows(row.name)) this.listener.rowChanged(row.name, this.get(row.name), false);
   }
 
   private insert(row: Row): void {

@@ -100,9 +100,9 @@ export class RowTable {
     this.digest = (this.digest ^ row.hash) >>> 0;
   }
 
-  changeGroup(row: Row, group: string, joins: boolean): void {
+  changeGroup(row: Row, group: string, joins: boolean, stamp: number): void {
     this.digest ^= row.hash;
-    row.changeGroup(group, joins);
+    row.changeGroup(group, joins, stamp);
     this.digest = (this.digest ^ row.hash) >>> 0;
   }
 

@@ -2,6 +2,7 @@
 // replicate it.
 import type { NodeId } from '../../protocol/node-info.js';
 import { HASH_SEED, hashString, hashWord, finalizeHash } from '../../common/collections/string-hash.js';
+import { type GroupStamps, withStamp } from '../../protocol/group-stamps.js';
 import { isHiddenType } from '../../protocol/hidden-types.js';
 import type { Crashes, RowContent } from '../../protocol/row-content.js';
 
@@ -44,7 +45,7 @@ export type RowStatusName = (typeof STATUS_NAMES)[number];
 const NO_GROUPS: readonly string[] = Object.freeze([]);
 
 /**
- * The layout of `Row.packed`: three bits for the status, one for each of the next four constants, and then
+ * The layout of `Row.packed`: three bits for the status, one for each of the next five constants, and then
  * the flags.
  */
 const STATUS = 0b111;
@@ -52,15 +53,17 @@ const ORPHANED = 0b1000;
 const LACKS_PREDECESSOR = 0b1_0000;
 const CRASHED = 0b10_0000;
 const LACKS_REPLICAS = 0b100_0000;
-const FLAGS_SHIFT = 7;
+const HAS_STAMPS = 0b1000_0000;
+const FLAGS_SHIFT = 8;
 /**
  * The divisor that splits a fencing token into two small integers. V8 would allocate a single large number on
  * the heap.
  */
 const FENCE_LOW = 2 ** 30;
 
-/** Crash records for the few rows that have one. A field on `Row` would cost memory in every row. */
+/** The crash records and group stamps of the rows that have them. Fields on `Row` would cost memory in every row. */
 const CRASHES = new WeakMap<Row, Crashes>();
+const GROUP_STAMPS = new WeakMap<Row, GroupStamps>();
 
 /**
  * A registry row, which records one name on one node. Only its status, groups, crash record, and replica
@@ -103,6 +106,7 @@ export class Row implements RowContent {
     this.hashSum =
       (hashOfIdentity(name, registration, fence) + hashOfStatus(status) + sumOfGroups(this.groups)) | 0;
     if (content.crashes) this.crashes = content.crashes;
+    if (content.groupStamps) this.groupStamps = content.groupStamps;
   }
 
   /** The activation's fencing token. */
@@ -161,6 +165,17 @@ export class Row implements RowContent {
     if (crashes) CRASHES.set(this, crashes);
     else CRASHES.delete(this);
     this.packed = crashes ? this.packed | CRASHED : this.packed & ~CRASHED;
+  }
+
+  /** Like `crashes`, it's excluded from `hash`. */
+  get groupStamps(): GroupStamps | undefined {
+    return (this.packed & HAS_STAMPS) === 0 ? undefined : GROUP_STAMPS.get(this);
+  }
+
+  set groupStamps(stamps: GroupStamps | undefined) {
+    if (stamps) GROUP_STAMPS.set(this, stamps);
+    else GROUP_STAMPS.delete(this);
+    this.packed = stamps ? this.packed | HAS_STAMPS : this.packed & ~HAS_STAMPS;
   }
 
   /** True if the worker may not run because it crashed too many processes. Its row is `starting` during a search for its state. */
@@ -250,7 +265,8 @@ export class Row implements RowContent {
   }
 
   /** Adds the row to a group, or removes it. Idempotent. */
-  changeGroup(group: string, joins: boolean): void {
+  changeGroup(group: string, joins: boolean, stamp: number): void {
+    if (stamp > 0 || this.groupStamps) this.groupStamps = withStamp(this.groupStamps, group, stamp);
     if (this.groups.includes(group) === joins) return;
     const hash = hashOfGroup(group);
     this.hashSum = (joins ? this.hashSum + hash : this.hashSum - hash) | 0;
@@ -259,6 +275,9 @@ export class Row implements RowContent {
   }
 
   private setGroups(groups: readonly string[]): void {
+    for (const [group] of this.groupStamps?.changes ?? [])
+      if (groups.includes(group) !== this.groups.includes(group))
+        this.groupStamps = withStamp(this.groupStamps, group, 0);
     this.hashSum = (this.hashSum - sumOfGroups(this.groups) + sumOfGroups(groups)) | 0;
     this.groups = groups.length > 0 ? groups : NO_GROUPS;
   }
@@ -271,9 +290,10 @@ export class Row implements RowContent {
 export const BYTES_PER_FRAME = 64 * 1024;
 
 /** Estimates a row's encoded size, assuming a typical name length. */
-export function wireBytes(args: Uint8Array | null, groups: readonly string[]): number {
+export function wireBytes(args: Uint8Array | null, groups: readonly string[], stamps?: GroupStamps): number {
   let bytes = 128 + (args ? args.length : 0);
   for (const group of groups) bytes += group.length;
+  if (stamps) for (const [group] of stamps.changes) bytes += group.length + 8;
   return bytes;
 }
 

@@ -52,7 +52,7 @@ type FailoverParts = Pick<
 export class Failover {
   private readonly prepared = new Map<Row, PreparedWorker>();
   /** Group changes made on this node after an orphan's host crashed. */
-  private readonly changedGroups = new WeakMap<Row, readonly string[]>();
+  private readonly changedGroups = new WeakMap<Row, Row>();
   readonly slots: RestartSlots;
   /**
    * Orphans waiting to restart on this node, by registration. Each is transferred to `starting` when its
@@ -97,11 +97,11 @@ export class Failover {
   }
 
   /**
-   * Sets the groups that an orphan restarts with. Called when a move to this node is aborted after the
+   * Sets the row whose groups an orphan restarts with. Called when a move to this node is aborted after the
    * worker's groups changed here.
    */
-  keepGroups(orphan: Row, groups: readonly string[]): void {
-    this.changedGroups.set(orphan, groups);
+  keepGroups(orphan: Row, changed: Row): void {
+    this.changedGroups.set(orphan, changed);
   }
 
   /** The number of orphans that this node still has to start, plus one if a scan is running or scheduled. */
@@ -227,12 +227,14 @@ export class Failover {
 
   private restartOf(orphan: Row): StartSpec {
     const { name, type, args, registration } = orphan;
+    const { groups, groupStamps } = this.changedGroups.get(orphan) ?? this.parts.index.groupSourceOf(orphan);
     return {
       name,
       type,
       args,
       registration,
-      groups: this.changedGroups.get(orphan) ?? this.parts.index.groupsOf(orphan),
+      groups,
+      groupStamps,
       crashes: latestCrashes(this.parts.index, orphan),
       isWanted: () => this.isWanted(orphan),
       origin: 'restart',

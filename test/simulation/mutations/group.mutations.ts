@@ -4,6 +4,7 @@ import { StoredMembers } from '../../../lib/kernel/durability/store/stored-membe
 import { PublishReceipt } from '../../../lib/kernel/messaging/publish-receipt.js';
 import { Router } from '../../../lib/kernel/messaging/router.js';
 import { GroupMembers } from '../../../lib/kernel/groups/group-members.js';
+import { MissedGroups } from '../../../lib/kernel/handoff/conflicts/missed-groups.js';
 import type { Row } from '../../../lib/kernel/registry/row.js';
 import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 import type { SimulatedHistory } from './histories.js';
@@ -32,7 +33,28 @@ const unseenJoin: SimulatedHistory = {
   },
 };
 
+const joinDuringPause: SimulatedHistory = {
+  name: "a join on the successor of a paused host's worker",
+  async run() {
+    const { swarm, host, successor, third, until } = await startNotebook({});
+    swarm.pause(host);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    await swarm.settle(third.kernel.joinGroup('new', NAME));
+    swarm.resume(host);
+    await swarm.advance(10_000);
+    const isMember = swarm.visibleRow(third, NAME)?.groups.includes('new');
+    return { violations: isMember ? [] : ['lost: an acknowledged join'], story: swarm.story };
+  },
+};
+
 export const groupMutations: readonly Mutation[] = [
+  {
+    name: "ignores the group changes of a conflict's loser",
+    promise: /^lost/,
+    history: joinDuringPause,
+    withinSeeds: 1,
+    plant: () => replaceMethod(MissedGroups, MissedGroups.prototype['merge'], () => undefined),
+  },
   {
     name: "acknowledges a suspended worker's group change without saving it",
     promise: /^lost/,

@@ -1,5 +1,6 @@
-// Of two starts, the older one wins, but only until the other one is running.
+// A worker's groups change while it has two activations, and the conflict's winner can still change.
 import { expect, it, vi } from 'vitest';
+import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import { Row } from '../../../lib/kernel/registry/row.js';
 import { FrameKind } from '../../../lib/protocol/frame.js';
 import { rowContentOf } from '../../../lib/protocol/row-content.js';
@@ -53,7 +54,7 @@ it("doesn't go back to an earlier successor's groups once the latest one has yie
   // A peer that missed the second failover can still pass on the first successor's orphan.
   const orphan = new Row(earlier, 'crashed');
   orphan.orphaned = true;
-  vi.spyOn(index, 'rowsOf').mockReturnValueOnce([rows.get(NAME)!, orphan]);
+  index.add(orphan);
   conflicts.missedGroups.apply(NAME);
   expect(rows.get(NAME)!.groups).toEqual(['new']);
 });
@@ -76,3 +77,66 @@ it("applies a successor's join before a leave that waited for the stall", async 
   expect(swarm.ownRows(NAME)).toHaveLength(1);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
 });
+
+it('keeps a change that reaches a resumed winner just before it fails', async () => {
+  const slow = promiseWithResolvers<void>();
+  const notebook = await startNotebook({
+    handler: (pattern) => ({
+      accepts: 'message',
+      invoke: () => (pattern === 'slow' ? slow.promise : undefined),
+    }),
+  });
+  const { swarm, host, successor, third, until, send } = notebook;
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  // The successor can't yield until its handler has returned.
+  void send('slow');
+  await swarm.advance(50);
+  swarm.resume(host);
+  await swarm.settle(host.kernel.joinGroup('g', NAME));
+  await failRepeatedly(notebook, 1);
+  slow.resolve();
+  await swarm.advance(10_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
+
+it('copies more changes after a pause than a row can list', async () => {
+  const { swarm, host, successor, third, until } = await startNotebook({});
+  await swarm.settle(third.kernel.joinGroup('old', NAME));
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  const groups = Array.from({ length: 100 }, (_, at) => `g${at}`);
+  await swarm.settle(third.kernel.leaveGroup('old', NAME));
+  await swarm.settle(Promise.all(groups.map((group) => third.kernel.joinGroup(group, NAME))));
+  swarm.resume(host);
+  await swarm.settle(host.kernel.leaveGroup('g0', NAME));
+  await swarm.advance(10_000);
+  const row = swarm.visibleRow(third, NAME)!;
+  expect(row.groups.toSorted()).toEqual(groups.slice(1).toSorted());
+  expect(row.groupStamps!.changes.length).toBeLessThanOrEqual(32);
+});
+
+it.each([false, true])(
+  'keeps the latest change of each group after a partition (replicated: %s)',
+  async (isReplicated) => {
+    const { swarm, host, successor, third, until } = await startNotebook({ isReplicated });
+    for (const group of ['left', 'rejoined']) await swarm.settle(third.kernel.joinGroup(group, NAME));
+    for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    await until(() => partsOf(host).members.peerCount === 0);
+    await swarm.settle(host.kernel.joinGroup('older side', NAME));
+    await swarm.settle(third.kernel.joinGroup('newer side', NAME));
+    await swarm.settle(third.kernel.leaveGroup('left', NAME));
+    await swarm.settle(third.kernel.leaveGroup('rejoined', NAME));
+    // The worker is still a member on this side.
+    await swarm.settle(host.kernel.joinGroup('rejoined', NAME));
+    swarm.network.heal();
+    await swarm.advance(20_000);
+    expect(swarm.ownRows(NAME)).toHaveLength(1);
+    expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual([
+      'newer side',
+      'older side',
+      'rejoined',
+    ]);
+  },
+);

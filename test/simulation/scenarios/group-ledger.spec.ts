@@ -14,12 +14,40 @@ interface Setup {
   readonly worker: Partial<WorkerDefinition>;
   readonly failures: readonly Failure[];
   readonly rejectsRoster?: boolean;
+  /** True for five nodes, two of which can be unavailable at once. */
+  readonly overlaps?: boolean;
 }
 
 const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, at) => at + 1);
 const ALL: Failure[] = ['crash', 'deploy', 'pause', 'suspension', 'partition'];
 const QUORUM = staticQuorumRing({ size: 2 });
+const STATELESS = { fields: [] };
 const SETUPS: Record<string, Setup> = {
+  'a worker without state': { worker: STATELESS, failures: ['crash', 'deploy', 'pause'] },
+  'a store and a worker without state': {
+    worker: { ...STATELESS, isStored: true },
+    failures: ['crash', 'deploy', 'pause'],
+  },
+  'partitions and no state': { worker: STATELESS, failures: ['pause', 'suspension', 'partition'] },
+  'partitions and replicas': {
+    worker: { isReplicated: true },
+    failures: ['pause', 'suspension', 'partition'],
+  },
+  'overlapping faults and no state': {
+    worker: STATELESS,
+    failures: ['crash', 'deploy', 'pause', 'pause'],
+    overlaps: true,
+  },
+  'overlapping faults and replicas': {
+    worker: { isReplicated: true },
+    failures: ['crash', 'deploy', 'pause', 'pause'],
+    overlaps: true,
+  },
+  'overlapping faults and a quorum': {
+    worker: { isReplicated: true, strategy: staticQuorumRing({ size: 3 }) },
+    failures: ['deploy', 'pause', 'partition'],
+    overlaps: true,
+  },
   'a stored worker': { worker: { isStored: true }, failures: ALL },
   'a worker that sleeps': { worker: { isStored: true, idleMs: 2_500 }, failures: ALL },
   'a concurrent worker': { worker: { isStored: true, concurrency: 4 }, failures: ALL },
@@ -41,10 +69,11 @@ class Run {
   acknowledged = 0;
   /** The last acknowledged change of each group. */
   private readonly ledger = new Map<string, boolean>();
-  private readonly groups = ['a', 'b'];
+  /** Most groups change rarely, so that a later change doesn't hide a lost one. */
+  private readonly groups = [...'abcdefghijkl'];
   /** The nodes that are starting or shutting down. */
   private readonly unready = new Set<SimulatedNode>();
-  private isolated: SimulatedNode | undefined;
+  private readonly isolated: SimulatedNode[] = [];
   private startMs = 0;
 
   constructor(
@@ -84,15 +113,18 @@ class Run {
 
   async play(): Promise<void> {
     const { swarm } = this;
-    await swarm.form(3);
+    await swarm.form(this.setup.overlaps ? 5 : 3);
     await swarm.settle(this.anyNode().kernel.register(NAME, 'Member', undefined, {}));
     await swarm.settle(this.send('add'));
     await swarm.advance(6_000);
     for (let step = 0; step < 30; step++) {
-      if (this.chance(0.25)) await (this.isolated ? this.heal() : this.breakHost());
+      if (this.chance(0.25)) await (this.isolated.length > 0 ? this.heal() : this.breakHost());
+      // A second fault can also hit a conflict, just after the first one has healed.
+      if (this.setup.overlaps && this.isolated.length < 2 && this.chance(0.3)) await this.breakHost();
       await this.keepBusy();
       await this.changeGroup();
-      if (this.setup.worker.isStored) this.check('the store', storedGroups(swarm));
+      if (this.setup.worker.isStored && !this.setup.worker.fields)
+        this.check('the store', storedGroups(swarm));
     }
     this.heal();
     this.startMs = 0;
@@ -104,7 +136,8 @@ class Run {
 
   private async breakHost(): Promise<void> {
     const { swarm, unready } = this;
-    if (this.readyNodes().length < 3) return;
+    if (this.readyNodes().length < (this.setup.overlaps ? 4 : 3)) return;
+    if (this.setup.overlaps) await swarm.advance(this.pick([0, 5, 50, 500]) * swarm.random());
     const host = this.readyNodes().find((node) => partsOf(node).rows.get(NAME)) ?? this.anyNode();
     if (this.chance(0.3)) {
       void this.send('fail');
@@ -124,14 +157,13 @@ class Run {
       void started.then(() => unready.delete(node));
       return swarm.advance(swarm.random() * 50);
     }
-    this.isolated = host;
+    this.isolated.push(host);
     await swarm.advance(swarm.random() * 9_000);
   }
 
   private heal(): void {
     this.swarm.network.heal();
-    if (this.isolated) this.swarm.resume(this.isolated);
-    this.isolated = undefined;
+    for (const node of this.isolated.splice(0)) this.swarm.resume(node);
   }
 
   private async keepBusy(): Promise<void> {
@@ -146,7 +178,7 @@ class Run {
 
   private async changeGroup(): Promise<void> {
     const { swarm, groups, ledger } = this;
-    const group = this.pick(groups);
+    const group = this.pick(this.chance(0.5) ? groups.slice(0, 2) : groups);
     const change = this.pick(['join', 'leave'] as const);
     const isOwn = this.chance(0.5);
     const node = this.anyNode();

@@ -4,17 +4,21 @@ import { resume, staticQuorumRing } from '../../../lib/index.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { failRepeatedly, NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
-it('acknowledges no change that only a failing host has', async () => {
-  const { swarm, host, successor, third } = await startNotebook({});
-  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
-  let isAcknowledged = false;
-  void outcomeOf(host.kernel.joinGroup('g', NAME).then(() => (isAcknowledged = true)));
-  await swarm.advance(500);
-  expect(isAcknowledged).toBe(false);
-  swarm.network.heal();
-  await swarm.advance(8_000);
-  expect([isAcknowledged, swarm.visibleRow(third, NAME)!.groups]).toEqual([true, ['g']]);
-});
+// A store has no row for a worker without state.
+it.each([{}, { isStored: true, fields: [] }])(
+  'acknowledges no change that only a failing host has (%o)',
+  async (kind) => {
+    const { swarm, host, successor, third } = await startNotebook(kind);
+    for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+    let isAcknowledged = false;
+    void outcomeOf(host.kernel.joinGroup('g', NAME).then(() => (isAcknowledged = true)));
+    await swarm.advance(500);
+    expect(isAcknowledged).toBe(false);
+    swarm.network.heal();
+    await swarm.advance(8_000);
+    expect([isAcknowledged, swarm.visibleRow(third, NAME)!.groups]).toEqual([true, ['g']]);
+  },
+);
 
 it.each(['pause', 'partition'])(
   "passes a change on to a quorum worker's successor after a %s",

@@ -1,4 +1,4 @@
-// A resumed loser's group changes are refused only where its reply could acknowledge them.
+// A resumed loser's group changes reach the winner, except for those of its `begin` hook.
 import { expect, it, vi } from 'vitest';
 import { resume } from '../../../lib/kernel/workers/api/handoff-decision.js';
 import type { WorkerContext } from '../../../lib/index.js';
@@ -101,16 +101,36 @@ it("applies a begin hook's change of another worker's groups", async () => {
   expect(swarm.visibleRow(successor, 'other')!.groups).toEqual([]);
 });
 
-it('refuses the join of a resumed activation that has lost to its successor', async () => {
-  const { swarm, host, third, call, reply } = await resumedLoser(async () => undefined, 'join');
+it('keeps the join of a resumed activation that has lost to its successor', async () => {
+  const { swarm, host, third, reply } = await resumedLoser(async () => undefined, 'join');
   // The stall can end before the loser is paused, so that it handles the call.
   const conflicts = partsOf(host).conflicts as unknown as { startYielding(): void };
   const yielding = vi.spyOn(conflicts, 'startYielding').mockImplementation(() => undefined);
   swarm.resume(host);
-  expect(await swarm.settle(Promise.resolve(reply))).toBe('ERR_SWARM_NODE_UNAVAILABLE');
+  expect(await swarm.settle(Promise.resolve(reply))).toBeUndefined();
   yielding.mockRestore();
   conflicts.startYielding();
-  await call('join');
   await swarm.advance(5_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
+
+it("keeps the join of a resumed loser's timer", async () => {
+  let finish!: () => void;
+  const { swarm, host, third, target, workers, until, seen } = await resumedLoser(
+    () => new Promise<void>((resolve) => (finish = resolve)),
+  );
+  swarm.resume(host);
+  await until(() => seen.begins === 1);
+  await swarm.settle(workers[0]!.join('g'));
+  finish();
+  await swarm.advance(5_000);
+  expect(swarm.visibleRow(third, NAME)).toMatchObject({ node: partsOf(target).self, groups: ['g'] });
+});
+
+it("doesn't remove the winner from a group that the loser's begin hook leaves", async () => {
+  const { swarm, host, third, merged } = await resumedLoser((worker) => worker.leave('g'));
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  swarm.resume(host);
+  await swarm.advance(5_000);
+  expect([merged, swarm.visibleRow(third, NAME)!.groups]).toEqual([['session'], ['g']]);
 });

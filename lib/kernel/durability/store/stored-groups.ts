@@ -42,12 +42,17 @@ interface GroupStatus extends OpenWrites {
   repeatsGroups?: boolean;
 }
 
-/** True if a change may be acknowledged, and false if it must be retried. A row is that of a peer that has the claim. */
-export type GroupOutcome = boolean | Row;
+/**
+ * True if a change may be acknowledged, and false if it must be retried. It's `unsaved` if only the registry has it, so peers must
+ * have it first. A row is that of a peer that has the claim.
+ */
+export type GroupOutcome = boolean | 'unsaved' | Row;
 
 export interface GroupRequest {
   readonly group: string;
   readonly joins: boolean;
+  /** See `OwnRows.changeGroup`. */
+  readonly stamp: number;
   readonly deadline: number;
   /** True if the worker changes its own groups. */
   readonly isOwn: boolean;
@@ -165,14 +170,17 @@ export class StoredGroups {
    */
   async change(row: Row, request: GroupRequest): Promise<GroupOutcome> {
     const { rows, host, tombstones } = this.parts;
-    const { group, joins, deadline } = request;
+    const { group, joins, stamp, deadline } = request;
     const { name } = row;
     if (this.isLoading(row)) return false;
     const status = this.statuses.get(name);
     if (status || (host.has(name) && !row.isPrepared)) {
-      rows.changeGroup(row, group, joins);
-      if (!status) return this.confirmStateless(row, request);
-      if (await this.saveClaimed(row, status, request)) return true;
+      rows.changeGroup(row, group, joins, stamp);
+      const isDone = await (status
+        ? this.saveClaimed(row, status, request)
+        : this.confirmStateless(row, request));
+      if (isDone) return this.areLoadedBy(row) || 'unsaved';
+      if (!status) return false;
       // After a lost claim, the caller must first check whether the change came from the replaced activation.
       if (this.statuses.has(name) || row.isSuspended) return false;
     }
@@ -306,8 +314,9 @@ export class StoredGroups {
       if (!(await this.write(claimed, groups))) return false;
       if (!isUnclaimed()) return index.rowsOf(name).length === 0;
     }
-    this.adopt(row, groups);
-    return true;
+    if (isStored) this.adopt(row, groups);
+    else rows.changeGroup(row, group, joins, request.stamp);
+    return isStored || 'unsaved';
   }
 
   private isLoading(row: Row): boolean {

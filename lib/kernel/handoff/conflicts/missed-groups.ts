@@ -1,18 +1,20 @@
-// Gives a worker the group changes that its successor acknowledged while this node was stalled or lacked a quorum. The older
-// row can win their conflict, and unless the worker has been stored, only the loser's row has those changes.
+// Gives a local worker the group changes that are in its other rows, such as those of a successor that ran during a stall, or
+// of a conflict's loser. Unless the worker has been stored, only those rows have them. See `GroupStamps`.
+import { NO_STAMPS, stampOf } from '../../../protocol/group-stamps.js';
+import { protocolHas } from '../../../protocol/versions.js';
 import { type Row, RowStatus } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 
 export class MissedGroups {
-  /** The groups that each worker last had in common with its successor, and the newest token among its rivals then. */
-  private readonly common = new WeakMap<Row, { groups: readonly string[]; seen: number }>();
-  /** The groups that a start had before it changed them during a stall. A successor hasn't inherited those changes. */
-  private readonly inherited = new WeakMap<Row, { at: number; pauses: number; groups: readonly string[] }>();
+  /** The rows that have yet to be merged, by name. They may have left the registry since. */
+  private readonly unmerged = new Map<string, Set<Row>>();
+  /** The workers that got a successor while this node was stalled or lacked a quorum. */
+  private readonly replaced = new WeakSet<Row>();
 
   constructor(
     private readonly parts: Pick<
       HandoffParts,
-      'runtime' | 'membership' | 'index' | 'rows' | 'durability' | 'placements'
+      'transport' | 'membership' | 'index' | 'rows' | 'host' | 'durability' | 'placements' | 'isStored'
     >,
   ) {}
 
@@ -21,59 +23,85 @@ export class MissedGroups {
     return row.isRunning && this.mayBeOutdated(row);
   }
 
+  /** True if a rival is sure to adopt the local worker's group changes. */
+  areMergedBy({ type, node }: Row): boolean {
+    const { isStored, transport } = this.parts;
+    return !isStored(type) && protocolHas(transport.protocolOf(node) ?? Infinity, 'groupStamps');
+  }
+
   /** Called before a group change. Returns true if it has to wait. A start's own change never does. */
   holdsChange(row: Row, isOwn: boolean): boolean {
     // The successor's row can arrive just as the stall ends, and its older changes must come first.
     this.apply(row.name);
-    if (!this.mayBeOutdated(row)) return false;
-    if (row.isRunning) return true;
-    if (this.inheritedBy(row)) return !isOwn;
-    const { runtime, membership } = this.parts;
-    if (isOwn)
-      this.inherited.set(row, { at: runtime.now(), pauses: membership.detector.pauses, groups: row.groups });
-    return false;
+    return this.mayBeOutdated(row) && (row.isRunning || !isOwn);
   }
 
   /** Called immediately when a name has another row, because the stall may end before the conflict is checked. */
   note(name: string): void {
-    const own = this.parts.rows.get(name);
-    if (!own || this.common.has(own) || !(this.mayBeOutdated(own) || this.mayBeFenced(own))) return;
-    if (this.successorsOf(own, 0).length === 0) return;
+    const { rows, index } = this.parts;
+    const own = rows.get(name);
+    if (!own || this.replaced.has(own) || !(this.mayBeOutdated(own) || this.mayBeFenced(own))) return;
+    if (!index.rowsOf(name).some((row) => this.isSuccessor(row, own))) return;
     // The conflict can outlast the stall.
-    this.parts.rows.setSuccessorFloor(own, this.parts.rows.successorFloorOf(own));
-    this.common.set(own, { groups: this.inheritedBy(own) ?? own.groups, seen: 0 });
+    rows.setSuccessorFloor(own, rows.successorFloorOf(own));
+    this.replaced.add(own);
   }
 
   /** True if a running worker got its successor while this node was stalled, and not in a partition. */
   wasReplacedInStall(row: Row): boolean {
-    return this.common.has(row);
+    return this.replaced.has(row);
+  }
+
+  /** Called immediately when a name's rows change, because one can be gone before the merge. Returns true if `apply` is due. */
+  collect(name: string): boolean {
+    const { index, rows } = this.parts;
+    const own = index.hasSeveralRows(name) ? rows.get(name) : undefined;
+    for (const row of own && !own.isPinned ? index.rowsOf(name) : []) {
+      if (row === own || !row.groupStamps) continue;
+      this.unmerged.set(name, (this.unmerged.get(name) ?? new Set<Row>()).add(row));
+    }
+    return this.unmerged.size > 0 && this.unmerged.has(name);
   }
 
   apply(name: string): void {
-    const { rows } = this.parts;
-    const own = rows.get(name);
-    const common = own && this.common.get(own);
-    if (!common) return;
-    const successors = this.successorsOf(own, common.seen);
-    const [newest] = successors;
-    if (!newest) return;
-    // Once the latest successor has yielded, an earlier one's row must not bring its groups back.
-    const activation = successors.find((row) => row.status !== RowStatus.prepared);
-    if (activation) rows.setSuccessorFloor(own, Math.max(rows.successorFloorOf(own), activation.fence - 1));
-    const [before, after] = [common.groups, this.parts.index.groupsOf(newest, successors)];
-    this.common.set(own, { groups: after, seen: Math.max(common.seen, newest.fence) });
-    for (const group of [...before, ...after])
-      if (before.includes(group) !== after.includes(group))
-        rows.changeGroup(own, group, after.includes(group));
+    const others = this.unmerged.get(name);
+    const own = others && this.parts.rows.get(name);
+    const mayMerge = own && (this.replaced.has(own) || !this.mayBeInStore(own));
+    // Only a running worker knows whether the store has its groups.
+    if (own && !mayMerge && !own.isRunning) return;
+    if (mayMerge) for (const other of others) if (this.mayHaveChanges(other, own)) this.merge(own, other);
+    this.unmerged.delete(name);
   }
 
-  /** A start can change its groups before the stall is detected, so `stall.count` can't identify that stall. */
-  private inheritedBy(row: Row): readonly string[] | undefined {
-    const { detector, stall } = this.parts.membership;
-    const inherited = this.inherited.get(row);
-    return inherited?.pauses === detector.pauses && stall.includes(inherited.at)
-      ? inherited.groups
-      : undefined;
+  /** A successor under a quorum starts with every acknowledged change. The others are a minority's, and have been refused. */
+  private mayHaveChanges(other: Row, own: Row): boolean {
+    if (other.registration !== own.registration) return false;
+    const isFenced = other.status === RowStatus.suspended && other.fence < own.fence;
+    return !isFenced || this.parts.placements.quorumOf(own.type) === undefined;
+  }
+
+  private merge(own: Row, other: Row): void {
+    const { rows } = this.parts;
+    const { floor, changes } = other.groupStamps ?? NO_STAMPS;
+    const ownStamp = (group: string): number => stampOf(own.groupStamps, group);
+    const adopt = (group: string, stamp: number): void =>
+      rows.changeGroup(own, group, other.groups.includes(group), stamp);
+    // Either row may lack an unlisted change, so only a worker that is known to be behind copies those.
+    if (floor > 0 && this.replaced.has(own) && this.isSuccessor(other, own)) {
+      const missed = [...new Set([...own.groups, ...other.groups])].filter(
+        (group) => own.groups.includes(group) !== other.groups.includes(group) && floor >= ownStamp(group),
+      );
+      for (const group of missed) adopt(group, floor);
+      rows.raiseGroupFloor(own, floor);
+    }
+    for (const [group, stamp] of changes) if (stamp > ownStamp(group)) adopt(group, stamp);
+  }
+
+  /** The store's changes have no stamps, so an older one from a row would undo them. */
+  private mayBeInStore(row: Row): boolean {
+    const { isStored, host, durability } = this.parts;
+    if (!isStored(row.type)) return false;
+    return !row.isRunning || host.stateOf(row.name) !== undefined || durability.loadsGroups(row);
   }
 
   private mayBeOutdated(row: Row): boolean {
@@ -87,16 +115,9 @@ export class MissedGroups {
     return row.isSuspended && placements.quorumOf(row.type) !== undefined && !durability.loadsGroups(row);
   }
 
-  /** Returns the newer rows, newest first. A move's target counts only once, because it can outlast its source's row. */
-  private successorsOf(own: Row, seen: number): Row[] {
-    const { name, node, registration } = own;
-    const { index, rows } = this.parts;
-    const floor = rows.successorFloorOf(own);
-    const isNewer = ({ status, fence }: Row): boolean =>
-      fence > (status === RowStatus.prepared ? Math.max(floor, seen) : floor);
-    return index
-      .rowsOf(name)
-      .filter((row) => row.node !== node && row.registration === registration && isNewer(row))
-      .toSorted((one, other) => other.fence - one.fence);
+  private isSuccessor({ node, registration, fence }: Row, own: Row): boolean {
+    return (
+      node !== own.node && registration === own.registration && fence > this.parts.rows.successorFloorOf(own)
+    );
   }
 }

@@ -77,9 +77,13 @@ export class CallScope {
   constructor(
     private readonly callers: readonly string[],
     readonly actor: ActingWorker,
-    /** True if the running code is the `@OnHandoff('die')` hook. */
-    private readonly isDying = false,
+    /** The hook's name, if the method is one. */
+    readonly hook?: string,
   ) {}
+
+  private get isDying(): boolean {
+    return this.hook === 'die';
+  }
 
   /**
    * The workers that would wait on a call made from this scope, outermost first. Limited to the last

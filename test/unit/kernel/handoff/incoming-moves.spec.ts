@@ -109,7 +109,7 @@ class Target {
       {
         adopt: (worker) => (this.adopted = worker),
         release: () => (this.adopted = undefined),
-        keepGroups: (_, groups) => (this.groupsForFailover = groups),
+        keepGroups: (_, { groups }) => (this.groupsForFailover = groups),
       },
       { isAllowed: () => false },
     );
@@ -240,7 +240,7 @@ describe('sourceStopped', () => {
 
   it("when prepared: hands the worker to Failover with its orphan's groups", async () => {
     const target = await targetIn('prepared');
-    target.sourceRow.changeGroup('group', true);
+    target.sourceRow.changeGroup('group', true, 0);
     target.sourceDown();
     expect(target.adopted?.row).toBe(target.row);
     expect([target.row?.isPrepared, target.row?.groups]).toEqual([true, ['group']]);

@@ -101,7 +101,7 @@ describe('service calls from a worker that may have been replaced', () => {
   it.each(CHANGES)('rejects %s if the worker may not change the registry', async (_, run) => {
     const services = started();
     const lamp = actor('message');
-    const scope = new CallScope([], lamp, true);
+    const scope = new CallScope([], lamp, 'die');
     await expect(scopeStorage.run(scope, () => run(services))).rejects.toBeInstanceOf(NodeUnavailableError);
     expect(lamp.asked).toEqual([['change', true]]);
     expect(await outcomeOf(new CallScope([], actor('change')), () => run(services))).toBe('done');
