@@ -24,10 +24,6 @@ export function withStamp(stamps = NO_STAMPS, group: string, stamp: number): Gro
   const others = stamps.changes.filter(([changed]) => changed !== group);
   const changes = others.concat(stamp > 0 ? [[group, stamp]] : []).toSorted((a, b) => a[1] - b[1]);
   const dropped = changes.length > MAX_CHANGES ? changes.shift()![1] : 0;
-  return stampsOrNone({ floor: Math.max(stamps.floor, dropped), changes });
-}
-
-/** Most rows have no stamps, and need no memory for them. */
-export function stampsOrNone(stamps: GroupStamps): GroupStamps | undefined {
-  return stamps.floor > 0 || stamps.changes.length > 0 ? stamps : undefined;
+  const floor = Math.max(stamps.floor, dropped);
+  return floor > 0 || changes.length > 0 ? { floor, changes } : undefined;
 }

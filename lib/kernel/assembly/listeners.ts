@@ -96,6 +96,7 @@ export function indexListener(node: FinishedNode): IndexListener {
     memberJoined: (group, row) => node().groups.messages.memberJoined(group, row),
     rowChanged: (name, row, isVisible) => reactions.rowChanged(node(), name, row, isVisible),
     rowContested: (name, row) => reactions.rowContested(node(), name, row),
+    rivalChanged: (name) => reactions.rivalChanged(node(), name),
     rowRemoved: (row) => reactions.rowRemoved(node(), row),
     memberHidden: (row) => node().groupMembers.rowRemoved(row),
     rowMoved: (from, to) => node().router.workerMoved(from, to),

@@ -27,6 +27,8 @@ export interface IndexListener {
   rowHiding?(row: Row): void;
   /** A visible row has joined a group. Called before `rowChanged`. */
   memberJoined?(group: string, row: Row): void;
+  /** Called when a name has several rows, and the groups or stamps of one have changed. */
+  rivalChanged?(name: string): void;
   /** Called when `row` is shadowed by a higher-ranking row for the same name. */
   rowContested(name: string, row: Row): void;
 }
@@ -205,7 +207,7 @@ export class RegistryIndex {
     if (row.isPrepared && sourceOf(row, this.rowsOf(row.name))?.orphaned) this.targetsWithOwnGroups.add(row);
     const isVisible = this.get(row.name) === row;
     if (isVisible && row.isListed) this.listener.rowHiding?.(row);
-    change();
+    this.restamp(row, change);
     if (isVisible && joins) this.addMember(group, row);
     else if (isVisible) this.removeMember(group, row);
     if (isVisible && joins) this.listener.memberJoined?.(group, row);
@@ -224,10 +226,10 @@ export class RegistryIndex {
     if (row.isBlocked !== wasBlocked) this.listener.rowChanged(row.name, this.get(row.name), false);
   }
 
-  /** Runs `change`, which alters only the row's `groupStamps`. Only the worker's other rows need to know. */
+  /** Runs `change`, which alters the row's `groupStamps`. Only the worker's other rows need to know. */
   restamp(row: Row, change: () => void): void {
     change();
-    if (this.hasSeveralRows(row.name)) this.listener.rowChanged(row.name, this.get(row.name), false);
+    if (this.hasSeveralRows(row.name)) this.listener.rivalChanged?.(row.name);
   }
 
   private insert(row: Row): void {

@@ -106,6 +106,17 @@ it('lets an outdated worker hand over its data, although its handler and its hoo
   expect(log).toEqual(['ERR_SWARM_NODE_UNAVAILABLE', 'data']);
 });
 
+it('lets an outdated worker hand over its data, although its hook waits for another node to change its groups', async () => {
+  const log: unknown[] = [];
+  const hooks = {
+    begin: (): Promise<unknown> => third.kernel.joinGroup('other', NAME).then(() => resume('data')),
+    conflict: (_: object, data: unknown) => void log.push(data),
+  };
+  const { swarm, third } = await replaceBeforeJoin('pause', hooks as never, []);
+  await swarm.advance(20_000);
+  expect([log, swarm.visibleRow(third, NAME)!.groups]).toEqual([['data'], ['other']]);
+});
+
 it("warns about a timer's change while its worker hands over its data", async () => {
   const workers: WorkerContext[] = [];
   let finish: (() => void) | undefined;

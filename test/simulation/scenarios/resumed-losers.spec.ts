@@ -120,7 +120,7 @@ it("keeps the join of a resumed loser's timer", async () => {
     () => new Promise<void>((resolve) => (finish = resolve)),
   );
   swarm.resume(host);
-  await until(() => seen.begins === 1);
+  await until(() => seen.begins === 1 && !partsOf(host).membership.stall.isStalled);
   await swarm.settle(workers[0]!.join('g'));
   finish();
   await swarm.advance(5_000);

@@ -172,9 +172,9 @@ describe('frame codec', () => {
     }
     const last = bytesOf(snapshot(mostStatus, allFlags));
     for (const [fromEnd, field] of [
-      // The last five bytes are the empty `crashes`, `replicaNodes`, `lacksReplicas`, and `groupStamps` fields.
-      [6, 'flags'],
-      [7, 'status'],
+      // The last four bytes are the empty `crashes`, `replicaNodes`, `lacksReplicas`, and `groupStamps` fields.
+      [5, 'flags'],
+      [6, 'status'],
     ] as const) {
       const bytes = Buffer.from(last);
       bytes[bytes.length - fromEnd]! += 1;

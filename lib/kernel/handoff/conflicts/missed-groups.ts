@@ -7,7 +7,7 @@ import type { HandoffParts } from '../handoff-parts.js';
 
 export class MissedGroups {
   /** The rows that have yet to be merged, by name. They may have left the registry since. */
-  private readonly unmerged = new Map<string, Set<Row>>();
+  readonly unmerged = new Map<string, Set<Row>>();
   /** The workers that got a successor while this node was stalled or lacked a quorum. */
   private readonly replaced = new WeakSet<Row>();
 
@@ -52,15 +52,13 @@ export class MissedGroups {
     return this.replaced.has(row);
   }
 
-  /** Called immediately when a name's rows change, because one can be gone before the merge. Returns true if `apply` is due. */
-  collect(name: string): boolean {
-    const { index, rows } = this.parts;
-    const own = index.hasSeveralRows(name) ? rows.get(name) : undefined;
-    for (const row of own && !own.isPinned ? index.rowsOf(name) : []) {
-      if (row === own || !row.groupStamps) continue;
-      this.unmerged.set(name, (this.unmerged.get(name) ?? new Set<Row>()).add(row));
-    }
-    return this.unmerged.size > 0 && this.unmerged.has(name);
+  /** Called immediately when one of a name's several rows changes, because it can be gone before the merge. */
+  collect(name: string): void {
+    const own = this.parts.rows.get(name);
+    if (!own) return;
+    for (const row of this.parts.index.rowsOf(name))
+      if (row !== own && row.groupStamps)
+        this.unmerged.set(name, (this.unmerged.get(name) ?? new Set<Row>()).add(row));
   }
 
   apply(name: string): void {
