@@ -310,7 +310,11 @@ export class GroupChanges {
     // A successor repeats a first start, so its joins need no memory, unless a successor may already be running.
     const isFirstStart = isOwn && row.status === RowStatus.starting && row.lacksPredecessor;
     if (isFirstStart && !membership.stall.isStalled) return 0;
-    return Math.max(clock.next(), stampOf(row.groupStamps, group) + 1);
+    // Without a lease, the change must not outrank a successor's.
+    return Math.max(
+      membership.leases.isHeld(row.type) ? clock.next() : 0,
+      stampOf(row.groupStamps, group) + 1,
+    );
   }
 
   /** True if the worker itself asks from another node, where it's starting. Only then does a request name its registration. */

@@ -8,6 +8,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { FifoMap } from '../../common/collections/fifo-map.js';
 import { CoalescedTask } from '../../common/runtime/coalesced-task.js';
 import { runSliced } from '../../common/runtime/slices.js';
+import { NO_STAMPS } from '../../protocol/group-stamps.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Row } from '../registry/row.js';
 import { latestCrashes } from './process-crashes.js';
@@ -35,6 +36,7 @@ type FailoverParts = Pick<
   RegistrationParts,
   | 'self'
   | 'runtime'
+  | 'clock'
   | 'membership'
   | 'memory'
   | 'host'
@@ -226,16 +228,19 @@ export class Failover {
   }
 
   private restartOf(orphan: Row): StartSpec {
+    const { index, placements, clock } = this.parts;
     const { name, type, args, registration } = orphan;
-    const { groups, groupStamps } = this.changedGroups.get(orphan) ?? this.parts.index.groupSourceOf(orphan);
+    const { groups, groupStamps } = this.changedGroups.get(orphan) ?? index.groupSourceOf(orphan);
     return {
       name,
       type,
       args,
       registration,
       groups,
-      groupStamps,
-      crashes: latestCrashes(this.parts.index, orphan),
+      // A quorum has every acknowledged change. Any other one in the fenced host's row was refused, and must not be merged.
+      groupStamps:
+        placements.quorumOf(type) === undefined ? groupStamps : { ...NO_STAMPS, floor: clock.next() },
+      crashes: latestCrashes(index, orphan),
       isWanted: () => this.isWanted(orphan),
       origin: 'restart',
       previous: orphan,

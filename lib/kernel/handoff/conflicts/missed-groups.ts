@@ -2,7 +2,7 @@
 // of a conflict's loser. Unless the worker has been stored, only those rows have them. See `GroupStamps`.
 import { NO_STAMPS, stampOf } from '../../../protocol/group-stamps.js';
 import { protocolHas } from '../../../protocol/versions.js';
-import { type Row, RowStatus } from '../../registry/row.js';
+import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 
 export class MissedGroups {
@@ -67,15 +67,9 @@ export class MissedGroups {
     const mayMerge = own && (this.replaced.has(own) || !this.mayBeInStore(own));
     // Only a running worker knows whether the store has its groups.
     if (own && !mayMerge && !own.isRunning) return;
-    if (mayMerge) for (const other of others) if (this.mayHaveChanges(other, own)) this.merge(own, other);
+    if (mayMerge)
+      for (const other of others) if (other.registration === own.registration) this.merge(own, other);
     this.unmerged.delete(name);
-  }
-
-  /** A successor under a quorum starts with every acknowledged change. The others are a minority's, and have been refused. */
-  private mayHaveChanges(other: Row, own: Row): boolean {
-    if (other.registration !== own.registration) return false;
-    const isFenced = other.status === RowStatus.suspended && other.fence < own.fence;
-    return !isFenced || this.parts.placements.quorumOf(own.type) === undefined;
   }
 
   private merge(own: Row, other: Row): void {
