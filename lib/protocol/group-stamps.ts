@@ -6,7 +6,7 @@ const MAX_CHANGES = 32;
 
 /** When a row's groups changed, in stamps of the hybrid logical clock. */
 export interface GroupStamps {
-  /** The row has every change up to this stamp, but may not list them. */
+  /** The row ignores the changes up to this stamp, and doesn't list them. It has those that preceded its own. */
   readonly floor: number;
   /** The latest change of each group, oldest first. */
   readonly changes: ReadonlyArray<readonly [group: string, stamp: number]>;

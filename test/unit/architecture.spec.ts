@@ -77,7 +77,7 @@ describe('the folders of lib', () => {
 describe('the budget', () => {
   it('limits the lines of lib', () => {
     const lines = allSources.reduce((sum, { text }) => sum + text.split('\n').length - 1, 0);
-    expect(lines).toBeLessThanOrEqual(125_092);
+    expect(lines).toBeLessThanOrEqual(125_119);
   });
 
   it("limits a node's components", () => {

@@ -66,7 +66,7 @@ export interface IncomingRow {
 /** Implemented by `Conflicts`. */
 interface GroupConflicts {
   holdsGroups(row: Row, isOwn: boolean): boolean;
-  isSteppingDown(row: Row, isOwnInBegin: boolean): boolean;
+  isSteppingDown(row: Row, isCleanup: boolean): boolean;
 }
 
 export class GroupChanges {
@@ -181,7 +181,8 @@ export class GroupChanges {
       });
     while (runtime.now() < deadline) {
       if (series.reversal && (await succeeds(series.reversal))) return undefined;
-      if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author, isOwn)))
+      const isCleanup = isOwn && (isInBegin() || (!joins && !isInHandler(author)));
+      if (author && (isReplaced(this.parts, author) || this.isSteppingDown(author, isCleanup)))
         return this.refuse(author, group);
       if (isBound && isNameReused(this.parts, author)) return this.refuse(author, group);
       if (!isOwn && this.isAwaitedByDyingWorker(name)) return undefined;
@@ -266,7 +267,7 @@ export class GroupChanges {
       if (joins) throw new WorkerNotFoundError(name);
     } else if (incoming?.isCopy) {
       // The stamp of the source's change comes with its row.
-      rows.changeGroup(row, group, joins, isOwn ? this.stampFor(row, change, asker, isOwn) : 0);
+      rows.changeGroup(row, group, joins, member ? this.stampFor(row, change, asker, member) : 0);
     } else {
       // Without a lease, a quorum worker may be running elsewhere, with other groups. A move's target has a lease.
       const isTarget = (other: Row): boolean => other.isPrepared && other.node === asker;
@@ -279,7 +280,7 @@ export class GroupChanges {
       const saving = durability.changeGroup(row, {
         group,
         joins,
-        stamp: this.stampFor(row, change, asker, isOwn),
+        stamp: this.stampFor(row, change, asker, member),
         deadline,
         isOwn,
         needsClaim,
@@ -298,17 +299,19 @@ export class GroupChanges {
   }
 
   /** Returns a change's stamp, or 0 if no other row needs the change. See `MissedGroups`. */
-  private stampFor(row: Row, change: GroupChange, asker: NodeId, isOwn: boolean): number {
+  private stampFor(row: Row, change: GroupChange, asker: NodeId, member?: ActivationInternals): number {
     const { clock, index, durability, lostNodes, completeness, membership } = this.parts;
     const { name, group, joins } = change;
     if (row.isPinned || durability.loadsGroups(row)) return 0;
+    // An activation that is moving or has stopped cleans up only after itself. A rival that stays must remain a member.
+    if (member && !joins && (member.isEnded || isInBegin())) return 0;
     if (row.groups.includes(group) === joins) {
       // Only another activation can have made the opposite change, and a start merely repeats the previous start's.
       const mayHaveRival = index.hasSeveralRows(name) || lostNodes.isAnySilent || !completeness.isComplete;
-      if (!mayHaveRival || (isOwn ? !row.isRunning : this.isFromTarget(change, asker))) return 0;
+      if (!mayHaveRival || (member ? !row.isRunning : this.isFromTarget(change, asker))) return 0;
     }
     // A successor repeats a first start, so its joins need no memory, unless a successor may already be running.
-    const isFirstStart = isOwn && row.status === RowStatus.starting && row.lacksPredecessor;
+    const isFirstStart = member && row.status === RowStatus.starting && row.lacksPredecessor;
     if (isFirstStart && !membership.stall.isStalled) return 0;
     // Without a lease, the change must not outrank a successor's.
     return Math.max(
@@ -329,9 +332,9 @@ export class GroupChanges {
     return own?.status === RowStatus.starting && own.fence === fence && visible.fence > fence;
   }
 
-  private isSteppingDown(author: ActivationInternals, isOwn: boolean): boolean {
+  private isSteppingDown(author: ActivationInternals, isCleanup: boolean): boolean {
     const row = this.parts.rows.get(author.name);
-    return row !== undefined && this.conflicts().isSteppingDown(row, isOwn && isInBegin());
+    return row !== undefined && this.conflicts().isSteppingDown(row, isCleanup);
   }
 
   /** True if a deleted worker is waiting for the change, which therefore can't wait for that worker's row to go. */

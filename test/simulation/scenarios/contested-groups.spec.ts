@@ -140,3 +140,54 @@ it.each([false, true])(
     ]);
   },
 );
+
+it('keeps a burst of joins that a winner acknowledges beside a starting rival before it fails', async () => {
+  const rivalStart = promiseWithResolvers<void>();
+  let starts = 0;
+  const notebook = await startNotebook({
+    start: () => [undefined, rivalStart.promise, new Promise(() => undefined)][starts++],
+  });
+  const { swarm, host, third, until, links } = notebook;
+  swarm.pause(host);
+  await until(() => starts === 2);
+  links.lose = ({ kind }) => kind === FrameKind.StateOffer;
+  swarm.resume(host);
+  const groups = Array.from({ length: 40 }, (_, at) => `g${at}`).toSorted();
+  await until(() => partsOf(host).index.hasSeveralRows(NAME) && !partsOf(host).membership.stall.isStalled);
+  await swarm.advance(300);
+  await swarm.settle(Promise.all(groups.map((group) => host.kernel.joinGroup(group, NAME))));
+  await failRepeatedly(notebook, 1);
+  rivalStart.resolve();
+  links.lose = () => false;
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual(groups);
+});
+
+it('keeps a join although a successor on the previous release gets a newer token without it', async () => {
+  const slow = promiseWithResolvers<void>();
+  const { swarm, host, successor, third, until, send } = await startNotebook(
+    {
+      handler: (pattern) => ({
+        accepts: 'message',
+        invoke: () => (pattern === 'slow' ? slow.promise : undefined),
+      }),
+    },
+    { isReleased: (index) => index === 1 },
+  );
+  swarm.pause(host);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  await swarm.advance(200);
+  void send('slow');
+  await swarm.advance(50);
+  swarm.resume(host);
+  await swarm.advance(500);
+  await swarm.settle(host.kernel.joinGroup('g', NAME));
+  // The successor wins while its rival is down.
+  swarm.pause(host);
+  await swarm.advance(9_000);
+  slow.resolve();
+  await swarm.advance(500);
+  swarm.resume(host);
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});

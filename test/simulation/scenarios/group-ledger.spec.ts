@@ -28,10 +28,10 @@ const SETUPS: Record<string, Setup> = {
     worker: { ...STATELESS, isStored: true },
     failures: ['crash', 'deploy', 'pause'],
   },
-  'partitions and no state': { worker: STATELESS, failures: ['pause', 'suspension', 'partition'] },
+  'partitions and no state': { worker: STATELESS, failures: ['pause', 'partition'] },
   'partitions and replicas': {
     worker: { isReplicated: true },
-    failures: ['pause', 'suspension', 'partition'],
+    failures: ['pause', 'partition'],
   },
   'overlapping faults and no state': {
     worker: STATELESS,

@@ -1,20 +1,31 @@
 // Gives a local worker the group changes that are in its other rows, such as those of a successor that ran during a stall, or
 // of a conflict's loser. Unless the worker has been stored, only those rows have them. See `GroupStamps`.
-import { NO_STAMPS, stampOf } from '../../../protocol/group-stamps.js';
+import { stampOf } from '../../../protocol/group-stamps.js';
 import { protocolHas } from '../../../protocol/versions.js';
 import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 
+/** A row's latest change of each group. A burst can push one off the row's own list before the merge. */
+type Changes = Map<string, { readonly stamp: number; readonly joins: boolean }>;
+
 export class MissedGroups {
   /** The rows that have yet to be merged, by name. They may have left the registry since. */
-  readonly unmerged = new Map<string, Set<Row>>();
-  /** The workers that got a successor while this node was stalled or lacked a quorum. */
-  private readonly replaced = new WeakSet<Row>();
+  readonly unmerged = new Map<string, Map<Row, Changes>>();
+  /** The workers that got a successor while this node was stalled or lacked a quorum, each with the stamp at which it noticed. */
+  private readonly replaced = new WeakMap<Row, number>();
 
   constructor(
     private readonly parts: Pick<
       HandoffParts,
-      'transport' | 'membership' | 'index' | 'rows' | 'host' | 'durability' | 'placements' | 'isStored'
+      | 'clock'
+      | 'transport'
+      | 'membership'
+      | 'index'
+      | 'rows'
+      | 'host'
+      | 'durability'
+      | 'placements'
+      | 'isStored'
     >,
   ) {}
 
@@ -44,7 +55,7 @@ export class MissedGroups {
     if (!index.rowsOf(name).some((row) => this.isSuccessor(row, own))) return;
     // The conflict can outlast the stall.
     rows.setSuccessorFloor(own, rows.successorFloorOf(own));
-    this.replaced.add(own);
+    this.replaced.set(own, this.parts.clock.next());
   }
 
   /** True if a running worker got its successor while this node was stalled, and not in a partition. */
@@ -56,9 +67,14 @@ export class MissedGroups {
   collect(name: string): void {
     const own = this.parts.rows.get(name);
     if (!own) return;
-    for (const row of this.parts.index.rowsOf(name))
-      if (row !== own && row.groupStamps)
-        this.unmerged.set(name, (this.unmerged.get(name) ?? new Set<Row>()).add(row));
+    for (const row of this.parts.index.rowsOf(name)) {
+      if (row === own || !row.groupStamps) continue;
+      const others = this.unmerged.get(name) ?? new Map<Row, Changes>();
+      const changes: Changes = others.get(row) ?? new Map();
+      for (const [group, stamp] of row.groupStamps.changes)
+        changes.set(group, { stamp, joins: row.groups.includes(group) });
+      this.unmerged.set(name, others.set(row, changes));
+    }
   }
 
   apply(name: string): void {
@@ -68,25 +84,28 @@ export class MissedGroups {
     // Only a running worker knows whether the store has its groups.
     if (own && !mayMerge && !own.isRunning) return;
     if (mayMerge)
-      for (const other of others) if (other.registration === own.registration) this.merge(own, other);
+      for (const [other, changes] of others)
+        if (other.registration === own.registration) this.merge(own, other, changes);
     this.unmerged.delete(name);
   }
 
-  private merge(own: Row, other: Row): void {
+  private merge(own: Row, other: Row, changes: Changes): void {
     const { rows } = this.parts;
-    const { floor, changes } = other.groupStamps ?? NO_STAMPS;
     const ownStamp = (group: string): number => stampOf(own.groupStamps, group);
     const adopt = (group: string, stamp: number): void =>
       rows.changeGroup(own, group, other.groups.includes(group), stamp);
-    // Either row may lack an unlisted change, so only a worker that is known to be behind copies those.
-    if (floor > 0 && this.replaced.has(own) && this.isSuccessor(other, own)) {
+    // Either row may lack an unlisted change, so a worker copies those only for the time in which it's known to be behind.
+    const floor = Math.min(other.groupStamps?.floor ?? 0, this.replaced.get(own) ?? 0);
+    if (floor > 0 && this.isSuccessor(other, own)) {
       const missed = [...new Set([...own.groups, ...other.groups])].filter(
         (group) => own.groups.includes(group) !== other.groups.includes(group) && floor >= ownStamp(group),
       );
       for (const group of missed) adopt(group, floor);
       rows.raiseGroupFloor(own, floor);
     }
-    for (const [group, stamp] of changes) if (stamp > ownStamp(group)) adopt(group, stamp);
+    // A change without a stamp may have reversed a collected one.
+    for (const [group, { stamp, joins }] of [...changes].toSorted((a, b) => a[1].stamp - b[1].stamp))
+      if (stamp > ownStamp(group) && joins === other.groups.includes(group)) adopt(group, stamp);
   }
 
   /** The store's changes have no stamps, so an older one from a row would undo them. */
