@@ -1,5 +1,5 @@
 // Records when a worker's groups changed, so that two rows of one worker can be merged: for each group, the later change
-// wins (a last-writer-wins set). A stamp always belongs to the change that set the row's current membership.
+// wins (a last-writer-wins set). A change without a stamp leaves the record in place, so that no copy of it can undo that change.
 
 /** The most changes that a row lists. Without a limit, it would keep every group that its worker has ever left. */
 const MAX_CHANGES = 32;
@@ -8,8 +8,8 @@ const MAX_CHANGES = 32;
 export interface GroupStamps {
   /** The row ignores the changes up to this stamp, and doesn't list them. It has those that preceded its own. */
   readonly floor: number;
-  /** The latest change of each group, oldest first. */
-  readonly changes: ReadonlyArray<readonly [group: string, stamp: number]>;
+  /** The latest stamped change of each group, oldest first. Other rows adopt it only while the membership matches. */
+  readonly changes: ReadonlyArray<readonly [group: string, stamp: number, joins: boolean]>;
 }
 
 export const NO_STAMPS: GroupStamps = { floor: 0, changes: [] };
@@ -19,11 +19,10 @@ export function stampOf({ floor, changes } = NO_STAMPS, group: string): number {
   return changes.find(([changed]) => changed === group)?.[1] ?? floor;
 }
 
-/** Records a change. One whose stamp is 0 only erases the group's previous change. */
-export function withStamp(stamps = NO_STAMPS, group: string, stamp: number): GroupStamps | undefined {
+/** Records a change, and drops the oldest one if there are too many. */
+export function withStamp(stamps = NO_STAMPS, group: string, stamp: number, joins: boolean): GroupStamps {
   const others = stamps.changes.filter(([changed]) => changed !== group);
-  const changes = others.concat(stamp > 0 ? [[group, stamp]] : []).toSorted((a, b) => a[1] - b[1]);
+  const changes = others.concat([[group, stamp, joins]]).toSorted((a, b) => a[1] - b[1]);
   const dropped = changes.length > MAX_CHANGES ? changes.shift()![1] : 0;
-  const floor = Math.max(stamps.floor, dropped);
-  return floor > 0 || changes.length > 0 ? { floor, changes } : undefined;
+  return { floor: Math.max(stamps.floor, dropped), changes };
 }

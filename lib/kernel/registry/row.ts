@@ -266,7 +266,7 @@ export class Row implements RowContent {
 
   /** Adds the row to a group, or removes it. Idempotent. */
   changeGroup(group: string, joins: boolean, stamp: number): void {
-    if (stamp > 0 || this.groupStamps) this.groupStamps = withStamp(this.groupStamps, group, stamp);
+    if (stamp > 0) this.groupStamps = withStamp(this.groupStamps, group, stamp, joins);
     if (this.groups.includes(group) === joins) return;
     const hash = hashOfGroup(group);
     this.hashSum = (joins ? this.hashSum + hash : this.hashSum - hash) | 0;
@@ -275,9 +275,6 @@ export class Row implements RowContent {
   }
 
   private setGroups(groups: readonly string[]): void {
-    for (const [group] of this.groupStamps?.changes ?? [])
-      if (groups.includes(group) !== this.groups.includes(group))
-        this.groupStamps = withStamp(this.groupStamps, group, 0);
     this.hashSum = (this.hashSum - sumOfGroups(this.groups) + sumOfGroups(groups)) | 0;
     this.groups = groups.length > 0 ? groups : NO_GROUPS;
   }

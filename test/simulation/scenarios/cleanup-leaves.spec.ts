@@ -1,4 +1,4 @@
-// A worker joins a group in its start, and leaves it in its cleanup. After a partition, the loser's cleanup mustn't remove the winner.
+// A worker leaves a group in its cleanup. That must last, unless a conflict's loser would remove the winner from the group.
 import { expect, it } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import { resume, type WorkerContext } from '../../../lib/index.js';
@@ -73,3 +73,65 @@ it("ignores the leave in a failed loser's die hook", async () => {
   swarm.network.heal();
   expect(await groupsAtRest()).toEqual(['g']);
 });
+
+it.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
+  "keeps a leave that a move's begin hook doesn't await (seed %i)",
+  async (seed) => {
+    const { swarm, host, third } = await startNotebook(
+      {
+        ...HOOKS,
+        start: (instance, worker) => void ((instance as Member).worker = worker),
+        begin: (instance) => (void leave(instance), resume('session')),
+      },
+      { seed },
+    );
+    await swarm.settle(third.kernel.joinGroup('g', NAME));
+    await swarm.settle(swarm.stop(host));
+    await swarm.advance(3_000);
+    expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
+  },
+);
+
+it("keeps the leave in a failed successor's die hook, although the orphan has the join", async () => {
+  let starts = 0;
+  const { swarm, host, third } = await startNotebook({
+    start(instance, worker) {
+      (instance as Member).worker = worker;
+      if (++starts === 2) worker.fail(new Error('it failed'));
+    },
+    die: leave,
+  });
+  await swarm.settle(third.kernel.joinGroup('g', NAME));
+  swarm.crash(host);
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)).toMatchObject({ isRunning: true, groups: [] });
+});
+
+it.each([false, true])(
+  "keeps a timer's leave while the loser waits for its handler (stored: %s)",
+  async (isStored) => {
+    const slow = promiseWithResolvers<string>();
+    const workers: WorkerContext[] = [];
+    const { swarm, host, successor, third, until, send } = await startNotebook({
+      isStored,
+      start: (_instance, worker) => void workers.push(worker),
+      handler: (pattern) => ({
+        accepts: 'message',
+        invoke: () => (pattern === 'slow' ? slow.promise : undefined),
+      }),
+    });
+    await swarm.settle(third.kernel.joinGroup('g', NAME));
+    swarm.pause(host);
+    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+    const reply = send('slow');
+    await swarm.advance(50);
+    swarm.resume(host);
+    await until(() => partsOf(successor).conflicts.size > 0);
+    const left = workers[1]!.leave('g');
+    await swarm.advance(200);
+    slow.resolve('done');
+    expect(await swarm.settle(Promise.all([reply, left]))).toEqual(['done', undefined]);
+    await swarm.advance(20_000);
+    expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
+  },
+);

@@ -71,8 +71,7 @@ export class MissedGroups {
       if (row === own || !row.groupStamps) continue;
       const others = this.unmerged.get(name) ?? new Map<Row, Changes>();
       const changes: Changes = others.get(row) ?? new Map();
-      for (const [group, stamp] of row.groupStamps.changes)
-        changes.set(group, { stamp, joins: row.groups.includes(group) });
+      for (const [group, stamp, joins] of row.groupStamps.changes) changes.set(group, { stamp, joins });
       this.unmerged.set(name, others.set(row, changes));
     }
   }

@@ -31,7 +31,7 @@ export abstract class WorkerContext<W = unknown> {
   abstract readonly signal: AbortSignal;
   /**
    * Adds the worker to a group. Once the promise resolves, a `publish()` to the group from this node reaches
-   * the worker.
+   * the worker. In a timer or a listener of an activation that has been replaced, it can resolve without effect.
    *
    * @throws InvalidNameError if the group name is invalid
    * @throws NodeUnavailableError if another activation of this worker may be running

@@ -26,7 +26,7 @@ export function row(random: Random): RowContent {
     ...(random.bool() && {
       groupStamps: {
         floor: 1 + random.below(2 ** 50),
-        changes: random.list(3, () => [random.name(), random.below(2 ** 50)] as const),
+        changes: random.list(3, () => [random.name(), random.below(2 ** 50), random.bool()] as const),
       },
     }),
     name: random.name(),
