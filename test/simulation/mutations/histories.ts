@@ -19,6 +19,8 @@ import { shortCuts } from '../runs/short-partitions.run.js';
 import { stateFields } from '../runs/state-field-handoff.run.js';
 import { floods } from '../runs/full-mailboxes.run.js';
 import { hiddenNode } from '../runs/undialable-node.run.js';
+import { FrameKind } from '../../../lib/protocol/frame.js';
+import { startNotebook } from '../harness/notebook.js';
 import { replicaNodeChange, type ReplicaChange } from '../runs/replica-changes.run.js';
 import { splitBrain } from '../runs/split-brain.run.js';
 import { lateHandlers } from '../runs/late-replies.run.js';
@@ -98,9 +100,25 @@ export const dyingHeirs: SimulatedHistory = {
 };
 
 /** Nodes crash while their workers' state is being copied to new replica nodes. */
-export const changingReplicas: SimulatedHistory = {
-  name: 'crashes while replica nodes change',
-  run: (seed) => durableStates(seed, ['dieWhileReplicasChange']),
+export const unsavedReplacement: SimulatedHistory = {
+  name: "a host's crash before a replica node in a new zone has the state",
+  async run() {
+    const { swarm, links, host, call } = await startNotebook(
+      { isReplicated: true },
+      { nodesAt: () => ({ zone: 'first' }) },
+    );
+    links.lose = ({ kind }) => kind === FrameKind.SaveStates;
+    await swarm.settle(swarm.boot(7003, { zone: 'second' }).started);
+    await swarm.advance(2_000);
+    swarm.crash(host);
+    links.lose = () => false;
+    await swarm.advance(10_000);
+    const notes = await call('read');
+    return {
+      violations: String(notes) === 'first' ? [] : ['P9: at the end, the note is gone'],
+      story: swarm.story,
+    };
+  },
 };
 
 /** Returns a scenario in which many idle workers get new replica nodes, and then a node crashes. */

@@ -19,13 +19,13 @@ import type { Outgoing } from '../../../lib/kernel/workers/revisions/outgoing.in
 import { WorkerHost } from '../../../lib/kernel/workers/worker-host.js';
 import type { ActivationSpec } from '../../../lib/kernel/workers/state/activation.interface.js';
 import {
-  changingReplicas,
   dying,
   dyingHeirs,
   dyingTargets,
   failingReplicated,
   replicasAfter,
   undecidedMoves,
+  unsavedReplacement,
   zoneLossAfter,
 } from './histories.js';
 import { replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
@@ -86,9 +86,8 @@ export const stateMutations: readonly Mutation[] = [
   {
     name: 'releases a replica node before its replacement has the state',
     promise: /^P9: at/,
-    history: changingReplicas,
-    firstSeed: 12,
-    withinSeeds: 60,
+    history: unsavedReplacement,
+    withinSeeds: 1,
     plant: () => replaceMethod(ReplicaSaver, ReplicaSaver.prototype['mayReplace'], () => true),
   },
   {

@@ -27,13 +27,11 @@ const WAIT_MS = 15_000;
 export type Death =
   | 'dieAfterReply'
   | 'dieWhenWorkersArrive'
-  | 'dieWhileReplicasChange'
   | 'dieCutOffFromTheTarget'
   | 'leaveAndLoseTheHeir';
 
 export function durableStates(seed: number, deaths: readonly Death[]): Promise<Outcome> {
   const swarm: SimulatedSwarm = new SimulatedSwarm({
-    ...(deaths.includes('dieWhileReplicasChange') && { nodesAt: () => ({ zone: 'first' }) }),
     seed,
     ...(seed % 2 === 0 && { bytesPerMs: SLOW_BYTES_PER_MS }),
     definitions: (app) => durableWorkers(app, () => swarm),
@@ -89,15 +87,6 @@ class ReplicatedStates {
     await this.until(hasWorkers, 1, MOVES_WITHIN_MS);
     await swarm.advance(LONGEST_DELAY_MS * swarm.random());
     this.kill(node);
-  }
-
-  /** Crashes an old node while replicas are moving to a node in a new zone. */
-  async dieWhileReplicasChange(): Promise<void> {
-    const { swarm } = this;
-    const { node, started } = swarm.boot(undefined, { zone: `zone-${swarm.nodes.length}` });
-    await swarm.settle(started);
-    await swarm.advance(LONGEST_DELAY_MS * swarm.random());
-    this.kill(this.anyOf(this.up.filter((other) => other !== node)));
   }
 
   /**
