@@ -31,6 +31,7 @@ describe('a worker that lost a conflict', () => {
         },
         handoff: { timeoutMs: 5_000, concurrency: 1 },
         host: {
+          definition: () => undefined,
           async pause() {
             all = [own];
             isMoving = true;
