@@ -15,5 +15,9 @@ if (!existsSync(join(folder, 'node_modules/.package-lock.json')) || !lockOf(fold
   cpSync(source, folder, { recursive: true });
   // Without their peer dependencies, the releases use the repository's Nest, as the tests do.
   const flags = ['--legacy-peer-deps', '--prefer-offline', '--ignore-scripts', '--loglevel=error'];
-  execFileSync('npm', ['ci', ...flags], { cwd: folder, stdio: 'inherit', shell: process.platform === 'win32' });
+  execFileSync('npm', ['ci', ...flags], {
+    cwd: folder,
+    stdio: 'inherit',
+    shell: process.platform === 'win32',
+  });
 }

@@ -1,11 +1,16 @@
 // Nodes of three releases arrive in some order, and each registers the same names. The oldest release and the current
 // code can't link, but no worker may run twice (guarantee P1).
+import { OLDEST_PEER } from '../../../lib/protocol/versions.js';
 import { LATEST_RELEASE } from '../../released/released-build.js';
 import { CURRENT, RELEASED, releasedBuild } from '../harness/builds.js';
 import { type SimulatedNode, SimulatedSwarm, type SimulationOptions } from '../harness/simulated-swarm.js';
 import { type Outcome, outcomeOf } from './outcome.js';
 
-const BUILDS = { old: await releasedBuild('0.5.0'), previous: RELEASED[LATEST_RELEASE], new: CURRENT };
+const BUILDS = {
+  old: await releasedBuild(OLDEST_PEER - 1),
+  previous: RELEASED[LATEST_RELEASE],
+  new: CURRENT,
+};
 export const NAMES = Array.from({ length: 30 }, (_, index) => `name-${index}`);
 const SETTLE_MS = 15_000;
 
