@@ -51,7 +51,7 @@ export interface Delivery {
   readonly after: number;
   readonly pattern: string;
   readonly data: unknown;
-  /** The size of the sender's outbox. Nodes of protocol 9 neither set nor read this and the next properties. */
+  /** The size of the sender's outbox. */
   readonly backlog?: number;
   /** The share of its rationed bytes that the sender's outbox takes. Unset if that's far from its limit. */
   readonly fill?: number;

@@ -42,8 +42,6 @@ export interface Member {
   linked: boolean;
   /** Monotonic time when the node's latest link opened. */
   linkedAt: number;
-  /** The newest protocol version that the node supports. A relayed link may use an older version. */
-  protocol: number;
   /** Monotonic time when the node last sent a frame or responded to a dial. */
   lastHeardAt: number;
   /** Monotonic time when the node's last frame arrived. */

@@ -13,7 +13,6 @@ import {
   type AnnouncedStatus,
 } from '../../protocol/node-info.js';
 import type { DialOutcome } from '../../protocol/transport.interface.js';
-import { protocolHas } from '../../protocol/versions.js';
 import type { Members } from './members.js';
 
 /**
@@ -55,12 +54,8 @@ export class UnlinkableNodes {
    */
   get isAny(): boolean {
     if (this.responses.size === 0) return false;
-    for (const { status, isStalled, protocol } of this.parts.members.peers()) {
-      // A leaving node of the previous release doesn't say whether it ever joined.
-      const hasJoined =
-        status === 'up' || (status === 'leaving' && protocolHas(protocol, 'StatusChange.isStalled'));
-      if (hasJoined && !isStalled) return false;
-    }
+    for (const { status, isStalled } of this.parts.members.peers())
+      if ((status === 'up' || status === 'leaving') && !isStalled) return false;
     this.dropExpired();
     return this.responses.size > 0;
   }

@@ -14,7 +14,6 @@ import { fromWireError } from '../messaging/wire-error.js';
 import { FrameKind, type ChangeGroupFrame } from '../../protocol/frame.js';
 import { stampOf } from '../../protocol/group-stamps.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { protocolHas } from '../../protocol/versions.js';
 import { type Row, RowStatus } from '../registry/row.js';
 import { type RequestParts, sendRequest, respondWith, type Reply } from '../registration/requests.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
@@ -267,20 +266,20 @@ export class GroupChanges {
       if (joins) throw new WorkerNotFoundError(name);
     } else if (incoming?.isCopy) {
       // The stamp of the source's change comes with its row.
-      rows.changeGroup(row, group, joins, member ? this.stampFor(row, change, asker, member) : 0);
+      rows.changeGroup(row, group, joins, member ? this.stampFor(row, change, member) : 0);
     } else {
       // Without a lease, a quorum worker may be running elsewhere, with other groups. A move's target has a lease.
       const isTarget = (other: Row): boolean => other.isPrepared && other.node === asker;
       if (!isOwn && !row.isPinned && !leases.isHeld(row.type) && !index.rowsOf(name).some(isTarget))
         return false;
       if (joins) this.warnIfSleepy(row, group);
-      const needsClaim = member ? isInHandler(member) : !this.isFromTarget(change, asker);
+      const needsClaim = member ? isInHandler(member) : !isFromTarget(change);
       const link = members.linkedSince(asker);
       const mayBeOutdated = (): boolean => stall.isStalled || members.linkedSince(asker) !== link;
       const saving = durability.changeGroup(row, {
         group,
         joins,
-        stamp: this.stampFor(row, change, asker, member),
+        stamp: this.stampFor(row, change, member),
         deadline,
         isOwn,
         needsClaim,
@@ -299,7 +298,7 @@ export class GroupChanges {
   }
 
   /** Returns a change's stamp, or 0 if no other row needs the change. See `MissedGroups`. */
-  private stampFor(row: Row, change: GroupChange, asker: NodeId, member?: ActivationInternals): number {
+  private stampFor(row: Row, change: GroupChange, member?: ActivationInternals): number {
     const { clock, index, durability, lostNodes, completeness, membership } = this.parts;
     const { name, group, joins } = change;
     if (row.isPinned || durability.loadsGroups(row)) return 0;
@@ -308,7 +307,7 @@ export class GroupChanges {
     if (row.groups.includes(group) === joins) {
       // Only another activation can have made the opposite change, and a start merely repeats the previous start's.
       const mayHaveRival = index.hasSeveralRows(name) || lostNodes.isAnySilent || !completeness.isComplete;
-      if (!mayHaveRival || (member ? !row.isRunning : this.isFromTarget(change, asker))) return 0;
+      if (!mayHaveRival || (member ? !row.isRunning : isFromTarget(change))) return 0;
     }
     // A successor repeats a first start, so its joins need no memory, unless a successor may already be running.
     const isFirstStart = member && row.status === RowStatus.starting && row.lacksPredecessor;
@@ -318,13 +317,6 @@ export class GroupChanges {
       membership.leases.isHeld(row.type) ? clock.next() : 0,
       stampOf(row.groupStamps, group) + 1,
     );
-  }
-
-  /** True if the worker itself asks from another node, where it's starting. Only then does a request name its registration. */
-  private isFromTarget({ name, registration }: GroupChange, asker: NodeId): boolean {
-    const { host, transport } = this.parts;
-    const canTell = protocolHas(transport.protocolOf(asker) ?? Infinity, 'ChangeGroup.registration');
-    return canTell ? registration !== null : host.isPaused(name);
   }
 
   private isOvertakenStart({ name, fence }: ActivationInternals, visible: Row): boolean {
@@ -461,4 +453,9 @@ function isInBegin(): boolean {
 function isInHandler({ mailbox }: ActivationInternals): boolean {
   const scope = scopeStorage.getStore();
   return scope?.isRunning === true && (mailbox.isBusy || scope.actor.isReadOnly === true);
+}
+
+/** True if the worker itself asks from another node, where it's starting. Only then does a request name its registration. */
+function isFromTarget({ registration }: GroupChange): boolean {
+  return registration !== null;
 }

@@ -33,8 +33,8 @@ export type MembersQuery =
   | { readonly types: readonly string[] }
   | { readonly names: readonly string[]; readonly ifCurrent: boolean };
 
-/** The members, or the peer's `isUpgrading` if it doesn't know them yet. */
-type MembersReply = StoredMember[] | boolean;
+/** The members, or false if the peer doesn't know them yet. */
+type MembersReply = StoredMember[] | false;
 
 export interface GroupMembersParts extends Pick<
   RegistrationParts,
@@ -52,7 +52,6 @@ export interface GroupMembersParts extends Pick<
 
 export class GroupMembers implements MemberSource {
   whyIncomplete: string | undefined = JOINING;
-  isUpgrading = false;
   private readonly sleepers = new RegistryIndex({
     rowChanged: () => undefined,
     rowContested: () => undefined,
@@ -75,12 +74,7 @@ export class GroupMembers implements MemberSource {
   ) {}
 
   get isSearching(): boolean {
-    return (
-      !this.isUpgrading &&
-      this.searching.size > 0 &&
-      this.whyIncomplete !== undefined &&
-      this.failures < MAX_FAILURES
-    );
+    return this.searching.size > 0 && this.whyIncomplete !== undefined && this.failures < MAX_FAILURES;
   }
 
   of(group: string): Row[] {
@@ -121,8 +115,6 @@ export class GroupMembers implements MemberSource {
     const whyPartial = this.hasRegistry ? undefined : "this node doesn't have every node's workers yet";
     this.whyIncomplete =
       missing.size > 0 ? (this.failure ?? 'the store is still being searched') : whyPartial;
-    this.isUpgrading =
-      missing.size > 0 && (this.isUpgrading || this.nodesWithStore().some(({ store }) => !store?.resident));
     if (before === this.whyIncomplete) return;
     this.parts.idleWaiters.recheck();
     if (this.whyIncomplete === undefined) this.parts.completed();
@@ -165,7 +157,7 @@ export class GroupMembers implements MemberSource {
         .filter(({ type }) => query.types.includes(type))
         .map(storedMemberOf);
     if (this.failures >= MAX_FAILURES) throw new Error(this.failure);
-    return this.isUpgrading;
+    return false;
   }
 
   private isWanted(type: string): boolean {
@@ -239,7 +231,6 @@ export class GroupMembers implements MemberSource {
   private async askPeer(peer: NodeId, types: readonly string[]): Promise<boolean> {
     const { storedMembers, storeConnection } = this.parts;
     const sleepers = await this.ask(peer, { types });
-    this.isUpgrading ||= sleepers === true;
     if (!Array.isArray(sleepers)) return false;
     this.add(sleepers);
     // The peer leaves out a member whose row it has, although that row may still be on its way here.
@@ -300,7 +291,7 @@ export class GroupMembers implements MemberSource {
 
   /** See `StoredMembers.among`. Resolves to the rows themselves if no node can check them. */
   async storedAmong(rows: readonly Row[], ifCurrent = false): Promise<readonly StoredMember[]> {
-    const source = this.nodesWithStore().find(({ store }) => store?.resident);
+    const source = this.nodesWithStore()[0];
     if (!source || rows.length === 0) return rows;
     const stored = await this.ask(source.id, { names: rows.map(({ name }) => name), ifCurrent });
     return Array.isArray(stored) ? stored : rows;

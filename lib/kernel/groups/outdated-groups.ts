@@ -6,7 +6,6 @@ import { backoffMs, delay } from '../../common/runtime/backoff.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { batched } from '../../protocol/batches.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import { protocolHas } from '../../protocol/versions.js';
 import { STATEMENT_TIMEOUT_MS } from '../../stores/index.js';
 import type { Standing } from '../messaging/group-messages.interface.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
@@ -148,13 +147,12 @@ export class OutdatedGroups {
 
   /** The warning shares a lane with the log, which the peer has yet to request. */
   nodeLinked(peer: NodeId): void {
-    const { self, transport, roster, logPublisher } = this.parts;
+    const { self, roster, logPublisher } = this.parts;
     if (roster?.isActive === false && logPublisher.log.table.size > 0 && !this.areOwnInDoubt) {
       this.reunions++;
       void this.updateOwn();
     }
-    if (this.areOwnInDoubt && protocolHas(transport.protocolOf(peer) ?? 0, 'outdatedGroups'))
-      void this.ask(peer, self);
+    if (this.areOwnInDoubt) void this.ask(peer, self);
   }
 
   answer(warner: OutdatedGroupsQuery): number | null {

@@ -9,8 +9,6 @@ export interface MemberSource {
   readonly whyIncomplete: string | undefined;
   /** True if group messages are waiting for a search that hasn't failed. */
   readonly isSearching?: boolean;
-  /** True if the search for missing members began beside a node of the previous release. */
-  readonly isUpgrading?: boolean;
   /** Returns a group's members, including those that are starting, moving, or waiting for a restart. */
   of(group: string): Row[];
   /** True if this is a stored member that hasn't run since a full cluster restart. */

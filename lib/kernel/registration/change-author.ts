@@ -27,7 +27,7 @@ export function runningAuthor(): WorkerContext | undefined {
 export function isReplaced({ index }: AuthorParts, author: OwningActivation): boolean {
   const { name, fence, hosted, isEnded, endReason } = author;
   if (hosted.isPinned) return isEnded && (index.get(name)?.fence ?? fence) !== fence;
-  return (endReason === 'conflict' && !author.durable?.isBehindSource) || endReason === 'no-quorum';
+  return endReason === 'conflict' || endReason === 'no-quorum';
 }
 
 /** Returns true if the author's worker has been deleted, and another one has its name. */

@@ -91,7 +91,7 @@ export class TombstoneQuery {
   }
 
   /**
-   * See `MembershipListener.readLog`. Any reply follows the peer's log, and the previous release knows this request too.
+   * See `MembershipListener.readLog`. Any reply follows the peer's log.
    *
    * @param leaver a coordinator that the peer must have seen leave, so that it discards that node's late grants
    */

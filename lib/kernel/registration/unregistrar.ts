@@ -18,7 +18,6 @@ import { maxFenceOf } from './change-author.js';
 import type { NameLookup } from './name-lookup.js';
 import { noOwnerError } from './no-owner-error.js';
 import type { RowAcks } from './row-acks.js';
-import type { StrandedTypes } from './stranded-types.js';
 import type { EndResult, WorkerStops } from './worker-stops.js';
 import {
   REQUEST_RETRY_MS,
@@ -63,7 +62,6 @@ type UnregistrarParts = RequestParts &
     readonly storedWorkers: Pick<StoredWorkers, 'record' | 'read'> | undefined;
     /** See `Hello.relayTypes`. */
     readonly relayTypes: ReadonlySet<string>;
-    readonly strandedTypes: Pick<StrandedTypes, 'check'>;
     call(name: string, call: OutgoingCall): Promise<unknown>;
   };
 
@@ -308,8 +306,7 @@ export class Unregistrar {
   }
 
   /** True if the worker's class has had relays on any node since the last full cluster restart. */
-  private hadRelays({ name, type, isPinned }: TypedWorker & { readonly name: string }): boolean {
-    this.parts.strandedTypes.check(name);
+  private hadRelays({ type, isPinned }: TypedWorker): boolean {
     return !isPinned && this.parts.relayTypes.has(type);
   }
 
@@ -436,7 +433,7 @@ export class Unregistrar {
    * receiver, resolves to true once the worker has saved that it's ending.
    */
   private async endIfSendingTo({ name }: Row, chain: readonly string[], deadline: number): Promise<boolean> {
-    // If the worker hangs, or runs on an older release, the ordinary request needs the remaining time.
+    // If the worker hangs, the ordinary request needs the remaining time.
     const timeoutMs = Math.ceil((deadline - this.parts.runtime.now()) / 2);
     const call = { pattern: BEGIN_ENDING, data: chain, chain: [], timeoutMs };
     return timeoutMs > 0 && (await this.parts.call(name, call).catch(() => false)) === true;

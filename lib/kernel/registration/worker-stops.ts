@@ -22,7 +22,6 @@ import type { RegistrationParts } from './registration-parts.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { StoppedWorker } from '../workers/state/activation.interface.js';
 import { hasRelaysAt } from '../../protocol/relay-messages.js';
-import { protocolHas } from '../../protocol/versions.js';
 import type { StoredWorker } from '../../stores/index.js';
 import { strandedMessagesError } from '../workers/stranded-messages.js';
 
@@ -262,16 +261,11 @@ export class WorkerStops {
    * otherwise outlast an `unregister()` in that time, and create a successor.
    */
   private passOnBacklog({ name, node }: Row, waiting: readonly Message[]): void {
-    const { transport, reroute } = this.parts;
-    const wakes = ({ kind, from, mayCreate, sentFor, attempt, isFromOwnStart }: Message): boolean => {
-      // Each start would repeat its cast, so the wakes would never end.
-      if (isFromOwnStart) return false;
-      if (mayCreate || sentFor !== undefined || attempt !== undefined) return true;
-      // An older node doesn't say which calls come through `ref()`.
-      return kind === 'call' && !protocolHas(transport.protocolOf(from) ?? Infinity, 'Call.sentFor');
-    };
+    // Each start would repeat its own cast, so the wakes would never end.
+    const wakes = ({ mayCreate, sentFor, attempt, isFromOwnStart }: Message): boolean =>
+      !isFromOwnStart && (mayCreate || sentFor !== undefined || attempt !== undefined);
     const rejected = waiting.filter((message) => !wakes(message));
-    reroute(name, waiting.filter(wakes));
+    this.parts.reroute(name, waiting.filter(wakes));
     rejectMessages(rejected, () => new NotHandledError(node, `"${name}" has failed too often`));
   }
 

@@ -24,7 +24,6 @@ import { keepLatest } from '../../common/collections/keep-latest.js';
 import { runSliced } from '../../common/runtime/slices.js';
 import { FrameKind, type Frame, type LogPositionFrame, type OrphansFrame } from '../../protocol/frame.js';
 import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
-import { protocolHas } from '../../protocol/versions.js';
 import { DeadNode, DeadNodes } from './dead-nodes.js';
 import { OrphanGossip } from './orphan-gossip.js';
 import type { OrphanParts } from './orphan-parts.js';
@@ -120,7 +119,8 @@ export class Orphans {
     const dead = new DeadNode(rows);
     dead.ownRead = { table: rows, size: rows.size, digest: rows.digest };
     dead.awaitedPeers = new Set(peers);
-    if (sleeping && !this.canAllWake(peers)) dead.keepsSleepers = true;
+    // A node without a store would end a sleeper's subscriptions.
+    if (sleeping && !this.parts.haveAllStores()) dead.keepsSleepers = true;
     else dead.sleepingTypes = sleeping;
     this.restartTimeout(dead);
     dead.isMarked = false;
@@ -143,14 +143,6 @@ export class Orphans {
       if (now - at <= EARLY_POSITION_MS)
         this.logPositionReceived(peer, { kind: FrameKind.LogPosition, node, incarnation, seq });
     this.earlyPositions.delete(id);
-  }
-
-  /** An older node would wait for a sleeper's restart, and one without a store would end its subscriptions. */
-  private canAllWake(peers: readonly NodeId[]): boolean {
-    const { transport, haveAllStores } = this.parts;
-    const isCurrent = (peer: NodeId): boolean =>
-      protocolHas(transport.protocolOf(peer) ?? 0, 'NodeInfo.store.sleeping');
-    return haveAllStores() && peers.every(isCurrent);
   }
 
   /**

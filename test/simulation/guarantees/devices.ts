@@ -1,7 +1,6 @@
 // Devices that connect to any ready node, and reconnect if it closes their connection, if it's silent, or for no reason.
 // A node never notices that a device has left. Once the faults end, each name must reach its device's newest connection.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
-import { SwarmRegistry } from '../../../lib/index.js';
 import { DeviceLink, FLEET, groupsOf, registryOf } from './device-link.js';
 import type { Plan } from './plan.js';
 import type { World } from './world.js';
@@ -78,10 +77,7 @@ export class Devices {
   }
 
   private connect(name: string): void {
-    // The previous release doesn't have this guarantee, so its nodes only route.
-    const nodes = this.world.alive.filter(
-      (node) => node.isReady && node.library.SwarmRegistry === SwarmRegistry,
-    );
+    const nodes = this.world.alive.filter((node) => node.isReady);
     const node = nodes[Math.floor(this.random() * nodes.length)];
     if (!node) return;
     const all = this.connections.get(name)!;

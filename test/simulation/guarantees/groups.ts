@@ -82,10 +82,8 @@ export class Groups {
         cluster.events$.subscribe((event) => {
           if (event.type !== 'message-dropped' || node.isGone) return;
           dropped.push(event.name);
-          // A node of the latest release doesn't tell the sender.
           for (const round of rounds)
-            if (round.pattern === event.pattern && (round.node === node || plan.build !== 'current'))
-              round.dropped.add(event.name);
+            if (round.pattern === event.pattern && round.node === node) round.dropped.add(event.name);
           const late = /"(.+)" out of order/.exec(event.reason)?.[1];
           if (late)
             rounds
@@ -158,8 +156,8 @@ export class Groups {
     if (id % 2 === 1)
       return errors !== undefined && (errors.has(name) ? !errors.get(name) : !dropped.has(GROUP));
     if (dropped.has(name) || dropped.has(GROUP)) return false;
-    // Nobody can tell a sender that has crashed, and the latest release sends no receipts.
-    return isGraceful || (!node.hasCrashed && this.plan.build === 'current');
+    // Nobody can tell a sender that has crashed.
+    return isGraceful || !node.hasCrashed;
   }
 
   private *violationsOf(name: string, isGraceful: boolean): IterableIterator<string> {

@@ -131,11 +131,6 @@ export function withSetupOf(guarantee: Guarantee, plan: Plan): Plan {
     // Rollbacks, tasks, inboxes, and keys need `concurrency: 1`.
     ...(calls === 'concurrent' && { rollback: 'no', books: 'no', sagas: 'no', clerk: 'none' }),
     ...(calls === 'concurrent' && plan.refusals === 'branches' && { refusals: 'throws' }),
-    // The latest release can get stuck, and only a deploy replaces all of its nodes.
-    ...(plan.build !== 'current' &&
-      !(plan.build === 'upgrade' && guarantee === 'deploy') && {
-        mail: 'none',
-      }),
     ...(plan.state === 'reminders' && { sagas: 'no' }),
     ...(guarantee === 'quorum' && { links: 'direct' }),
   };

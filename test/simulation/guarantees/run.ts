@@ -1,7 +1,6 @@
 // Tests one of the manual's guarantees from outside: it injects only the faults that the guarantee names, and judges
 // only what callers saw. If a seed fails, fix the library or narrow the guarantee. Never add an exemption.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
-import { SwarmGroups } from '../../../lib/index.js';
 import type { Outcome } from '../runs/outcome.js';
 import { Callers } from './callers.js';
 import { Devices } from './devices.js';
@@ -130,9 +129,7 @@ class GuaranteeRun {
         plan.build === 'released' || plan.build === (index < size ? 'upgrade' : 'rollback'),
       moduleOptions: (library) => ({
         handoff: {
-          ...(plan.sleep === 'yes' &&
-            this.outside.hasStore &&
-            library.SwarmGroups === SwarmGroups && { sleep: true }),
+          ...(plan.sleep === 'yes' && this.outside.hasStore && { sleep: true }),
           ...(hasLongCalls && { forwardMs: LONG_TIMEOUT_MS }),
         },
         // `save()` has the module's timeout instead of its caller's. This is the production module's value.
@@ -174,8 +171,8 @@ class GuaranteeRun {
       this.onlyStepsAside && pattern === 'cast' && outside.handled.has(id) ? id : [],
     );
     const history = { calls: callers.calls, announced: new Set([...outside.announced, ...casts]), finals };
-    // Within a guarantee's budget, nothing may be lost, so every alarm is false. Older nodes raise some that can't be fixed.
-    const alarms = this.plan.build === 'current' ? [...world.alarms] : [];
+    // Within a guarantee's budget, nothing may be lost, so every alarm is false.
+    const alarms = [...world.alarms];
     const violations = [
       ...violationsOf(history, this.checks()),
       ...this.sagaViolations,
@@ -217,8 +214,7 @@ class GuaranteeRun {
     await this.forEachName((name) => callers.send(name, 'put'));
     await this.groups?.create(world.alive[0]!);
     this.mail?.visitors.expect({
-      // A backlog on the latest release fails calls.
-      noFailures: this.checks().noFailures && plan.build === 'current',
+      noFailures: this.checks().noFailures,
       timeoutMs: timeoutOf(this.guarantee, plan),
     });
     const load = this.load();
@@ -239,7 +235,7 @@ class GuaranteeRun {
     await this.groups?.send(world.alive[0]!);
     const isSmooth = this.guarantee === 'deploy' && this.checks().noFailures && plan.slow === 'none';
     if (this.groups) this.shiftViolations = this.groups.shiftViolations(world.alive[0]!, isSmooth);
-    if (plan.build === 'current') this.orphanViolations = world.alive.flatMap(orphansOn);
+    this.orphanViolations = world.alive.flatMap(orphansOn);
     if (this.devices) this.deviceViolations = await this.devices.violations();
     if (this.outside.books) this.bookViolations = await this.outside.books.violations();
     if (this.outside.sagas) this.sagaViolations = await this.outside.sagas.violations(world, callers.calls);
@@ -262,14 +258,12 @@ class GuaranteeRun {
     // Other nodes see a join only shortly afterward.
     for (await world.sleep(1_000); callers.isLoaded; await world.sleep(1_500 * random() ** 3)) {
       const node = callers.anyReadyNode();
-      // The latest release doesn't have this guarantee, so its nodes only host members.
-      if (node?.library.SwarmGroups !== SwarmGroups) continue;
+      if (!node) continue;
       // Only messages that follow each other closely can overtake. A deploy is short, so it can have many.
       const rounds = this.guarantee === 'deploy' && this.plan.slow === 'none' ? 30 : 2;
       for (let sent = 0; sent < rounds && !node.isStopping && !node.isGone; sent++) {
         void groups.send(node);
-        // The latest release can undo a change, or fail calls because of it.
-        if (this.plan.build === 'current') groups.changeShifts(node);
+        groups.changeShifts(node);
         await world.sleep(20 * random());
       }
     }

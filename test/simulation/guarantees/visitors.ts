@@ -69,8 +69,7 @@ export class Visitors {
     // The call also meets a crash that its node hasn't noticed yet.
     const pastCrashes = this.crashed.filter((one) => !isHost(one)).length;
     const desk = this.desks.get(office);
-    // The latest release lets callers wait.
-    if (desk?.node === node && !node.isReleased && isHost(node)) {
+    if (desk?.node === node && isHost(node)) {
       const { opened } = desk;
       this.waiting.set(id, () => {
         if (desk.opened - opened > MAX_LETTERS_AHEAD)

@@ -22,12 +22,7 @@ export interface NodeRegistry {
 export function registryOf(kernel: KernelNode): NodeRegistry | undefined {
   const { assembly } = kernel as unknown as { readonly assembly: Assembly | undefined };
   if (assembly === undefined) return undefined;
-  const { index, tombstones } = assembly;
-  const released = assembly as unknown as {
-    replicas: Assembly['peerRows'];
-    stream: Assembly['logPublisher'];
-  };
-  const { peerRows = released.replicas, logPublisher = released.stream } = assembly;
+  const { index, tombstones, peerRows, logPublisher } = assembly;
   return {
     shown: (name) => index.get(name),
     rowsOf: (name) => index.rowsOf(name),

@@ -132,29 +132,6 @@ it('passes the data only to the first activation that runs', async () => {
   expect(await call('read')).toEqual(['first', 'handed off']);
 });
 
-it('leaves a worker behind if the other nodes run the latest release', async () => {
-  const { call, database, left } = await drainInOutage(
-    { isReplicated: true },
-    { isReleased: (index) => index > 0 },
-  );
-  expect(left).toEqual([expect.objectContaining({ reason: expect.stringContaining('ECONNREFUSED') })]);
-  database.isDown = false;
-  expect(await call('read')).toEqual(['first']);
-});
-
-it('logs the loss if only a node of the latest release can take the data from there', async () => {
-  const { swarm, successor, third, call, database, losses } = await drainInOutage(
-    { isReplicated: true },
-    { isReleased: (index) => index === 3 },
-  );
-  const { node: released, started } = swarm.boot();
-  await swarm.settle(started);
-  for (const node of [third, successor]) await swarm.settle(swarm.stop(node));
-  database.isDown = false;
-  expect(await call('read', undefined, released)).toEqual(['first']);
-  expect(losses()).toEqual([expect.stringContaining('its unsaved handoff data')]);
-});
-
 it('discards a state that no node can read, instead of passing it around', async () => {
   const unpack = () => {
     throw new Error('unknown format');
@@ -337,29 +314,6 @@ it('moves unsaved state to a node of the latest release once it can start there'
   expect(await call('read', undefined, released)).toEqual(['first', 'handed off']);
 });
 
-it('starts a worker without its data if that keeps failing on a node of the latest release', async () => {
-  const { swarm, successor, third, call, database, losses } = await drainInOutage(
-    {
-      fields: [],
-      end() {
-        throw new Error('unknown format');
-      },
-    },
-    { isReleased: (index) => index === 3, nodesAt: (port) => ({ weight: port === 7003 ? 50 : 1 }) },
-  );
-  const { node: released, started } = swarm.boot();
-  await swarm.settle(started);
-  await swarm.advance(20_000);
-  database.isDown = false;
-  await swarm.advance(400_000);
-  expect([await call('read'), successor.alive, third.kernel.lookup(NAME)?.node]).toEqual([
-    [],
-    true,
-    released.kernel.self.id,
-  ]);
-  expect(losses()).toEqual([expect.stringContaining('it has failed to start for 300 s')]);
-});
-
 it.each([8, 14, 25])('keeps the state if the target leaves %i ms after the source', async (gapMs) => {
   let isDown = false;
   const { swarm, host, successor, call } = await startNotebook(
@@ -513,4 +467,16 @@ it("reports the leaving node's casts if their worker's node exits at the same ti
     await swarm.settle(Promise.all([stopped, swarm.stop(host), swarm.stop(successor)]));
     expect(dropped, `after ${delayMs} ms`).toEqual(['add']);
   }
+});
+
+it('starts a worker whose end hook hangs, although its owner changes after the drain', async () => {
+  const { swarm, third, call, losses } = await drainInOutage(
+    { start: () => undefined, end: forever },
+    { nodesAt: (port) => ({ weight: port === 7003 ? 50 : 1 }) },
+  );
+  const { node: owner, started } = swarm.boot();
+  await swarm.settle(started);
+  await swarm.advance(30_000);
+  expect([await call('read'), third.kernel.lookup(NAME)?.node]).toEqual([['first'], owner.kernel.self.id]);
+  expect(losses()).toEqual([expect.stringContaining("its @OnHandoff('end') hook failed")]);
 });

@@ -1,6 +1,5 @@
 // Operators act on `state-lost`, so no node may emit it after a fault that guarantee P9 covers.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { OLDEST_PEER } from '../../../lib/protocol/versions.js';
 import type { Assembly } from '../../../lib/kernel/assembly/assembly.interface.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
@@ -208,14 +207,6 @@ describe('a worker that has never changed its state', () => {
     swarm.crash(third);
     await swarm.advance(FAILOVER_MS);
     swarm.crash(host);
-  });
-
-  it("is reported after two crashes if its host's protocol can't rule out a loss", async () => {
-    swarm.crash(third);
-    await swarm.advance(FAILOVER_MS);
-    assemblyOf(replicaNode).members.get(host.kernel.self.id)!.protocol = OLDEST_PEER;
-    swarm.crash(host);
-    losses = 1;
   });
 
   it("isn't reported if it restarts on its host after two crashes", async () => {

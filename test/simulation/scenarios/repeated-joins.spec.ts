@@ -1,7 +1,6 @@
 // A stored worker's hooks and timers often join groups that it's already in. That must not depend on the store.
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
-import { OLDEST_PEER } from '../../../lib/protocol/versions.js';
 import { NAME, outcomeOf, partsOf, startNotebook } from '../harness/notebook.js';
 
 describe.each(['a linearizable class', 'a node in doubt'])('in an outage, with %s', (reason) => {
@@ -35,18 +34,6 @@ describe.each(['a linearizable class', 'a node in doubt'])('in an outage, with %
 
   it('moves a worker that joins in onWorkerStart', async () => {
     const { swarm, host } = await startMember();
-    expect(await swarm.settle(swarm.stop(host))).toMatchObject({ moved: 1, left: [] });
-  });
-
-  it('moves it to a node whose requests name no registration', async () => {
-    const { swarm, host } = await startMember();
-    const { transport, groupChanges } = partsOf(host);
-    const receive = groupChanges.onChangeGroup.bind(groupChanges);
-    groupChanges.onChangeGroup = (from, frame) => {
-      const asOldPeer = vi.spyOn(transport, 'protocolOf').mockReturnValue(OLDEST_PEER);
-      receive(from, { ...frame, registration: null });
-      asOldPeer.mockRestore();
-    };
     expect(await swarm.settle(swarm.stop(host))).toMatchObject({ moved: 1, left: [] });
   });
 

@@ -9,7 +9,6 @@ import type { Runtime } from '../../../common/runtime/runtime.interface.js';
 import type { FailedNode } from '../../../protocol/frame.js';
 import { incarnationKey, type NodeInfo } from '../../../protocol/node-info.js';
 import type { Transport } from '../../../protocol/transport.interface.js';
-import { protocolHas } from '../../../protocol/versions.js';
 import type { Member } from '../../cluster/member.js';
 
 const RECENT_MS = 60_000;
@@ -41,14 +40,7 @@ export class RecentFailures {
   }
 
   /** @param wasReadSince returns true if this node has had the process's whole log at some point after a monotonic time */
-  nodeFailed(
-    { info: { id, firstIncarnation }, protocol }: Member,
-    wasReadSince: (time: number) => boolean,
-  ): void {
-    // Such a host's rows don't always show that it has lost their replicas, so every earlier failure must count.
-    if (!protocolHas(protocol, 'FoundStates.failureTimes'))
-      for (const [key, { node, at }] of this.failures)
-        this.failures.set(key, { node: [node[0], node[1], 0, 0], at });
+  nodeFailed({ info: { id, firstIncarnation } }: Member, wasReadSince: (time: number) => boolean): void {
     const outlived = [...this.failures.values()].filter(({ at }) => wasReadSince(at));
     const readAfter = Math.max(0, ...outlived.map(({ node: [, , failedAt] }) => failedAt));
     const failure = {

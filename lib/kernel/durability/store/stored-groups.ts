@@ -15,7 +15,6 @@ import type { Tombstones } from '../../registry/tombstones.js';
 import type { DurableState } from '../../workers/revisions/durable-state.js';
 import type { WorkerHost } from '../../workers/worker-host.js';
 import type { ClaimChecks } from './claim-checks.js';
-import type { FormerRow, PeerHistory } from './peer-history.js';
 import type { Roster } from '../roster/roster.js';
 import type { StoreConnection } from '../connection/store-connection.js';
 
@@ -75,7 +74,6 @@ export interface StoredGroupsParts {
   readonly host: WorkerHost;
   readonly roster: Pick<Roster, 'whenClaimable'>;
   readonly claimChecks: Pick<ClaimChecks, 'find' | 'isInDoubt' | 'isNeeded'>;
-  readonly peerHistory: PeerHistory;
   isResident(type: string): boolean;
   /** Called when a group member with `idleMs` is claimed or saved. */
   savesUnmarkedMember(type: string): void;
@@ -112,19 +110,6 @@ export class StoredGroups {
       : undefined;
   }
 
-  startLoading(row: Row, previous: FormerRow | undefined): void {
-    this.loading.add(row);
-    this.parts.peerHistory.workerStarting(row, previous);
-  }
-
-  /** See `PeerHistory.mayBeUnsaved`. */
-  mayBeUnsaved(row: Row, previous: FormerRow): Promise<boolean> | boolean {
-    const { peerHistory } = this.parts;
-    if (peerHistory.earlierRelease.size === 0) return false;
-    const search = this.storeConnection.searches.add({ name: row.name });
-    return search.then((found) => found !== undefined && peerHistory.mayBeUnsaved(row, found, previous.node));
-  }
-
   /** See `DurabilityRouter.loadsGroups`. */
   areLoadedBy(row: Row): boolean {
     return this.loading.has(row) || Boolean(this.statuses.get(row.name)?.savedRevision);
@@ -141,14 +126,14 @@ export class StoredGroups {
    * @throws StoreError
    */
   async adoptIfTaken({ name, groups }: Row): Promise<boolean> {
-    const { self, rows, host, runtime, peerHistory } = this.parts;
+    const { self, rows, host, runtime } = this.parts;
     const found = await this.storeConnection.searches.add({ name });
     const row = rows.get(name);
     if (!row || !found?.revision || found.registration !== row.registration || found.node === self)
       return true;
     const claim = this.statuses.get(name)?.claim;
     // A restart has a newer token, but hasn't read the store yet.
-    const willLoad = claim === undefined && !row.isRunningOrPrepared && !peerHistory.mayBeUnsaved(row, found);
+    const willLoad = claim === undefined && !row.isRunningOrPrepared;
     if (!willLoad && found.fence <= (claim ?? row.fence)) return true;
     if (row.groups !== groups) return false;
     this.adopt(row, found.groups);
@@ -284,7 +269,7 @@ export class StoredGroups {
   /** Changes the store's groups, and then copies them to the registry. */
   private async changeUnclaimed(row: Row, request: GroupRequest): Promise<GroupOutcome> {
     const { group, joins } = request;
-    const { self, rows, index, roster, tombstones, peerHistory } = this.parts;
+    const { self, rows, index, roster, tombstones } = this.parts;
     const { name, type, registration } = row;
     const isUnclaimed = (): boolean => rows.has(row) && !this.isLoading(row) && !this.statuses.has(name);
     const changed = (groups: readonly string[]): readonly string[] => {
@@ -302,15 +287,13 @@ export class StoredGroups {
     const hasSuccessor =
       found?.registration === registration && found.node !== self && found.fence > row.fence;
     if (!isStored && hasSuccessor && !holder?.isPrepared) return false;
-    const groupsIn = (stored: StoredWorker) =>
-      changed(peerHistory.mayBeUnsaved(row, found!) ? row.groups : stored.groups);
-    let groups = isStored ? groupsIn(found) : changed(row.groups);
+    let groups = isStored ? changed(found.groups) : changed(row.groups);
     if (isStored && !isSameList(groups, found.groups)) {
       if (holder && !holder.orphaned) return holder;
       // A new token refuses the writes that timed out. The lowest one doesn't refuse a start whose claim is on its way.
       const claimed = await this.claim(found, found.fence + 1);
       if (!claimed.isDone) return false;
-      groups = groupsIn(claimed.worker);
+      groups = changed(claimed.worker.groups);
       if (!(await this.write(claimed, groups))) return false;
       if (!isUnclaimed()) return index.rowsOf(name).length === 0;
     }

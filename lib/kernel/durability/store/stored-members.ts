@@ -15,7 +15,6 @@ import {
 import type { RegistryIndex } from '../../registry/registry-index.js';
 import type { SharedRows } from '../roster/shared-rows.js';
 import type { StoreConnection } from '../connection/store-connection.js';
-import type { PeerHistory } from './peer-history.js';
 import type { StoredWorkers } from './stored-workers.js';
 import type { UnlinkedClusters } from '../roster/unlinked-clusters.js';
 import { delay } from '../../../common/runtime/backoff.js';
@@ -36,7 +35,6 @@ export interface StoredMembersParts {
   readonly index: Pick<RegistryIndex, 'lookup'>;
   readonly storeConnection: Pick<StoreConnection, 'acceptsWrites' | 'outage'>;
   readonly storedWorkers: Pick<StoredWorkers, 'memberPage' | 'scan' | 'find'>;
-  readonly peerHistory: Pick<PeerHistory, 'earlierRelease'>;
   readonly sharedRows: SharedRows;
   readonly unlinkedClusters: Pick<UnlinkedClusters, 'followsEarlierRelease'> | undefined;
 }
@@ -52,8 +50,8 @@ export class StoredMembers {
 
   /** Returns those of the workers that are in a group, or with `ifCurrent`, whose rows have every acknowledged group change. */
   async among(names: readonly string[], ifCurrent = false): Promise<StoredMember[]> {
-    const isWanted = ({ groups, revision, node }: StoredWorker): boolean =>
-      ifCurrent ? revision > 0 && !this.parts.peerHistory.earlierRelease.has(node) : groups.length > 0;
+    const isWanted = ({ groups, revision }: StoredWorker): boolean =>
+      ifCurrent ? revision > 0 : groups.length > 0;
     const workers = await this.parts.storedWorkers.find(names);
     return workers.flatMap((worker) => (worker && isWanted(worker) ? storedMemberOf(worker) : []));
   }

@@ -1,7 +1,6 @@
 // Gives a local worker the group changes that are in its other rows, such as those of a successor that ran during a stall, or
 // of a conflict's loser. Unless the worker has been stored, only those rows have them. See `GroupStamps`.
 import { stampOf } from '../../../protocol/group-stamps.js';
-import { protocolHas } from '../../../protocol/versions.js';
 import type { Row } from '../../registry/row.js';
 import type { HandoffParts } from '../handoff-parts.js';
 
@@ -17,15 +16,7 @@ export class MissedGroups {
   constructor(
     private readonly parts: Pick<
       HandoffParts,
-      | 'clock'
-      | 'transport'
-      | 'membership'
-      | 'index'
-      | 'rows'
-      | 'host'
-      | 'durability'
-      | 'placements'
-      | 'isStored'
+      'clock' | 'membership' | 'index' | 'rows' | 'host' | 'durability' | 'placements' | 'isStored'
     >,
   ) {}
 
@@ -35,9 +26,8 @@ export class MissedGroups {
   }
 
   /** True if a rival is sure to adopt the local worker's group changes. */
-  areMergedBy({ type, node }: Row): boolean {
-    const { isStored, transport } = this.parts;
-    return !isStored(type) && protocolHas(transport.protocolOf(node) ?? Infinity, 'groupStamps');
+  areMergedBy({ type }: Row): boolean {
+    return !this.parts.isStored(type);
   }
 
   /** Called before a group change. Returns true if it has to wait. A start's own change never does. */

@@ -69,47 +69,4 @@ describe('processes that crash without reporting a cause', () => {
     }
     await hostOf(swarm, 'good', 1_000);
   });
-
-  it("don't include a node that has returned", async () => {
-    const swarm = new KernelSwarm();
-    await swarm.form(3);
-    await swarm.settle(swarm.nodes[0]!.kernel.register('first', 'Device', undefined, {}));
-    const host = await hostOf(swarm, 'first', 2_000);
-    for (let flaps = 0; flaps < 4; flaps++) {
-      for (const { key } of swarm.nodes) if (key !== host.key) swarm.network.cut(host.key, key);
-      await swarm.scheduler.advance(5_000);
-      expect(host.kernel.nodes()).toHaveLength(1);
-      swarm.network.heal();
-      await swarm.scheduler.advance(7_000);
-    }
-    expect(errorsOf(swarm).filter((line) => line.includes('failed within a minute'))).toEqual([]);
-  });
-
-  it.each([
-    { apartMs: 5_000, names: ['first'] },
-    { apartMs: 31_000, names: [] },
-  ])(
-    'cause the workers $names to be logged after three crashes $apartMs ms apart',
-    async ({ apartMs, names }) => {
-      const swarm = new KernelSwarm();
-      await swarm.form(6);
-      const { kernel } = swarm.nodes[0]!;
-      await swarm.settle(kernel.register('first', 'Device', undefined, {}));
-      const others = Array.from({ length: 30 }, (_, index) => `other-${index}`);
-      await swarm.settle(Promise.all(others.map((name) => kernel.register(name, 'Device', undefined, {}))));
-      const followed = new Set(others);
-      for (let deaths = 0; deaths < 3; deaths++) {
-        const host = await hostOf(swarm, 'first', 2_000);
-        for (const name of followed)
-          if (host.kernel.lookup(name)?.node !== host.kernel.self.id) followed.delete(name);
-        swarm.crash(host);
-        await swarm.scheduler.advance(apartMs);
-      }
-      const told = errorsOf(swarm).filter((line) => line.includes('failed within a minute'));
-      expect(told).toHaveLength(names.length);
-      for (const name of names) expect(told[0]).toContain(`"${name}"`);
-      for (const name of others)
-        if (told[0]) expect(told[0].includes(`"${name}"`), name).toBe(followed.has(name));
-    },
-  );
 });
