@@ -1,38 +1,105 @@
-// Mutations in moves, conflict resolution, and drains, which must preserve a worker's state and its calls
-// (guarantees P1, P3, and P5).
-import { HandoffStates } from '../../../lib/kernel/registration/handoff-states.js';
-import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
+// Mutations in conflict resolution, moves, and the choice of a node for each worker.
+import { Fitness } from '../../../lib/kernel/cluster/fitness.js';
+import { Placements } from '../../../lib/kernel/distribution/placements.js';
+import { PeerStores } from '../../../lib/kernel/durability/connection/peer-stores.js';
+import { Conflicts } from '../../../lib/kernel/handoff/conflicts/conflicts.js';
 import { StateOffers } from '../../../lib/kernel/handoff/conflicts/state-offers.js';
-import { Drain } from '../../../lib/kernel/handoff/drain.js';
-import { FailedMoves } from '../../../lib/kernel/handoff/failed-moves.js';
-import { LastCallers } from '../../../lib/kernel/handoff/last-callers.js';
-import { OutgoingMoves } from '../../../lib/kernel/handoff/outgoing-moves.js';
-import { PlacementRules } from '../../../lib/kernel/handoff/placement-rules.js';
+import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import { Rebalancer } from '../../../lib/kernel/handoff/rebalancer.js';
-import * as registryIndex from '../../../lib/kernel/registry/registry-index.js';
-import { Row } from '../../../lib/kernel/registry/row.js';
+import { CapableHosts } from '../../../lib/kernel/registration/capable-hosts.js';
+import { Activation } from '../../../lib/kernel/workers/activation.js';
+import * as migrations from '../../../lib/kernel/workers/fields/migrate-state.js';
 import { WorkerHost } from '../../../lib/kernel/workers/worker-host.js';
-import { StayHook } from '../../../lib/kernel/workers/stay-hook.js';
-import type { DieReason } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
-import type { StoppedWorker } from '../../../lib/kernel/workers/state/activation.interface.js';
-import {
-  dependent,
-  gentle,
-  interrupted,
-  keeping,
-  movedTwice,
-  rolling,
-  seenEarly,
-  split,
-  unwilling,
-} from './histories.js';
-import { deferredStarts } from '../runs/deferred-starts.run.js';
-import { replaceFunction, replaceGetter, replaceMethod, type Mutation } from './mutation.interface.js';
+import type { NodeFault } from '../../../lib/protocol/node-info.js';
+import { gentle } from '../model/models.js';
+import { interruptedMoves } from '../runs/interrupted-moves.run.js';
+import { splitBrain } from '../runs/split-brain.run.js';
+import { stateFields } from '../runs/state-field-handoff.run.js';
+import { rollback } from '../runs/state-versions.run.js';
+import { flappingFault, ownFault, sharedFault } from '../runs/unfit-nodes.run.js';
+import { type Mutation, replaceFunction, replaceMethod } from './mutation.interface.js';
+import { guaranteeTest, randomPlans } from './runs.js';
 
-const drainInOutage = {
-  name: 'a drain during which no worker can start',
-  run: (seed: number) => deferredStarts(seed, { durability: 'moves', event: 'nothing' }),
-};
+export const handoffMutations: readonly Mutation[] = [
+  // P3: Conflict resolution
+  {
+    name: 'never resolves a conflict',
+    violation: /^P3: .* lives on/,
+    run: splitBrain,
+    inject: () => replaceMethod(Conflicts, Conflicts.prototype['resolveConflict'], () => undefined),
+  },
+  {
+    name: 'drops the state of a worker that loses a conflict',
+    violation: /^P3: .* counts/,
+    run: splitBrain,
+    inject: () => replaceMethod(StateOffers, StateOffers.prototype.send, () => Promise.resolve(true)),
+  },
+  {
+    name: "doesn't tell local objects that they have lost their names",
+    violation: /^untold/,
+    run: guaranteeTest('one', { devices: 'yes', fault: 'pause' }),
+    inject: () => replaceMethod(Activation, Activation.prototype['runDieHook'], async () => undefined),
+  },
+
+  // P5: Lossless moves
+  {
+    name: 'activates an incoming worker before the source has released it',
+    violation: /^P[15]/,
+    run: interruptedMoves,
+    inject: activateWithoutDecision,
+  },
+  {
+    name: 'moves a worker without its state fields',
+    violation: /^P5: ".*" counts/,
+    run: stateFields,
+    inject: () => replaceMethod(WorkerHost, WorkerHost.prototype.packFields, () => undefined),
+  },
+  {
+    name: "doesn't rebalance after a membership change",
+    violation: /misplaced|belongs to/,
+    run: randomPlans(gentle),
+    inject: () => replaceMethod(Rebalancer, Rebalancer.prototype.scan, () => undefined),
+  },
+
+  // P16: Unfit nodes step aside
+  {
+    name: 'places workers on an unfit node',
+    violation: /^P16: the unfit node kept/,
+    run: (seed) => ownFault(seed, 'clockAhead'),
+    inject: () => replaceMethod(Placements, Placements.prototype.faultOf, () => undefined),
+  },
+  {
+    name: 'assumes that its peers can use the store',
+    violation: /^P16: a shared fault moved/,
+    run: (seed) => sharedFault(seed, 'refusedStatements'),
+    inject: () => replaceMethod(PeerStores, PeerStores.prototype.probe, async () => Infinity),
+  },
+  {
+    name: 'takes its workers back without a probation',
+    violation: /^P16: a quickly flapping fault/,
+    run: (seed) => flappingFault(seed, 'clockAhead'),
+    inject: () =>
+      replaceMethod<Fitness, [NodeFault, boolean], void>(
+        Fitness,
+        Fitness.prototype.faultAbsent,
+        (_, faultAbsent, fault) => faultAbsent(fault, true),
+      ),
+  },
+
+  // P17: Readable state
+  {
+    name: 'runs a state of a newer version',
+    violation: /^P10: /,
+    run: (seed) => rollback(seed, 'store', 'new'),
+    inject: () => replaceFunction(migrations, migrations.needsMigration, () => false),
+  },
+  {
+    name: "keeps restarting a worker whose state it can't unpack",
+    violation: /^P17: a call to /,
+    run: (seed) => rollback(seed, 'store', 'packed'),
+    inject: () => replaceMethod(CapableHosts, CapableHosts.prototype.startFailed, () => false),
+  },
+];
 
 /** Makes a move's target activate the worker without waiting for the source's decision. */
 export function activateWithoutDecision(): () => void {
@@ -45,212 +112,3 @@ export function activateWithoutDecision(): () => void {
     if (move.phase === 'prepared') moves.activate(move, false);
   });
 }
-
-export const handoffMutations: readonly Mutation[] = [
-  {
-    name: 'commits a move before the target is prepared',
-    promise: /^P5/,
-    history: interrupted,
-    withinSeeds: 10,
-    plant: () =>
-      replaceMethod<
-        { commit(move: unknown): void; isOpen(move: unknown): boolean },
-        [unknown, unknown],
-        void
-      >(OutgoingMoves, OutgoingMoves.prototype['prepare'], (moves, prepare, move, state) => {
-        prepare(move, state);
-        if (moves.isOpen(move)) moves.commit(move);
-      }),
-  },
-  {
-    name: 'gives its workers extra time to stop after the drain deadline',
-    promise: /^P7/,
-    history: unwilling,
-    firstSeed: 2,
-    withinSeeds: 5,
-    plant: () =>
-      replaceMethod<Drain, [unknown, number], Promise<void>>(
-        Drain,
-        Drain.prototype['stopRemaining'],
-        (_, endRest, replicas, end) => endRest(replicas, end + 1_000),
-      ),
-  },
-  {
-    name: 'activates an incoming worker before the source has released it',
-    promise: /^P[15]/,
-    history: interrupted,
-    withinSeeds: 10,
-    plant: activateWithoutDecision,
-  },
-  {
-    name: 'resumes a worker that has moved away',
-    promise: /^P1/,
-    history: rolling,
-    withinSeeds: 10,
-    plant: () =>
-      replaceMethod<WorkerHost, [string, DieReason, boolean | undefined], StoppedWorker>(
-        WorkerHost,
-        WorkerHost.prototype['stop'],
-        (host, end, name, reason, endsName) => {
-          if (reason !== 'moved' && reason !== 'drained') return end(name, reason, endsName);
-          host.resume(name);
-          return { waiting: [], completion: Promise.resolve() };
-        },
-      ),
-  },
-  {
-    name: "never requests the source's decision about a prepared worker",
-    promise: /^P5/,
-    history: interrupted,
-    withinSeeds: 10,
-    plant: () => replaceMethod(IncomingMoves, IncomingMoves.prototype['requestDecision'], () => undefined),
-  },
-  {
-    name: 'keeps the old fencing token for a worker whose move was aborted',
-    promise: /^P1/,
-    history: interrupted,
-    withinSeeds: 10,
-    plant: () =>
-      replaceMethod<{ readonly parts: unknown }, [{ fence: number | undefined }, unknown], void>(
-        OutgoingMoves,
-        OutgoingMoves.prototype['abort'],
-        (_, goOn, move, outcome) => {
-          const { fence } = move;
-          move.fence = undefined;
-          goOn(move, outcome);
-          move.fence = fence;
-        },
-      ),
-  },
-  {
-    name: 'starts a worker whose move the source aborted before crashing',
-    promise: /^P1/,
-    history: movedTwice,
-    withinSeeds: 3,
-    plant: () => replaceMethod(IncomingMoves, IncomingMoves.prototype['isSuperseded'], () => false),
-  },
-  {
-    name: "lists a prepared row before it has read the source's row",
-    promise: /^whereis/,
-    history: seenEarly,
-    withinSeeds: 5,
-    plant: () =>
-      replaceGetter<Row, boolean>(
-        Row,
-        (self) => self['isListed'],
-        ({ isRunningOrPrepared }) => isRunningOrPrepared,
-      ),
-  },
-  {
-    name: 'resolves a conflict by row arrival order instead of by fencing token',
-    promise: /^P3/,
-    history: split,
-    withinSeeds: 10,
-    plant() {
-      const order = new WeakMap<Row, number>();
-      let rows = 0;
-      replaceMethod<registryIndex.RegistryIndex, [Row], void>(
-        registryIndex.RegistryIndex,
-        registryIndex.RegistryIndex.prototype['add'],
-        (_, add, row) => {
-          order.set(row, ++rows);
-          add(row);
-        },
-      );
-      replaceFunction<[Row, Row], boolean>(
-        registryIndex,
-        registryIndex.winsConflict,
-        (_, a, b) => (order.get(a) ?? 0) > (order.get(b) ?? 0),
-      );
-    },
-  },
-  {
-    name: 'drops the state of a worker that loses a conflict',
-    promise: /^P3/,
-    history: split,
-    withinSeeds: 10,
-    plant: () => replaceMethod(StateOffers, StateOffers.prototype['send'], () => Promise.resolve(true)),
-  },
-  {
-    name: "leaves before its peers have read its workers' new locations and acknowledged its departure",
-    promise: /^P5/,
-    history: rolling,
-    withinSeeds: 10,
-    plant: () => replaceMethod(Drain, Drain.prototype['leaveGracefully'], () => Promise.resolve()),
-  },
-  {
-    name: 'leaves as soon as its workers have moved, even though it is still receiving calls',
-    promise: /^P5: a call failed/,
-    history: rolling,
-    firstSeed: 5,
-    withinSeeds: 10,
-    plant: () =>
-      replaceGetter<LastCallers, boolean>(
-        LastCallers,
-        (self) => self['areExpected'],
-        () => false,
-      ),
-  },
-  {
-    name: 'moves a worker without its state fields',
-    promise: /^P5: ".*" counts/,
-    history: keeping,
-    withinSeeds: 3,
-    plant: () => replaceMethod(WorkerHost, WorkerHost.prototype['packFields'], () => undefined),
-  },
-  {
-    name: 'leaves a worker behind if its new owner fails to start it, even though other nodes could',
-    promise: /^P5: ".*" was left behind/,
-    history: keeping,
-    withinSeeds: 3,
-    plant() {
-      replaceMethod<PlacementRules, [Row, string], string>(
-        PlacementRules,
-        PlacementRules.prototype['hostFor'],
-        (_, __, ___, owner) => owner,
-      );
-      // A deferred start would take it to that owner anyway.
-      replaceMethod(OutgoingMoves, OutgoingMoves.prototype['canDeferStart'], () => false);
-    },
-  },
-  {
-    name: 'never retries a failed move',
-    promise: /misplaced/,
-    history: dependent,
-    withinSeeds: 10,
-    plant: () => replaceMethod(FailedMoves, FailedMoves.prototype['backOff'], () => 1_000),
-  },
-  {
-    name: 'skips the stay hook after a canceled move',
-    promise: /^P5/,
-    history: dependent,
-    withinSeeds: 10,
-    plant: () => replaceMethod(StayHook, StayHook.prototype['workerStays'], () => undefined),
-  },
-  {
-    name: 'waits for every start until a drain has timed out',
-    promise: /^P5/,
-    history: drainInOutage,
-    withinSeeds: 1,
-    plant: () => replaceMethod(OutgoingMoves, OutgoingMoves.prototype['canDeferStart'], () => false),
-  },
-  {
-    name: "forgets a deferred start's data after one attempt",
-    promise: /^P5/,
-    history: drainInOutage,
-    withinSeeds: 1,
-    plant: () =>
-      replaceMethod<HandoffStates, [Row], void>(
-        HandoffStates,
-        HandoffStates.prototype['startFailed'],
-        (states, _, row) => void states.take(row),
-      ),
-  },
-  {
-    name: "doesn't rebalance after a membership change",
-    promise: /misplaced|belongs to/,
-    history: gentle,
-    withinSeeds: 3,
-    plant: () => replaceMethod(Rebalancer, Rebalancer.prototype['scan'], () => undefined),
-  },
-];

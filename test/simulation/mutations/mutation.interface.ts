@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import type { SimulatedHistory } from './histories.js';
+import type { Outcome } from '../runs/outcome.js';
 
 /**
  * A bug that is injected into the kernel on purpose, and the guarantee violation that the simulation must
@@ -9,15 +9,11 @@ export interface Mutation {
   /** Describes the bug, as a phrase that can follow "a node that". */
   readonly name: string;
   /** Matches the expected violation. At least one reported violation must match. */
-  readonly promise: RegExp;
-  /** The scenario that must detect the bug. */
-  readonly history: SimulatedHistory;
-  /** The first seed to try, found by a search. Defaults to 1. */
-  readonly firstSeed?: number;
-  /** The number of seeds within which the bug must be detected. */
-  readonly withinSeeds: number;
+  readonly violation: RegExp;
+  /** The simulation run that must detect the bug. It reports no violation without the bug. */
+  run(seed: number): Promise<Outcome>;
   /** Injects the bug into all nodes until `vi.restoreAllMocks()` is called. */
-  plant(): void;
+  inject(): void;
 }
 
 /** A replacement for a method. `original` calls the real method. */

@@ -1,50 +1,42 @@
+// Tests the oracles: each injected bug must cause a violation in a run that is clean without it.
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { SimulatedHistory } from './histories.js';
-import type { Mutation } from './mutation.interface.js';
-import { mutations } from './mutations.js';
-import type { Outcome } from '../runs/outcome.js';
+import { handoffMutations } from './handoff.mutations.js';
+import { messageMutations } from './message.mutations.js';
+import { registryMutations } from './registry.mutations.js';
+import { stateMutations } from './state.mutations.js';
+import { workMutations } from './work.mutations.js';
 
-/** Generous, because after a code change, all of a mutation's seeds may have to be tried. */
-const TIMEOUT_MS = 1_800_000;
-
-/** Caches the outcomes of runs without a mutation, which several mutations share. */
-const baselineOutcomes = new Map<string, Outcome>();
+const MUTATIONS = [
+  ...registryMutations,
+  ...handoffMutations,
+  ...messageMutations,
+  ...stateMutations,
+  ...workMutations,
+];
+/** The first seed detects most mutations. The others allow for code changes that alter a run's timing. */
+const MAX_SEEDS = 20;
+/** Long enough to try all seeds on a busy machine. */
+const TIMEOUT_MS = 600_000;
 
 describe('the simulation detects a node that', () => {
   afterEach(() => {
     vi.restoreAllMocks();
   });
 
-  it.each(mutations)('$name', { timeout: TIMEOUT_MS }, async (mutation) => {
-    const { history, promise, firstSeed = 1, withinSeeds } = mutation;
-    const found: string[] = [];
-    for (let seed = firstSeed; seed < firstSeed + withinSeeds; seed++) {
-      const { violations, story } = await withoutMutation(history, seed);
-      expect(violations, `without the mutation, seed ${seed}\n${story.join('\n')}`).toEqual([]);
-      const broken = await withMutation(mutation, seed);
-      if (broken.some((violation) => promise.test(violation))) {
-        if (seed > firstSeed + 2) console.info(`Set firstSeed to ${seed} to make this test faster.`);
+  it.each(MUTATIONS)('$name', { timeout: TIMEOUT_MS }, async ({ violation, run, inject }) => {
+    const others: string[] = [];
+    for (let seed = 1; seed <= MAX_SEEDS; seed++) {
+      inject();
+      const mutated = await run(seed);
+      vi.restoreAllMocks();
+      if (mutated.violations.some((found) => violation.test(found))) {
+        const { violations, story } = await run(seed);
+        expect(violations, `without the mutation, seed ${seed}\n${story.join('\n')}`).toEqual([]);
         return;
       }
-      found.push(...broken.map((violation) => `seed ${seed}: ${violation}`));
+      others.push(...mutated.violations.map((found) => `seed ${seed}: ${found}`));
     }
-    const tried = `${withinSeeds} seeds from ${firstSeed} under ${history.name}`;
-    expect.fail(
-      [`no violation matched ${String(promise)} in ${tried}; found:`, ...found.slice(0, 20)].join('\n'),
-    );
+    const summary = `no violation matched ${String(violation)} in ${MAX_SEEDS} seeds; found:`;
+    expect.fail([summary, ...others.slice(0, 20)].join('\n'));
   });
 });
-
-async function withoutMutation(history: SimulatedHistory, seed: number): Promise<Outcome> {
-  const key = `${history.name} ${seed}`;
-  const outcome = baselineOutcomes.get(key) ?? (await history.run(seed));
-  baselineOutcomes.set(key, outcome);
-  return outcome;
-}
-
-async function withMutation({ plant, history }: Mutation, seed: number): Promise<readonly string[]> {
-  plant();
-  const { violations } = await history.run(seed);
-  vi.restoreAllMocks();
-  return violations;
-}

@@ -11,14 +11,14 @@ const MAX_REPLACE_MS = 280_000;
 /** Covers the backoff between attempts, and the last failover. */
 const SETTLE_MS = 60_000;
 
-export async function crashLoop(seed: number, kind: Kind, bystanders = 30): Promise<Outcome> {
+export async function crashLoop(seed: number, kind: Kind): Promise<Outcome> {
   const random = seededRandom(seed ^ 0xc4a5);
   const startMs = random() < 0.5 ? 0 : Math.ceil(random() * MAX_START_MS);
   // Short delays are more likely, because they race with the failovers.
   const replaceMs = Math.ceil(random() ** 3 * MAX_REPLACE_MS);
   const violations: string[] = [];
-  const story = [JSON.stringify({ bystanders, startMs, replaceMs })];
-  await withCluster({ seed, bystanders, startMs }, async (cluster, world) => {
+  const story = [JSON.stringify({ startMs, replaceMs })];
+  await withCluster({ seed, startMs }, async (cluster, world) => {
     try {
       cluster.replaceMs = replaceMs;
       await cluster.start(kind, Infinity);
