@@ -99,29 +99,13 @@ describe('handoff.sleep', () => {
       { hasDatabase: true, kernel: { handoff }, isReleased },
     );
 
-  it.each([
-    ['this release', false, 1],
-    ['the previous release', true, 10],
-  ])('delays the restart of a worker that crashed its node beside %s', async (_, isOld, awake) => {
-    const { swarm, crowded, names, callAll } = await start(10, (index) => isOld && index === 0);
+  it('delays the restart of a worker that crashed its node', async () => {
+    const { swarm, crowded, names, callAll } = await start(10);
     const running = () => names.filter((name) => swarm.nodes[1]!.kernel.lookup(name));
     swarm.crashByWorker(names[0]!, crowded);
     await swarm.advance(8_000);
-    expect(running()).toEqual(names.slice(1, awake));
+    expect(running()).toEqual([]);
     await swarm.advance(5_000);
-    expect([running(), await callAll('total')]).toEqual([names.slice(0, awake), [1]]);
-  });
-
-  it('fails all workers over if only one survivor has seen a node of the previous release', async () => {
-    const { swarm, crowded, names } = await start(600);
-    const { orphans, transport } = partsOf(swarm.nodes[0]!);
-    const nodeDied = orphans.nodeDied.bind(orphans);
-    vi.spyOn(orphans, 'nodeDied').mockImplementation((...args) => {
-      vi.spyOn(transport, 'protocolOf').mockReturnValueOnce(9);
-      nodeDied(...args);
-    });
-    swarm.crash(crowded);
-    await swarm.advance(4_000);
-    expect(names.filter((name) => !swarm.nodes[0]!.kernel.lookup(name))).toEqual([]);
+    expect([running(), await callAll('total')]).toEqual([names.slice(0, 1), [1]]);
   });
 });

@@ -200,27 +200,6 @@ describe('after a full restart', () => {
       await site.expectReached(await site.boot());
     }));
 
-  it('reports the members that a long scan has yet to find beside the latest release, but fails no call', () =>
-    withSite(async (site) => {
-      site.isReleased = true;
-      await site.store(9_000);
-      const old = await site.boot();
-      site.isReleased = false;
-      const { scan } = WorkerStore.prototype;
-      vi.spyOn(WorkerStore.prototype, 'scan').mockImplementation(async function (this: WorkerStore, ...args) {
-        await site.world.sleep(3_000);
-        return scan.apply(this, args);
-      });
-      const first = await site.boot();
-      await site.world.stop(old);
-      const second = await site.boot();
-      await site.world.sleep(4_000);
-      for (const node of [first, second]) expect(await site.groups.send(node)).toEqual([]);
-      await site.world.sleep(40_000);
-      expect(site.groups.dropped.splice(0)).toEqual([GROUP, GROUP, GROUP, GROUP]);
-      await site.expectReached(second);
-    }));
-
   it('scans again if the members that it found had no time to wake', () =>
     withSite(async (site) => {
       await Object.assign(site, { isReleased: true }).store(2_500);

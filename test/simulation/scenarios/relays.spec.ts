@@ -164,27 +164,6 @@ describe('an outbox', () => {
       { nodes: 1, options: { maxPayloadBytes: 1 << 20 } },
     ));
 
-  it('drains what the last release has stored above its limit on bytes', () =>
-    withBank(
-      async (bank, world) => {
-        const text = 'x'.repeat(10_000);
-        await bank.deploy(true);
-        bank.isClosed = true;
-        for (const route of [
-          ['a', 'b', 'a'],
-          ['b', 'a', 'b'],
-        ])
-          for (let sent = 0; sent < 24; sent++) await bank.call(route[0]!, 'post', [text, ...route.slice(1)]);
-        await bank.deploy(false);
-        await expect(bank.call('a', 'post', [text, 'b'])).rejects.toThrow('but the limit is');
-        bank.isClosed = false;
-        await world.sleep(120_000);
-        for (const name of ['a', 'b'])
-          expect(await bank.call(name, 'read')).toEqual([Array(24).fill(text.length), 0]);
-      },
-      { nodes: 1, options: { maxPayloadBytes: 1 << 18 } },
-    ));
-
   it('continues at full speed after a deploy', () =>
     withBank(
       async (bank, world) => {
@@ -343,10 +322,10 @@ describe('an outbox', () => {
   it.each([true, false])('delivers once through an upgrade and its rollback (store: %s)', (hasStore) =>
     withBank(
       async (bank, world) => {
-        let [limit, crashes] = [1, 0];
+        let [limit, isPoison] = [1, true];
         bank.onCredit = (cents, node) => {
           if (cents > limit) throw new Error('over the limit');
-          return cents === 3 && ++crashes <= 3 && bank.replace(node);
+          return cents === 3 && isPoison && bank.replace(node);
         };
         await bank.deploy(true);
         await bank.call('a', 'pay', ['b', [1, 2, 3, 4]]);
@@ -357,6 +336,7 @@ describe('an outbox', () => {
           [[1, 2], 0],
           ['a quarantined'],
         ]);
+        isPoison = false;
         await bank.deploy(true);
         await bank.swarm.retryTask({ name: 'a', task: '@swarm.outbox', key: 'b' });
         await world.sleep(1_000);

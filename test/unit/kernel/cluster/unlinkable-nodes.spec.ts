@@ -45,15 +45,11 @@ function scene() {
 }
 
 describe("a joining node that can't link to its peers", () => {
-  it.each([
-    [10, false, false],
-    [10, true, true],
-    [9, false, true],
-  ])('beside a leaving peer of protocol %i (stalled: %s), waits: %s', (protocol, isStalled, waits) => {
+  it.each([false, true])('beside a leaving peer, waits only if that is stalled: %s', (isStalled) => {
     const { unlinkable, nudged, members } = scene();
     nudged(info('a'));
-    Object.assign(members.linked, { status: 'leaving', protocol, isStalled });
-    expect(unlinkable.isAny).toBe(waits);
+    Object.assign(members.linked, { status: 'leaving', isStalled });
+    expect(unlinkable.isAny).toBe(isStalled);
   });
 
   it('waits for peers that are up or leaving, but not for peers that are joining', () => {
