@@ -3,14 +3,7 @@ import { backoffMs } from './backoff.js';
 import type { ClientOptions } from './client.interface.js';
 import { fromTagged, MAX_REPLY_DEPTH } from './codec.js';
 import { GatewayClock } from './gateway-clock.js';
-import {
-  CLIENT_PROTOCOL,
-  CloseCode,
-  type Failure,
-  type Hello,
-  LATEST_PROTOCOL,
-  type NoticeKind,
-} from './protocol.js';
+import { CLIENT_PROTOCOL, CloseCode, type Failure, type Hello, type NoticeKind } from './protocol.js';
 
 interface Emitter {
   addEventListener?(type: string, listener: () => void): void;
@@ -79,7 +72,6 @@ export interface LinkListener {
 export class Link {
   /** The size of the largest frame that the gateway accepts, or 0 while the link isn't open. */
   frameBytes = 0;
-  protocol = CLIENT_PROTOCOL;
   /** Set while the link is open. */
   clock!: GatewayClock;
   private socket: Socket | undefined;
@@ -136,7 +128,7 @@ export class Link {
   private pageLeft(isFrozen: boolean): void {
     this.hasLeft = true;
     // The gateway closes the socket a moment later, so the page's own listeners can still send.
-    if (!isFrozen && this.isOpen && this.protocol > CLIENT_PROTOCOL) return this.send(['bye']);
+    if (!isFrozen && this.isOpen) return this.send(['bye']);
     // Chromium evicts a cached page whose socket gets a frame. The timer fires only if the page keeps running.
     this.setTimer(() => this.pageReturned(), PROBE_MS);
     this.drop(CloseCode.done);
@@ -167,7 +159,7 @@ export class Link {
       if (!WebSocket) throw new TypeError('pass the WebSocket option');
       // React Native's URL class adds a slash to the path.
       const href = /^(?:ws|http)s?:/.test(url) ? url : new URL(url, browser.location?.href).href;
-      const query = `${href.includes('?') ? '&' : '?'}protocol=${LATEST_PROTOCOL}`;
+      const query = `${href.includes('?') ? '&' : '?'}protocol=${CLIENT_PROTOCOL}`;
       socket = new WebSocket(href.replace(/^http/, 'ws') + query) as Socket;
     } catch (error) {
       const message = `cannot connect to ${url}: ${(error as Error).message}`;
@@ -200,12 +192,11 @@ export class Link {
   }
 
   private greeted({ protocol, frameBytes }: Hello): void {
-    if (protocol !== CLIENT_PROTOCOL && protocol !== LATEST_PROTOCOL) {
-      const message = `the gateway uses protocol ${protocol} instead of ${LATEST_PROTOCOL}; reload the page`;
+    if (protocol !== CLIENT_PROTOCOL) {
+      const message = `the gateway uses protocol ${protocol} instead of ${CLIENT_PROTOCOL}; reload the page`;
       return this.listener.failed({ status: 426, code: 'ERR_SWARM_PROTOCOL', message });
     }
     this.frameBytes = frameBytes;
-    this.protocol = protocol;
     this.clock = new GatewayClock();
     this.watchSilence(false);
     this.listener.changed();

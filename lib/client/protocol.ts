@@ -1,10 +1,8 @@
 // What the client and the gateway agree on. docs/internals/client-protocol.md describes the frames. Open tabs outlive deploys, so
 // none of this may change within a released protocol version.
 
-/** The protocol of a client that asks for none. Tickets' keys depend on it. */
-export const CLIENT_PROTOCOL = 1;
-/** The protocol that a client asks for with `?protocol=2`. */
-export const LATEST_PROTOCOL = 2;
+/** The gateway's hello names this version. A client with another one fails with an error that says to reload the page. */
+export const CLIENT_PROTOCOL = 2;
 
 /** The pieces of a live result's text: new text, or a range of the previous text, in UTF-16 code units. */
 export type Patch = Array<string | [start: number, length: number]>;
@@ -49,8 +47,6 @@ export const STREAM_CREDIT = 16;
 export const CloseCode = {
   /** The client was closed. Its members leave immediately. */
   done: 1000,
-  /** The client's tab was closed, or a proxy is reloading. In protocol 1, its members leave immediately. */
-  goingAway: 1001,
   /** The client sent a malformed frame, or has no valid ticket. */
   refused: 1008,
   /** The gateway threw an unexpected error. */

@@ -11,7 +11,6 @@ import type { Congestion } from './congestion.js';
 import { fetchTicket, type TicketFailure } from './fetch-ticket.js';
 import type { Link } from './link.js';
 import {
-  CLIENT_PROTOCOL,
   type Failure,
   NOT_SENT,
   type NoticeKind,
@@ -299,8 +298,8 @@ export class Session {
     if (!this.ticket) this.renew();
     else if (!link.isOpen) link.open();
     else if (!this.id) {
-      const frame = ['open', (this.id = this.parts.nextId()), this.ticket, clientId(), this.wasOpen];
-      link.send(link.protocol > CLIENT_PROTOCOL ? [...frame, this.since ?? 0] : frame);
+      this.id = this.parts.nextId();
+      link.send(['open', this.id, this.ticket, clientId(), this.wasOpen, this.since ?? 0]);
     } else for (const request of this.requests.values()) if (this.isOpen && request.isDue) this.send(request);
   }
 

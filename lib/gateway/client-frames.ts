@@ -51,7 +51,7 @@ export function parseClientFrame(text: string): ClientFrame | undefined {
   if (!isId(id)) return undefined;
   switch (kind) {
     case 'open':
-      return length === 5 || length === 6 ? openOf(id, fields) : undefined;
+      return length === 6 ? openOf(id, fields) : undefined;
     case 'renew':
       return length === 3 && typeof first === 'string' ? { kind, id, ticket: first } : undefined;
     case 'close':
@@ -67,7 +67,7 @@ export function parseClientFrame(text: string): ClientFrame | undefined {
 
 function openOf(
   id: number,
-  [, , ticket, clientId, isRepeat, since = 0]: readonly unknown[],
+  [, , ticket, clientId, isRepeat, since]: readonly unknown[],
 ): OpenFrame | undefined {
   if (typeof ticket !== 'string' || typeof isRepeat !== 'boolean' || typeof since !== 'number')
     return undefined;

@@ -1,7 +1,7 @@
 // One client's WebSocket, with its flow control. A client that sends too fast, or doesn't read, isn't read from, so TCP
 // makes it wait, and the gateway holds at most what one read has delivered, unless it has to read ahead.
 import type { WebSocket } from 'ws';
-import { CLIENT_PROTOCOL, CloseCode } from '../client/protocol.js';
+import { CloseCode } from '../client/protocol.js';
 import type { GatewayMeter } from '../nest/monitoring/gateway-meter.js';
 import { type ClientFrame, parseClientFrame } from './client-frames.js';
 import type { Limits } from './gateway-options.js';
@@ -63,7 +63,6 @@ export class ClientSocket {
   constructor(
     private readonly parts: SocketParts,
     private readonly socket: WebSocket,
-    protocol: number,
     private readonly listener: SocketListener,
   ) {
     this.rate = new RateLimit(parts.limits.framesPerSecond);
@@ -71,7 +70,7 @@ export class ClientSocket {
       socket.ping(payload);
       this.throttle();
     });
-    this.sendQueue = new SendQueue(socket, parts, protocol, pacer, () => this.overflowed());
+    this.sendQueue = new SendQueue(socket, parts, pacer, () => this.overflowed());
     socket.on('message', (bytes: Buffer, isBinary) =>
       this.arrived(isBinary ? undefined : parseClientFrame(bytes.toString()), bytes.length),
     );
@@ -85,9 +84,7 @@ export class ClientSocket {
       parts.meter.refused('malformed');
       this.close(CloseCode.refused, 'malformed frame');
     });
-    socket.on('close', (code) =>
-      this.closed(code !== CloseCode.done && (code !== CloseCode.goingAway || protocol > CLIENT_PROTOCOL)),
-    );
+    socket.on('close', (code) => this.closed(code !== CloseCode.done));
   }
 
   /** The gateway sets the pace, because browsers slow down the timers of hidden tabs. */

@@ -53,9 +53,8 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   constructor(
     private readonly parts: ConnectionParts,
     webSocket: WebSocket,
-    private readonly protocol: number,
   ) {
-    this.socket = new ClientSocket(parts, webSocket, protocol, this);
+    this.socket = new ClientSocket(parts, webSocket, this);
   }
 
   get shares(): CallerShares {
@@ -63,7 +62,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
   }
 
   greet(): void {
-    const hello: Hello = { protocol: this.protocol, frameBytes: this.parts.limits.frameBytes };
+    const hello: Hello = { protocol: CLIENT_PROTOCOL, frameBytes: this.parts.limits.frameBytes };
     this.socket.sendQueue.send(0, 'hello', JSON.stringify(hello));
     this.awaitTicket();
   }
@@ -248,7 +247,7 @@ export class Connection implements SocketListener, RequestOwner, SlotHolder {
     this.callerIds.add(callerId);
     const session: Session = new Session(this.parts, id, clientId, ticket, (notice, value) => {
       if (notice === 'expired') this.closeSession(session, true);
-      if (notice !== 'opened' || this.protocol === CLIENT_PROTOCOL) return sendQueue.send(id, notice, value);
+      if (notice !== 'opened') return sendQueue.send(id, notice, value);
       // The page may have read the hello late.
       sendQueue.beat();
       sendQueue.send(id, notice, String(this.parts.access.newestStart()));

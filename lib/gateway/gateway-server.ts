@@ -3,7 +3,7 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { WebSocketServer } from 'ws';
-import { CLIENT_PROTOCOL, LATEST_PROTOCOL, REQUEST_KINDS } from '../client/protocol.js';
+import { REQUEST_KINDS } from '../client/protocol.js';
 import { messageOf, stackOf } from '../common/errors/thrown.js';
 import type { KernelLogger } from '../common/runtime/runtime.interface.js';
 import { WarningThrottle } from '../common/runtime/warning-throttle.js';
@@ -15,7 +15,7 @@ import { Connection, type ConnectionParts } from './connection.js';
 import { originRefused } from './failures.js';
 import type { ResolvedGatewayOptions } from './gateway-options.js';
 import { Flusher } from './send-queue.js';
-import { claimUpgrades, hasAllowedOrigin, refuseUpgrade } from './upgrades.js';
+import { claimUpgrades, hasAllowedOrigin } from './upgrades.js';
 
 /** The most characters of a client's text to log, or to remember for throttling. */
 const MAX_LOGGED_LENGTH = 200;
@@ -89,13 +89,10 @@ export class GatewayServer {
   }
 
   private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    const asked = Number(new URLSearchParams(request.url?.split('?')[1]).get('protocol'));
-    const protocol = asked >= LATEST_PROTOCOL ? LATEST_PROTOCOL : CLIENT_PROTOCOL;
     const isAllowed = hasAllowedOrigin(request, this.options.origins);
     if (!isAllowed) this.reportOrigin(request);
-    if (!isAllowed && protocol === CLIENT_PROTOCOL) return refuseUpgrade(socket, 403);
     this.webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-      const connection = new Connection(this.parts, webSocket, protocol);
+      const connection = new Connection(this.parts, webSocket);
       // A page can't see the status of a failed upgrade, so it would retry forever.
       if (isAllowed) connection.greet();
       else connection.refuse(originRefused());

@@ -1,4 +1,3 @@
-import { CLIENT_PROTOCOL } from '../client/protocol.js';
 import type { SharedValue } from '../kernel/streams/shared-item.js';
 import type { Exchange } from './exchange.interface.js';
 import { LiveResult } from './live-result.js';
@@ -46,7 +45,7 @@ export class LiveSender {
 
   private send(result: LiveResult): void {
     const { sendQueue, frame } = this.exchange;
-    const isPatch = sendQueue.protocol > CLIENT_PROTOCOL && result.text.length <= MAX_COMPARED_LENGTH;
+    const isPatch = result.text.length <= MAX_COMPARED_LENGTH;
     const text = isPatch ? result.patchFrom(this.base) : result.text;
     this.base = isPatch ? result.text : '';
     sendQueue.pacer.count(text.length);

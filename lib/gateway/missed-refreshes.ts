@@ -12,7 +12,7 @@ import type { KernelLogger } from '../common/runtime/runtime.interface.js';
 import type { KernelNode } from '../kernel/assembly/kernel-node.js';
 import type { CutoffList, TicketCutoffs } from '../nest/services/ticket-cutoffs.js';
 import type { Refreshes } from './refreshes.js';
-import { OLDER_ISSUER, type TicketContent } from './tickets.js';
+import type { TicketContent } from './tickets.js';
 
 const RETRY_MS = 1_000;
 /** The retry delay while clients are waiting. */
@@ -39,7 +39,7 @@ export interface MissedRefreshesParts {
 
 export class MissedRefreshes {
   /** Identifies this process in its tickets. */
-  readonly issuer = randomInt(OLDER_ISSUER + 1, 2 ** 48);
+  readonly issuer = randomInt(1, 2 ** 48);
   private readonly issuers = new Map<number, true>();
   private readonly storelessTypes = new Set<string>();
   private firstRound: 'pending' | 'running' | 'done' = 'pending';

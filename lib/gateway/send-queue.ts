@@ -39,8 +39,6 @@ export class SendQueue {
   constructor(
     private readonly socket: WebSocket,
     private readonly parts: SendQueueParts,
-    /** The version of the client protocol. */
-    readonly protocol: number,
     readonly pacer: Pacer,
     private readonly overflowed: () => void,
   ) {}

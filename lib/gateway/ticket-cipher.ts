@@ -1,9 +1,8 @@
 // Encrypts and authenticates tickets. A ticket is `<subject>.<salt, tag, and ciphertext>` in base64url. Its AES-256-GCM
-// key and nonce are derived from the secret, the random salt, the cluster, and the protocol, so no key is used twice,
+// key and nonce are derived from the secret, the random salt, and the cluster, so no key is used twice,
 // and a ticket means nothing to another cluster that shares the secret.
 import { Buffer } from 'node:buffer';
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto';
-import { CLIENT_PROTOCOL } from '../client/protocol.js';
 
 const SALT_BYTES = 16;
 const TAG_BYTES = 16;
@@ -16,10 +15,11 @@ export class TicketCipher {
   private readonly purpose: Buffer;
 
   /** @param secrets the first encrypts, and all of them decrypt */
-  constructor(secrets: readonly string[], cluster: string, protocol = CLIENT_PROTOCOL) {
+  constructor(secrets: readonly string[], cluster: string) {
     // A secret that is read from a file often ends with a line break.
     this.secrets = secrets.map((secret) => secret.trim());
-    this.purpose = createHash('sha256').update(`nestjs-swarm ticket ${protocol} ${cluster}`).digest();
+    // The 1 is the version of the ticket's format. Changing it invalidates the tickets of open pages.
+    this.purpose = createHash('sha256').update(`nestjs-swarm ticket 1 ${cluster}`).digest();
   }
 
   /** @param subject base64url text that the client can read, but not change */

@@ -10,8 +10,6 @@ import type { TicketCipher } from './ticket-cipher.js';
 const FRAME_OVERHEAD_BYTES = 128;
 /** How far ahead a ticket's issuer may be. A node whose clock is off by more is unfit. */
 export const MAX_SKEW_MS = 60_000;
-/** The issuer of the tickets that name none. */
-export const OLDER_ISSUER = 0;
 
 export interface TicketContent {
   readonly permit: Permit;
@@ -61,16 +59,17 @@ export class Tickets {
   read(ticket: string): OpenedTicket | undefined {
     const content = this.cipher.open(ticket);
     if (!content) return undefined;
-    const [issuedAt, expiresAt, permit, caller, context, stamp = issuedAt, issuer = OLDER_ISSUER] =
-      this.codec.decode(content) as [
-        number,
-        number,
-        Uint8Array,
-        Uint8Array,
-        Uint8Array | undefined,
-        number?,
-        number?,
-      ];
+    const [issuedAt, expiresAt, permit, caller, context, stamp, issuer] = this.codec.decode(content) as [
+      number,
+      number,
+      Uint8Array,
+      Uint8Array,
+      Uint8Array | undefined,
+      number,
+      number?,
+    ];
+    // A ticket of 0.5.0 has the same key, but lacks the fields that show whether it's revoked.
+    if (issuer === undefined) return undefined;
     const now = Date.now();
     if (expiresAt <= now || issuedAt > now + MAX_SKEW_MS) return undefined;
     return {

@@ -54,7 +54,7 @@ function filterUpgrades(
   for (const event of ['connection', 'secureConnection']) server.on(event, watch);
 }
 
-export function refuseUpgrade(socket: Socket, status: number): void {
+function refuseUpgrade(socket: Socket, status: number): void {
   socket.on('error', () => socket.destroy());
   const response = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`;
   socket.end(response, () => socket.destroy());

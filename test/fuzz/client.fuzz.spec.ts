@@ -69,7 +69,6 @@ function frameOf(random: Random): string {
     ['"ping"'],
     ['"bye"'],
     ['"open"', '1', '"ticket"', '"abcdefghijklmnop"', 'true', '5'],
-    ['"open"', '1', '"ticket"', '"abcdefghijklmnop"', 'true'],
     ['"renew"', '1', '"ticket"'],
     [`"${random.pick(['close', 'cancel', 'more'])}"`, '7'],
     ['"update"', '7', jsonOf(random)],

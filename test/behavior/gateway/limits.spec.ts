@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { SwarmCluster } from '../../../lib/index.js';
 import { eventually } from '../../support/eventually.js';
-import { RawClient, refusal } from './support/raw-client.js';
+import { opened, RawClient, refusal } from './support/raw-client.js';
 import { Site, User, watch } from './support/site.js';
 
 const MIB = 1024 * 1024;
@@ -12,7 +12,7 @@ describe('the gateway', () => {
   it('accepts only pages from its own host and from `origins`', async () => {
     const site = await Site.start({ origins: ['https://app.example.com'] });
     for (const origin of [undefined, `http://${site.host}`, 'https://app.example.com'])
-      await RawClient.connect(site, { origin });
+      expect(await (await RawClient.connect(site, { origin })).present(site.ticket())).toEqual(opened(1));
     const refused = [
       'https://example.com',
       'https://example.com',
@@ -20,7 +20,11 @@ describe('the gateway', () => {
       'http://127.0.0.1',
       'null',
     ];
-    for (const origin of refused) await expect(RawClient.connect(site, { origin })).rejects.toThrow('403');
+    for (const origin of refused) {
+      const raw = await RawClient.connect(site, { origin });
+      raw.send('open', 1, site.ticket(), raw.clientId, false, 0);
+      expect([await raw.closed, raw.notices]).toEqual([1008, [refusal(403)]]);
+    }
     expect(site.metric('refusals_total{reason="origin"}')).toBe(5);
     expect(site.logs.filter((line) => line.includes('page at "https://example.com"'))).toHaveLength(1);
   });
@@ -125,9 +129,9 @@ describe('the gateway', () => {
     expect(await raw.request('stream', 'count', 1)).toContain('item');
     for (let seats = 0; seats < 4; seats++) expect(await raw.request('enter', '')).toContain('item');
     expect(await raw.request('enter', '')).toEqual(refusal(429));
-    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), raw.clientId, false);
+    for (let id = 96; id < 120; id++) raw.send('open', id, site.ticket(), raw.clientId, false, 0);
     expect(await raw.present(site.ticket(), 120)).toEqual(refusal(429));
-    expect(raw.of(119)).toEqual([[119, 'opened']]);
+    expect(raw.of(119)).toEqual([opened(119)]);
   });
 
   it("doesn't count the connections that a client has given up on, and closes them", async () => {
@@ -138,8 +142,8 @@ describe('the gateway', () => {
       await RawClient.connect(site),
     ];
     second.clientId = delayed.clientId = first.clientId;
-    expect(await second.present(site.ticket(), 9)).toEqual([9, 'opened']);
-    delayed.send('open', 5, site.ticket(), delayed.clientId, true);
+    expect(await second.present(site.ticket(), 9)).toEqual(opened(9));
+    delayed.send('open', 5, site.ticket(), delayed.clientId, true, 0);
     await Promise.all([first.closed, delayed.closed]);
     await eventually(() => expect(site.metric('connections')).toBe(1));
     expect(await (await RawClient.connect(site)).present(site.ticket())).toEqual(refusal(429));

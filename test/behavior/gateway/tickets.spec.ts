@@ -59,7 +59,7 @@ describe('a ticket', () => {
     vi.spyOn(monitor, 'vitals').mockReturnValue({ ...monitor.vitals(), unfit });
     await eventually(() => expect(() => site.ticket()).toThrow(expect.objectContaining({ status: 503 })));
     const raw = await RawClient.connect(site);
-    raw.send('open', SESSION, ticket, raw.clientId, false);
+    raw.send('open', SESSION, ticket, raw.clientId, false, 0);
     expect([await raw.closed, raw.of(SESSION)]).toEqual([1012, []]);
   });
 

@@ -59,7 +59,8 @@ describe.skipIf(!hasBrowser())('the shared document demo', () => {
 
   it('refuses a page from another origin', async () => {
     const socket = new WebSocket(`${first.url}/swarm`, { origin: 'https://elsewhere.example' });
-    expect(String(await once(socket, 'error'))).toContain('403');
+    const [frame] = await once(socket, 'message');
+    expect(JSON.parse(String(frame))).toMatchObject([[0, 'error', { status: 403 }]]);
   });
 
   it('shows who else is on the page, and is accessible', async () => {

@@ -62,10 +62,10 @@ describe('the connection', () => {
     expect(await call).toBe('current');
   });
 
-  it('fails all requests if the gateway uses another protocol', async () => {
+  it.each([1, 3])('fails all requests if the gateway uses protocol %i', async (protocol) => {
     const { room, greet } = fakeGateway();
     const call = failureOf(room.call('say'));
-    const socket = await greet(3);
+    const socket = await greet(protocol);
     expect(await call).toMatchObject({ status: 426, code: 'ERR_SWARM_PROTOCOL' });
     expect([socket.sent, socket.closeCode, vi.getTimerCount()]).toEqual([[], 1000, 0]);
   });

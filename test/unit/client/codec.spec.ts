@@ -3,7 +3,7 @@ import { encode, fromTagged } from '../../../lib/client/codec.js';
 
 const copyOf = (value: unknown): unknown => fromTagged(JSON.parse(encode(value, 8)), 8);
 
-it('writes the tags of protocol 1', () => {
+it('writes the tags of the client protocol', () => {
   const value = [
     undefined,
     NaN,

@@ -15,7 +15,7 @@ async function connect(options?: ClientOptions, areKnown = true) {
   const ticket = { permit: { callerId: 'ann' }, expiresAt: Date.now() + 100_000 };
   const services = {
     swarm: { existing() {} },
-    access: { refFor() {}, knownRegistration: () => 'first', incarnationOf: String },
+    access: { refFor() {}, knownRegistration: () => 'first', incarnationOf: String, newestStart: () => 1 },
     refreshes: { isOutdated: () => false },
     missed: { areKnownFor: () => areKnown },
     isUnavailable: () => false,
@@ -43,7 +43,7 @@ async function connect(options?: ClientOptions, areKnown = true) {
   /** Sends a ticket, and waits for the notice. */
   async function present(text: string): Promise<void> {
     const count = notices.filter((kind) => kind === 'opened' || kind === 'expired').length;
-    socket.send(JSON.stringify(['open', count + 1, text, 'abcdefghijklmnop', false]));
+    socket.send(JSON.stringify(['open', count + 1, text, 'abcdefghijklmnop', false, 0]));
     while (notices.filter((kind) => kind === 'opened' || kind === 'expired').length === count)
       await Promise.race([
         once(socket, 'message'),
@@ -75,7 +75,7 @@ it("finds a close's acknowledgment behind a frame that was in flight", async () 
 
 it('sends a client to another node if the revoked tickets stay unknown for ten seconds', async () => {
   const { socket, closed, notices, present } = await connect(undefined, false);
-  socket.send(JSON.stringify(['open', 9, 'valid', 'abcdefghijklmnop', false]));
+  socket.send(JSON.stringify(['open', 9, 'valid', 'abcdefghijklmnop', false, 0]));
   // The reply shows that the gateway has read the earlier frame.
   await present('invalid');
   vi.advanceTimersByTime(10_000);

@@ -22,12 +22,8 @@ it('refuses a ticket in which any character was changed, added, or removed', () 
   expect(altered.filter((other) => other !== ticket && cipher.open(other))).toEqual([]);
 });
 
-it('binds a ticket to the secret, the cluster, and the protocol', () => {
+it('binds a ticket to the secret and the cluster', () => {
   const ticket = cipher.seal('ann', content);
-  const others = [
-    new TicketCipher([`${SECRET}!`], 'shop'),
-    new TicketCipher([SECRET], 'shop2'),
-    new TicketCipher([SECRET], 'shop', 2),
-  ];
+  const others = [new TicketCipher([`${SECRET}!`], 'shop'), new TicketCipher([SECRET], 'shop2')];
   expect(others.filter((other) => other.open(ticket))).toEqual([]);
 });

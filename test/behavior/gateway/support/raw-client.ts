@@ -23,7 +23,7 @@ export class RawClient {
   }
 
   static async connect({ host }: { readonly host: string }, options?: ClientOptions): Promise<RawClient> {
-    const client = new RawClient(new WebSocket(`ws://${host}/swarm`, options));
+    const client = new RawClient(new WebSocket(`ws://${host}/swarm?protocol=2`, options));
     await once(client.socket, 'open');
     return client;
   }
@@ -34,7 +34,7 @@ export class RawClient {
     ticket = site.ticket(),
   ): Promise<RawClient> {
     const client = await RawClient.connect(site);
-    expect(await client.present(ticket)).toEqual([SESSION, 'opened']);
+    expect(await client.present(ticket)).toEqual(opened(SESSION));
     return client;
   }
 
@@ -44,7 +44,7 @@ export class RawClient {
 
   /** Sends a ticket, and resolves to the gateway's notice. */
   present(ticket: string, id = SESSION): Promise<Notice> {
-    this.send('open', id, ticket, this.clientId, false);
+    this.send('open', id, ticket, this.clientId, false, 0);
     return this.first(id);
   }
 
@@ -66,6 +66,11 @@ export class RawClient {
   first(id: number): Promise<Notice> {
     return eventually(() => this.of(id)[0] ?? expect.fail(`no notice for ${id}`));
   }
+}
+
+/** Matches the notice that opens a session. */
+export function opened(session: number): unknown {
+  return [session, 'opened', expect.any(Number)];
 }
 
 /** Matches an error notice. */

@@ -46,7 +46,7 @@ export function fakeGateway(options: ClientOptions = {}) {
   });
 
   /** Waits for the client's next socket, and greets it. */
-  async function greet(protocol = 1): Promise<FakeSocket> {
+  async function greet(protocol = 2): Promise<FakeSocket> {
     await advance(0);
     while (!sockets.at(-1) || sockets.at(-1)?.closeCode) await vi.advanceTimersToNextTimerAsync();
     const socket = sockets.at(-1)!;
