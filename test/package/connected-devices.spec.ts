@@ -19,15 +19,8 @@ import { WebSocket } from 'ws';
 import { PATIENCE_MS } from '../e2e/support/patience.js';
 import { bootServer } from '../support/boot-app.js';
 import { compilePage } from './support/compiled-page.js';
+import { AUTHENTICATE } from './support/pages.js';
 
-/** The device "gone" is authenticated only once its socket has closed. */
-const AUTHENTICATE = `import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
-export async function authenticate({ headers, socket }: IncomingMessage) {
-  if (!headers.authorization) throw new Error('unknown device');
-  if (headers.authorization === 'gone') await once(socket, 'close');
-  return headers.authorization;
-}`;
 const COMMAND = { id: 'c1', action: 'reset' };
 
 interface Commands {

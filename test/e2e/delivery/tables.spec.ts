@@ -9,15 +9,12 @@ import { Pool } from 'pg';
 import { DataSource } from 'typeorm';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { compileFiles } from '../../package/support/compiled-page.js';
-import { codeFiles, TABLE_PAGES, textOf } from '../../package/support/pages.js';
+import { codeFiles, PRISMA_SERVICE, TABLE_PAGES, textOf } from '../../package/support/pages.js';
 import { bootServer } from '../../support/boot-app.js';
 import { eventually } from '../../support/eventually.js';
 import { DatabaseServer, whyNoServer } from '../stores/support/database-server.js';
 import { hasClients, requireClient } from '../support/clients.js';
 import { PATIENT } from '../support/patience.js';
-
-const PRISMA_SERVICE = `import prisma from '../../../clients/prisma-client/index.js';
-export class PrismaService extends prisma.PrismaClient {}`;
 
 describe.skipIf(whyNoServer('postgres') !== undefined || !hasClients)('the pages about tables', () => {
   const page: Record<string, Type> = {};

@@ -11,6 +11,7 @@ const TSCONFIG = {
     module: 'nodenext',
     target: 'ES2023',
     types: ['node'],
+    jsx: 'react-jsx',
     strict: true,
     skipLibCheck: true,
     experimentalDecorators: true,

@@ -1,17 +1,20 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { root } from './run.js';
 
 export const QUICK_START = 'docs/start/quick-start.md';
 export const SKILL = 'skills/nestjs-swarm/SKILL.md';
 
 /** The README, the skill, and the pages in `docs/`, relative to the repository root. */
-export const PAGES: readonly string[] = [
-  'README.md',
-  SKILL,
-  ...readdirSync(`${root}docs`, { recursive: true, encoding: 'utf8' })
+export const PAGES: readonly string[] = pagesIn(root);
+
+/** Returns the pages of a package, relative to its folder. */
+export function pagesIn(folder: string): string[] {
+  const docs = readdirSync(join(folder, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.md'))
-    .map((file) => `docs/${file.replaceAll('\\', '/')}`),
-];
+    .map((file) => `docs/${file.replaceAll('\\', '/')}`);
+  return ['README.md', SKILL, ...docs];
+}
 
 /** These need the real database clients, so test/e2e/delivery/tables.spec.ts compiles them. */
 export const TABLE_PAGES = [
@@ -103,6 +106,19 @@ export class ReadingsService {
 }
 `;
 
+/** The same for docs/recipes/projection-tables.md. `test/support/clients/install.mjs` generates the client. */
+export const PRISMA_SERVICE = `import prisma from '../../../clients/prisma-client/index.js';
+export class PrismaService extends prisma.PrismaClient {}`;
+
+/** The same for docs/recipes/connected-devices.md. The device "gone" is authenticated only once its socket has closed. */
+export const AUTHENTICATE = `import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+export async function authenticate({ headers, socket }: IncomingMessage) {
+  if (!headers.authorization) throw new Error('unknown device');
+  if (headers.authorization === 'gone') await once(socket, 'close');
+  return headers.authorization;
+}`;
+
 /** A fenced code block in a Markdown page. */
 export interface CodeBlock {
   readonly language: string;
@@ -130,11 +146,11 @@ export function codeBelow(page: string, heading: string): CodeBlock[] {
  * Returns the pages' TypeScript blocks by file name, plus the type stubs that they need. Each block must
  * start with its file name in a comment.
  */
-export function codeFiles(pages = PAGES): Map<string, string> {
+export function codeFiles(pages = PAGES, language: 'ts' | 'tsx' = 'ts'): Map<string, string> {
   const files = new Map([['src/other-packages.d.ts', OTHER_PACKAGES]]);
   for (const page of pages) {
-    for (const [, code = ''] of textOf(page).matchAll(/^```ts\n(.*?)^```$/gms)) {
-      const name = /^\/\/ (\S+\.ts)\n/.exec(code)?.[1];
+    for (const [, code = ''] of textOf(page).matchAll(new RegExp(`^\`{3}${language}\n(.*?)^\`{3}$`, 'gms'))) {
+      const name = /^\/\/ (\S+\.tsx?)\n/.exec(code)?.[1];
       if (name === undefined)
         throw new Error(`a code block in ${page} doesn't start with a file name:\n${code}`);
       if (files.has(name)) throw new Error(`a code block in ${page} reuses the file name ${name}`);
