@@ -40,7 +40,6 @@ export class TestNode implements TransportHandler {
   private constructor(
     readonly name: string,
     options: Partial<TcpTransportOptions>,
-    Transport: typeof TcpTransport,
   ) {
     const line = (level: string) => (message: string) => void this.lines.push(`${level} ${message}`);
     const logger: KernelLogger = {
@@ -50,7 +49,7 @@ export class TestNode implements TransportHandler {
       debug: line('debug'),
       verbose: line('verbose'),
     };
-    this.transport = new Transport({
+    this.transport = new TcpTransport({
       host: '127.0.0.1',
       listen: '127.0.0.1',
       port: 0,
@@ -67,10 +66,8 @@ export class TestNode implements TransportHandler {
     name: string,
     options: Partial<TcpTransportOptions> = {},
     incarnation = 1,
-    /** The transport class, which can come from an older release. */
-    Transport = TcpTransport,
   ): Promise<TestNode> {
-    const node = new TestNode(name, options, Transport);
+    const node = new TestNode(name, options);
     await node.transport.open((bound) => {
       node.info = {
         ...bound,
