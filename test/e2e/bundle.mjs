@@ -25,11 +25,9 @@ const distOf = (root) => fileURLToPath(new URL(`../../${root}/dist/`, import.met
 const LIBRARIES = {
   current: { dist: distOf('.'), apps: UPGRADED },
   released: {
-    dist: distOf('node_modules/nestjs-swarm-0.6'),
+    dist: distOf('node_modules/nestjs-swarm-0.7'),
     apps: [...UPGRADED, 'stored.app.js', 'history.app.js', 'bank.app.js'],
   },
-  // This one has to upgrade through the latest release.
-  older: { dist: distOf('node_modules/nestjs-swarm-0.5'), apps: ['state.app.js'] },
 };
 
 /** Maps each store subpath to its file in a build. */
