@@ -44,6 +44,7 @@ async function fullSuite(specs) {
     (await prepare()) &&
     (await foreground.node('applications', 'test/tools/build.mjs')) &&
     (await foreground.node('database clients and Bun', 'test/support/clients/install.mjs')) &&
+    (await foreground.node('older releases', 'test/released/older/install.mjs')) &&
     (await foreground.node('samples with their own dependencies', 'sample/support/prepare.mjs'));
   if (!isReady) return;
   const compiled = specs.filter((file) => !needsSource(file));

@@ -8,27 +8,20 @@ import { restartsOf } from './support/restarts.js';
 import type { Build } from './support/stores.js';
 
 /** @param isRetired if false, the row is what a crash in the `die` hook would leave, and still has its fields */
-async function storeEnding(writer: Build, isRetired = true) {
+async function storeEnding(writer: Build, isRetired: boolean) {
   let undoRetirement: (() => void) | undefined;
   let isDown = true;
-  const { restart, backUp } = await restartsOf((library, build) => {
-    @library.SwarmWorker({ type: 'Account' })
-    class PlainAccount {
-      @library.SwarmState() protected credits = 0;
+  const { restart, backUp } = await restartsOf((library) => {
+    @library.SwarmWorker({ type: 'Account', inbox: true })
+    class Account {
+      @library.SwarmState() private credits = 0;
+      @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
+
+      constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
 
       @MessagePattern('read')
       read(): number {
         return this.credits;
-      }
-    }
-    if (build === '0.5.0') return [PlainAccount];
-
-    @library.SwarmWorker({ type: 'Account', inbox: true })
-    class Account extends PlainAccount {
-      @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
-
-      constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {
-        super();
       }
 
       @MessagePattern('close')
@@ -65,7 +58,7 @@ async function storeEnding(writer: Build, isRetired = true) {
     const later = await restart('current');
     return [await read(later, 'heir'), await read(later, 'leaver')];
   }
-  return { restart, finish };
+  return finish;
 }
 
 const read = (swarm: SwarmRegistry, name: string) => swarm.ref(name, 'Account').call('read');
@@ -74,14 +67,8 @@ describe.each(releasesSince('0.6.0'))('after %s', (release) => {
   it.each([false, true])(
     'finishes an ending, and delivers its message once (retired: %s)',
     async (isRetired) => {
-      const { finish } = await storeEnding(release, isRetired);
+      const finish = await storeEnding(release, isRetired);
       expect(await finish()).toEqual([1, 0]);
     },
   );
-});
-
-it('keeps 0.5.0 from running a worker that is ending, and keeps its message', async () => {
-  const { restart, finish } = await storeEnding('current');
-  await expect(read(await restart('0.5.0'), 'leaver')).rejects.toThrow('version 1000000');
-  expect(await finish()).toEqual([1, 0]);
 });

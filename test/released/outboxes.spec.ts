@@ -4,76 +4,129 @@ import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
 import type { SwarmContext, SwarmRegistry } from '../../lib/index.js';
 import { ProjectedTable } from '../support/projected-table.js';
-import { LATEST_RELEASE, releasesSince } from './released-build.js';
 import { restartsOf } from './support/restarts.js';
-import type { Build } from './support/stores.js';
+import { deploysSince } from './support/stores.js';
 
-it.each<[Build, Build]>([
-  ...releasesSince('0.6.0').map((release): [Build, Build] => [release, 'current']),
-  ['current', LATEST_RELEASE],
-])('stores messages, projections, and an ending on %s that %s finishes', async (writer, reader) => {
-  const table = new ProjectedTable();
-  const { restart, backUp } = await restartsOf((library, build) => {
-    @library.SwarmWorker({ type: 'Account', inbox: true })
-    class Account {
-      @library.SwarmState() private readonly received = new library.SwarmList<number>();
-      @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
-      @library.SwarmProjection() readonly row = new library.Projection({
-        select: () => this.received.length,
-        entries: this.received,
-        write(change) {
-          if (build === writer && change.value === 2) throw new Error('the table is down');
-          table.apply(change);
-        },
-      });
+it.each(deploysSince('0.6.0'))(
+  'stores messages, projections, and an ending on %s that %s finishes',
+  async (writer, reader) => {
+    const table = new ProjectedTable();
+    const { restart, backUp } = await restartsOf((library, build) => {
+      @library.SwarmWorker({ type: 'Account', inbox: true })
+      class Account {
+        @library.SwarmState() private readonly received = new library.SwarmList<number>();
+        @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
+        @library.SwarmProjection() readonly row = new library.Projection({
+          select: () => this.received.length,
+          entries: this.received,
+          write(change) {
+            if (build === writer && change.value === 2) throw new Error('the table is down');
+            table.apply(change);
+          },
+        });
 
-      constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
+        constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
 
-      @MessagePattern('pay')
-      pay(@Payload() [to, ...amounts]: [string, ...number[]]): void {
-        for (const cents of amounts) this.outbox.send(this.swarm.ref(to, 'Account'), 'credit', cents);
+        @MessagePattern('pay')
+        pay(@Payload() [to, ...amounts]: [string, ...number[]]): void {
+          for (const cents of amounts) this.outbox.send(this.swarm.ref(to, 'Account'), 'credit', cents);
+        }
+
+        @MessagePattern('credit')
+        credit(@Payload() cents: number): void {
+          if (build === writer && cents > limit) throw new Error('over the limit');
+          this.received.push(cents);
+        }
+
+        @MessagePattern('close')
+        close(@Ctx() { worker }: SwarmContext): void {
+          worker.stop();
+        }
+
+        @MessagePattern('read')
+        read(): number[] {
+          return this.received.slice();
+        }
       }
+      return [Account];
+    });
+    let limit = 0;
+    let swarm = await restart(writer);
+    const call = (name: string, pattern: string, data?: unknown) =>
+      swarm.ref(name, 'Account').call(pattern, data);
+    const projected = (name: string) => Object.values(table.get(name)[1]);
 
-      @MessagePattern('credit')
-      credit(@Payload() cents: number): void {
-        if (build === writer && cents > limit) throw new Error('over the limit');
-        this.received.push(cents);
+    await call('payer', 'pay', ['payee', 1, 3, 4]);
+    const loseConfirmation = backUp('payer');
+    limit = 2;
+    await expect.poll(() => projected('payee')).toEqual([1]);
+    await call('saver', 'credit', 1);
+    await swarm.projected('saver');
+    await call('saver', 'credit', 2);
+    await call('leaver', 'pay', ['heir', 5]);
+    await swarm.projected('leaver');
+    expect([projected('saver'), table.get('leaver')[0]]).toEqual([[1], 0]);
+    await call('leaver', 'close');
+
+    // The payer sends its first message again, which only the payee's inbox can detect. No call wakes the workers.
+    swarm = await restart(reader, loseConfirmation);
+    await expect.poll(() => ['payee', 'saver', 'heir'].map(projected)).toEqual([[1, 3, 4], [1, 2], [5]]);
+    expect(await call('payee', 'read')).toEqual([1, 3, 4]);
+    await expect.poll(() => swarm.locate('leaver')).toBeUndefined();
+    expect(table.get('leaver')).toEqual([undefined, {}]);
+  },
+);
+
+it.each(deploysSince('0.7.0'))(
+  "stores a message's crashes on %s that %s keeps counting",
+  async (writer, reader) => {
+    let onCredit = (): void => {
+      throw new Error('down');
+    };
+    const { restart, backUp, database } = await restartsOf((library) => {
+      @library.SwarmWorker({ type: 'Account', inbox: true })
+      class Account {
+        @library.SwarmState() private credits = 0;
+        @library.SwarmOutbox() private readonly outbox = new library.DurableOutbox();
+
+        constructor(@Inject(library.SwarmRegistry) private readonly swarm: SwarmRegistry) {}
+
+        @MessagePattern('pay')
+        pay(): void {
+          this.outbox.send(this.swarm.ref('payee', 'Account'), 'credit');
+        }
+
+        @MessagePattern('credit')
+        credit(): void {
+          onCredit();
+          this.credits++;
+        }
+
+        @MessagePattern('read')
+        read(): number {
+          return this.credits;
+        }
       }
+      return [Account];
+    });
+    const rowOf = (name: string) =>
+      JSON.stringify(database.prepare('select state, reminders from swarm_workers where name = ?').all(name));
+    await (await restart(writer)).ref('payer', 'Account').call('pay');
 
-      @MessagePattern('close')
-      close(@Ctx() { worker }: SwarmContext): void {
-        worker.stop();
-      }
+    // After a restart, the message is in doubt, so the payee saves a marker before its handler runs.
+    let undos: Array<() => void> = [];
+    await restart(writer, () => (onCredit = () => void (undos = ['payer', 'payee'].map(backUp))));
+    await expect.poll(() => undos).toHaveLength(2);
 
-      @MessagePattern('read')
-      read(): number[] {
-        return this.received.slice();
-      }
-    }
-    return [Account];
-  });
-  let limit = 0;
-  let swarm = await restart(writer);
-  const call = (name: string, pattern: string, data?: unknown) =>
-    swarm.ref(name, 'Account').call(pattern, data);
-  const projected = (name: string) => Object.values(table.get(name)[1]);
-
-  await call('payer', 'pay', ['payee', 1, 3, 4]);
-  const loseConfirmation = backUp('payer');
-  limit = 2;
-  await expect.poll(() => projected('payee')).toEqual([1]);
-  await call('saver', 'credit', 1);
-  await swarm.projected('saver');
-  await call('saver', 'credit', 2);
-  await call('leaver', 'pay', ['heir', 5]);
-  await swarm.projected('leaver');
-  expect([projected('saver'), table.get('leaver')[0]]).toEqual([[1], 0]);
-  await call('leaver', 'close');
-
-  // The payer sends its first message again, which only the payee's inbox can detect. No call wakes the workers.
-  swarm = await restart(reader, loseConfirmation);
-  await expect.poll(() => ['payee', 'saver', 'heir'].map(projected)).toEqual([[1, 3, 4], [1, 2], [5]]);
-  expect(await call('payee', 'read')).toEqual([1, 3, 4]);
-  await expect.poll(() => swarm.locate('leaver')).toBeUndefined();
-  expect(table.get('leaver')).toEqual([undefined, {}]);
-});
+    let payerRow = '';
+    const swarm = await restart(reader, () => {
+      for (const undo of undos) undo();
+      expect(rowOf('payee')).toContain('@swarm.suspects');
+      onCredit = () => void (payerRow = rowOf('payer'));
+    });
+    await expect.poll(() => swarm.ref('payee', 'Account').call('read')).toBe(1);
+    // One crash is assumed for the doubt, and the marker stands for the other.
+    expect(payerRow).toMatch(/crashes\\":2\b/);
+    expect(rowOf('payee')).not.toContain('@swarm.suspects');
+  },
+);

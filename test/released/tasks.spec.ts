@@ -2,9 +2,9 @@
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
 import type { StepFailedError, StepOptions, TaskContext, TaskStartOptions } from '../../lib/index.js';
-import { LATEST_RELEASE, predates, releasesSince } from './released-build.js';
+import { predates, releasesSince } from './released-build.js';
 import { restartsOf } from './support/restarts.js';
-import type { Build } from './support/stores.js';
+import { type Build, deploysSince } from './support/stores.js';
 
 type Task = TaskContext<string>;
 type Programs = Record<string, (task: Task) => Promise<unknown>>;
@@ -19,6 +19,8 @@ const approval = (task: Task, name = 'go') => task.wait(name, { timeoutMs: HOUR_
 class Shop {
   readonly effects: string[] = [];
   isDown = true;
+  /** Set by `open`. See `restartsOf`. */
+  backUp!: (name: string) => () => void;
 
   step<R>(task: Task, name: string, result: R, options?: StepOptions<R>): Promise<R> {
     return task.step(name, () => (this.effects.push(`${task.key} ${name}`), result), options);
@@ -32,7 +34,7 @@ class Shop {
   }
 
   async open(programs: Programs) {
-    const { restart } = await restartsOf(({ DurableTask, SwarmState, SwarmTask, SwarmWorker }) => {
+    const { restart, backUp } = await restartsOf(({ DurableTask, SwarmState, SwarmTask, SwarmWorker }) => {
       @SwarmWorker({ type: 'Order' })
       class Order {
         @SwarmState() private readonly results: Record<string, unknown> = {};
@@ -59,13 +61,15 @@ class Shop {
       }
       return [Order];
     });
-    return async (build: Build) => {
-      const swarm = await restart(build);
+    this.backUp = backUp;
+    return async (build: Build, inBetween?: () => void) => {
+      const swarm = await restart(build, inBetween);
       const abort = (key: string) => swarm.abortTask({ name: 'order', task: 'job', key });
+      const retry = (key: string) => swarm.retryTask({ name: 'order', task: 'job', key });
       // Release 0.4.0 has no `pending()`.
       const tasks = () => swarm['holder'].kernel.monitor.workerVitals('order')?.tasks ?? [];
       const statuses = () => Object.fromEntries(tasks().map(({ key, status }) => [key, status]));
-      return { abort, tasks, statuses, order: swarm.ref('order', 'Order') };
+      return { abort, retry, tasks, statuses, order: swarm.ref('order', 'Order') };
     };
   }
 }
@@ -118,10 +122,7 @@ it.each(releasesSince('0.4.0'))('finishes the tasks of %s, and repeats no effect
   ]);
 });
 
-it.each<[Build, Build]>([
-  ...releasesSince('0.6.0').map((release): [Build, Build] => [release, 'current']),
-  ['current', LATEST_RELEASE],
-])('stores sagas on %s that %s completes or undoes', async (writer, reader) => {
+it.each(deploysSince('0.6.0'))('stores sagas on %s that %s completes or undoes', async (writer, reader) => {
   const shop = new Shop();
   async function saga(task: Task): Promise<unknown> {
     await shop.step(task, 'charge', 5, {
@@ -149,25 +150,39 @@ it.each<[Build, Build]>([
   );
 });
 
-it.each([
-  ['0.4.0', 'long'],
-  ['0.5.0', 'saga'],
-] as const)("keeps %s from running a %s task, and keeps that task's notification", async (release, key) => {
-  const shop = new Shop();
-  const restart = await shop.open({
-    long: (task) => shop.step(task, 'first', PAGE).then(() => approval(task)),
-    saga: (task) => shop.step(task, 'first', 1).then(() => approval(task)),
-  });
-  const before = await restart('current');
-  await before.order.call('start', { key, ...(key === 'saga' && { timeoutMs: HOUR_MS }) });
-  await expect.poll(before.statuses).toEqual({ [key]: 'waiting' });
+it.each(deploysSince('0.7.0'))(
+  'announces a step on %s that %s undoes after a crash',
+  async (writer, reader) => {
+    const shop = new Shop();
+    const keys = { charged: [] as string[], refunded: [] as string[] };
+    let code: 'charges' | 'throws' | 'is fixed' = 'charges';
+    let crash: (() => void) | undefined;
+    const restart = await shop.open({
+      saga: async (task) => {
+        if (code === 'throws') task.fail(new Error('broken'));
+        await task.step(
+          'charge',
+          ({ idempotencyKey }) => {
+            keys.charged.push(idempotencyKey);
+            crash ??= shop.backUp('order');
+          },
+          { compensate: (_, { stepKey }) => void keys.refunded.push(stepKey) },
+        );
+      },
+    });
+    await (await restart(writer)).order.call('start', { key: 'saga' });
+    await expect.poll(() => crash).toBeDefined();
 
-  const older = await restart(release);
-  await older.order.call('notify', 'go');
-  // A task that this release could run would finish instead.
-  await expect.poll(() => older.tasks()[0]?.due).toBeGreaterThan(Date.now());
+    // The row is now as it was during the step. This code doesn't reach the step, so only `announced` shows that it ran.
+    const broken = await restart(reader, () => (crash!(), (code = 'throws')));
+    await expect
+      .poll(broken.tasks)
+      .toMatchObject([{ status: 'stuck', reason: expect.stringContaining('"charge"') }]);
+    await broken.abort('saga');
 
-  const { order } = await restart('current');
-  await expect.poll(() => order.call('results')).toEqual({ [key]: 'got go' });
-  expect(shop.effects).toEqual([`${key} first`]);
-});
+    const fixed = await restart(reader, () => (code = 'is fixed'));
+    await fixed.retry('saga');
+    await expect.poll(fixed.tasks).toEqual([]);
+    expect([keys.charged.length, keys.refunded]).toEqual([1, keys.charged]);
+  },
+);

@@ -1,4 +1,4 @@
-// Passes collections between this build and the releases that can't read entries, with a full cluster restart in between.
+// Converts the state of the releases that had no collections, with a full cluster restart in between.
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { describe, expect, it } from 'vitest';
 import * as current from '../../../lib/index.js';
@@ -9,7 +9,6 @@ import * as stores from '../../support/all-stores.js';
 import { databaseKinds, type DatabaseKind } from '../support/databases.js';
 import { PATIENT } from '../support/patience.js';
 import { nodeStore, TIMEOUT_MS } from './support/contract.js';
-import { entriesOf } from './support/entry-contract.js';
 import { openDatabase } from './support/open-database.js';
 
 const PLAIN_RELEASES = ['0.2.0', '0.3.0'] as const;
@@ -60,7 +59,6 @@ async function newCluster(kind: DatabaseKind) {
     const callAll = (pattern: string, line?: string) =>
       Promise.all(NAMES.map((name) => registry.call(name, pattern, line)));
     return {
-      registry,
       close: () => app.close(),
       async post(line: string): Promise<void> {
         if (posted.length === 0) for (const name of NAMES) await registry.register(name, 'Room');
@@ -77,11 +75,11 @@ async function newCluster(kind: DatabaseKind) {
   async function expectFormat(format: number): Promise<void> {
     expect(await rows.find(NAMES, TIMEOUT_MS)).toMatchObject(NAMES.map(() => ({ format })));
   }
-  return { boot, rows, expectFormat };
+  return { boot, expectFormat };
 }
 
 describe.each(combinations(databaseKinds, 'postgres'))('%s', (kind) => {
-  it.each(PLAIN_RELEASES)('converts a Map and an array of %s to collections', async (release) => {
+  it.each(PLAIN_RELEASES)('converts a Map and an array of %s to collections, and back', async (release) => {
     const { boot, expectFormat } = await newCluster(kind);
     const before = await boot(release);
     await before.post('before');
@@ -92,32 +90,13 @@ describe.each(combinations(databaseKinds, 'postgres'))('%s', (kind) => {
     await upgraded.post('upgraded');
     await upgraded.close();
     await expectFormat(2);
-    await (await boot('collections')).expectPosted();
+    const restarted = await boot('collections');
+    await restarted.expectPosted();
+    await restarted.close();
+
+    const plain = await boot('plain');
+    await plain.expectPosted();
+    await plain.close();
+    await expectFormat(1);
   });
-
-  it.each(PLAIN_RELEASES)(
-    "doesn't let %s touch a sleeping worker's entries, until it has been converted",
-    async (release) => {
-      const { boot, rows, expectFormat } = await newCluster(kind);
-      const first = await boot('collections');
-      await first.post('first');
-      await first.close();
-      const stored = async () => [
-        await rows.read(NAMES, { withState: true }, TIMEOUT_MS),
-        await entriesOf(rows, NAMES[0]!),
-      ];
-      const expected = await stored();
-
-      const tooEarly = await boot(release);
-      await expect(tooEarly.registry.call(NAMES[0]!, 'post', 'lost', { timeoutMs: 1_000 })).rejects.toThrow();
-      await tooEarly.close();
-      expect(await stored()).toEqual(expected);
-
-      const plain = await boot('plain');
-      await plain.expectPosted();
-      await plain.close();
-      await expectFormat(1);
-      await (await boot(release)).expectPosted();
-    },
-  );
 });

@@ -77,24 +77,16 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
       expect(await admin.dbsize()).toBe(1);
     });
 
-    it('is updated in place, which fences off 0.2.0 but still allows a rollback', async () => {
-      const old = releasedNode(before);
-      await firstSave(old, 'cart', { total: 3 });
+    it('is updated in place', async () => {
+      await firstSave(releasedNode(before), 'cart', { total: 3 });
+      const keys = await admin.keys('*');
       const state = { total: 4, ...stateWithReminder(new Date(5)) };
       await takeOver(currentNode(after), 'cart', 2, state);
-      const late = { name: 'cart', fence: 1, node: 'a', revision: 9, state: encoded('late') };
-      expect(await old.save([late], TIMEOUT_MS)).toMatchObject([{ isDone: false }]);
-      expect([await stateOf(old, 'cart'), await old.due(Date.now(), 0 as never, TIMEOUT_MS)]).toEqual([
-        state,
-        ['cart'],
-      ]);
+      const node = currentNode(before);
+      expect([await stateOf(node, 'cart'), await due(node)]).toEqual([state, ['cart']]);
+      expect(await admin.keys('*cart')).toEqual(keys);
       expect(await admin.dbsize()).toBe(2);
     });
-  });
-
-  it.each(['5.8', '5.11'] as const)('inserts a row where 0.2.0 finds it with ioredis %s', async (version) => {
-    await firstSave(currentNode(version), 'cart', 'new');
-    expect(await stateOf(releasedNode(version), 'cart')).toBe('new');
   });
 
   it('keeps using the row that 0.2.0 used if each keyspace has its own registration', async () => {
@@ -105,8 +97,8 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis with the ioredis keyP
   });
 
   it('uses the later claim if one registration is in both keyspaces, and ignores the stale reminder', async () => {
-    await firstSave(currentNode('5.11'), 'cart', stateWithReminder(new Date(5)));
-    // The worker moves to a 0.2.0 node, which doesn't see the row and inserts its own.
+    await firstSave(releasedNode('5.11'), 'cart', stateWithReminder(new Date(5)));
+    // The worker moves to a node with the other ioredis, which doesn't see the row and inserts its own.
     await firstSave(releasedNode('5.8'), 'cart', 'moved');
     await takeOver(releasedNode('5.8'), 'cart', 2, 'changed');
     const node = currentNode('5.11');

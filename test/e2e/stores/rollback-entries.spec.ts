@@ -1,12 +1,11 @@
-// Passes a row with collections, incremental keys, and waiting tasks between a release and this build on each database,
-// with a full cluster restart in between.
+// Passes a row with collections, incremental keys, and waiting tasks from each release to this build on each database, and
+// back to the latest release, with a full cluster restart in between.
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
-import * as library from '../../../lib/index.js';
 import { bootApp } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import { releasesSince } from '../../released/released-build.js';
-import { loadBuild } from '../../released/support/stores.js';
+import { type Build, loadBuild, oldestAfterUpgrade } from '../../released/support/stores.js';
 import * as stores from '../../support/all-stores.js';
 import { databaseKindsOf } from '../support/databases.js';
 import { nodeStore, TIMEOUT_MS } from './support/contract.js';
@@ -15,12 +14,11 @@ import { openDatabase, type OpenStore } from './support/open-database.js';
 const NAME = 'account';
 const HOUR_MS = 3_600_000;
 
-const CURRENT = { library, stores };
-
 /** @param charged receives an order's item each time that its step runs */
-async function startApplication(build: typeof CURRENT, openStore: OpenStore, charged: string[]) {
+async function startApplication(build: Build, openStore: OpenStore, charged: string[]) {
+  const loaded = await loadBuild(build);
   const { DurableTask, SwarmList, SwarmMap, SwarmModule, SwarmRegistry, SwarmState, SwarmTask, SwarmWorker } =
-    build.library;
+    loaded.library;
 
   @SwarmWorker({ type: 'Account', idempotency: { incremental: true } })
   class Account {
@@ -51,7 +49,7 @@ async function startApplication(build: typeof CURRENT, openStore: OpenStore, cha
     }
   }
 
-  const options = { cluster: 'shop', discovery: [], store: openStore(build.stores) };
+  const options = { cluster: 'shop', discovery: [], store: openStore(loaded.stores) };
 
   const app = await bootApp({ imports: [SwarmModule.forRoot(options)], providers: [Account] });
   const account = app.get(SwarmRegistry).ref(NAME, 'Account');
@@ -67,25 +65,26 @@ async function startApplication(build: typeof CURRENT, openStore: OpenStore, cha
 }
 
 const RUNS = releasesSince('0.4.0').flatMap((release) =>
-  combinations(databaseKindsOf(release), 'postgres').map((kind) => [release, kind] as const),
+  combinations(databaseKindsOf(release), 'postgres').map(
+    (kind) => [release, oldestAfterUpgrade(release), kind] as const,
+  ),
 );
 
 it.each(RUNS)(
-  'keeps entries, keys, and tasks through an upgrade from %s and a rollback, in %s',
-  async (release, kind) => {
-    const released = await loadBuild(release);
+  'keeps entries, keys, and tasks through an upgrade from %s and a restart on %s, in %s',
+  async (release, next, kind) => {
     const { openStore } = await openDatabase(kind);
     const rows = nodeStore(openStore(stores));
     const charged: string[] = [];
     const shipped: Record<string, unknown> = {};
     const turns = [
-      [released, 'tea'],
-      [CURRENT, 'milk'],
-      [released, 'rice'],
-      [CURRENT, 'beans'],
+      [release, 'tea'],
+      ['current', 'milk'],
+      [next, 'rice'],
+      ['current', 'beans'],
     ] as const;
 
-    // Each build finishes the task that the other one has left waiting, and leaves one of its own.
+    // Each build finishes the task that the previous one has left waiting, and leaves one of its own.
     for (const [index, [build, item]] of turns.entries()) {
       const app = await startApplication(build, openStore, charged);
       const waiting = turns[index - 1]?.[1];

@@ -1,12 +1,11 @@
-// Passes what 0.5.0 first stored between each release since and this build: state versions, long journals, outputs,
-// and deletion marks.
+// Passes what 0.5.0 first stored from each release since to this build, and back to the latest release: state versions,
+// long journals, outputs, and deletion marks.
 import { MessagePattern } from '@nestjs/microservices';
 import { describe, expect, it } from 'vitest';
 import { bootApp } from '../../support/boot-app.js';
 import { combinations } from '../../support/combinations.js';
 import { collect } from '../../behavior/gateway/support/site.js';
-import { releasesSince } from '../../released/released-build.js';
-import { type Build, loadBuild } from '../../released/support/stores.js';
+import { type Build, deploysSince, loadBuild } from '../../released/support/stores.js';
 import * as stores from '../../support/all-stores.js';
 import { databaseKindsOf } from '../support/databases.js';
 import { PATIENT } from '../support/patience.js';
@@ -83,10 +82,7 @@ async function startApplication(build: Build, { openStore, effects, hosting = tr
   return { close: () => app.close(), registry, agent: registry.ref('agent', Agent) };
 }
 
-const DIRECTIONS = releasesSince('0.5.0').flatMap((release): Array<[Build, Build]> => [
-  [release, 'current'],
-  ['current', release],
-]);
+const DIRECTIONS = deploysSince('0.5.0');
 
 describe.each(combinations(databaseKindsOf('0.5.0'), 'postgres'))('%s', (kind) => {
   it.each(DIRECTIONS)(

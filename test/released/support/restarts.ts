@@ -29,16 +29,20 @@ export async function restartsOf(classesOf: (library: typeof current, build: Bui
 
   /** Copies one worker's row and entries, and returns a function that restores them. */
   function backUp(name: string): () => void {
-    const tables = ['swarm_workers', 'swarm_workers_entries'];
+    // The entries' table exists only once a collection has been saved.
+    const found = database
+      .prepare("select name from sqlite_master where name in ('swarm_workers', 'swarm_workers_entries')")
+      .all() as Array<{ name: string }>;
+    const tables = found.map((table) => table.name);
     for (const table of tables)
-      database.exec(`create table copy_${table} as select * from ${table} where name = '${name}'`);
+      database.exec(`create table copy_${name}_${table} as select * from ${table} where name = '${name}'`);
     return () => {
       for (const table of tables)
         database.exec(
-          `delete from ${table} where name = '${name}'; insert into ${table} select * from copy_${table}`,
+          `delete from ${table} where name = '${name}'; insert into ${table} select * from copy_${name}_${table}`,
         );
     };
   }
 
-  return { restart, backUp };
+  return { restart, backUp, database };
 }

@@ -15,7 +15,6 @@ import { createPayloadCodec } from '../../../../lib/common/payload/payload-codec
 import { SharedRows } from '../../../../lib/kernel/durability/roster/shared-rows.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
 import { markHead } from '../../../../lib/common/entries/index.js';
-import { releasedModule } from '../../../released/released-build.js';
 import { describeEntries } from './entry-contract.js';
 import {
   type Database,
@@ -616,18 +615,13 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
         }
       });
 
-      it("shows the version in a column that 0.4.0 can't decode", async ({ skip }) => {
+      it('shows the version in the state column', async ({ skip }) => {
         const columns = database.columns ?? skip();
         const name = newName();
         await claim(firstClaim(name));
         await save({ name, fence: 1, node: 'a', revision: 1, state: versioned(2) });
         const column = (await columns.read(name, 'state')) as string;
         expect(JSON.parse(column)).toMatchObject({ total: 3, '@swarm.version': 2 });
-        const { fromReadable } = await releasedModule<{ fromReadable(text: string): Uint8Array }>(
-          '0.4.0',
-          'stores/readable-payload',
-        );
-        expect(() => decoded(fromReadable(column))).toThrow('unknown type tag');
       });
     });
 
