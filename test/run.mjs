@@ -1,5 +1,5 @@
 // Runs the quick suite (`npm test`), or with `--full`, the remaining specs (`npm run test:full`). The full suite runs each
-// feature in one setup. With `--all`, it runs every combination.
+// feature in one setup. With `--all`, it runs every combination, and the simulation's scenarios and mutations.
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Report } from './tools/runner/report.mjs';
@@ -19,7 +19,7 @@ const foreground = new Steps(report);
 // Tests leave the cores idle while they wait for timers and processes, so the steps that only need a CPU run alongside.
 const background = new Steps(report, { isBackground: true });
 
-await (values.full ? fullSuite(specsOf('full')) : quickSuite(specsOf('quick')));
+await (values.full ? fullSuite(specsOf(values.all ? 'all' : 'full')) : quickSuite(specsOf('quick')));
 report.print();
 process.exitCode = report.failures.length === 0 ? 0 : 1;
 
@@ -58,14 +58,14 @@ async function fullSuite(specs) {
       () => foreground.tests('unit tests', 'unit', inRealTime, { options: [EVERY_CORE], env: COMPILED }),
       () => foreground.tests('process tests', 'processes', specs, { env: COMPILED }),
     ),
-    background.tests('mutations', 'unit', specs.filter(needsSource), { options: patient }),
+    background.tests('tests that replace exports', 'unit', specs.filter(needsSource), { options: patient }),
     inOrder(
       () =>
-        background.tests('scenarios', 'unit', compiled.filter(isSimulated), {
+        background.tests('simulation tests', 'unit', compiled.filter(isSimulated), {
           options: patient,
           env: COMPILED,
         }),
-      // The scenarios include the first 30 seeds.
+      // The simulation tests include the first 30 seeds.
       () => values.all && simulate(400),
       () =>
         values.all && background.node('guarantees', 'test/simulation/guarantees/search.mjs', '--seeds', '10'),

@@ -57,14 +57,14 @@ jobs:
       - run: sudo env "PATH=$PATH" CI=true npm run test:network
 
   nest:
-    name: The oldest supported Nest
+    name: The newest Nest
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
       - run: sudo env "PATH=$PATH" node test/prepare.mjs --quick
-      - run: npm run test:nest -- 11.0
+      - run: npm run test:nest -- newest
 
   # The store contract on the vendors' own images, in the oldest and the latest supported versions.
   databases:

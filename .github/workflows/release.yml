@@ -40,12 +40,7 @@ jobs:
   combinations:
     name: Every combination
     needs: pack
-    runs-on: ubuntu-latest
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v6
-      - uses: ./.github/actions/setup
-      - run: sudo env "PATH=$PATH" CI=true .ci/run --all
+    uses: ./.github/workflows/nightly.yml
 
   # Only this job may publish, so it runs none of the repository's code or dependencies.
   publish:

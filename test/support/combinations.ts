@@ -1,4 +1,4 @@
-// On every push, each feature runs once with real processes. Its other setups, databases, and releases run in
+// On every push, each feature runs once with real processes. Its other setups and databases run in
 // `.ci/run --all`, and whenever you run a spec directly.
 
 /** False in `npm run test:full`, unless it has `--all`. */

@@ -1,4 +1,4 @@
-// Decides which specs belong to the quick suite, and which to the full one. All entries are prefixes of paths.
+// Decides which specs belong to the quick suite, which to the full one, and which only to `--all`. All entries are prefixes of paths.
 import { readdirSync } from 'node:fs';
 
 /** These specs are in the full suite, unless they're also in `QUICK`. */
@@ -80,6 +80,9 @@ const QUICK = [
   'test/simulation/guarantees/',
 ];
 
+/** These specs take most of the CPU time, so they run only with `--all`. */
+const NIGHTLY = ['test/simulation/mutations/', 'test/simulation/scenarios/', 'test/simulation/studies/'];
+
 /** These specs replace a module's exports, which works only if Vitest has transformed the library. */
 const NEED_SOURCE = [
   'test/simulation/mutations/',
@@ -89,12 +92,16 @@ const NEED_SOURCE = [
 
 const isIn = (prefixes, file) => prefixes.some((prefix) => file.startsWith(prefix));
 
-/** Returns the specs of a suite. Those that no Vitest project of `test/run.mjs` includes, such as soak tests, don't run. */
+/**
+ * Returns the specs of a suite: `quick`, `full`, or `all`, which is `full` with the nightly specs. Those that no Vitest
+ * project of `test/run.mjs` includes, such as soak tests, don't run.
+ */
 export function specsOf(suite) {
   return readdirSync('test', { recursive: true })
     .map((file) => `test/${file.replaceAll('\\', '/')}`)
     .filter((file) => file.endsWith('.spec.ts'))
-    .filter((file) => (isIn(SLOW, file) && !isIn(QUICK, file)) === (suite === 'full'));
+    .filter((file) => (isIn(SLOW, file) && !isIn(QUICK, file)) !== (suite === 'quick'))
+    .filter((file) => suite === 'all' || !isIn(NIGHTLY, file));
 }
 
 export const needsSource = (file) => isIn(NEED_SOURCE, file);
