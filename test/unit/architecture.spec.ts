@@ -126,7 +126,7 @@ describe('what Nest does not document', () => {
   it.each([
     ['deep imports', /from '@nestjs\/[\w-]+\//],
     ['the container', /\bNestContainer\b|\.container\b/],
-    ['places in the order of hooks', /module\.distance\b/],
+    ['places in the order of hooks', /module\.distance\b|\bhooksPriority\b/],
     [
       'members of providers, modules and filters',
       /\b(getEnhancersMetadata|isDependencyTreeStatic|getProviderByKey|injectables|invokeCustomFilters)\b/,

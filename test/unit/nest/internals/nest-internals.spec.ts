@@ -101,7 +101,7 @@ describe('Nest internals', () => {
     expect(await replyOf(false)).toBe('not guarded');
   });
 
-  it('orders startup and shutdown hooks by Module.distance', async () => {
+  it('orders startup and shutdown hooks by Module.hooksPriority and Module.distance', async () => {
     const steps: string[] = [];
     const traced = (name: string): Type<object> => {
       class Traced implements OnModuleInit, OnModuleDestroy {

@@ -43,15 +43,23 @@ class Tracing extends KernelNode {
   }
 }
 
-function swarm() {
-  return SwarmModule.forRoot({
+function swarmOptions(): object {
+  return {
     cluster: 'test',
     [TEST_PARTS]: {
       transport: new MemoryNetwork(new NodeRuntime()).transport({ host: '127.0.0.1', port: 1 }),
       logger: { error() {}, log() {}, warn() {}, debug() {}, verbose() {} },
       createKernel: (options: KernelOptions, parts: KernelParts) => new Tracing(options, parts),
     },
-  } as object);
+  };
+}
+
+const swarm = () => SwarmModule.forRoot(swarmOptions());
+
+/** Configures the swarm with a factory that injects a module's service. */
+function swarmInjecting(module: Type<unknown>, imports: Array<Type<unknown>> = []) {
+  const inject = Reflect.getMetadata('exports', module) as Array<Type<unknown>>;
+  return SwarmModule.forRootAsync({ imports, inject, useFactory: swarmOptions });
 }
 
 /** Creates a module that records when its own hooks and its provider's hooks run. */
@@ -96,6 +104,12 @@ describe.each<[string, (database: Type<unknown>, feature: Type<unknown>) => unkn
   [
     'first, and again without options',
     (database, feature) => [swarm(), database, feature, traced('Plain', [SwarmModule])],
+  ],
+  ['as a global module', (database, feature) => [database, { ...swarm(), global: true }, feature]],
+  ['with options from a global module', (database, feature) => [swarmInjecting(database), database, feature]],
+  [
+    'with options from a feature module',
+    (database, feature) => [swarmInjecting(feature, [feature]), database, feature],
   ],
 ])('with SwarmModule imported %s', (_title, importsOf) => {
   it('starts the node before all other hooks, accepts workers after them, hands off first, and stops after the servers close', async () => {
