@@ -42,8 +42,8 @@ beforeAll(async () => {
   const dependencies = {
     ...others,
     '@nestjs/class-transformer': '0.4.0',
-    '@nestjs/common': '11.1.18',
-    '@nestjs/core': '11.1.18',
+    '@nestjs/common': '11.2.8',
+    '@nestjs/core': '11.2.8',
   };
   await writeFile(join(app, 'package.json'), JSON.stringify({ name: 'pinned', dependencies }));
   await writeFile(join(app, 'main.mjs'), MAIN);
