@@ -15,7 +15,6 @@ import { SwarmConfigurationError } from './common/errors/index.js';
 import { setRpcExceptionClass } from './common/errors/rpc-exception.js';
 import { RpcException } from './nest/internals/rpc-exception.js';
 import { SwarmCoreModule } from './nest/module/swarm-core.module.js';
-import { hideErrorMessages } from './nest/internals/hide-error-messages.js';
 import { stopFirst } from './nest/internals/hook-order.js';
 import { SwarmNodeLifecycle } from './nest/module/node-lifecycle.js';
 import type { ASYNC_OPTIONS_TYPE } from './nest/module/module-definition.js';
@@ -53,7 +52,6 @@ export class SwarmModule
       ]);
     }
     stopFirst(modules, SwarmModule);
-    hideErrorMessages();
   }
 
   /**

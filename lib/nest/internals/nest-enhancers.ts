@@ -46,7 +46,7 @@ const ENHANCERS = [GUARDS_METADATA, INTERCEPTORS_METADATA, PIPES_METADATA, EXCEP
 const NOT_CAUGHT = Symbol('not caught');
 
 /**
- * A catch-all filter that runs last and marks an error as unhandled. Up to 12.1, Nest returns `null` both for
+ * A catch-all filter that runs last and marks an error as unhandled. Nest 11 returns `null` both for
  * an unhandled error and for a filter that returned `null`.
  */
 @Catch()

@@ -21,8 +21,6 @@ export async function workerFactory(
   provider: Provider,
   moduleRef: ModuleRef,
 ): Promise<() => object | Promise<object>> {
-  // Don't use `ModuleRef.create` here: up to Nest 11.1, it injects transient providers without running their
-  // constructors.
   if (injectsTransients(provider)) {
     return () => moduleRef.resolve<object>(provider.token, undefined, { strict: true });
   }
@@ -41,13 +39,10 @@ async function probe(cls: Type<object>, moduleRef: ModuleRef): Promise<Injection
       args = given;
     }
   };
+  // Nest reads the injection metadata through the prototype chain.
   Object.setPrototypeOf(Probe, cls);
   Object.setPrototypeOf(Probe.prototype, cls.prototype as object);
   Object.defineProperty(Probe, 'name', { value: cls.name });
-  // Nest reads most metadata through the prototype chain, but some versions don't do that for `@Optional()`.
-  for (const key of Reflect.getMetadataKeys(cls) as string[]) {
-    Reflect.defineMetadata(key, Reflect.getMetadata(key, cls), Probe);
-  }
   const instance = (await moduleRef.create(Probe)) as Record<PropertyKey, unknown>;
   return { args, properties: Reflect.ownKeys(instance).map((key) => [key, instance[key]] as const) };
 }
