@@ -1,23 +1,40 @@
-// Tests the packed library against another Nest version: `npm run test:nest -- 11 [test files]`.
+// Tests the packed library against another Nest version: `npm run test:nest -- 11|12|newest [test files]`.
 //
-// The lock file in `test/nest/nest11/` pins the packages. They're installed in `build/nest11/`, so that
-// modules resolve as they would in an application. There, `lib` links to the installed library, and the tests
-// and samples are copies.
+// `11` and `12` are the oldest supported versions, which the lock files in `test/nest/nest11/` and `nest12/` pin.
+// `newest` has no lock file, so that it detects a Nest release that breaks the library.
+//
+// The packages are installed in a folder such as `build/nest11/`, so that modules resolve as they would in an
+// application. There, `lib` links to the installed library, and the tests and samples are copies.
 import { spawn } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-const [number, ...files] = process.argv.slice(2);
-const version = `nest${number}`;
-const source = join(ROOT, 'test/nest', version);
-if (!existsSync(join(source, 'package-lock.json'))) {
-  throw new Error('pass a version that has a folder in test/nest/, such as 11 for nest11');
+const [version, ...files] = process.argv.slice(2);
+const isNewest = version === 'newest';
+const source = join(ROOT, `test/nest/nest${version}`);
+if (!isNewest && !existsSync(join(source, 'package-lock.json'))) {
+  throw new Error('pass newest, or a version that has a folder in test/nest/, such as 11 for nest11');
 }
-const folder = join(ROOT, 'build', version);
-const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'));
-const NPM = ['--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
+const folder = join(ROOT, 'build', isNewest ? 'nest-newest' : `nest${version}`);
+const manifestIn = (path) => JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'));
+const library = manifestIn(ROOT);
+const manifest = isNewest ? newestManifest() : manifestIn(source);
+const NPM = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
+
+/** Returns a manifest with the library's highest peer ranges, and the repository's ranges for the tests' other packages. */
+function newestManifest() {
+  const highest = (ranges, names) =>
+    Object.fromEntries(names.map((name) => [name, ranges[name].split(' || ').at(-1)]));
+  const peers = ['@nestjs/common', '@nestjs/core', '@nestjs/microservices', 'reflect-metadata', 'rxjs'];
+  const others = ['@nestjs/platform-express', '@nestjs/terminus', '@nestjs/testing'];
+  return {
+    private: true,
+    dependencies: highest(library.peerDependencies, peers),
+    devDependencies: highest(library.devDependencies, others),
+  };
+}
 
 /** The tests that boot a Nest application or depend on Nest's behavior. */
 const NEST_FACING = [
@@ -45,7 +62,7 @@ if (missing.length > 0) throw new Error(`there is no ${missing.join(', no ')}`);
 
 /** Runs a program, and exits this process if it fails. */
 async function step(title, cwd, program, args, env = {}) {
-  console.log(`\n> ${version}: ${title}`);
+  console.log(`\n> Nest ${version}: ${title}`);
   const began = performance.now();
   const options = { cwd, stdio: 'inherit', shell: process.platform === 'win32' };
   const child = spawn(program, args, { ...options, env: { ...process.env, ...env } });
@@ -58,30 +75,47 @@ async function step(title, cwd, program, args, env = {}) {
   if (status !== 0) process.exit(1);
 }
 
-/**
- * Installs the locked packages and then the packed library. npm fails if the library's peer ranges exclude
- * this Nest version.
- */
-async function install() {
+function writeManifest() {
+  // The samples are ES modules, and the demo runs these scripts. The library is already built, so `build`
+  // does nothing.
+  const scripts = { build: 'node --version', 'build:apps': 'tsc' };
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(
+    join(folder, 'package.json'),
+    JSON.stringify({ ...manifest, type: 'module', scripts }, null, 2),
+  );
+}
+
+async function installLocked() {
   const lock = join(folder, 'package-lock.json');
   // npm writes node_modules/.package-lock.json once an install has completed.
   const isInstalled =
     existsSync(join(folder, 'node_modules/.package-lock.json')) &&
     existsSync(lock) &&
     readFileSync(lock).equals(readFileSync(join(source, 'package-lock.json')));
-  mkdirSync(folder, { recursive: true });
-  // The samples are ES modules, and the demo runs these scripts. The library is already built, so `build`
-  // does nothing.
-  const scripts = { build: 'node --version', 'build:apps': 'tsc' };
-  writeFileSync(
-    join(folder, 'package.json'),
-    JSON.stringify({ ...manifest, type: 'module', scripts }, null, 2),
-  );
-  if (!isInstalled) {
-    rmSync(lock, { force: true });
-    cpSync(join(source, 'package-lock.json'), lock);
-    await step('install packages', folder, 'npm', ['ci', ...NPM]);
+  writeManifest();
+  if (isInstalled) return;
+  rmSync(lock, { force: true });
+  cpSync(join(source, 'package-lock.json'), lock);
+  await step('install packages', folder, 'npm', ['ci', '--prefer-offline', ...NPM]);
+}
+
+/** Installs the newest packages, and then prints and pins their versions for the rest of the run. */
+async function installNewest() {
+  rmSync(folder, { recursive: true, force: true });
+  writeManifest();
+  await step('install packages', folder, 'npm', ['install', '--prefer-online', ...NPM]);
+  for (const versions of [manifest.dependencies, manifest.devDependencies]) {
+    for (const name of Object.keys(versions)) {
+      versions[name] = manifestIn(join(folder, 'node_modules', name)).version;
+      console.log(`  ${name} ${versions[name]}`);
+    }
   }
+  writeManifest();
+}
+
+/** Installs the packed library. npm fails if its peer ranges exclude this Nest version. */
+async function installLibrary() {
   await step('build the library', ROOT, process.execPath, ['test/tools/build.mjs', '--library']);
   await step('pack the library', ROOT, 'npm', [
     'pack',
@@ -90,14 +124,14 @@ async function install() {
     '--pack-destination',
     folder,
   ]);
-  const { name, version: ownVersion } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   // npm wouldn't replace an earlier build that has the same version number.
-  rmSync(join(folder, 'node_modules', name), { recursive: true, force: true });
+  rmSync(join(folder, 'node_modules', library.name), { recursive: true, force: true });
   await step('install the library', folder, 'npm', [
     'install',
     '--no-save',
+    '--prefer-offline',
     ...NPM,
-    `./${name}-${ownVersion}.tgz`,
+    `./${library.name}-${library.version}.tgz`,
   ]);
 }
 
@@ -120,7 +154,8 @@ function copy() {
   }
 }
 
-await install();
+await (isNewest ? installNewest() : installLocked());
+await installLibrary();
 copy();
 // Vitest comes from the repository, but the tests resolve their imports in the version's folder first.
 const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
