@@ -18,6 +18,8 @@ const CHANGES: Record<string, (swarm: SimulatedSwarm, node: SimulatedNode) => un
 export async function countMembershipChanges(): Promise<Record<string, Counts>> {
   const counts: Record<string, Counts> = {};
   for (const [title, change] of Object.entries(CHANGES)) {
+    // Otherwise, the buffers of earlier runs add up until V8 collects them during a sample.
+    gc!();
     // The runs are identical, but the first one includes V8's warm-up.
     await countChange(change);
     const samples: Counts[] = [];
