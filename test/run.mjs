@@ -58,7 +58,8 @@ async function fullSuite(specs) {
       () => foreground.tests('unit tests', 'unit', inRealTime, { options: [EVERY_CORE], env: COMPILED }),
       () => foreground.tests('process tests', 'processes', specs, { env: COMPILED }),
     ),
-    background.tests('tests that replace exports', 'unit', specs.filter(needsSource), { options: patient }),
+    values.all &&
+      background.tests('tests that replace exports', 'unit', specs.filter(needsSource), { options: patient }),
     inOrder(
       () =>
         background.tests('simulation tests', 'unit', compiled.filter(isSimulated), {

@@ -48,7 +48,7 @@ async function run(
   await app.close();
 }
 
-const RUNS = ALL_RELEASES.flatMap((release) =>
+const RUNS = combinations(ALL_RELEASES).flatMap((release) =>
   combinations(databaseKinds, 'postgres').map((kind) => [release, kind] as const),
 );
 

@@ -80,8 +80,22 @@ const QUICK = [
   'test/simulation/guarantees/',
 ];
 
-/** These specs take most of the CPU time, so they run only with `--all`. */
-const NIGHTLY = ['test/simulation/mutations/', 'test/simulation/scenarios/', 'test/simulation/studies/'];
+/** These specs run only with `--all`. They search many cases, or test a feature in real processes for a second time. */
+const NIGHTLY = [
+  'test/simulation/mutations/',
+  'test/simulation/scenarios/',
+  'test/simulation/studies/',
+  'test/simulation/collection-model.spec.ts',
+  'test/simulation/model/determinism.spec.ts',
+  'test/fuzz/wire.fuzz.spec.ts',
+  'test/unit/kernel/workers/tasks/parallel-model.spec.ts',
+  'test/e2e/dashboard/backlogs.spec.ts',
+  'test/e2e/dashboard/tasks.spec.ts',
+  'test/e2e/failures/busy.spec.ts',
+  'test/e2e/performance/',
+  'test/e2e/realtime/express.spec.ts',
+  'test/e2e/stores/late-inserts.spec.ts',
+];
 
 /** These specs replace a module's exports, which works only if Vitest has transformed the library. */
 const NEED_SOURCE = [
