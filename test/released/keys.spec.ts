@@ -12,10 +12,10 @@ const REQUESTS: Array<[key: string, payload: object]> = [
   ['optional', { cents: 1, note: undefined, lines: [{ coupon: undefined }] }],
 ];
 
-/** @param incremental applies only to this build, which then has to convert the keys */
+/** @param incremental true if the release saves its keys as entries. Otherwise, this build has to convert them. */
 function ledgers(incremental = false) {
   return restartsOf(({ SwarmState, SwarmWorker }, build) => {
-    @SwarmWorker({ type: 'Ledger', idempotency: build === 'current' ? { incremental } : {} })
+    @SwarmWorker({ type: 'Ledger', idempotency: build !== 'current' && incremental ? { incremental } : {} })
     class Ledger {
       @SwarmState() private entries = 0;
 
@@ -40,17 +40,20 @@ const messageIdIn = (swarm: SwarmRegistry) =>
   call(swarm, 'id', {}, 'identify').catch((error: Error) => error.message);
 
 describe.each(releasesSince('0.3.0'))('after %s', (release) => {
-  it.each([false, true])('keeps keys and message IDs (incremental: %s)', async (incremental) => {
-    const { restart } = await ledgers(incremental);
-    const before = await restart(release);
-    expect(await sendAll(before)).toEqual([1, 2, 3]);
-    const messageId = await messageIdIn(before);
+  it.each(release === '0.3.0' ? [false] : [false, true])(
+    'keeps keys and message IDs (incremental: %s)',
+    async (incremental) => {
+      const { restart } = await ledgers(incremental);
+      const before = await restart(release);
+      expect(await sendAll(before)).toEqual([1, 2, 3]);
+      const messageId = await messageIdIn(before);
 
-    const upgraded = await restart('current');
-    expect([await sendAll(upgraded), await messageIdIn(upgraded)]).toEqual([[1, 2, 3], messageId]);
-    expect(await call(upgraded, 'new')).toBe(4);
-    expect(await sendAll(await restart('current'))).toEqual([1, 2, 3]);
-  });
+      const upgraded = await restart('current');
+      expect([await sendAll(upgraded), await messageIdIn(upgraded)]).toEqual([[1, 2, 3], messageId]);
+      expect(await call(upgraded, 'new')).toBe(4);
+      expect(await sendAll(await restart('current'))).toEqual([1, 2, 3]);
+    },
+  );
 });
 
 it.each(releasesSince('0.6.0'))("keeps users' keys apart after %s", async (release) => {

@@ -14,7 +14,7 @@ it.each(currentDatabaseKinds)(
     onTestFinished(() => tallies.end());
     await tallies.begin(3, 'stores');
     for (let kill = 0; kill < KILLS; kill++) await tallies.kill('stores');
-    const outcomes = await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE');
+    const outcomes = await tallies.finish('ERR_SWARM_CALL_INTERRUPTED', 'ERR_SWARM_NODE_UNAVAILABLE');
     expect(await tallies.restartCluster('stores')).toEqual(outcomes.map(({ found }) => found));
   },
 );
@@ -31,6 +31,10 @@ it.each(databaseKinds.filter((kind) => kind === 'postgres' || kind === 'redis'))
     await server.start();
     // `kill()` first waits until every worker replies.
     await tallies.kill('stores');
-    await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE', 'ERR_SWARM_CALL_TIMEOUT');
+    await tallies.finish(
+      'ERR_SWARM_CALL_INTERRUPTED',
+      'ERR_SWARM_NODE_UNAVAILABLE',
+      'ERR_SWARM_CALL_TIMEOUT',
+    );
   },
 );

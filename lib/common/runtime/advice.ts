@@ -8,8 +8,6 @@ export const PRODUCTION_WARNINGS = [
   'min-nodes',
   'npm-start',
   'worker-type',
-  'retry-calls',
-  'concurrent-state',
   'begin-conflict',
   'tls-expiry',
   'store-durability',

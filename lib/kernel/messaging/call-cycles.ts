@@ -71,7 +71,7 @@ export class CallCycles {
     if (!this.warnings.allows(text, this.parts.runtime.now())) return;
     const [name] = cycle;
     this.parts.warn(
-      `the call "${pattern}" to "${name}" creates a call cycle: ${text}. If each worker awaits the next one's reply, the calls will time out. Send one of the messages with cast(), or raise the concurrency of one of the workers`,
+      `the call "${pattern}" to "${name}" creates a call cycle: ${text}. If each worker awaits the next one's reply, the calls will time out. Send one of the messages with cast()`,
     );
   }
 }

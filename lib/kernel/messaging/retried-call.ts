@@ -10,6 +10,7 @@ import { backoffMs } from '../../common/runtime/backoff.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Body, CallSender, CallTarget, Message, ReplyTarget } from '../workers/mailbox/message.js';
 import { ConflictLostError, NotHandledError, wasNotHandled } from '../workers/api/not-handled.error.js';
+import { errorOfRetry } from '../workers/deduplication/interrupted-call.js';
 import { type CallingStep, scopeStorage } from '../workers/handlers/call-scope.js';
 import type { OutgoingCall } from './outgoing-call.js';
 import type { RetryableHandlers, RetryMode } from './retryable-handlers.js';
@@ -139,8 +140,9 @@ export class RetriedCall implements ReplyTarget, CallSender, LinkedItem {
     if (this.mode && error instanceof NodeUnavailableError && this.retry(message, error)) return;
     this.leavePending(message.name);
     // An error that says "not handled" only speaks for the last attempt.
-    const outcome = this.lostError && wasNotHandled(error) ? this.lostError : error;
-    this.caller.replied(message, outcome, answer, undefined);
+    const { lostError } = this;
+    const outcome = lostError && (wasNotHandled(error) ? lostError : errorOfRetry(message, error, lostError));
+    this.caller.replied(message, outcome ?? error, answer, undefined);
   }
 
   private retry(message: Message, error: NodeUnavailableError): boolean {

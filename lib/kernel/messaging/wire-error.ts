@@ -3,6 +3,7 @@
 import { types } from 'node:util';
 import {
   AlreadyRegisteredError,
+  CallInterruptedError,
   CallTimeoutError,
   IdempotencyError,
   LinkOverloadedError,
@@ -56,6 +57,8 @@ const FACTORIES: Readonly<
   ERR_SWARM_UNKNOWN_PATTERN: (d) => new UnknownPatternError(text(d['workerType']), text(d['pattern'])),
   ERR_SWARM_OPERATION_TIMEOUT: (d) => new OperationTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
   ERR_SWARM_CALL_TIMEOUT: (d) => new CallTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
+  ERR_SWARM_CALL_INTERRUPTED: (d) =>
+    new CallInterruptedError(text(d['workerName']), text(d['pattern']), text(d['reason'])),
   ERR_SWARM_REMOTE: (d) => new RemoteError(failure(d['remote'])),
   ERR_SWARM_NODE_UNAVAILABLE(d, { isNotHandled }) {
     const Unknown = d['isConflict'] === true ? ConflictLostError : NodeUnavailableError;

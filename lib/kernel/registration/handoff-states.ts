@@ -1,5 +1,5 @@
 // Keeps the unsaved data of local workers that aren't running: the result of `begin`, and state fields that have neither
-// replicas nor a store. It comes from a move with a deferred start, or from the activation that a rollback has restarted.
+// replicas nor a store. It comes from a move with a deferred start.
 import type { MovedState } from '../../protocol/moved-state.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { Refusal } from '../../protocol/refusals.js';

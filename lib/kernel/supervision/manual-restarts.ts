@@ -26,8 +26,6 @@ import type { Registrar } from '../registration/registrar.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { Supervisor } from './supervisor.js';
 import { assertType } from '../registration/unregistrar.js';
-import type { WorkerStarts } from '../registration/worker-starts.js';
-import { isRelayName } from '../../common/entries/index.js';
 
 /** The topic of the query. Its payload is a `RestartRequest`. */
 export const RESTART_TOPIC = 'restart';
@@ -36,10 +34,6 @@ export const RESTART_TOPIC = 'restart';
 const GRACE_MS = 5_000;
 /** The time for the steps and handlers, and for the two of `Activation.die`. */
 const STOP_MS = 4 * GRACE_MS;
-/** The time for steps if the worker has asked for its restart. Its callers are waiting, and a step may be one of them. */
-const OWN_STEPS_MS = 2_000;
-/** The same if only relays are running, which are safe to repeat. It lets them record a failure, and back off. */
-const OWN_RELAYS_MS = 100;
 const RETRY_MS = 250;
 const REASON_TIMEOUT_MS = 1_000;
 
@@ -82,7 +76,6 @@ export interface ManualRestartsParts extends Pick<
   readonly lookup: Pick<NameLookup, 'find'>;
   readonly registrar: Pick<Registrar, 'awaitRow'>;
   readonly supervisor: Pick<Supervisor, 'restartNow'>;
-  readonly starts: Pick<WorkerStarts, 'handoffStates'>;
   readonly crashes: Pick<ProcessCrashes, 'forgive'>;
   readonly notRunningReasons: Pick<NotRunningReasons, 'reasonFor'>;
   readonly rebalancer: {
@@ -195,41 +188,30 @@ export class ManualRestarts {
     );
   }
 
-  /**
-   * Suspends a local worker, and lets it restart without any delay.
-   *
-   * @param isOwn true if its activation has asked for that
-   */
-  async onRequest({ name, fence, pauseMs }: RestartRequest, isOwn = false): Promise<RestartReply> {
+  /** Suspends a local worker, and lets it restart without any delay. */
+  async onRequest({ name, fence, pauseMs }: RestartRequest): Promise<RestartReply> {
     const { runtime, rows, host, history, crashes, supervisor } = this.parts;
     const row = rows.get(name);
-    // An operator's pause ends in a restart anyway.
-    if (row?.fence !== fence || (isOwn && this.pauses.has(row))) return CHANGING;
+    if (row?.fence !== fence) return CHANGING;
     let wasIdle = false;
     if (rows.phaseOf(row) === 'running') {
       const objection = this.objectionTo(row);
       // A leaving node restarts nothing, and its drain can take longer than the request waits.
       if (objection === CHANGING && this.isLeaving) {
-        await this.finishSteps(name, isOwn);
+        await this.finishSteps(name);
         this.parts.rebalancer.expedite(name);
       }
       if (objection) return objection;
-      await this.finishSteps(name, isOwn);
+      await this.finishSteps(name);
       wasIdle = await this.finishHandlers(row);
-    }
-    let state: Uint8Array | undefined;
-    if (isOwn && rows.phaseOf(row) === 'running' && host.definition(row.type)?.begin) {
-      // The move has run the hook, and replaces the instance too.
-      if (this.parts.isMoving(row)) return CHANGING;
-      state = await this.handoffStateOf(row);
     }
     if (rows.phaseOf(row) === 'running') {
       const isSaved = await this.saveAgain(row);
       const isRunning = rows.phaseOf(row) === 'running';
       // A move that has failed since has ended the pause, so new handlers may have started.
       const hasResumed = wasIdle && (!host.isPaused(name) || host.runsHandler(name));
-      // A restart would forget an unsaved `stop()`. A worker that hangs or needs a new instance can't save it, though.
-      const wantsToEnd = wasIdle && !isOwn && host.deferredEndingOf(name)?.hasUnsavedRequest;
+      // A restart would forget an unsaved `stop()`. A worker that hangs can't save it, though.
+      const wantsToEnd = wasIdle && host.deferredEndingOf(name)?.hasUnsavedRequest;
       const objection =
         isRunning && (this.objectionTo(row) ?? (isSaved ? (hasResumed || wantsToEnd) && CHANGING : UNSAVED));
       if (objection) {
@@ -252,10 +234,9 @@ export class ManualRestarts {
       history.note(name, `paused on request, for up to ${pauseMs} ms`);
       return { outcome: 'paused' };
     }
-    if (state) this.parts.starts.handoffStates.keep(row, { state });
     crashes.forgive(row);
     this.abandon(host.runningCalls(name));
-    supervisor.restartNow(row, isOwn);
+    supervisor.restartNow(row);
     return { outcome: 'suspended' };
   }
 
@@ -271,18 +252,6 @@ export class ManualRestarts {
       logger.warn(
         `"${name}" has restarted, but its projections may not be rebuilt: ${messageOf(error).replaceAll(REBUILD, 'rebuild')}. If you've edited its row, call projected() with rebuild`,
       );
-    }
-  }
-
-  /** Runs the `begin` hook. It can't prevent the restart, because the old instance would lose acknowledged changes. */
-  private async handoffStateOf({ name, type }: Row): Promise<Uint8Array | undefined> {
-    const { host, logger } = this.parts;
-    try {
-      const decision = await host.packState(name, GRACE_MS);
-      return decision.kind === 'resume' ? decision.state : undefined;
-    } catch (error) {
-      logger.warn(`${type} "${name}" is restarting with only its @SwarmState fields: ${messageOf(error)}`);
-      return undefined;
     }
   }
 
@@ -339,14 +308,8 @@ export class ManualRestarts {
   }
 
   /** Waits until the worker's running steps have finished, or have had their time. */
-  private async finishSteps(name: string, isOwn: boolean): Promise<void> {
-    const { runtime, host } = this.parts;
-    const until = runtime.now() + OWN_STEPS_MS;
-    const hold = (done: () => void): unknown => host.holdSteps(name, GRACE_MS, done) || done();
-    const runsTask = (): boolean =>
-      host.tasksOf(name).some(({ status, task }) => status === 'running' && !isRelayName(task));
-    while (!(await this.within(isOwn ? OWN_RELAYS_MS : GRACE_MS, hold)))
-      if (runtime.now() >= until || !runsTask()) return;
+  private async finishSteps(name: string): Promise<void> {
+    await this.within(GRACE_MS, (done) => this.parts.host.holdSteps(name, GRACE_MS, done) || done());
   }
 
   /** Waits until the worker is paused and its replies are sent, or until it has had its time. Resolves to true if it became idle. */

@@ -215,11 +215,11 @@ export class Supervisor {
     this.giveUp(row, 'this node is unfit', 'moved');
   }
 
-  /** Replaces a worker's activation at an operator's request, or at its own. Its earlier failures no longer count. */
-  restartNow(row: Row, isOwn: boolean): void {
+  /** Replaces a worker's activation at an operator's request. Its earlier failures no longer count. */
+  restartNow(row: Row): void {
     const { history, logger, rowSettled } = this.parts;
-    history.note(row.name, isOwn ? 'restarted after a rollback' : 'restarted on request');
-    if (!isOwn) logger.log(`${row.type} "${row.name}" is being restarted on request`);
+    history.note(row.name, 'restarted on request');
+    logger.log(`${row.type} "${row.name}" is being restarted on request`);
     this.stopActivation(row, 'failed');
     this.cancelBackoff(row);
     this.capableHosts.forget(row);

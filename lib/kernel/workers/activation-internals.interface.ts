@@ -1,4 +1,5 @@
 import type { WorkerState } from './state/worker-state.js';
+import type { CallScope } from './handlers/call-scope.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type { Pause } from './pause.js';
 import type { ActivationReaders } from './readers/activation-readers.js';
@@ -19,8 +20,8 @@ export interface ActivationInternals extends OwningActivation {
   readonly isArriving: boolean;
   /** True if nothing is running, queued, or unsaved, no move is in progress, and the worker has its lease. */
   readonly isIdle: boolean;
-  /** The running handler, if it needs a checkpoint as soon as the worker has a state. */
-  statelessHandler: Parameters<WorkerState['handlerStarts']> | undefined;
+  /** The scope of the running handler, if that needs a checkpoint as soon as the worker has a state. */
+  statelessHandler: CallScope | undefined;
   ensureFields(): WorkerState;
   ensureReaders(): ActivationReaders;
   ensurePause(): Pause;

@@ -60,6 +60,11 @@ export class Pause {
     return this.isAccessGranted;
   }
 
+  /** True while a method other than a handler is running. */
+  get runsMethod(): boolean {
+    return this.isAccessGranted || this.runningMethods > 0;
+  }
+
   get isUnused(): boolean {
     return !this.paused && !this.isAccessGranted && this.runningMethods === 0 && this.waiters.size === 0;
   }

@@ -10,6 +10,8 @@ const HOOK_TIMEOUT_MS = 5_000;
 const ROUND_MS = 50;
 /** How long a woken worker waits for its first activity, if `idleMs` is less. Its caller sends nothing until it's running. */
 const FIRST_ACTIVITY_MS = 1_000;
+/** When an idle worker that is waiting for a save is checked again. */
+const AFTER_SAVE_MS = 1_000;
 
 export class Sleep {
   /**
@@ -68,7 +70,9 @@ export class Sleep {
     const now = Math.floor(calendar.now());
     this.timer = calendar.after(Math.ceil((now + ms) / roundMs) * roundMs - now, () => {
       const leftMs = Math.ceil(this.activeAt + this.idleMs + this.extraMs - calendar.now());
-      this.checkIn(leftMs > 0 ? Math.min(leftMs, this.idleMs) : this.idleMs);
+      // A save that drops expired records is no activity, so it mustn't cost a whole `idleMs`.
+      const againMs = this.owner.durable?.isSaved === false ? AFTER_SAVE_MS : this.idleMs;
+      this.checkIn(Math.min(leftMs > 0 ? leftMs : againMs, this.idleMs));
       // A relay's next attempt would only wake the worker again, and its backlog would be missing from the metrics.
       if (this.owner.fields?.relays?.isBehind) return;
       if (leftMs <= 0 && this.idleSince !== undefined) void this.fallAsleep(false);

@@ -30,7 +30,7 @@ import type {
 import { MailboxMemory } from './mailbox/mailbox-memory.js';
 import { MailboxScheduler } from './mailbox/mailbox-scheduler.js';
 import type { Message } from './mailbox/message.js';
-import type { DieReason, WorkerDefinition } from './api/worker-definition.interface.js';
+import { alwaysHasState, type DieReason, type WorkerDefinition } from './api/worker-definition.interface.js';
 import type {
   ActivationSpec,
   CommitStatus,
@@ -155,16 +155,16 @@ export class WorkerHost {
     };
     this.shared = parts;
     for (const [type, gate] of this.gates) {
+      const definition = definitions.get(type)!;
       this.hostedTypes.set(type, {
-        definition: definitions.get(type)!,
+        definition,
         isPinned: false,
         isDurable: services.isDurable(type),
         isStored: services.isStored(type),
-        hasUnserializableFields: false,
+        isAtomic: services.isDurable(type) && definition.concurrency === 1 && alwaysHasState(definition),
         hasCheckedCollections: false,
         checksSharedObjects: parts.checksState,
-        packedStates:
-          services.isDurable(type) && definitions.get(type)!.fields?.some(({ pack }) => pack) ? 0 : undefined,
+        packedStates: services.isDurable(type) && definition.fields?.some(({ pack }) => pack) ? 0 : undefined,
         isSynchronous: new Map<string, boolean>(),
         gate,
         replies: new LeasedReplies(gate, parts),
@@ -420,7 +420,7 @@ export class WorkerHost {
     const last = isLast ? new LastMessages(commit === 'pending' ? undefined : true) : undefined;
     const waiting = activation.end(reason, endsRegistration, last);
     const confirm = last && ((isConfirmed: boolean): void => last.confirm(isConfirmed));
-    if (activation.instance)
+    if (activation.instance || activation.restart)
       return { waiting, completion: this.close(activation), confirm, sendReplies: activation.lastReplies };
     // A start in progress fails when its current method returns, and then runs `die`.
     this.forget(activation);
@@ -654,7 +654,7 @@ export class WorkerHost {
       isDurable: false,
       isStored: false,
       checksSharedObjects: false,
-      hasUnserializableFields: false,
+      isAtomic: false,
       hasCheckedCollections: false,
       isSynchronous: new Map<string, boolean>(),
       gate,

@@ -53,7 +53,7 @@ export const inheritAppConfig: Rule = (value) =>
 
 export const ignoreWarnings: Rule = (value) => {
   if (!Array.isArray(value))
-    return `must be an array, such as ['retry-calls:Cart'], not ${describeValue(value)}`;
+    return `must be an array, such as ['worker-type:Cart'], not ${describeValue(value)}`;
   const ids: readonly unknown[] = [...GENERAL_WARNINGS, ...PRODUCTION_WARNINGS];
   const wrong = value.filter((entry) => typeof entry !== 'string' || !ids.includes(entry.split(':')[0]));
   return wrong.length > 0

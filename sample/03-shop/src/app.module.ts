@@ -11,7 +11,7 @@ const store = postgresStore({ connectionString: process.env['DATABASE_URL'] });
     SwarmModule.forRoot({
       cluster: 'shop',
       store,
-      workerDefaults: { retryCalls: true, rollbackOnError: true },
+      workerDefaults: { retryCalls: true },
     }),
     CartsModule,
     OrdersModule,

@@ -41,7 +41,7 @@ it('retries a message under one ID, and holds up only its receiver', async () =>
     [expect.stringMatching(/^credit/)],
   ]);
   expect(await reasons()).toEqual(['"credit" is waiting for "b": declined']);
-  expect(logs[0]).toContain(`Account "a" couldn't deliver "credit"`);
+  expect(logs.join()).toContain(`Account "a" couldn't deliver "credit"`);
   outside.onCredit = () => undefined;
   await advance(15_000);
   expect(await creditsOf('b')).toEqual([1, 2, 3]);

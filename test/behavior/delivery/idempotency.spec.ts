@@ -61,7 +61,7 @@ class Apologize implements ExceptionFilter {
   }
 }
 
-@SwarmWorker({ idempotency: { ttlMs: 3_600_000, maxKeys: 3 } })
+@SwarmWorker({ idempotency: { ttlMs: 3_600_000, maxKeys: 3, maxBytes: 256 * 1024, whenFull: 'evict' } })
 class Wallet {
   @SwarmState() private paid = 0;
 
@@ -195,7 +195,7 @@ describe('idempotencyKey', () => {
     expect(await wallet.ref.call(pattern, undefined, key('a'))).toBe(0);
   });
 
-  it('records a failure only if it changed the state', async () => {
+  it('undoes a failure, and leaves its key unused', async () => {
     const wallet = await startWallet();
     const decline = (fee: number) =>
       wallet.ref
@@ -211,9 +211,9 @@ describe('idempotencyKey', () => {
     await wallet.restart();
     errors.push(await decline(5));
     expect(errors.map((error) => [error.getStatus(), error.getResponse()])).toMatchObject(
-      [2, 3, 4, 4].map((run) => [400, { message: `declined ${run}` }]),
+      [2, 3, 4, 5].map((run) => [400, { message: `declined ${run}` }]),
     );
-    expect(await wallet.ref.call('peek')).toBe(6);
+    expect(await wallet.ref.call('peek')).toBe(1);
   });
 
   it('accepts a repeat with a deeply equal payload, by pattern or method name', async () => {
@@ -386,31 +386,6 @@ describe('idempotencyKey', () => {
     expect(metrics()).toContain('idempotency_evictions_total{type="Wallet",kind="key"} 3\n');
   });
 
-  it.each([
-    { incremental: false, count: 1 },
-    { incremental: true, count: 0 },
-  ])(
-    'warns $count times about the cost of keys with incremental: $incremental',
-    async ({ incremental, count }) => {
-      @SwarmWorker({ idempotency: { incremental } })
-      class Printer {
-        @MessagePattern('print')
-        print() {
-          return 'x'.repeat(6_000);
-        }
-      }
-      const warnings: string[] = [];
-      const { registry } = await startCluster(1, [Printer], {}, warnings);
-      const warningsAfter = async (keys: string) => {
-        for (const name of keys)
-          for (const worker of ['one', 'other'])
-            await registry(0).ref(worker, Printer).call('print', undefined, key(name));
-        return warnings.filter((line) => line.includes('incremental: true')).length;
-      };
-      expect([await warningsAfter('ab'), await warningsAfter('cd')]).toEqual([0, count]);
-    },
-  );
-
   it("evicts a large reply instead of other keys, and doesn't apply its repeat", async () => {
     const { cluster, registry } = await startCluster(2, [Wallet]);
     const ref = (node: number) => registry(node).ref('w', Wallet);
@@ -496,7 +471,7 @@ describe('idempotencyKey', () => {
     await expect(ref.call('charge', CENT, key(invalid as string))).rejects.toThrow(InvalidNameError);
   });
 
-  it.each<SwarmWorkerOptions>([{ concurrency: 2 }, { durability: 'moves' }, { restart: 'temporary' }])(
+  it.each<SwarmWorkerOptions>([{ durability: 'moves' }, { restart: 'temporary' }])(
     'is rejected by a class with %j',
     async (options) => {
       @SwarmWorker(options)
@@ -590,7 +565,7 @@ describe('retryCalls', () => {
     [{ retryCalls: 'yes' as never }, 'retryCalls must be true or false'],
     [{ idempotency: { maxKeys: 0 } }, 'idempotency maxKeys must be a whole number'],
     [{ idempotency: { ttl: 1 } as never }, 'idempotency has no option "ttl"'],
-    [{ idempotency: { incremental: 1 as never } }, 'idempotency incremental must be true or false'],
+    [{ idempotency: { incremental: false } }, "idempotency incremental can't be turned off; remove it"],
     [{ idempotency: { whenFull: 'drop' as never } }, "idempotency whenFull must be 'evict' or 'reject'"],
     [{ idempotency: { scope: 'user' as never } }, 'idempotency scope must be a function'],
     [{ idempotency: 5 as never }, 'idempotency must be an object'],

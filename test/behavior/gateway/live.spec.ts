@@ -56,7 +56,7 @@ describe('a writing call', () => {
     await web.advance(500);
     const shown = () => [count.items.at(-1), payments.items.at(-1)?.data];
     expect(await web.settle(wallet.call('pay', 'one').then(shown), 700)).toEqual([1, 'one']);
-    expect(await web.settle(wallet.call('pay', 'and throw').catch(shown), 700)).toEqual([2, 'and throw']);
+    expect(await web.settle(wallet.call('pay', 'and throw').catch(shown), 700)).toEqual([1, {}]);
     await web.settle(wallet.call('note'), 700);
   });
 

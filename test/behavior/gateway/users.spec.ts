@@ -163,7 +163,7 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
     await expect(ada.call('fail', 'exact')).rejects.toHaveProperty('response', { holder: { n: 0 } });
     expect(await ada.call('audit')).toEqual({ n: 0, email: 'secret@example.com' });
     expect(warnings()).toEqual([]);
-    expect(await show.call('last')).toEqual(new Person(3));
+    expect(await show.call('last')).toEqual(new Person(2));
     expect(warnings()).toEqual(['hidden-fields:Person']);
   });
 

@@ -310,27 +310,8 @@ describe('onMemberJoin and onMemberLeave', () => {
     await worker.advance(60_000);
     const { log, people } = worker.instance!;
     expect(people.size).toBe(2);
-    expect(log.map((entry) => (entry as string[])[0])).toEqual(user === 'thrower' ? [user, 'ann'] : ['ann']);
+    expect(log.map((entry) => (entry as string[])[0])).toEqual(['ann']);
     expect(worker.logs).toContainEqual(expect.stringContaining('onMemberJoin'));
-  });
-
-  it('give up after two rollbacks, although each makes the node repeat its member', async () => {
-    let [entries, attempts] = [0, 0];
-    @SwarmWorker()
-    class Spoiler {
-      @SwarmPresence() readonly people = new Presence<undefined, string>({ parse: () => void entries++ });
-      @SwarmState() value: unknown;
-
-      async onMemberJoin() {
-        if (++attempts > 2) return;
-        await eventually(() => expect(entries).toBe(attempts));
-        this.value = () => undefined;
-      }
-    }
-    const worker = await start(Spoiler);
-    worker.ref.enter('ann');
-    await worker.advance(0);
-    expect([attempts, worker.instance!.people.size]).toEqual([2, 1]);
   });
 
   it('can stop the worker', async () => {

@@ -56,15 +56,6 @@ class Account {
     this.ledger.push(this.attempts++ === 0 ? BAD : 4);
   }
 
-  @MessagePattern('caught')
-  caught() {
-    try {
-      this.pay(false);
-    } catch {
-      throw new Error('declined');
-    }
-  }
-
   @MessagePattern('cancel')
   cancel() {
     this.plan = undefined;
@@ -92,12 +83,11 @@ it("rolls back a handler that a collection's error escapes, even if an enhancer 
   expect(await ref.call('books')).toEqual(UNCHANGED);
 });
 
-it('keeps the changes of a handler that catches the error, or succeeds in a retry', async () => {
+it('lets an interceptor retry a write that has changed nothing', async () => {
   const account = await start();
-  await expect(account.ref.call('caught')).rejects.toThrow('declined');
   await account.ref.call('retried');
   await account.restart();
-  expect(await account.ref.call('books')).toEqual([90, 1, [1, 3, 4], ['c']]);
+  expect(await account.ref.call('books')).toEqual([100, undefined, [1, 2, 3, 4], ['a', 'b']]);
 });
 
 it('never acknowledges a change that a rollback in the same tick has undone', async () => {

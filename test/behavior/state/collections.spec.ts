@@ -44,7 +44,7 @@ class Room {
   }
 }
 
-@SwarmWorker({ idempotency: { incremental: true } })
+@SwarmWorker()
 class Counter {
   static runs = 0;
 
@@ -54,12 +54,15 @@ class Counter {
   }
 }
 
+@SwarmWorker({ idleMs: 60_000 })
+class StoredCounter extends Counter {}
+
 it('keeps entries and refs across a sleep and a crash, and replies with mutable copies', async () => {
   const state = { messages: [{ text: 'saved', at: new Date(0) }] };
-  const room = await createTestWorker(Room, { state, providers: [Counter] });
+  const room = await createTestWorker(Room, { state, providers: [StoredCounter] });
   onTestFinished(() => room.close());
   await room.ref.call('post', 'first');
-  await room.ref.call('link', await room.registry.register('counter', Counter));
+  await room.ref.call('link', await room.registry.register('counter', StoredCounter));
   await room.advance(2_000);
   expect(room.instance).toBeUndefined();
   expect(await room.ref.call('post', 'second')).toBe(3);
@@ -80,7 +83,7 @@ it('rejects a write in a read-only handler', async () => {
   expect(room.instance?.lines.length).toBe(1);
 });
 
-it('remembers more than 1,000 incremental keys, even without state fields', async () => {
+it('remembers more than 1,000 keys, even without state fields', async () => {
   const counter = await createTestWorker(Counter);
   onTestFinished(() => counter.close());
   const add = (key: number) =>

@@ -8,13 +8,14 @@ const LIMIT = 128 * 1024;
 
 async function fullWorker() {
   const reasons: string[] = [];
+  let isMeasuring = false;
   @SwarmWorker({ inbox: true })
   class Archive {
     @SwarmState() text = '';
     @SwarmState() starts = new SwarmList<string>();
 
     onWorkerStart() {
-      this.starts.push('x');
+      if (!isMeasuring) this.starts.push('x');
     }
 
     @MessagePattern('write')
@@ -32,13 +33,16 @@ async function fullWorker() {
 
     @OnHandoff('die')
     die(reason: string) {
-      reasons.push(reason);
+      if (!isMeasuring) reasons.push(reason);
     }
   }
   const nodes = await startCluster(3, [Archive], { maxPayloadBytes: LIMIT });
   const ref = nodes.registry(0).ref(nodes.nameOn(1), Archive);
+  await ref.call('write', 0);
+  isMeasuring = true;
   const { bytes } = await ref.call('write', LIMIT).catch((error) => error);
   await ref.call('write', 2 * LIMIT - bytes);
+  isMeasuring = false;
   return { ...nodes, ref, reasons };
 }
 
@@ -51,8 +55,8 @@ it('moves a full worker whose start adds to its state', async () => {
 it('replaces an entry of an overfilled worker, unless the state would grow', async () => {
   const { cluster, ref } = await fullWorker();
   await cluster.stop(1);
-  await expect(ref.call('rotate', 'longer')).rejects.toThrow(`the limit is ${LIMIT}`);
   expect(await ref.call('rotate', 'y')).toEqual(['x', 'y']);
+  await expect(ref.call('rotate', 'longer')).rejects.toThrow(`the limit is ${LIMIT}`);
 });
 
 it('deletes a full worker that must first save its ending', async () => {

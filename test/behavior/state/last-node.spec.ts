@@ -112,7 +112,7 @@ it('finishes running and queued messages, and the messages that they send', asyn
   expect(await balancesIn(store, ['payer', 'payee', 'fees'])).toEqual([2, 1, 1]);
 });
 
-it("finishes the calls of a node that doesn't provide the class, and rejects its later ones", async () => {
+it("finishes the calls of a node that doesn't provide the class", async () => {
   const store = memoryStore();
   const { bank, account, stop } = await deploy(store, 2, 25_000, 1);
   for (const name of ['payer', 'other']) await account(name).call('get');
@@ -120,8 +120,9 @@ it("finishes the calls of a node that doesn't provide the class, and rejects its
   // The link is ordered, so both calls have arrived by the time this one returns.
   await account('other').call('get');
   const stopped = stop();
+  // A later call waits for another host.
   await eventually(() =>
-    expect(account('other').call('get')).rejects.toThrow('is stopping because its node is shutting down'),
+    expect(account('other').call('get', undefined, { timeoutMs: 100 })).rejects.toThrow('timed out'),
   );
   bank.approved.resolve();
   expect(await replies).toEqual([1, 2]);

@@ -130,7 +130,7 @@ class Shelf {
   }
 }
 
-it('fails a whole batch on the first serialization error, and only the offending call after that', async () => {
+it('fails only the call that leaves a value that cannot be serialized', async () => {
   const cluster = await clusterOf(Shelf);
   try {
     const shelf = await cluster.app(0).get(SwarmRegistry).register('shelf', Shelf);
@@ -141,8 +141,6 @@ it('fails a whole batch on the first serialization error, and only the offending
     };
     const fault =
       'Shelf.items[1]: a function cannot be serialized; use the pack and unpack options of @SwarmState() to convert it';
-    const together = `${fault}; it was set by one of 3 handlers that finished in the same tick`;
-    expect(await addAll()).toEqual([together, together, together]);
     expect(await addAll()).toEqual([1, fault, 2]);
   } finally {
     await cluster.close();

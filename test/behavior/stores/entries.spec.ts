@@ -261,6 +261,8 @@ describe('if the store loses the entries of a running worker', () => {
   it('writes them again before it sleeps, even if it has only been read', async () => {
     const { store, post, row, linesAfterSleep } = await boot();
     await post('a', 'b');
+    // The first sleep drops the call's record.
+    await linesAfterSleep();
     store.saves.length = 0;
     await linesAfterSleep();
     expect(store.saves).toEqual([]);

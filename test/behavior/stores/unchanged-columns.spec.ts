@@ -66,8 +66,8 @@ it("doesn't rewrite the idempotency keys for a call without a key", async () => 
     await registry.call('page', 'write', `${key}`, { idempotencyKey: `key-${key}` });
   await page.call('write', 'last');
   expect(store.saves.slice(-2)).toMatchObject([
-    { answers: expect.any(String) },
-    { answers: undefined, state: '{"text":"last"}' },
+    { entries: { written: [expect.anything()] } },
+    { entries: { written: [] }, state: expect.stringContaining('"text":"last"') },
   ]);
 });
 

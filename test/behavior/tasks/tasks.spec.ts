@@ -242,12 +242,12 @@ describe('a task', () => {
 });
 
 it('guards a collection, and rolls it back with a failed update', async () => {
-  const mistakes = ['throws', 'reads', 'reassigns', 'none'];
+  const mistakes = ['throws', 'reads', 'reassigns'];
   @SwarmWorker()
   class Diary {
     @SwarmState() lines = new SwarmList<string>();
     @SwarmTask() private readonly note = new DurableTask(async (task) => {
-      const mistake = mistakes.shift()!;
+      const mistake = mistakes.shift() ?? 'none';
       if (mistake === 'reads') this.lines.push(mistake);
       await task.update('note', () => {
         this.lines.push(mistake);

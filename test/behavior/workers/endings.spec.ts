@@ -178,7 +178,7 @@ it.each([
   ['reports a certain loss if it deletes a replicated state', {}, [true], 1],
   ['reports no loss if the state stays in the store', { store: memoryStore() }, [], 2],
 ])('a restart policy %s', async (_, options, expected, count) => {
-  const { cluster, registry, cart } = await start(options);
+  const { cluster, cart } = await start(options);
   const losses: unknown[] = [];
   for (const index of [0, 1])
     cluster
@@ -186,9 +186,8 @@ it.each([
       .get(SwarmCluster)
       .events$.subscribe((event) => event.type === 'state-lost' && losses.push(event.certain));
   for (let failure = 0; failure < 2; failure++) await Promise.allSettled([cart.call('fail')]);
-  await eventually(() => expect(registry.whereis('cart')).toBeUndefined());
-  expect(losses).toEqual(expected);
   expect(await cart.call('add', 'new')).toBe(count);
+  expect(losses).toEqual(expected);
 });
 
 describe('a handler of a replicated worker', () => {

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { setImmediate, setTimeout } from 'node:timers/promises';
+import { setTimeout } from 'node:timers/promises';
 import { Ctx, EventPattern, MessagePattern, Payload } from '@nestjs/microservices';
 import { Subject } from 'rxjs';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -28,10 +28,9 @@ const STEADILY = { idleTimeoutMs: PROMPTLY.timeoutMs };
 const LINES = Array.from({ length: 100 }, (_, line) => line);
 
 let entered: ReturnType<typeof promiseWithResolvers<void>>;
-let gate: ReturnType<typeof promiseWithResolvers<void>>;
-beforeEach(() => void ([entered, gate] = [promiseWithResolvers(), promiseWithResolvers()]));
+beforeEach(() => void (entered = promiseWithResolvers()));
 
-@SwarmWorker({ concurrency: 2 })
+@SwarmWorker()
 class Room {
   @SwarmState() private lines: string[] = [];
   @SwarmFeed() readonly said = new Subject<string>();
@@ -68,18 +67,9 @@ class Room {
     worker.signal.addEventListener('abort', () => void this.registry.unregister(worker.name));
   }
 
-  @MessagePattern('joinLater')
-  async joinLater(@Ctx() ctx: SwarmContext) {
-    entered.resolve();
-    await gate.promise;
-    await ctx.worker.join('rooms');
-    return 'joined';
-  }
-
   @MessagePattern('close')
   close(@Ctx() ctx: SwarmContext) {
     ctx.worker.stop();
-    gate.resolve();
     return this.say('bye');
   }
 
@@ -92,14 +82,6 @@ class Room {
   async *export(@Payload() { how }: { how: 'stop' | 'unregister' }, @Ctx() ctx: SwarmContext) {
     if (how === 'stop') ctx.worker.stop();
     else await this.registry.unregister(ctx.worker.name);
-    yield* LINES;
-  }
-
-  @MessagePattern('exportLater')
-  async *exportLater() {
-    entered.resolve();
-    await gate.promise;
-    await setImmediate();
     yield* LINES;
   }
 
@@ -185,22 +167,6 @@ describe.each(REPLICATED)('a replicated worker that is unregistered, with %s', (
     const { registry, room } = await start(options());
     await room.call('unregisterOnAbort');
     expect(await registry.unregister('room')).toBe(true);
-  });
-});
-
-describe.each(STORED)('a worker that stops, with %s', (_, options) => {
-  it('lets another running handler join a group', async () => {
-    const { room } = await start(options());
-    const joined = room.call('joinLater', undefined, PROMPTLY);
-    await entered.promise;
-    expect(await Promise.all([room.call('close'), joined])).toEqual([2, 'joined']);
-  });
-
-  it('lets another running handler finish its stream', async () => {
-    const { room } = await start(options());
-    const items = itemsOf(room.stream('exportLater', undefined, STEADILY));
-    await entered.promise;
-    expect(await Promise.all([room.call('close'), items])).toEqual([2, LINES]);
   });
 });
 

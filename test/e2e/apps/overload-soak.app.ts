@@ -65,7 +65,9 @@ async function query(text: string, values?: unknown[]) {
 }
 
 @Module({
-  imports: [SwarmModule.forRoot({ ...swarmOptions(), store: postgresStore({ query }) })],
+  imports: [
+    SwarmModule.forRoot({ ...swarmOptions(), callTimeoutMs: 5_000, store: postgresStore({ query }) }),
+  ],
   providers: [StoredList, ReplicatedList],
 })
 class AppModule {}

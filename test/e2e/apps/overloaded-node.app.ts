@@ -44,7 +44,10 @@ class Cruncher {
   }
 }
 
-@Module({ imports: [SwarmModule.forRoot(swarmOptions())], providers: [Cruncher] })
+@Module({
+  imports: [SwarmModule.forRoot({ ...swarmOptions(), callTimeoutMs: 5_000 })],
+  providers: [Cruncher],
+})
 class AppModule {}
 
 const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error'] });

@@ -30,12 +30,7 @@ class Device {
   add() {
     this.count++;
   }
-  save() {
-    inListener(() => setImmediate().then(() => this.worker.save()));
-    throw new Error('rolled back');
-  }
   onWorkerStart(worker) {
-    this.worker = worker;
     if (!isRestart) return;
     database.exec('pragma query_only = true');
     inListener(() => worker.leave('g'));
@@ -43,9 +38,8 @@ class Device {
   }
 }
 SwarmState()(Device.prototype, 'count');
-for (const name of ['add', 'save'])
-  MessagePattern(name)(Device.prototype, name, Object.getOwnPropertyDescriptor(Device.prototype, name));
-SwarmWorker({ rollbackOnError: true })(Device);
+MessagePattern('add')(Device.prototype, 'add', Object.getOwnPropertyDescriptor(Device.prototype, 'add'));
+SwarmWorker()(Device);
 
 class App {}
 const options = { cluster: 'listeners', node: { port: 0 }, store: sqliteStore(database), registerTimeoutMs: 3000 };
@@ -55,25 +49,22 @@ const swarm = app.get(SwarmRegistry);
 const device = swarm.ref('device', Device);
 await device.call('add');
 await app.get(SwarmGroups).join('g', device);
-isRestart = process.argv[1] === 'leave';
-(isRestart ? swarm.restart('device') : device.call('save')).catch(() => {});
+isRestart = true;
+swarm.restart('device').catch(() => {});
 const { code } = await failure;
 await setImmediate();
 console.log('survived', code);
 inListener(() => Promise.reject(new Error('unrelated')));`;
 
-it.each([
-  ['leave', 'ERR_SWARM_OPERATION_TIMEOUT'],
-  ['save', 'ERR_SWARM_NODE_UNAVAILABLE'],
-])("survives a listener's refused %s(), but not the application's own error", (method, code) => {
-  const { status, stdout, stderr } = spawnSync(
-    process.execPath,
-    ['--input-type=module', '-e', PROGRAM, method],
-    { cwd: root, encoding: 'utf8', timeout: PATIENCE_MS },
-  );
+it("survives a listener's refused leave(), but not the application's own error", () => {
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', PROGRAM], {
+    cwd: root,
+    encoding: 'utf8',
+    timeout: PATIENCE_MS,
+  });
   expect([status, stdout, stderr]).toEqual([
     1,
-    `survived ${code}\n`,
+    'survived ERR_SWARM_OPERATION_TIMEOUT\n',
     expect.stringContaining('Error: unrelated'),
   ]);
 });

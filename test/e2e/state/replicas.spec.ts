@@ -7,5 +7,5 @@ it('loses no acknowledged change when three processes are killed in turn', async
   onTestFinished(() => tallies.end());
   await tallies.begin(3, 'keeps');
   for (let kill = 0; kill < 3; kill++) await tallies.kill();
-  await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE');
+  await tallies.finish('ERR_SWARM_CALL_INTERRUPTED');
 });

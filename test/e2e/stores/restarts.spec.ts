@@ -11,7 +11,7 @@ it.each(combinations(currentDatabaseKinds, 'postgres'))(
     onTestFinished(() => tallies.end());
     await tallies.begin(3, 'stores');
     await tallies.kill('stores');
-    const outcomes = await tallies.finish('ERR_SWARM_NODE_UNAVAILABLE');
+    const outcomes = await tallies.finish('ERR_SWARM_CALL_INTERRUPTED');
     expect(await tallies.restartCluster('stores')).toEqual(outcomes.map(({ found }) => found));
   },
 );

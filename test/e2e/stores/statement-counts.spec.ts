@@ -19,7 +19,7 @@ import { DatabaseServer, whyNoServer } from './support/database-server.js';
 
 const taskEnded = new Subject<void>();
 
-@SwarmWorker({ idleMs: 600_000, idempotency: { maxKeys: 25 } })
+@SwarmWorker({ idleMs: 600_000, idempotency: { maxKeys: 25, whenFull: 'evict' } })
 class Wallet {
   @SwarmState() cents = 0;
   @SwarmTask() order = new DurableTask(async (task) => {
@@ -44,7 +44,7 @@ class Wallet {
   }
 }
 
-describe.skipIf(whyNoServer('postgres') !== undefined)('a worker with incremental keys', () => {
+describe.skipIf(whyNoServer('postgres') !== undefined)('a worker with keys', () => {
   let server: DatabaseServer;
   let pool: Pool;
   let cluster: SwarmTestCluster;
@@ -71,7 +71,6 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('a worker with incrementa
   beforeAll(async () => {
     server = await DatabaseServer.postgres();
     pool = new Pool({ host: server.host, port: server.port, user: 'postgres', database: 'postgres' });
-    const workerDefaults = { retryCalls: true, rollbackOnError: true, idempotency: { incremental: true } };
     cluster = await SwarmTestCluster.create({
       nodes: 1,
       module: (options) => ({
@@ -79,7 +78,6 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('a worker with incrementa
         imports: [
           SwarmModule.forRoot({
             ...options,
-            workerDefaults,
             store: postgresStore(pool),
             callTimeoutMs: PATIENCE_MS,
           }),

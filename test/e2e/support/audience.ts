@@ -85,7 +85,8 @@ export class Audience {
   /** Stops the writers, and checks the journal against their calls and every subscriber against the journal. */
   async finish(): Promise<void> {
     const { acknowledged, failures } = await this.client.ask<Writes>('stopWriting');
-    expect(Object.entries(failures).filter(([code]) => code !== 'ERR_SWARM_NODE_UNAVAILABLE')).toEqual([]);
+    const excused = new Set(['ERR_SWARM_CALL_INTERRUPTED', 'ERR_SWARM_NODE_UNAVAILABLE']);
+    expect(Object.entries(failures).filter(([code]) => !excused.has(code))).toEqual([]);
     const entries = await this.client.ask<number[]>('read');
     const distinct = new Set(entries);
     expect(distinct.size).toBe(entries.length);

@@ -1,4 +1,4 @@
-// Gives the ledgers of the guarantee test `rollbackOnError`, an outbox, and a projection. Each entry pays another ledger
+// Gives the ledgers of the guarantee test an outbox and a projection. Each entry pays another ledger
 // a coin, and some calls throw after making one. In the end, every coin must have arrived once and in order, and the
 // projected table must equal the state. With `books=escrow`, every other coin passes through a worker of its own,
 // which then deletes itself, so that repeated messages meet deleted receivers.

@@ -23,6 +23,8 @@ export interface Call {
   failedAt?: number;
   /** True if the handler has refused the call. That is neither an acknowledgment nor an error. */
   isRefused?: boolean;
+  /** True if the caller got a `CallInterruptedError`, so the call must never take effect. */
+  isInterrupted?: boolean;
   /** True if the caller was told that the worker doesn't exist. */
   isNotFound?: boolean;
   /** For `read`, the IDs of the entries. */
@@ -113,6 +115,7 @@ export class Callers {
     } catch (error) {
       outcome = String(error);
       call.isNotFound = error instanceof node.library.WorkerNotFoundError;
+      call.isInterrupted = (error as { code?: unknown }).code === 'ERR_SWARM_CALL_INTERRUPTED';
       if (outcome.includes(REFUSAL)) call.isRefused = true;
       else if (call.isNotFound && pattern === 'read' && this.plan.refs === 'existing') call.seen = [];
       else if (!node.isStopping && !node.isGone && !this.paused.has(node)) call.error = outcome;
@@ -141,7 +144,7 @@ export class Callers {
     // A user's calls have their own keys and replies.
     const ledger = id % 3 === 0 ? plain.as({ id: 'ada' }) : plain;
     if (pattern === 'cast') return ledger.cast('put', id);
-    const hasKey = (this.plan.calls === 'keyed' || this.plan.calls === 'incremental') && pattern !== 'fail';
+    const hasKey = this.plan.calls === 'keyed' && pattern !== 'fail';
     return ledger.call(pattern, pattern === 'order' ? { id, name } : (target ?? id), {
       timeoutMs: this.timeoutMs,
       ...(hasKey && { idempotencyKey: `key-${id}` }),

@@ -26,11 +26,18 @@ it.each(['direct', 'database'] as const)('repeats a seed exactly with %s links',
 });
 
 describe('the oracle', () => {
-  const checks = { noFailures: true, noStaleReads: true, nodeOrder: false, isOrdered: true };
+  const checks = {
+    noFailures: true,
+    mayInterrupt: true,
+    noStaleReads: true,
+    nodeOrder: false,
+    isOrdered: true,
+  };
   const call = (id: number, pattern: string, more: object = {}) =>
     ({ id, name: 'w', pattern, sentAt: 10 * id, acknowledgedAt: 10 * id + 1, ...more }) as Call;
   const [first, second] = [call(1, 'put'), call(2, 'put')];
   const refused = call(2, 'tryPut', { acknowledgedAt: undefined, isRefused: true });
+  const interrupted = { acknowledgedAt: undefined, failedAt: 21, isInterrupted: true, error: 'interrupted' };
   const notFound = { acknowledgedAt: undefined, failedAt: 31, isNotFound: true };
   const afterBlock = (blockedSince: number, error: string) =>
     call(2, 'put', { acknowledgedAt: undefined, failedAt: 21, blockedSince, error });
@@ -43,6 +50,9 @@ describe('the oracle', () => {
     ['lost', [first, call(2, 'order')], [1]],
     ['', [first, refused], [1]],
     ['refused', [first, refused], [1, 2]],
+    ['', [first, call(2, 'put', interrupted)], [1]],
+    ['applied', [first, call(2, 'put', interrupted)], [1, 2]],
+    ['lost', [first, call(2, 'remove', { ...interrupted, target: 1 })], []],
     ['missing', [first, call(3, 'put', notFound)], [1]],
     ['', [first, call(2, 'unregister'), call(3, 'put', notFound)], []],
     ['doubled', [first], [1, 1]],

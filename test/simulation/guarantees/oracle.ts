@@ -5,6 +5,8 @@ import { type Call, PUTS } from './callers.js';
 export interface Checks {
   /** No call fails, unless its own node does, or a caller unregisters its worker. */
   readonly noFailures: boolean;
+  /** With `noFailures`, a call may still fail with `CallInterruptedError`. */
+  readonly mayInterrupt: boolean;
   readonly noStaleReads: boolean;
   /** The calls of one node are applied in the order in which it sent them. */
   readonly nodeOrder: boolean;
@@ -77,11 +79,16 @@ class ListHistory {
       announced: isMissing && this.announced.has(id),
       doubled: final.indexOf(id) !== final.lastIndexOf(id),
       refused: call.isRefused && (isPresent || this.seen.has(id)),
+      applied: call.isInterrupted && (isPresent || this.seen.has(id) || this.announced.has(id)),
       // An order belongs to its clerk, which may deliver it to the ledger's successor.
       returned: isPresent && pattern !== 'order' && this.isDeleted(call),
       missing: call.isNotFound && this.existedDuring(call),
       failed:
-        checks.noFailures && call.error !== undefined && pattern !== 'fail' && !this.overlapsEnding(call),
+        checks.noFailures &&
+        call.error !== undefined &&
+        !(checks.mayInterrupt && call.isInterrupted) &&
+        pattern !== 'fail' &&
+        !this.overlapsEnding(call),
       stale: checks.noStaleReads && this.isStale(call),
       reordered: checks.isOrdered && isPresent && this.puts.includes(call) && this.hasOvertaken(call),
     };
@@ -91,8 +98,8 @@ class ListHistory {
   /** True if the call's worker may have been unregistered during the call. Its replies are deleted with it. */
   private overlapsEnding(call: Call): boolean {
     // A blocked node learns of an ending only afterward. If the former host crashes, it can't tell whether that worker had the call.
-    const isInterrupted = call.error?.startsWith('NodeUnavailableError');
-    const since = (isInterrupted ? call.blockedSince : undefined) ?? call.sentAt;
+    const isCutOff = call.error?.startsWith('NodeUnavailableError');
+    const since = (isCutOff ? call.blockedSince : undefined) ?? call.sentAt;
     const overlaps = (one: Call): boolean =>
       one.sentAt <= call.failedAt! && (one.acknowledgedAt ?? one.failedAt ?? Infinity) >= since;
     return this.deletions.some((one) => one.pattern === 'unregister' && overlaps(one));
@@ -105,10 +112,10 @@ class ListHistory {
     return this.puts.some((put) => endedBefore(put, call) && endings.every((one) => endedBefore(one, put)));
   }
 
-  /** A deletion that has failed can still take effect at any time. */
+  /** A deletion that has failed can still take effect at any time, unless it was interrupted. */
   private mayBeDeleted(call: Call): boolean {
     return this.deletions.some((one) =>
-      one.pattern === 'remove' ? one.target === call.id : !endedBefore(one, call),
+      one.pattern === 'remove' ? one.target === call.id && !one.isInterrupted : !endedBefore(one, call),
     );
   }
 

@@ -13,7 +13,7 @@ const FEATURES = {
   /** A number is the duration of `onWorkerStart` in milliseconds. */
   start: [0.4, 'instant', '50', '800', '3000', 'changes', 'saves'],
   die: [0.2, 'none', 'slow'],
-  calls: [0.6, 'plain', 'retried', 'keyed', 'incremental', 'concurrent'],
+  calls: [0.6, 'plain', 'retried', 'keyed', 'keyed', 'concurrent'],
   handler: [0.5, 'sync', 'async', 'saves', 'slow'],
   /** What else changes the state. `announce` and `timer` also cast the change to another worker. */
   writer: [0.6, 'none', 'reminder', 'task', 'timer', 'announce', 'ticks'],
@@ -40,14 +40,14 @@ const FEATURES = {
   storeFaults: [0.1, 'any', 'oneOutage'],
   /** Whether callers also start and abort sagas. See sagas.ts. */
   sagas: [0.25, 'no', 'yes'],
-  /** Whether the class has `rollbackOnError`, an outbox, and a projection. See books.ts. */
+  /** Whether the class has an outbox and a projection. See books.ts. */
   books: [0.25, 'no', 'yes', 'yes', 'escrow'],
   /** Which node is busy: one of the first, the next to boot, or one that resumes from a pause. See slow-node.ts. */
   slow: [0.35, 'none', 'old', 'old', 'new', 'resumed'],
   /** How a handler refuses a call, depending on the state. With `branches`, it throws while another branch still runs. */
   refusals: [0.4, 'none', 'returns', 'throws', 'branches'],
-  /** Whether the classes have `rollbackOnError`. A handler then makes its change before it throws. */
-  rollback: [0.4, 'no', 'yes'],
+  /** With `no`, the classes have `rollbackOnError: false`. Otherwise, a handler makes its change before it throws. */
+  rollback: [0.2, 'yes', 'no'],
   /** Whether handlers reach the state through an unmarked field that `onWorkerStart` builds. */
   index: [0.2, 'no', 'yes'],
   /** Where `retryCalls`, `rollbackOnError`, and `idempotency` are set. */
@@ -120,18 +120,27 @@ export function sizeOf(guarantee: Guarantee, { nodes }: Plan): number {
   return Number(nodes);
 }
 
+/** True if one fault leaves no call with an unknown outcome, even without `retryCalls` or a key. */
+const resolvesCalls = ({ build, state, handler, fault }: Plan): boolean =>
+  build === 'current' && state !== 'reminders' && handler !== 'saves' && fault === 'crash';
+
 /** Adds what the guarantee needs from a class, according to the summary, and resolves features that can't be combined. */
 export function withSetupOf(guarantee: Guarantee, plan: Plan): Plan {
-  const lacksRetries = guarantee === 'retry' && (plan.calls === 'plain' || plan.calls === 'concurrent');
+  const lacksRetries =
+    guarantee === 'retry' &&
+    (plan.calls === 'concurrent' || (plan.calls === 'plain' && !resolvesCalls(plan)));
   const calls = lacksRetries ? 'retried' : plan.calls;
+  // Saved fields, tasks, inboxes, and keys need `concurrency: 1`.
+  const state = calls === 'concurrent' ? 'reminders' : plan.state;
   return {
     ...plan,
     calls,
+    state,
     ...((plan.books !== 'no' || plan.refusals === 'branches') && { rollback: 'yes' }),
-    // Rollbacks, tasks, inboxes, and keys need `concurrency: 1`.
-    ...(calls === 'concurrent' && { rollback: 'no', books: 'no', sagas: 'no', clerk: 'none' }),
-    ...(calls === 'concurrent' && plan.refusals === 'branches' && { refusals: 'throws' }),
-    ...(plan.state === 'reminders' && { sagas: 'no' }),
+    ...(calls === 'concurrent' && { rollback: 'no', books: 'no', clerk: 'none' }),
+    // Nothing stops the late branches of a class that saves nothing.
+    ...(state === 'reminders' && plan.refusals === 'branches' && { refusals: 'throws' }),
+    ...(state === 'reminders' && { sagas: 'no' }),
     ...(guarantee === 'quorum' && { links: 'direct' }),
   };
 }

@@ -54,15 +54,13 @@ export async function shrink(guarantee: Guarantee, seed: number, plan: Plan, kin
 }
 
 /** Returns the timeout of all calls, or `undefined` for the default. */
-function timeoutOf(
-  guarantee: Guarantee,
-  { slow, refusals, index, rollback, start, die }: Plan,
-): number | undefined {
+function timeoutOf(guarantee: Guarantee, { slow, refusals, rollback, start, die }: Plan): number | undefined {
   // A retry doesn't extend a call's timeout, so docs/guides/retries.md asks for one that outlasts a failover. A slow node
   // can exceed the default even at rest.
   if (guarantee === 'retry' || slow !== 'none') return LONG_TIMEOUT_MS;
   // So can a worker with slow hooks that restarts after each rollback.
-  if (index === 'yes' && rollback === 'yes' && (Number(start) > 50 || die === 'slow')) return LONG_TIMEOUT_MS;
+  if (refusals !== 'none' && rollback === 'yes' && (Number(start) > 50 || die === 'slow'))
+    return LONG_TIMEOUT_MS;
   // The first attempt of a refused call must not simply expire in a paused node.
   return refusals !== 'none' && guarantee !== 'deploy' ? LONG_TIMEOUT_MS : undefined;
 }
@@ -127,19 +125,16 @@ class GuaranteeRun {
       hasDatabaseLinks: plan.links === 'database',
       isReleased: (index) =>
         plan.build === 'released' || plan.build === (index < size ? 'upgrade' : 'rollback'),
-      moduleOptions: (library) => ({
+      moduleOptions: (node) => ({
         handoff: {
           ...(plan.sleep === 'yes' && this.outside.hasStore && { sleep: true }),
           ...(hasLongCalls && { forwardMs: LONG_TIMEOUT_MS }),
         },
-        // `save()` has the module's timeout instead of its caller's. This is the production module's value.
-        ...(plan.slow !== 'none' &&
-          this.checks().noFailures &&
-          plan.handler === 'saves' && { callTimeoutMs: 15_000 }),
+        ...(node.isReleased && { callTimeoutMs: 15_000 }),
         ...(hasLongCalls && { drain: { timeoutMs: 25_000 + LONG_TIMEOUT_MS } }),
-        ...(guarantee === 'quorum' && { strategy: library.staticQuorumRing({ size: (size + 1) / 2 }) }),
+        ...(guarantee === 'quorum' && { strategy: node.library.staticQuorumRing({ size: (size + 1) / 2 }) }),
         ...(guarantee === 'linearizable' && { linearizable: true }),
-        ...(plan.options === 'workerDefaults' && { workerDefaults: defaultsOf(plan) }),
+        ...(plan.options === 'workerDefaults' && { workerDefaults: defaultsOf(plan, node) }),
       }),
       providers: (node) =>
         classesOf(plan, node, this.outside).concat(
@@ -198,9 +193,13 @@ class GuaranteeRun {
   private checks(): Checks {
     const { guarantee, plan } = this;
     // No call can succeed while its worker can't start, and the guarantee says so.
-    const startsInTime = ['none', 'wrongClock'].includes(plan.condition);
+    // Nor can it if each refusal costs a start of three seconds, which overloads the worker even at rest.
+    const isRestartedOften = plan.books !== 'no' || (plan.refusals !== 'none' && plan.rollback === 'yes');
+    const startsInTime =
+      ['none', 'wrongClock'].includes(plan.condition) && !(isRestartedOften && plan.start === '3000');
     return {
       noFailures: (guarantee === 'deploy' || guarantee === 'retry') && startsInTime,
+      mayInterrupt: guarantee === 'retry' && plan.calls === 'plain',
       noStaleReads: guarantee !== 'store',
       nodeOrder: (guarantee === 'deploy' || this.onlyStepsAside) && plan.calls !== 'concurrent',
       isOrdered: plan.state !== 'reminders',

@@ -38,7 +38,7 @@ function walletFor(delay: Delay): WorkerDefinition {
     retryCalls: true,
     retryable: { readOnly: [], recorded: ['add'] },
     create: () => ({ cents: 0 }),
-    handler: () => ({ accepts: 'message', rollsBack: true, invoke }),
+    handler: () => ({ accepts: 'message', invoke }),
   };
 }
 

@@ -59,7 +59,7 @@ export function lateCallers(
     });
 
   const providers = (node: Node): Type[] => {
-    @SwarmWorker()
+    @SwarmWorker({ retryCalls: true })
     class Wallet {
       @SwarmState() private cents = 0;
 

@@ -4,8 +4,6 @@ import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import {
   DurableOutbox,
   DurableTask,
-  OnHandoff,
-  resume,
   SwarmOutbox,
   type SwarmContext,
   SwarmRegistry,
@@ -39,7 +37,6 @@ export async function play(
   script: (stage: Stage) => Promise<void>,
 ): Promise<Outcome> {
   const violations: string[] = [];
-  const workerDefaults = { retryCalls: true, rollbackOnError: true, idempotency: { incremental: true } };
   const world = new World({
     seed,
     providers,
@@ -49,7 +46,7 @@ export async function play(
     hasDatabaseLinks: false,
     debug: false,
     isReleased: () => false,
-    moduleOptions: () => ({ workerDefaults }),
+    moduleOptions: () => ({}),
     booted() {},
     resumed() {},
   });
@@ -162,7 +159,7 @@ export function indexedState(seed: number): Promise<Outcome> {
   return play(seed, providers, async ({ world, swarm, check }) => {
     await swarm.register(NAME, 'Game');
     const restarts = {
-      'another field': 0,
+      'another field': 1,
       step: 0,
       change: 1,
       removal: 1,
@@ -176,8 +173,7 @@ export function indexedState(seed: number): Promise<Outcome> {
       starts = 0;
       const failed = replyOf(swarm.call(NAME, 'fail', how));
       const queued = swarm.call(NAME, 'add', undefined, { idempotencyKey: how });
-      // A serialization error may fail the other calls of its tick.
-      await Promise.all([failed, how === 'serialization' ? queued.catch(() => coins--) : queued]);
+      await Promise.all([failed, queued]);
       await world.sleep(200);
       await swarm.call(NAME, 'add');
       check(`P9: the coins after "${how}"`, await swarm.call(NAME, 'read'), (coins += 2));
@@ -195,52 +191,7 @@ export function indexedState(seed: number): Promise<Outcome> {
       );
     }
     check('the runs of a step', steps, 1);
-    check('the warnings', world.story.filter((line) => line.includes('Game.byId')).length, 1);
   });
-}
-
-/** A worker with an index also has state that only its handoff hooks know. */
-export function indexedHandoff(seed: number): Promise<Outcome> {
-  let isBroken = false;
-  @SwarmWorker()
-  class Till {
-    @SwarmState() drawer = { coins: 0 };
-    private open = this.drawer;
-    private visits = 0;
-
-    onWorkerStart(): void {
-      this.open = this.drawer;
-    }
-
-    @MessagePattern('add')
-    add(@Payload() coins: number): number[] {
-      this.visits++;
-      if ((this.open.coins += coins) < 0) refuse();
-      return [this.drawer.coins, this.visits];
-    }
-
-    @OnHandoff('begin')
-    begin() {
-      return isBroken ? refuse() : resume(this.visits);
-    }
-
-    @OnHandoff('end')
-    end(visits: number): void {
-      this.visits = visits;
-    }
-  }
-  return play(
-    seed,
-    () => [Till],
-    async ({ swarm, check }) => {
-      const add = (coins: number) => replyOf(swarm.ref(NAME, Till).call('add', coins));
-      check('P9: the replies', [await add(-9), await add(1)], [REFUSED, [1, 2]]);
-      await swarm.restart(NAME);
-      check("the reply after an operator's restart", await add(1), [2, 1]);
-      isBroken = true;
-      check('P9: the replies if the hook throws', [await add(-9), await add(1)], [REFUSED, [3, 1]]);
-    },
-  );
 }
 
 /** A timer announces a change during a handler that is rolled back, and another while the worker waits for its restart. */
@@ -331,10 +282,10 @@ export function refusalInEnding(seed: number): Promise<Outcome> {
   });
 }
 
-/** Classes without state fields get the module's defaults. */
+/** A refused call starts no task and sets no reminder, even if its class has no state field. */
 export function fieldlessClasses(seed: number): Promise<Outcome> {
   const sent: string[] = [];
-  const providers = (node: Node): Type[] => {
+  const providers = (): Type[] => {
     @SwarmWorker()
     class Mailer {
       @SwarmTask() readonly mail = new DurableTask((task, to: string) =>
@@ -352,9 +303,7 @@ export function fieldlessClasses(seed: number): Promise<Outcome> {
     class Alarm {
       @MessagePattern('order')
       order(@Payload() to: string, @Ctx() { worker }: SwarmContext): void {
-        const remind = (): void => worker.remind('ring', { inMs: 10, key: to }, to);
-        if (to === 'late') node.setTimeout(remind, 1);
-        else remind();
+        worker.remind('ring', { inMs: 10, key: to }, to);
         if (to !== 'valid') refuse();
       }
 
@@ -368,7 +317,7 @@ export function fieldlessClasses(seed: number): Promise<Outcome> {
   return play(seed, providers, async ({ world, swarm, check }) => {
     for (const type of ['Mailer', 'Alarm']) {
       await swarm.register(type, type);
-      for (const to of ['late', 'first', 'valid', 'last']) await replyOf(swarm.call(type, 'order', to));
+      for (const to of ['first', 'valid', 'last']) await replyOf(swarm.call(type, 'order', to));
       await world.sleep(1_000);
       check(`a refused call to ${type} had an effect`, sent.splice(0), ['valid']);
     }

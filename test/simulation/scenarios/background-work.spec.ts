@@ -16,7 +16,6 @@ it.each([
     start: () => void (listener ??= new AsyncResource('listener')),
     handler: (pattern) => ({
       accepts: 'message',
-      rollsBack: true,
       invoke(instance, note) {
         const { notes } = instance as { notes: unknown[] };
         if (note) notes.push(note);

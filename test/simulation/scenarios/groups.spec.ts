@@ -281,6 +281,7 @@ describe('after a full restart', () => {
     withSite(async (site) => {
       await site.store();
       site.database.isAway = true;
+      site.moduleOptions = { callTimeoutMs: 5_000 };
       const node = await site.boot();
       const [error] = await site.groups.send(node);
       expect(String(error)).toMatch(/CallTimeoutError.*members may be missing.*refused/);

@@ -51,7 +51,7 @@ it('hands off a suspended worker once its leaving node has a complete registry',
   await until(() => !completeness.isComplete);
   swarm.pause(newcomer);
   const reply = send('add', 'second');
-  supervisor.restartNow(rows.get(NAME)!, false);
+  supervisor.restartNow(rows.get(NAME)!);
   const stopped = swarm.stop(host);
   await swarm.advance(500);
   expect(rows.get(NAME)?.isSuspended).toBe(true);

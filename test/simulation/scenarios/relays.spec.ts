@@ -279,7 +279,7 @@ describe('an outbox', () => {
       await world.sleep(50);
       const hub = bank.swarm.ref('hub', 'Account');
       upTo(castCount).forEach(() => hub.cast('credit', 0));
-      const outcome = Promise.allSettled([hub.call('read')]);
+      const outcome = Promise.allSettled([hub.call('read', undefined, { timeoutMs: 5_000 })]);
       await world.sleep(withinMs);
       expect([delivered, await outcome]).toMatchObject([100, [{ status }]]);
     }),
@@ -438,7 +438,7 @@ describe('a receiver that waits for an ending sender', () => {
       async (bank, world) => {
         bank.onCredit = (_, node) => swarmOf(node).ref('a', 'Payer').call('read');
         await bank.swarm.ref('a', 'Payer').call('close', { b: [1], c: [1], d: [1] });
-        await world.sleep(7_000);
+        await world.sleep(17_000);
         expect((await bank.swarm.failingTasks()).tasks.map(({ reason }) => reason)).toEqual(
           Array(3).fill(expect.stringContaining('which waits for this call')),
         );

@@ -29,6 +29,8 @@ export const OUTCOMES: Readonly<Record<string, Outcome | OutcomesByClass>> = {
   ERR_SWARM_MAILBOX_FULL: 'definite',
   ERR_SWARM_UNKNOWN_PATTERN: 'definite',
   ERR_SWARM_OUTPUT_REPLACED: 'definite',
+  // The worker has recorded that the call never takes effect.
+  ERR_SWARM_CALL_INTERRUPTED: 'definite',
   // The outcome is unknown.
   ERR_SWARM_CALL_TIMEOUT: 'indefinite',
   ERR_SWARM_OPERATION_TIMEOUT: 'indefinite',

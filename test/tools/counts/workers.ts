@@ -67,7 +67,7 @@ export class Catalog {
 }
 
 /** Has the options that docs/start/production.md recommends. */
-@SwarmWorker({ retryCalls: true, idleMs: 600_000, idempotency: { incremental: true } })
+@SwarmWorker({ retryCalls: true, idleMs: 600_000 })
 export class Account {
   @SwarmState() private total = 0;
 

@@ -33,10 +33,10 @@ it('reports no findings for a healthy cluster', () => {
 });
 
 it('reports a logged warning once, as a note', () => {
-  const advice = [{ id: 'retry-calls', subject: 'Cart', problem: 'Calls fail', remedy: 'Retry' }] as const;
+  const advice = [{ id: 'worker-type', subject: 'Cart', problem: 'Calls fail', remedy: 'Retry' }] as const;
   const reports = new Map(NAMES.map((name) => [idOf(name), reportOf({ advice })]));
   expect(found({ reports })).toMatchObject([
-    { level: 'note', title: expect.stringContaining('retry-calls:Cart'), remedy: ['Retry.'] },
+    { level: 'note', title: expect.stringContaining('worker-type:Cart'), remedy: ['Retry.'] },
   ]);
 });
 

@@ -39,7 +39,7 @@ export abstract class SwarmContext<W = unknown> {
    * also aborted if the node needs the handler to return so that it can shut down. It's never aborted after the
    * handler has finished.
    *
-   * If a reminder or a call with an `idempotencyKey` has read the signal and is aborted, its changes are rolled back.
+   * If a handler has read the signal and is aborted, its changes are undone, except in a stream.
    */
   abstract readonly signal: AbortSignal;
   /**

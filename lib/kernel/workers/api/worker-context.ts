@@ -27,7 +27,7 @@ export abstract class WorkerContext<W = unknown> {
    * true, a field added since that state was saved has its initial value.
    */
   abstract readonly restored: boolean;
-  /** A signal that is aborted when this activation stops for any reason, including a move to another node. */
+  /** A signal that is aborted when this instance stops for any reason, including a move or a restart. */
   abstract readonly signal: AbortSignal;
   /**
    * Adds the worker to a group. Once the promise resolves, a `publish()` to the group from this node reaches
@@ -54,8 +54,10 @@ export abstract class WorkerContext<W = unknown> {
    * activity for `idleMs`. In a move's `onWorkerStart` or `end` hook, it also resolves immediately, and the changes are
    * saved only if the move succeeds.
    *
-   * @throws NodeUnavailableError if this activation has stopped, another activation may be running, the save
-   * isn't confirmed within the module's `callTimeoutMs`, or it was waiting for a handler that was then rolled back
+   * It never settles if a failed message undoes the caller's changes, or has already replaced its instance.
+   *
+   * @throws NodeUnavailableError if this activation has stopped, another activation may be running, or the save
+   * isn't confirmed within the module's `callTimeoutMs`
    */
   abstract save(): Promise<void>;
   /**
@@ -68,8 +70,7 @@ export abstract class WorkerContext<W = unknown> {
    * reminders don't need that check: in `onWorkerStart`, an unchanged schedule keeps its next occurrence.
    *
    * The handler runs at least once. If it throws, it's retried with exponential backoff, from one second up
-   * to five minutes. With `concurrency: 1`, a failed attempt's state changes, reminders, and unsent casts are
-   * rolled back, except for those that a `save()` has already saved, even from a timer.
+   * to five minutes. With `concurrency: 1`, a failed attempt is undone, back to its start or its last `save()`.
    *
    * @example
    * ```ts

@@ -15,11 +15,11 @@ export interface OutputBatch {
 
 /** What an output needs from its activation. */
 export interface OutputOwner {
-  /** Starts the ID of each batch, and is unique to the activation. */
+  /** Starts the ID of each batch, and is unique to the instance. */
   readonly writer: string;
   /** @throws TypeError if the calling code must not use the state */
   assertAccess(): void;
-  /** True if the calling handler was rolled back. */
+  /** See `isRevoked`. */
   isRevoked(): boolean;
   now(): number;
   after(ms: number, task: () => void): { cancel(): void };

@@ -33,12 +33,17 @@ export interface Slots extends Iterable<Slot> {
   clear(): void;
 }
 
+/** Inserting an entry moves the later ones, which is far cheaper than a sort, unless it's done many times. */
+const MAX_SPLICES = 100;
+
 function byId(one: Slot, other: Slot): number {
   return one.id - other.id;
 }
 
 export class MapSlots implements Slots {
   private readonly byKey = new Map<MapKey | undefined, Slot>();
+  /** True after `reinsert`. A `Map` can only append, so the order is restored when something next needs it. */
+  declare private isUnsorted: boolean | undefined;
 
   get size(): number {
     return this.byKey.size;
@@ -71,9 +76,8 @@ export class MapSlots implements Slots {
   }
 
   reinsert(slots: readonly Slot[]): void {
-    const all = [...this, ...slots].sort(byId);
-    this.clear();
-    for (const slot of all) this.append(slot);
+    for (const slot of slots) this.append(slot);
+    this.isUnsorted = true;
   }
 
   clear(): void {
@@ -81,6 +85,12 @@ export class MapSlots implements Slots {
   }
 
   [Symbol.iterator](): Iterator<Slot> {
+    if (this.isUnsorted) {
+      const all = [...this.byKey.values()].sort(byId);
+      this.isUnsorted = false;
+      this.clear();
+      for (const slot of all) this.append(slot);
+    }
     return this.byKey.values();
   }
 }
@@ -134,8 +144,9 @@ export class ListSlots implements Slots {
   }
 
   reinsert(slots: readonly Slot[]): void {
-    this.items = [...this, ...slots].sort(byId);
-    this.start = 0;
+    if (slots.length <= MAX_SPLICES)
+      for (const slot of slots) this.items.splice(this.offsetOf(slot), 0, slot);
+    else [this.items, this.start] = [[...this, ...slots].sort(byId), 0];
   }
 
   clear(): void {

@@ -124,6 +124,20 @@ export class CallerRecords {
     this.highest = Math.max(this.highest, sequence);
   }
 
+  /** Removes a call's record, so that `add` can replace it. */
+  remove(sequence: number): void {
+    const { records } = this;
+    const index = records.findIndex((one) => one.sequence === sequence);
+    if (index < 0) return;
+    this.size -= records.splice(index, 1)[0]!.entry.length;
+    if (index < this.capturedCount) this.capturedCount--;
+    if (index >= this.savedCount) return;
+    this.savedEntries = records
+      .slice(0, --this.savedCount)
+      .map(({ entry }) => entry)
+      .join('');
+  }
+
   /** Keeps the outcomes for a call that has just been handled. */
   keepFor(timeoutMs: number, now: number, wallClock: number): void {
     this.expiresAt = Math.max(this.expiresAt, Math.ceil((wallClock + timeoutMs) / 1_000) + KEEP_OUTCOMES_S);

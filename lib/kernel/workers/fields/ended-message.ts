@@ -1,10 +1,5 @@
 // A message whose handler has finished. Its reply waits until the state it could expose is saved.
-import {
-  MailboxFullError,
-  NodeUnavailableError,
-  SwarmError,
-  UnserializableError,
-} from '../../../common/errors/index.js';
+import { MailboxFullError, NodeUnavailableError, SwarmError } from '../../../common/errors/index.js';
 import { isResent } from '../../../protocol/envelope.js';
 import { ConflictLostError } from '../api/not-handled.error.js';
 import type { Outgoing } from '../revisions/outgoing.interface.js';
@@ -47,7 +42,8 @@ export class EndedMessage implements Outgoing {
     if (link === undefined) return;
     lineage.changeConfirmed();
     // If a call may be a repeat, another activation may have made the same change, which then isn't lost with this one.
-    const isFirst = attempt?.registration === undefined && attempt?.key === undefined;
+    const mayRunTwice = attempt?.registration !== undefined && this.owner.hosted.definition.retryCalls;
+    const isFirst = !mayRunTwice && !attempt?.isRetry && attempt?.key === undefined;
     if (kind === 'call' && isFirst && !this.error && runtime.now() < deadline)
       lineage.replySent(this.revision, from, link);
   }
@@ -60,11 +56,9 @@ export class EndedMessage implements Outgoing {
     this.send();
   }
 
-  rolledBack(reason: unknown, batchSize: number): void {
+  rolledBack(error: unknown): void {
     const { hosted, name } = this.owner;
     const { definition, parts } = hosted;
-    hosted.hasUnserializableFields = true;
-    const error = batchSize > 1 ? amongOthers(reason, batchSize) : reason;
     parts.handlerFailed(definition.type, name, this.message.pattern, error);
     this.error = error instanceof SwarmError ? error : handlerFailure(error, parts).error;
     // The gateway would take a worker's own error to mean that the resend's key was saved.
@@ -81,26 +75,11 @@ export class EndedMessage implements Outgoing {
  * @param caller the caller's node, or `undefined` to always get bytes
  * @throws UnserializableError, PayloadTooLargeError
  */
-export function copyOfReply(
-  parts: ActivationParts,
-  answer: Body | undefined,
-  caller: string | undefined,
-): Body | undefined {
-  if (!answer || 'bytes' in answer) return answer;
+export function copyOfReply(parts: ActivationParts, value: unknown, caller: string | undefined): Body {
   const { codec, maxPayloadBytes, services } = parts;
   const rules = { root: 'answer', instances: 'flatten', maxBytes: maxPayloadBytes } as const;
-  if (caller === services.node) return { value: codec.copy(answer.value, rules) };
-  return { bytes: codec.encode(answer.value, rules, true) };
-}
-
-/** Adds a note to a serialization error, saying that any message in the batch may have caused the error. */
-function amongOthers(error: unknown, messages: number): unknown {
-  if (!(error instanceof UnserializableError)) return error;
-  const { path, reason } = error;
-  return new UnserializableError(
-    path,
-    `${reason}; it was set by one of ${messages} handlers that finished in the same tick`,
-  );
+  if (caller === services.node) return { value: codec.copy(value, rules) };
+  return { bytes: codec.encode(value, rules, true) };
 }
 
 /**

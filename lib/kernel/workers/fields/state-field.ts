@@ -16,6 +16,7 @@ type Instance = Record<PropertyKey, unknown>;
 /**
  * Serializes an instance's state fields together with its reminders.
  *
+ * @param kept the saved values that stand in for those of a discarded instance
  * @param unknown saved values of fields that this version of the class doesn't declare, which are preserved
  * @param summary describes the collections, which aren't among `fields`
  * @param headroom by how much the result may exceed `maxBytes`
@@ -25,6 +26,7 @@ export function encodeFields(
   type: string,
   instance: object,
   fields: readonly StateField[],
+  kept: StateValues | undefined,
   unknown: StateValues | undefined,
   reminders: readonly SavedReminder[] | undefined,
   summary: CollectionsSummary | undefined,
@@ -34,7 +36,9 @@ export function encodeFields(
   headroom: number,
 ): StateBytes {
   const values: Record<string, unknown> = { ...unknown };
-  for (const field of fields) values[field.name] = packed(type, field, (instance as Instance)[field.key]);
+  for (const field of fields)
+    values[field.name] =
+      kept && !field.isHidden ? kept[field.name] : packed(type, field, (instance as Instance)[field.key]);
   if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
   markHead(values, version, summary);
   const rules = { instances: 'refuse', maxBytes: maxBytes + headroom } as const;

@@ -63,6 +63,8 @@ export interface MailboxOwner {
    * idempotency key. If such a message is dispatched with `overload` set, the owner refuses it unless it finds a record.
    */
   mayHaveRecord(message: Message): boolean;
+  /** Called before and after each run of messages. Between the messages of a run, no timer or listener can act. */
+  otherCodeRuns?(): void;
   /** Called when the last running handler has finished. */
   becameIdle(): void;
 }
@@ -190,11 +192,13 @@ export class Mailbox implements Queue {
   /** Handles as many messages as currently allowed. Called by the scheduler. */
   handleWaiting(mayYield = true): void {
     const { runtime, mailboxScheduler: scheduler } = this.parts;
+    this.owner.otherCodeRuns?.();
     for (let run = 0; this.canHandleNext; run++) {
       const now = runtime.now();
       if (!this.owner.mayDispatch(now, this.waiting![this.head]!)) break;
       if (run === MAX_MESSAGES_PER_RUN || (scheduler.mustYield(now) && mayYield)) {
         this.compact();
+        this.owner.otherCodeRuns?.();
         // Go to the back of the line, so that a mailbox that is never empty can't starve the others.
         return run > 0 ? scheduler.add(this) : scheduler.yieldToEventLoop(this);
       }
@@ -202,6 +206,7 @@ export class Mailbox implements Queue {
       if (message) this.dispatch(message, now);
     }
     this.compact();
+    this.owner.otherCodeRuns?.();
     this.isScheduled = false;
     if (this.size > 0) this.expireLater();
     else if (this.backlog) this.queueEmptied(this.backlog);

@@ -38,7 +38,8 @@ export interface RelayFields {
 export interface RelayParts {
   readonly owner: OwningActivation;
   readonly state: TurnState;
-  readonly instance: object;
+  /** Holds the relays' own tasks, which outlive a restart. */
+  readonly taskFields: object;
   /** The instance's state fields, without the checks for a task's code. */
   readonly fields: RelayFields;
   /** See `ActivationSpec.wasPaused`. */

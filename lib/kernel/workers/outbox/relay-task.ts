@@ -42,7 +42,7 @@ export class RelayTask {
         retry: (_, attempt) => this.backoffAfter(attempt),
       }),
     );
-    Object.defineProperty(parts.instance, taskKeyOf(name), { value });
+    Object.defineProperty(parts.taskFields, taskKeyOf(name), { value });
   }
 
   get(key: string): SavedReminder | undefined {

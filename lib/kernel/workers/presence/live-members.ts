@@ -43,7 +43,7 @@ export class LiveMembers {
 
   constructor(
     private readonly owner: OwningActivation,
-    private readonly saved: SavedMembers,
+    public saved: SavedMembers,
     private readonly listener: LiveMembersListener,
   ) {
     saved.live = this.byId;

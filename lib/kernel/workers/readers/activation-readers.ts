@@ -110,6 +110,13 @@ export class ActivationReaders implements ReadMailboxParts {
     return waiting;
   }
 
+  /** Ends the streams and subscriptions of a discarded instance. The subscribers return for a new snapshot. */
+  instanceStopped(): void {
+    for (const stream of this.runningStreams()) stream.abandon(this.interruption('it has restarted'));
+    this.stateReplaced();
+    this.topics.close();
+  }
+
   /** Ends all streams and subscriptions of a worker whose ending is saved, while its activation continues. */
   async retire(): Promise<void> {
     this.topics.presence?.close();

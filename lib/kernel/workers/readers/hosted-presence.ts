@@ -35,6 +35,12 @@ export class HostedPresence implements LiveMembersListener {
     this.turns = new MemberTurns(parts.owner, saved, this.members.byId);
   }
 
+  /** Continues with a new instance's `Presence`, which has the same saved members. */
+  instanceReplaced(saved: SavedMembers): void {
+    saved.live = this.members.byId;
+    this.members.saved = this.turns.saved = saved;
+  }
+
   get hasUnsentChanges(): boolean {
     return this.batchTimer !== undefined;
   }

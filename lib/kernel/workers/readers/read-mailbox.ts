@@ -87,7 +87,7 @@ export class ReadMailbox implements MailboxOwner {
           const audience = message.envelope && audienceOf(message.envelope);
           const body = audience
             ? { bytes: encodeItem(parts, value, 'answer', audience) }
-            : copyOfReply(parts, { value }, message.from);
+            : copyOfReply(parts, value, message.from);
           return reply(undefined, () => body);
         } catch (failure) {
           return reply(failure as SwarmError);

@@ -56,6 +56,10 @@ export class ReadOnlyRun implements ActingWorker {
     return true;
   }
 
+  get generation(): number | undefined {
+    return this.parts.owner.generation;
+  }
+
   get context(): WorkerContext {
     return this.parts.owner.context;
   }

@@ -32,7 +32,7 @@ export class ReminderTurn implements Outgoing {
   /** Reminders that were saved with the `isRunning` marker, and haven't run yet. Latest first. */
   private marked: SavedReminder[] = [];
   /**
-   * If the worker has records, the reminders that are saved before the turn runs any. One that is set during the turn
+   * If the worker is atomic or has records, the reminders that are saved before the turn runs any. One that is set during the turn
    * waits for the next, because after a crash it would be set again with another message ID.
    */
   private readonly saved: ReadonlySet<SavedReminder> | undefined;
@@ -44,7 +44,7 @@ export class ReminderTurn implements Outgoing {
     this.reminders = state.reminders;
     this.wasRejected = this.reminders.suspectId !== undefined;
     this.limit = this.wasRejected ? 1 : Math.ceil(this.reminders.size / SHARE);
-    this.saved = state.records && new Set(this.reminders.kept);
+    if (state.records || owner.hosted.isAtomic) this.saved = new Set(this.reminders.kept);
   }
 
   /** Runs the turn's reminders one after another. Never rejects. */
@@ -56,13 +56,17 @@ export class ReminderTurn implements Outgoing {
     this.takeSuspects();
     if (durable && this.marked.length > 0) await this.saveMarkers(durable);
     // The call that set a reminder is retried if its revision is lost, and then sets one with another message ID.
-    else if (state.records && durable?.isSaved === false)
+    else if (this.saved && durable?.isSaved === false)
       await new Promise<void>((resolve) => durable.whenSaved(resolve));
     const startedAt = state.now();
     for (let now = startedAt; now - startedAt < MAX_TURN_MS; now = state.now()) {
       if (this.attempted.length === this.limit || owner.isEnded || !owner.mayDispatch(now)) break;
-      const reminder = state.awaitsRestart ? undefined : this.next();
+      const reminder = this.next();
       if (!reminder) break;
+      if (!state.prepareForHandler()) {
+        reminders.release(reminder);
+        break;
+      }
       this.attempted.push(reminder);
       // With `concurrency` above 1, the next turn starts while this one is still running.
       reminders.requestTurn();
@@ -78,10 +82,8 @@ export class ReminderTurn implements Outgoing {
     reminders.hasExclusiveTurn = false;
     reminders.requestTurn();
     const soleAuthor = !owner.isEnded && soleAuthorOf(owner, reminders.suspectIdOf(this.attempted[0]));
-    if (!owner.isEnded) durable?.handlerEnded(this, owner.hosted.hasUnserializableFields || this.wasRejected);
+    if (!owner.isEnded) durable?.handlerEnded(this, this.wasRejected);
     if (soleAuthor) durable!.blockUntilSaved(owner, soleAuthor);
-    // If that has failed, save the backoffs alone. The next rollback would undo them.
-    if (!owner.isEnded && owner.hosted.hasUnserializableFields) durable?.captureIfDue();
     owner.readers?.stateSettled();
   }
 
@@ -105,7 +107,6 @@ export class ReminderTurn implements Outgoing {
    * again, so they would otherwise fail in a tight loop.
    */
   rolledBack(error: unknown): void {
-    this.owner.hosted.hasUnserializableFields = true;
     for (const reminder of this.attempted)
       this.reminders.failed(reminder, error, this.reminders.isOccurrencePending(reminder));
     this.owner.fields?.saveSoon();

@@ -242,6 +242,11 @@ export class Reminders implements Turn {
     return [...(this.undoLog ?? [])].some(([id, before]) => this.byId.get(id) !== before);
   }
 
+  /** The reminders that were set or changed since `checkpoint()`. */
+  get changed(): SavedReminder[] {
+    return [...(this.undoLog?.keys() ?? [])].flatMap((id) => this.byId.get(id) ?? []);
+  }
+
   /** Stops recording changes. */
   commit(): void {
     this.undoLog = undefined;

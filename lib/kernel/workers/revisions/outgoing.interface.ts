@@ -7,13 +7,8 @@ export interface Outgoing {
   fail(): void;
   /** Returns true while the worker's own code may be waiting for this, as in `save()`, or in a stream that is holding too many items. */
   readonly isAwaited?: (() => boolean) | undefined;
-  /**
-   * Called before `send` if serialization failed and the state was rolled back.
-   *
-   * @param batchSize the number of handlers whose changes were serialized together. Any of them may have
-   * caused the error.
-   */
-  rolledBack?(error: unknown, batchSize: number): void;
+  /** Called before `send` if a timer or listener has left a state that can't be saved, so it was rolled back to the latest revision. */
+  rolledBack?(error: unknown): void;
   /** Called before `send` if a replicated state changed in the capture that staged this message. */
   followsChange?(lineage: OwnLineage, revision: number): void;
 }

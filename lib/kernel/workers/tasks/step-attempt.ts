@@ -13,6 +13,8 @@ export class StepAttempt implements CallingStep {
   private readonly controller = new AbortController();
   /** Rejects the `withState` calls that are in progress. */
   private readonly accesses = new Set<(error: unknown) => void>();
+  /** How often each function has been passed to `withState`, by its source. */
+  declare private accessCounts: Map<string, number> | undefined;
   private timer: Timer | undefined;
   private isOver = false;
   private readonly earlierStalls: number;
@@ -85,6 +87,14 @@ export class StepAttempt implements CallingStep {
     this.timer?.cancel();
   }
 
+  /** A plain count wouldn't do, because the number of a pipe's calls depends on the timing. */
+  private identify(access: () => unknown): string {
+    const source = String(access);
+    const count = (this.accessCounts ??= new Map<string, number>()).get(source) ?? 0;
+    this.accessCounts.set(source, count + 1);
+    return `${count} ${source}`;
+  }
+
   /** See `StepContext.withState`. */
   withState(access: () => unknown): Promise<unknown> {
     const { signal } = this.controller;
@@ -97,7 +107,8 @@ export class StepAttempt implements CallingStep {
       };
       this.accesses.add(reject);
       const settlers = { resolve: settling(resolve), reject: settling(reject) };
-      this.taskRun.request({ kind: 'access', operation: this.step, access, signal, ...settlers });
+      const call = this.identify(access);
+      this.taskRun.request({ kind: 'access', operation: this.step, access, call, signal, ...settlers });
     });
     // A listener may not await it, and an ordinary move must not cause an unhandled rejection there.
     accessed.catch(() => undefined);

@@ -36,7 +36,7 @@ export class Outside {
   select = ({ cents }: Account): unknown => cents;
 }
 
-@SwarmWorker({ rollbackOnError: true, inbox: true, idleMs: DAY / 2, expireAfterMs: 100 * DAY })
+@SwarmWorker({ inbox: true, idleMs: DAY / 2, expireAfterMs: 100 * DAY })
 export class Account {
   @SwarmState() cents = 0;
   @SwarmState() credits: number[] = [];

@@ -10,6 +10,7 @@ const PATIENCE_MS = 2_000;
 const CALLS_AT_ONCE = 64;
 /** The errors that are acceptable during crashes and partitions. `WorkerNotFoundError` never is. */
 const EXPECTED = new Set([
+  'ERR_SWARM_CALL_INTERRUPTED',
   'ERR_SWARM_CALL_TIMEOUT',
   'ERR_SWARM_NODE_UNAVAILABLE',
   'ERR_SWARM_NO_NODE_AVAILABLE',

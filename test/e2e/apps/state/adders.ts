@@ -50,8 +50,8 @@ export class Adders {
       if (total <= answered)
         this.faults['lost'] ??= `"${name}" was at ${total} after ${answered} acknowledged increments`;
     } catch (error) {
-      to.unanswered++;
       const code = error instanceof SwarmError ? error.code : 'unknown';
+      if (code !== 'ERR_SWARM_CALL_INTERRUPTED') to.unanswered++;
       this.faults[code] ??= `"${name}": ${String(error)}`;
     }
   }

@@ -49,12 +49,8 @@ export class StoredWorker extends KeptWorker {}
 @SwarmWorker({ type: 'sleeping', idleMs: 1_500 })
 export class SleepingWorker extends KeptWorker {}
 
-/** Requires a store. */
-@SwarmWorker({ type: 'incremental', durability: 'store', idempotency: { incremental: true } })
-export class IncrementalWorker extends KeptWorker {}
-
 /** Deletes a key with each new one, as a worker does once its keys expire. Requires a store. */
-@SwarmWorker({ type: 'evicting', durability: 'store', idempotency: { incremental: true, maxKeys: 1_000 } })
+@SwarmWorker({ type: 'evicting', durability: 'store', idempotency: { maxKeys: 1_000, whenFull: 'evict' } })
 export class EvictingWorker extends KeptWorker {}
 
 /** Has the features that most applications use. Requires a store. */

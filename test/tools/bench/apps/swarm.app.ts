@@ -24,7 +24,6 @@ import { deliveries } from './deliveries.js';
 import { keptOperations } from './kept-operations.js';
 import {
   BackedUpWorker,
-  IncrementalWorker,
   EvictingWorker,
   OrdinaryWorker,
   MovedWorker,
@@ -92,16 +91,7 @@ class MeterFromStart implements OnModuleInit {
     RetriedWorker,
     StreamingWorker,
     ReplicatedCollectionWorker,
-    ...(store
-      ? [
-          StoredWorker,
-          SleepingWorker,
-          IncrementalWorker,
-          EvictingWorker,
-          OrdinaryWorker,
-          StoredCollectionWorker,
-        ]
-      : []),
+    ...(store ? [StoredWorker, SleepingWorker, EvictingWorker, OrdinaryWorker, StoredCollectionWorker] : []),
     MeterFromStart,
   ],
 })

@@ -54,8 +54,7 @@ function keyedCall(onOneNode: OnOneNode): Plan {
   return {
     rows: [
       { title, unit: 'B' },
-      { title: `${title}, incremental`, unit: 'B' },
-      { title: `${title}, incremental, deleting another`, unit: 'B' },
+      { title: `${title}, deleting another`, unit: 'B' },
     ],
     sample: () =>
       onOneNode(async (swarm) => {
@@ -66,11 +65,7 @@ function keyedCall(onOneNode: OnOneNode): Plan {
           await node.ask('addWithKeys', type, type, CALLS, 1);
           return ((await node.ask<number>('bytesSentToStore')) - before) / CALLS;
         };
-        return [
-          await bytesPerCall('store'),
-          await bytesPerCall('incremental'),
-          await bytesPerCall('evicting'),
-        ];
+        return [await bytesPerCall('store'), await bytesPerCall('evicting')];
       }),
   };
 }

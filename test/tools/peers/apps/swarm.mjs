@@ -91,8 +91,6 @@ export async function application({ node, peers, store, location, hasTask, idleM
     callTimeoutMs: 15_000,
     workerDefaults: store && {
       retryCalls: true,
-      rollbackOnError: true,
-      idempotency: { incremental: true, whenFull: 'reject' },
     },
     node,
     store: store && (await STORES[store](location)),

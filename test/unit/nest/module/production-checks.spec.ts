@@ -31,10 +31,10 @@ class Cart {
   }
 }
 
-@SwarmWorker({ type: 'Busy', concurrency: 2 })
+@SwarmWorker({ type: 'Busy', concurrency: 2, durability: 'moves' })
 class Busy extends Cart {}
 
-@SwarmWorker({ type: 'Hooked', retryCalls: false })
+@SwarmWorker({ type: 'Hooked' })
 class Hooked extends Cart {
   @OnHandoff('begin')
   pack() {
@@ -62,21 +62,14 @@ it('logs the warnings as one block, in order', async () => {
     { discovery: [{ name: 'none', candidates: async () => [] }], aloneAfterMs: 0 },
     { providers },
   );
-  expect(labels()).toEqual([
-    'no-store',
-    'min-nodes',
-    'npm-start',
-    'retry-calls:Cart',
-    'concurrent-state:Busy',
-    'begin-conflict:Hooked',
-  ]);
+  expect(labels()).toEqual(['no-store', 'min-nodes', 'npm-start', 'begin-conflict:Hooked']);
   expect(logs).toHaveLength(1);
 });
 
 it('checks the store, and skips ignored warnings', async () => {
   const database = new Database(':memory:');
   database.exec('pragma synchronous = normal');
-  const ignoreWarnings = ['retry-calls', 'concurrent-state:Busy', 'begin-conflict:Other'];
+  const ignoreWarnings = ['min-nodes', 'begin-conflict:Other'];
   const { labels } = await boot({ store: sqliteStore(database), ignoreWarnings }, { providers });
   await eventually(() =>
     expect(labels()).toEqual([
@@ -107,12 +100,12 @@ it('applies workerDefaults field by field, to the classes that allow retries', a
   expect([await add('a'), await add('b')]).toEqual([1, 2]);
   await expect(add('c')).rejects.toMatchObject({ status: 503 });
   expect(await registry.ref('busy', Busy).call('add')).toBe(1);
-  expect(labels()).toEqual(['concurrent-state:Busy']);
+  expect(labels()).toEqual([]);
 });
 
 it.each([
-  { ignoreWarnings: ['retry-call'] },
-  { ignoreWarnings: 'retry-calls' },
+  { ignoreWarnings: ['min-node'] },
+  { ignoreWarnings: 'min-nodes' },
   { workerDefaults: { idleMs: 1 } },
   { workerDefaults: { idempotency: { ttlMs: 0 } } },
   { inheritAppConfig: { pipes: true } },

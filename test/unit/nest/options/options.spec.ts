@@ -37,7 +37,7 @@ describe('resolveOptions', () => {
         aloneAfterMs: 1000,
         joinTimeoutMs: 5000,
         acks: 1,
-        callTimeoutMs: 5000,
+        callTimeoutMs: 15_000,
         registerTimeoutMs: 10_000,
         readyTimeoutMs: 30_000,
         settledTimeoutMs: 30_000,

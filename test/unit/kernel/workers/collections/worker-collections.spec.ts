@@ -275,16 +275,17 @@ describe('binary data', () => {
   it('fails a handler whose update() would drop the bytes that it modified', async () => {
     const room = await startRoom();
     await room.run(({ list }) => list.push({ bits: Buffer.of(0), count: 0 }));
-    const list = room.instance().list as SwarmList<unknown> as SwarmList<{ bits: Buffer; count: number }>;
+    const listOf = () =>
+      room.instance().list as SwarmList<unknown> as SwarmList<{ bits: Buffer; count: number }>;
     const outcome = await room.run(() => {
-      list.at(0)!.bits[0] = 1;
-      list.update(0, (value) => void value.count++);
+      listOf().at(0)!.bits[0] = 1;
+      listOf().update(0, (value) => void value.count++);
     });
-    expect(outcome).toEqual(FAILED);
+    expect(outcome).toEqual({ error: 'ERR_SWARM_REMOTE' });
     await room.run(() => {
-      list.at(0);
-      list.update(0, (value) => void value.bits.fill(2));
-      list.update(0, (value) => void value.count++);
+      listOf().at(0);
+      listOf().update(0, (value) => void value.bits.fill(2));
+      listOf().update(0, (value) => void value.count++);
     });
     expect(room.saved()).toMatchObject({ list: [{ bits: Buffer.of(2), count: 1 }] });
   });
@@ -499,12 +500,12 @@ describe('loading', () => {
 });
 
 describe('idempotency keys', () => {
-  const limits = { ttlMs: 60_000, maxKeys: 50, maxBytes: 1 << 20 };
+  const limits = { ttlMs: 60_000, maxKeys: 50, maxBytes: 1 << 20, whenFull: 'evict' } as const;
   const counter = { create: () => ({ changes: 0 }), fields: ROOM_FIELDS.slice(2) };
   let sequence = 0;
 
   async function withKeys(more: Partial<WorkerDefinition>) {
-    const room = await startRoom({ idempotency: { ...limits, incremental: true }, ...counter, ...more });
+    const room = await startRoom({ idempotency: limits, ...counter, ...more });
     room.setHandler((own) => `${++(own.changes as number)}`.padEnd(200));
     const call = async (key: string) => {
       const result = attempt(room, 'run', { sequence: ++sequence, oldestPending: sequence, key });
@@ -516,7 +517,7 @@ describe('idempotency keys', () => {
   }
 
   it.each([
-    ['incremental: true', {}],
+    ['plain fields', {}],
     ['a collection', { create: newRoom, fields: ROOM_FIELDS, idempotency: limits }],
   ])('saves only the changed ones with %s', async (_, more) => {
     const room = await withKeys(more);
@@ -531,20 +532,8 @@ describe('idempotency keys', () => {
     ]);
   });
 
-  it('keeps them when the option is turned off and on again', async () => {
-    const idempotency = { ...limits, incremental: true };
-    const room = await withKeys({ idempotency });
-    for (const [index, incremental] of [false, true, true].entries()) {
-      idempotency.incremental = incremental;
-      await room.crash();
-      expect(room.state().entries !== undefined).toBe(incremental);
-      expect([await room.call('key-50'), await room.call(`new-${index}`)]).toEqual(['50', `${51 + index}`]);
-    }
-    expect(room.state().bytes.length).toBeLessThan(500);
-  });
-
   it('evicts replies before keys, and deletes expired keys', async () => {
-    const room = await withKeys({ idempotency: { ...limits, maxBytes: 6_000, incremental: true } });
+    const room = await withKeys({ idempotency: { ...limits, maxBytes: 6_000 } });
     await room.crash();
     expect([await room.call('key-1'), await room.call('key-50')]).toEqual(['ERR_SWARM_IDEMPOTENCY', '50']);
     await room.advance(200_000);

@@ -1,8 +1,7 @@
-import { describe, expect, it, vi } from 'vitest';
-import { UnserializableError } from '../../../../../lib/common/errors/index.js';
+import { describe, expect, it } from 'vitest';
+import { EntryLog } from '../../../../../lib/common/entries/index.js';
 import { createPayloadCodec } from '../../../../../lib/common/payload/payload-codec.js';
 import { bytesOf } from '../../../../../lib/common/payload/state-bytes.js';
-import type { Timer } from '../../../../../lib/common/runtime/runtime.interface.js';
 import { seededRandom } from '../../../../../lib/common/runtime/virtual-runtime.js';
 import { fingerprintsOf } from '../../../../../lib/kernel/workers/deduplication/call-fingerprint.js';
 import { CallerRecords } from '../../../../../lib/kernel/workers/deduplication/caller-records.js';
@@ -10,6 +9,7 @@ import {
   DEFAULT_KEY_LIMITS,
   KeyRecords,
 } from '../../../../../lib/kernel/workers/deduplication/key-records.js';
+import { LoggedKeyTexts } from '../../../../../lib/kernel/workers/deduplication/logged-key-texts.js';
 import {
   EVICTED_OUTCOME,
   RecordReader,
@@ -46,13 +46,13 @@ describe('call records', () => {
     expect(replies.map(({ outcome }) => outcome)).toEqual([99, 98, 99]);
   });
 
-  it('drop the record and the key of a call that was rolled back', async () => {
+  it('leave the key of a call that was undone unused', async () => {
     let notes: unknown = () => undefined;
     const account = await retrying({ note: (own) => ((own.notes = notes), --own.checking) });
     const failed = attempt(account, 'note', { key: 'k' });
     await account.advance(10);
     notes = 'fine';
-    const retried = attempt(account, 'note', { key: 'k' });
+    const retried = attempt(account, 'note', { key: 'k', sequence: 1 });
     await account.advance(10);
     expect([failed.outcome, retried.outcome]).toEqual(['ERR_SWARM_UNSERIALIZABLE', 99]);
   });
@@ -111,22 +111,6 @@ describe('save() with retryCalls', () => {
     const saving = account.context().save();
     account.host.stop('lamp', 'conflict');
     await expect(saving).rejects.toThrow('the worker has stopped');
-  });
-
-  it("rejects if the handler's changes are rolled back, and leaves no timer", async () => {
-    const account = await retrying({
-      async spoil(own) {
-        own.notes = () => undefined;
-        await account.wait(100);
-      },
-    });
-    attempt(account, 'spoil', {});
-    await account.advance(10);
-    const after = vi.spyOn(account.runtime, 'after');
-    const saving = account.context().save();
-    const cancel = vi.spyOn(after.mock.results[0]!.value as Timer, 'cancel');
-    await Promise.all([expect(saving).rejects.toThrow(UnserializableError), account.advance(100)]);
-    expect(cancel).toHaveBeenCalled();
   });
 
   it("doesn't wait in a reminder's handler", async () => {
@@ -269,6 +253,12 @@ it("gives a retry the same IdempotencyError as the attempt that didn't match", a
 
 describe('KeyRecords', () => {
   const limits = { ttlMs: 100, maxKeys: 3, maxBytes: 400 };
+  const keysOf = (given: typeof limits & { whenFull?: 'reject' }, capacity = Infinity) =>
+    new KeyRecords(
+      { whenFull: 'evict', ...given },
+      capacity,
+      new LoggedKeyTexts({ log: new EntryLog(), keys: { count: 0, bytes: 0 } }),
+    );
   const record = (key: string, at = 0, outcome = 'r') => ({ key, at, fingerprint: '\xff,1', outcome });
   const known = (keys: KeyRecords, now = 0) => [...'abcdé'].filter((key) => keys.find(key, now)).join('');
   /** Adds one key per reply length, and returns the keys whose replies are gone. */
@@ -281,7 +271,7 @@ describe('KeyRecords', () => {
   };
 
   it('evicts the least recently used keys beyond maxKeys', () => {
-    const keys = new KeyRecords(limits);
+    const keys = keysOf(limits);
     for (const key of 'abcadé') keys.add(record(key));
     expect([keys.prune(0), known(keys), keys.find('é', 0)]).toEqual([
       { keys: 2, replies: 0 },
@@ -296,12 +286,12 @@ describe('KeyRecords', () => {
     [[60, 60, 60, 5_000], ''],
     [[20, 20, 300, 300, 1], 'cd'],
   ])('evicts, of replies with the lengths %j, "%s" and no key', (lengths, evicted) => {
-    const keys = new KeyRecords({ ...limits, maxKeys: 5, maxBytes: 430 });
+    const keys = keysOf({ ...limits, maxKeys: 5, maxBytes: 430 });
     expect([evictedOf(keys, ...lengths), known(keys).length]).toEqual([evicted, lengths.length]);
   });
 
   it("merges another activation's keys in the order of their last use", () => {
-    const [own, other] = [new KeyRecords(limits), new KeyRecords(limits)];
+    const [own, other] = [keysOf(limits), keysOf(limits)];
     for (const used of [record('a', 10, 'own'), record('b', 30)]) own.add(used);
     for (const used of [record('c', 20), record('a', 40, 'other')]) other.add(used);
     own.merge(new RecordReader(other.text), 50);
@@ -309,19 +299,19 @@ describe('KeyRecords', () => {
   });
 
   it('evicts the newest reply if a revision has no room for it', () => {
-    const keys = new KeyRecords(limits, 1_000);
+    const keys = keysOf(limits, 1_000);
     expect([evictedOf(keys, 60, 5_000), known(keys)]).toEqual(['b', 'ab']);
   });
 
   it('evicts keys once they fill maxBytes without their replies, but never the newest', () => {
-    const keys = new KeyRecords({ ...limits, maxBytes: 1 });
+    const keys = keysOf({ ...limits, maxBytes: 1 });
     expect([evictedOf(keys, 60, 60), known(keys)]).toEqual(['', 'b']);
   });
 
   it.each([{ maxKeys: 2 }, { maxBytes: 60 }])(
     "rejects new keys at %j until one expires, with 'reject'",
     (limit) => {
-      const keys = new KeyRecords({ ...limits, ...limit, whenFull: 'reject' });
+      const keys = keysOf({ ...limits, ...limit, whenFull: 'reject' });
       const rejects = [...'abc'].map((key, at) => {
         keys.add(record(key, at, 'r'.repeat(500)));
         expect(keys.prune(at).keys).toBe(0);
@@ -332,7 +322,7 @@ describe('KeyRecords', () => {
   );
 
   it('forgets expired keys without counting them as evicted', () => {
-    const keys = new KeyRecords(limits);
+    const keys = keysOf(limits);
     keys.add(record('a', 0));
     keys.add(record('b', 50));
     expect([known(keys, 99), known(keys, 100)]).toEqual(['ab', 'b']);
@@ -341,25 +331,25 @@ describe('KeyRecords', () => {
 
   it('restores the newest use of a key that release 0.3 has saved twice', () => {
     const texts = [record('a', 0), record('b', 50), record('a', 120, 'r2')].map((one) => {
-      const keys = new KeyRecords(limits);
+      const keys = keysOf(limits);
       keys.add(one);
       return keys.text;
     });
-    const restored = new KeyRecords(limits);
+    const restored = keysOf(limits);
     restored.read(new RecordReader(texts.join('')));
     expect([restored.find('a', 120), restored.text]).toEqual([record('a', 120, 'r2'), texts[1]! + texts[2]!]);
   });
 
   it('stays within its limits and equal to its saved form, whatever the order of uses', () => {
     const random = seededRandom(1);
-    const keys = new KeyRecords({ ttlMs: 100, maxKeys: 30, maxBytes: 1_500 });
+    const keys = keysOf({ ttlMs: 100, maxKeys: 30, maxBytes: 1_500 });
     const names = Array.from({ length: 60 }, (_, index) => `key-${index}`);
     for (let now = 0; now < 500; now++) {
       const key = names[Math.floor(random() * names.length)]!;
       const used = { ...(keys.find(key, now) ?? record(key, 0, key.repeat(random() ** 4 * 100))), at: now };
       keys.add(used);
       keys.prune(now);
-      const restored = new KeyRecords({ ...limits });
+      const restored = keysOf({ ...limits });
       restored.read(new RecordReader(keys.text));
       expect(names.map((name) => restored.find(name, now))).toEqual(
         names.map((name) => keys.find(name, now)),

@@ -7,15 +7,15 @@ import {
 } from '../../../../../lib/kernel/workers/revisions/record-format.js';
 import { attempt, retrying } from '../support/attempts.js';
 
-/** Stops a worker after one call with a key, and returns the parts of its state. */
+/** Stops a worker after one call, and returns the parts of its state. */
 async function stoppedAfterCall() {
   const worker = await retrying({});
-  const spend = async (key: string, sequence: number) => {
-    const reply = attempt(worker, 'spend', { key, sequence });
+  const spend = async (sequence: number) => {
+    const reply = attempt(worker, 'spend', { sequence });
     await worker.advance(10);
     return reply;
   };
-  await spend('first', 0);
+  await spend(0);
   const packed = worker.host.packFields('lamp')!;
   const { fields, records } = splitRecords(worker.codec, packed.fields);
   await worker.host.stop('lamp', 'moved').completion;
@@ -25,7 +25,6 @@ async function stoppedAfterCall() {
 
 it.each<[string, (records: string) => string]>([
   ['a truncated reply', (records) => records.slice(0, -1)],
-  ['a truncated key', (records) => records.slice(0, records.indexOf('first') + 2)],
   ['a truncated number', () => '1,0'],
   ['a negative count', () => '1,-1,'],
   ['a later version', (records) => `2${records.slice(1)}`],

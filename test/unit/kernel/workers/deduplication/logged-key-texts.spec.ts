@@ -8,9 +8,11 @@ import { LoggedKeyTexts } from '../../../../../lib/kernel/workers/deduplication/
 import { RecordReader } from '../../../../../lib/kernel/workers/revisions/record-format.js';
 
 const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
-const LIMITS = { ttlMs: 60, maxKeys: 12, maxBytes: 1 << 20 };
+const LIMITS = { ttlMs: 60, maxKeys: 12, maxBytes: 1 << 20, whenFull: 'evict' } as const;
+const unsaved = () =>
+  new KeyRecords(LIMITS, Infinity, new LoggedKeyTexts({ log: new EntryLog(), keys: { count: 0, bytes: 0 } }));
 
-it('keeps the same keys as one text does, through renewals, evictions, expiry, merges, and restarts', () => {
+it('saves exactly its keys, through renewals, evictions, expiry, merges, and restarts', () => {
   const random = seededRandom(1);
   const upTo = (limit: number): number => Math.floor(random() * limit);
   const log = new EntryLog();
@@ -22,11 +24,11 @@ it('keeps the same keys as one text does, through renewals, evictions, expiry, m
     for (const entry of saved()) keys.load(textOf(entry.value), { id: entry.id, size: recordBytesOf(entry) });
     return { keys, totals };
   };
-  const joined = new KeyRecords(LIMITS);
+  const joined = unsaved();
   let logged = restart();
   for (let step = 0, now = 0; step < 300; step++, now += upTo(step % 50 === 0 ? 100 : 5)) {
     const record = { key: `é${upTo(30)}`, at: now, fingerprint: '\xff', outcome: 'r'.repeat(upTo(200)) };
-    const other = new KeyRecords(LIMITS);
+    const other = unsaved();
     other.add(record);
     const merges = random() < 0.1;
     for (const keys of [joined, logged.keys]) {

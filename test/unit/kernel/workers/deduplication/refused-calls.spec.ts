@@ -45,17 +45,6 @@ describe('a full mailbox', () => {
 });
 
 describe("a client's resend", () => {
-  it("gets no final error if its outcome can't be saved", async () => {
-    const handler = vi
-      .fn(spend)
-      .mockImplementationOnce((own) => own.log.push(spend(own), Symbol('unsavable')));
-    const account = await durableAccount({ spend: handler });
-    expect([await call(account, { key }, RESENT), await call(account, { key, sequence: 1 })]).toEqual([
-      FULL,
-      99,
-    ]);
-  });
-
   it('gets no final error if the state has no room for its key', async () => {
     const account = await durableAccount(
       { spend, fill: (own) => void (own.notes = 'x'.repeat(3_800)) },
@@ -87,13 +76,13 @@ describe("a client's resend", () => {
   });
 });
 
-it("doesn't repeat a call whose reply couldn't be serialized", async () => {
+it("undoes a call whose reply can't be serialized", async () => {
   const account = await durableAccount({ spend: (own) => Symbol(spend(own)) });
   await call(account, { key: 'k' });
   await account.crash();
   expect([await call(account, { key: 'k', sequence: 1 }), account.saved().checking]).toEqual([
     'ERR_SWARM_UNSERIALIZABLE',
-    99,
+    100,
   ]);
 });
 

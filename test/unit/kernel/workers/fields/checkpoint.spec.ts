@@ -15,6 +15,9 @@ const ABORT_MS = 5_200;
 let account: DurableAccount;
 const instance = () => account.host.instanceOf('lamp') as Account;
 const warnings = () => account.logger.lines.filter((line) => line.includes('WARN'));
+/** Returns `pending` if the promise hasn't settled within the time. */
+const outcomeOf = (saving: Promise<void>, ms: number) =>
+  Promise.race([saving.then(() => 'saved', String), account.advance(ms).then(() => 'pending')]);
 const spoil = (own: Account) => void (own.notes = () => undefined);
 
 describe('the rollback of a reminder', () => {
@@ -30,17 +33,12 @@ describe('the rollback of a reminder', () => {
     await account.advance(50);
   }
 
-  it('rejects the save() of background work whose change it undoes', async () => {
+  it('never settles the save() of background work whose change it undoes', async () => {
     await duringFailure();
     instance().savings = 5;
-    const saving = account.context().save();
-    await Promise.all([expect(saving).rejects.toThrow('it was rolled back'), account.advance(100)]);
+    expect(await outcomeOf(account.context().save(), 60_000)).toBe('pending');
     expect(account.saved().savings).toBe(0);
-    expect(warnings()).toEqual([
-      expect.stringMatching(
-        /"lamp" rolled back the field savings, because the reminder "ring" failed.*was rejected/,
-      ),
-    ]);
+    expect(warnings()).toEqual([expect.stringMatching(/"lamp" is restarting .* the reminder "ring" failed/)]);
   });
 
   it('resolves a waiting save() if it undoes nothing', async () => {
@@ -53,26 +51,7 @@ describe('the rollback of a reminder', () => {
     await duringFailure();
     account.context().remind('spend', { inMs: HOUR });
     await account.advance(100);
-    expect(warnings()).toEqual([expect.stringMatching(/rolled back the reminder "spend".*from outside/)]);
-  });
-
-  it('logs a field that a timer may have changed', async () => {
-    await duringFailure();
-    instance().savings = 5;
-    await account.advance(100);
-    expect(warnings()).toEqual([expect.stringMatching(/rolled back the field savings.*If a timer/)]);
-  });
-
-  it('logs nothing after a synchronous handler', async () => {
-    account = await retrying({
-      ring(own) {
-        own.savings++;
-        throw new Error('down');
-      },
-    });
-    account.context().remind('ring', { inMs: 0 });
-    await account.advance(100);
-    expect([account.failures.length, warnings()]).toEqual([1, []]);
+    expect(warnings()).toEqual([expect.stringMatching(/the reminder "spend" from a timer or listener/)]);
   });
 
   it('keeps the change of a save() that waited for an earlier reminder of the same turn', async () => {
@@ -107,18 +86,9 @@ describe('the rollback of a reminder', () => {
     });
     attempt(account, 'begin', {});
     await account.advance(10);
-    await Promise.all([expect(saving).rejects.toThrow('it was rolled back'), account.advance(200)]);
+    expect(await outcomeOf(saving!, 200)).toBe('pending');
     expect(account.saved().checking).toBe(100);
   });
-});
-
-it("logs another sender's reminder that a serialization error undoes", async () => {
-  account = await retrying({ spoil: (own) => ((own.notes = () => undefined), account.wait(100)) });
-  attempt(account, 'spoil', {});
-  await account.advance(50);
-  account.context().remind('spend', { inMs: HOUR });
-  await account.advance(100);
-  expect(warnings()).toEqual([expect.stringMatching(/the reminder "spend", because its state couldn't/)]);
 });
 
 describe('a call with a key that times out', () => {
@@ -164,12 +134,6 @@ describe('a call with a key that times out', () => {
     expect([await repeat(), account.saved().checking]).toEqual(['run 2', 90]);
   });
 
-  it('preserves the object identity of unchanged fields', async () => {
-    let log: unknown;
-    await paying((own, _, { signal }) => (({ log } = own), once(signal, 'abort')));
-    expect(instance().log).toBe(log);
-  });
-
   it('is rolled back to its save(), and records an error', async () => {
     const repeat = await paying(async (own, _, { worker, signal }) => {
       await worker.save();
@@ -186,20 +150,19 @@ describe('a call with a key that times out', () => {
     expect([await repeat(), account.saved().checking, account.casts]).toEqual(['run 1', 90, [1]]);
   });
 
-  it("rejects the save() of background work, but sends that work's cast", async () => {
+  it("undoes the change of background work, but sends that work's cast", async () => {
     account = await durableAccount({ pay: (_, __, { signal }) => once(signal, 'abort') });
     attempt(account, 'pay', { key: 'k' });
     await account.advance(10);
     instance().savings = 5;
     account.cast('outside');
     await account.advance(1_000);
-    const saving = account.context().save();
-    await Promise.all([expect(saving).rejects.toThrow('"pay" was aborted'), account.advance(ABORT_MS)]);
+    expect(await outcomeOf(account.context().save(), ABORT_MS)).toBe('pending');
     expect([instance().savings, account.casts]).toEqual([0, ['outside']]);
   });
 });
 
-it("keeps a handler whose rollback has failed out of an earlier handler's revision", async () => {
+it("saves an earlier handler's change, although the failed handler's instance can't be replaced", async () => {
   function unpack(): never {
     throw new Error('unpack failed');
   }
@@ -210,7 +173,7 @@ it("keeps a handler whose rollback has failed out of an earlier handler's revisi
     {},
     {
       fields: [{ key: 'checking', name: 'checking', pack: (value) => value, unpack }],
-      handler: () => ({ accepts: 'message', rollsBack: true, invoke }),
+      handler: () => ({ accepts: 'message', invoke }),
     },
   );
   // Handlers share a revision only once they're known to be synchronous.
@@ -218,71 +181,40 @@ it("keeps a handler whose rollback has failed out of an earlier handler's revisi
   await worker.advance(10);
   const [earlier] = [worker.send('spend'), worker.send('spend')];
   await worker.advance(10);
-  expect([worker.revisions(), earlier]).toEqual([
-    [{ checking: 99 }],
-    { error: 'ERR_SWARM_NODE_UNAVAILABLE' },
-  ]);
+  expect([worker.revisions(), earlier]).toEqual([[{ checking: 99 }, { checking: 98 }], { value: undefined }]);
 });
 
-function saveSpoiled(): Promise<unknown> {
-  spoil(instance());
-  return Promise.allSettled([account.context().save()]);
-}
-
-describe.each([
-  ["another handler's", 2, () => account.send('spoil')],
-  ["a timer's", 1, saveSpoiled],
-])('%s serialization error', (_, concurrency, interfere) => {
+describe("a timer's unserializable change during a handler", () => {
   async function interrupt<T>(start: () => T): Promise<T> {
-    const pay = (own: Account) => ((own.checking -= 10), account.wait(100));
-    account = await durableAccount({ pay, spoil }, { concurrency });
+    account = await durableAccount({ pay: (own) => ((own.checking -= 10), account.wait(100)) });
     const started = start();
     await account.advance(50);
-    void interfere();
+    spoil(instance());
+    void account.context().save();
     await account.advance(5_000);
     return started;
   }
 
-  it('fails a running call whose changes it undoes', async () => {
+  it('fails a call', async () => {
     const call = await interrupt(() => account.send('pay'));
-    expect([call, instance().checking]).toEqual([{ error: 'ERR_SWARM_REMOTE' }, 100]);
+    expect([call, instance().checking]).toEqual([{ error: 'ERR_SWARM_UNSERIALIZABLE' }, 100]);
   });
 
-  it('retries a running reminder whose changes it undoes', async () => {
+  it('has a reminder retried', async () => {
     await interrupt(() => account.context().remind('pay', { inMs: 10 }));
     expect([account.saved().checking, account.context().reminders()]).toEqual([90, []]);
   });
 });
 
-describe.each([1, 2])(
-  'a handler that catches the error of its own save(), with concurrency %i',
-  (concurrency) => {
-    async function recover(own: Account): Promise<string> {
-      await account.wait(100);
-      await saveSpoiled();
-      own.checking -= 1;
-      return 'recovered';
-    }
-
-    it('succeeds', async () => {
-      account = await durableAccount({ recover }, { concurrency });
-      const calls = [account.send('recover')];
-      await account.advance(1_000);
-      calls.push(account.send('recover'));
-      await account.advance(1_000);
-      expect([calls, account.saved().checking]).toEqual([
-        [{ value: 'recovered' }, { value: 'recovered' }],
-        98,
-      ]);
-    });
-
-    it('fails if an earlier rollback has undone its changes', async () => {
-      account = await durableAccount({ recover }, { concurrency });
-      const call = account.send('recover');
-      await account.advance(50);
-      void saveSpoiled();
-      await account.advance(1_000);
-      expect(call).toEqual({ error: 'ERR_SWARM_REMOTE' });
-    });
-  },
-);
+it('lets a handler catch the error of its own save(), and repair the state', async () => {
+  account = await durableAccount({
+    async recover(own, _, { worker }) {
+      own.checking--;
+      spoil(own);
+      await worker.save().catch(() => (own.notes = 'repaired'));
+    },
+  });
+  const call = account.send('recover');
+  await account.advance(1_000);
+  expect([call, account.saved()]).toMatchObject([{ value: undefined }, { checking: 99, notes: 'repaired' }]);
+});

@@ -6,7 +6,7 @@ import { relayWorker } from '../support/relay-worker.js';
 const spend = (own: Account) => --own.checking;
 const spoil = ({ host }: Pick<DurableAccount, 'host'>): void =>
   void (host.instanceOf('lamp') as Account).log.push(Symbol('unsavable'));
-const REPORTED = [expect.stringContaining('log[')];
+const REPORTED = [expect.stringContaining('is restarting'), expect.stringContaining('log[')];
 
 describe("a timer's unserializable change", () => {
   it("doesn't fail the next delivery", async () => {

@@ -1,5 +1,4 @@
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { PayloadDecoder } from '../../../../../lib/common/payload/payload-decoder.js';
+import { expect, it } from 'vitest';
 import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
 import { type Clerk, clerkWith, type Job } from '../support/task-worker.js';
 
@@ -7,11 +6,12 @@ const LIMIT = 1 << 20;
 const forever = () => new Promise<never>(() => undefined);
 type Worker = Awaited<ReturnType<typeof clerkWith>>;
 
-/** Grows the state to its last byte. */
-async function fill(worker: Worker): Promise<void> {
+/** Grows the state to its last byte, and returns the length of its text. Each refused change restarts the worker. */
+async function fill(worker: Worker): Promise<number> {
   const write = (length: number) => worker.run((clerk) => void (clerk.log = ['x'.repeat(length)]));
   let length = LIMIT - 2048;
   for (let step = 1024; step >= 1; step /= 2) if (!(await write(length + step)).error) length += step;
+  return length;
 }
 
 async function fullWith(job: Job, timeoutMs?: number): Promise<Worker> {
@@ -39,16 +39,6 @@ it.each<[string, Parameters<Worker['run']>[0]]>([
   expect((await worker.run(grow)).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
 });
 
-it('decodes a full state only to roll a refused change back', async () => {
-  const worker = await fullWith((task) => task.sleep(60_000));
-  const grow = () => worker.run((clerk) => clerk.log.push('more'));
-  await grow();
-  const decode = vi.spyOn(PayloadDecoder.prototype, 'decode');
-  onTestFinished(() => decode.mockRestore());
-  expect((await grow()).error).toBe('ERR_SWARM_PAYLOAD_TOO_LARGE');
-  expect(decode.mock.results.filter(({ value }) => value?.log)).toHaveLength(1);
-});
-
 it.each([100, 20_000])('saves a result of %d bytes that finds the state full', async (length) => {
   const finish: Array<(result: string) => void> = [];
   const worker = await fullWith(async (task) => {
@@ -64,17 +54,20 @@ it.each([100, 20_000])('saves a result of %d bytes that finds the state full', a
 
 it("doesn't repeat a step whose last attempt fails on a full worker", async () => {
   const fail: Array<(error: Error) => void> = [];
-  const worker = await fullWith((task) =>
-    task.step('charge', () => new Promise((_, reject) => fail.push(reject)), {
-      attempts: 1,
-      compensate() {},
+  const [twin, worker] = await Promise.all(
+    [forever, () => new Promise((_, reject) => fail.push(reject))].map(async (charge) => {
+      const one = await clerkWith((task) => task.step('charge', charge, { attempts: 1, compensate() {} }));
+      await one.run((clerk) => clerk.job.start(null, { key: 'k' }));
+      return one;
     }),
   );
+  const length = await fill(twin!);
+  expect(await worker!.run((clerk) => void (clerk.log = ['x'.repeat(length)]))).toEqual({});
   fail[0]!(new Error('declined'));
-  await worker.advance(100);
-  await worker.run((clerk) => (clerk.log = []));
-  await worker.advance(600_000);
-  expect([fail.length, worker.tasks()]).toEqual([1, []]);
+  await worker!.advance(100);
+  await worker!.run((clerk) => (clerk.log = []));
+  await worker!.advance(600_000);
+  expect([fail.length, worker!.tasks()]).toEqual([1, []]);
 });
 
 it("compensates a full worker's task after its timeout", async () => {

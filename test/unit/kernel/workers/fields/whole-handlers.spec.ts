@@ -89,16 +89,6 @@ describe('a worker with concurrency 1', () => {
     expect([visit, totals()]).toEqual([{ error: 'ERR_SWARM_NODE_UNAVAILABLE' }, [100]]);
   });
 
-  it('still replies to a read just before fail() if nothing has changed', async () => {
-    worker = await durableAccount(handlers);
-    worker.send('giveUp');
-    await worker.advance(10);
-    const read = worker.send('read');
-    worker.send('giveUp', { body: { value: 0 } });
-    await worker.advance(10);
-    expect(read).toEqual({ value: 100 });
-  });
-
   it('hands off its last revision, without partial changes, while a handler is running', async () => {
     worker = await durableAccount(handlers);
     worker.send('transfer');

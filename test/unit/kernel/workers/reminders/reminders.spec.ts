@@ -2,12 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import type { ReminderSchedule } from '../../../../../lib/index.js';
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
-import {
-  type Account,
-  type AccountHandlers,
-  type DurableAccount,
-  durableAccount,
-} from '../support/durable-worker.js';
+import { type AccountHandlers, type DurableAccount, durableAccount } from '../support/durable-worker.js';
 import { never } from '../support/host.js';
 
 const MINUTE = 60_000;
@@ -118,19 +113,6 @@ describe('a reminder whose handler throws', () => {
     Object.assign(worker.host.instanceOf('lamp')!, { savings: 5 });
     await worker.advance(100);
     expect(worker.saved().savings).toBe(5);
-  });
-
-  it('preserves the object identity of unchanged fields in the rollback', async () => {
-    await start((account) => {
-      account.checking -= 10;
-      throwTwice();
-    });
-    const account = worker.host.instanceOf('lamp') as Account;
-    const { log } = account;
-    worker.context().remind('ring', { inMs: 0 });
-    await worker.advance(500);
-    expect([worker.failures.length, account.checking]).toEqual([1, 100]);
-    expect(account.log).toBe(log);
   });
 
   it('is rolled back only to its last save()', async () => {

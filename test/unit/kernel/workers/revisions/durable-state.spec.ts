@@ -45,7 +45,7 @@ function stateOf({ revision = 0, isSaved = true } = {}) {
     const outgoing = {
       send: () => void story.push(`answer ${value}`),
       fail: () => void story.push(`no answer ${value}`),
-      rolledBack: (error: Error, together: number) => void story.push(`${error.name} of ${together}`),
+      rolledBack: (error: unknown) => void story.push((error as Error).name),
     };
     state.handlerEnded(outgoing, atOnce);
   };
@@ -95,7 +95,7 @@ describe('DurableState', () => {
     endHandler(2);
     endHandler(NaN);
     endTick();
-    expect(story.slice(0, 2)).toEqual(['UnserializableError of 2', 'UnserializableError of 2']);
+    expect(story.slice(0, 2)).toEqual(['UnserializableError', 'UnserializableError']);
     expect(owner.value).toBe(1);
   });
 
@@ -104,7 +104,7 @@ describe('DurableState', () => {
     endHandler(2, true);
     endHandler(NaN, true);
     state.markSaved(1);
-    expect(story).toEqual(['revision 1', 'UnserializableError of 1', 'answer 2', 'answer NaN', 'all saved']);
+    expect(story).toEqual(['revision 1', 'UnserializableError', 'answer 2', 'answer NaN', 'all saved']);
   });
 
   it("doesn't count a running handler's casts toward the mailbox limit", () => {

@@ -109,8 +109,8 @@ describe('a worker that moves before its last revision is saved', () => {
   });
 });
 
-it("drops a handler's cast if its changes can't be serialized", async () => {
+it("undoes a handler's cast if its changes can't be serialized", async () => {
   const { handle, outcome } = await casting();
   await handle('spoil', 0);
-  expect(await outcome()).toEqual({ sent: [], dropped: ['handler'] });
+  expect(await outcome()).toEqual({ sent: ['die'], dropped: [] });
 });

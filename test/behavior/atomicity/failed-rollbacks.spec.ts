@@ -2,7 +2,7 @@ import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { expect, it, onTestFinished } from 'vitest';
 import { DurableTask, type SwarmContext, SwarmState, SwarmTask, SwarmWorker } from '../../../lib/index.js';
 import { createTestWorker } from '../../../lib/testing/index.js';
-import { decline, MINUTE } from './support/bank.js';
+import { decline, MINUTE } from '../data/support/bank.js';
 
 it.each([
   ['call', 0],
@@ -19,7 +19,7 @@ it.each([
       throw new Error('unpack failed');
     }
 
-    @SwarmWorker({ rollbackOnError: true })
+    @SwarmWorker()
     class Counter {
       @SwarmState({ pack: (count: number) => count, unpack }) count = 0;
       @SwarmTask() readonly job: DurableTask<null> = new DurableTask((task) =>

@@ -1,6 +1,4 @@
 import { AsyncResource } from 'node:async_hooks';
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { debounceTime, Subject } from 'rxjs';
@@ -20,7 +18,7 @@ import {
 } from '../../../lib/index.js';
 import { createTestWorker } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
-import { type Account, decline, startBank } from './support/bank.js';
+import { type Account, decline, startBank } from '../data/support/bank.js';
 
 /** Holds back a branch that nothing awaits, so an error in it fails the test run. */
 function lateBranch() {
@@ -35,7 +33,7 @@ function lateBranch() {
 }
 
 it('discards late changes, messages, reminders, and stop()', async () => {
-  const { run, swarm, advance, creditsOf, kit, logs, outside } = await startBank();
+  const { run, swarm, advance, creditsOf, kit, outside } = await startBank();
   const late = lateBranch();
   const refused = run((account, worker) => {
     const { notes, outbox } = account;
@@ -53,19 +51,21 @@ it('discards late changes, messages, reminders, and stop()', async () => {
   await late.finish();
   await kit.ref.call('credit', 10);
   await advance(1);
-  expect(outside.hooks).toEqual(['start a', 'waiting 0']);
+  expect(outside.hooks).toEqual(['start a', 'waiting 0', expect.stringMatching(/^die failed/), 'start a']);
   await kit.restart();
   expect(await run(({ cents, credits, notes }) => [cents, credits, notes.size])).toEqual([10, [10], 0]);
   expect(await creditsOf('b')).toEqual([]);
-  expect(logs).toContainEqual(expect.stringContaining('later use of outbox.send() has no effect'));
 });
 
 it.each(['reminder', 'outbox message'])('pays once for a retried %s', async (kind) => {
   const { run, advance, creditsOf, kit, outside } = await startBank();
   const late = lateBranch();
   let attempts = 0;
-  const pay = () => kit.instance!.pay('b', 1);
-  outside.onCredit = (cents) => cents === 7 && (++attempts < 3 ? late.declineBefore(pay) : pay());
+  outside.onCredit = (cents) => {
+    const { instance } = kit;
+    const pay = () => instance!.pay('b', 1);
+    return cents === 7 && (++attempts < 3 ? late.declineBefore(pay) : pay());
+  };
   if (kind === 'reminder') await run((_, worker) => worker.remind('credit', { inMs: 0 }, 7));
   else await run((account) => account.pay('a', 7), 'sender');
   await advance(60_000);
@@ -74,45 +74,17 @@ it.each(['reminder', 'outbox message'])('pays once for a retried %s', async (kin
   expect([attempts, await creditsOf('b')]).toEqual([3, [1]]);
 });
 
-it('rejects a late save() without an unhandled rejection', { timeout: 60_000 }, async () => {
-  const { run, logs } = await startBank();
+it('never settles a late save()', async () => {
+  const { run, advance } = await startBank();
   const late = lateBranch();
-  const steps: string[] = [];
+  let isSettled = false;
   const refused = run((_, worker) =>
-    late.declineBefore(async () => {
-      try {
-        await worker.save();
-        steps.push('saved');
-      } finally {
-        await nextTick();
-        steps.push('released');
-      }
-    }),
+    late.declineBefore(() => worker.save().finally(() => (isSettled = true))),
   );
   await expect(refused).rejects.toThrow('declined');
   await late.finish();
-  await eventually(() => expect(steps).toEqual(['released']));
-  // The error is logged only after `callTimeoutMs`, and must not reach a later test's logger.
-  await expect.poll(() => logs.join(), { timeout: 30_000 }).toContain('Account "a" threw in "save()"');
-});
-
-it("keeps the changes of a later handler's callback on a socket that the rolled-back one opened", async () => {
-  const { run, creditsOf } = await startBank();
-  const server = createServer((peer) => peer.pipe(peer)).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  let socket!: ReturnType<typeof connect>;
-  onTestFinished(() => void (socket.end(), server.close()));
-  const refused = run((account) => {
-    socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
-    void once(socket, 'data').then(() => account.credits.push(1));
-    decline();
-  });
-  await expect(refused).rejects.toThrow('declined');
-  await run(
-    (account) =>
-      new Promise((resolve) => socket.once('data', () => resolve(account.credits.push(2))).write('?')),
-  );
-  expect(await creditsOf('a')).toEqual([2]);
+  await advance(60_000);
+  expect(isSettled).toBe(false);
 });
 
 it("fails a handler whose callback has run in a rolled-back handler's context", async () => {
@@ -131,21 +103,6 @@ it("fails a handler whose callback has run in a rolled-back handler's context", 
   await failure;
   expect(await creditsOf('a')).toEqual([]);
   expect(outside.hooks).toEqual(['start a', 'die failed 0', 'start a']);
-});
-
-it("doesn't disturb a handler that merely overlaps a late branch", async () => {
-  const { run, creditsOf, outside } = await startBank();
-  const late = lateBranch();
-  await expect(run((account) => late.declineBefore(() => account.credits.push(1)))).rejects.toThrow(
-    'declined',
-  );
-  await run(async (account) => {
-    await nextTick();
-    void late.finish();
-    await nextTick();
-    account.credits.push(2);
-  });
-  expect([await creditsOf('a'), outside.hooks]).toEqual([[2], ['start a']]);
 });
 
 it("doesn't let later handlers use a late branch's cached promise", async () => {
@@ -184,23 +141,9 @@ it('keeps the change of a bound callback whose timer a rolled-back handler has s
   await eventually(() => expect(kit.instance!.cents).toBe(7));
 });
 
-it('sends the casts of an interval that a rolled-back handler has started', async () => {
-  const { run, swarm, creditsOf } = await startBank();
-  const batch: number[] = [];
-  let timer: NodeJS.Timeout;
-  onTestFinished(() => clearInterval(timer));
-  const refused = run(() => {
-    timer = setInterval(() => batch.splice(0).forEach((cents) => swarm.cast('a', 'credit', cents)), 1);
-    decline();
-  });
-  await expect(refused).rejects.toThrow('declined');
-  batch.push(1);
-  await expect.poll(() => creditsOf('a')).toEqual([1]);
-});
-
 let code: (worker: never, context: WorkerContext) => unknown;
 
-@SwarmWorker({ rollbackOnError: true })
+@SwarmWorker()
 class Queue {
   @SwarmState() count = 0;
   @SwarmState() readonly items = new SwarmList([1, 2]);
@@ -213,7 +156,7 @@ class Queue {
   }
 }
 
-@SwarmWorker({ rollbackOnError: true })
+@SwarmWorker()
 class TaskQueue extends Queue {
   @SwarmTask() readonly task = new DurableTask((task) => task.update('count', () => void this.count++));
 }
@@ -239,7 +182,9 @@ it.each([Queue, TaskQueue])(
     await kit.advance(1);
     code = (queue: Queue) => queue.events.next(`count ${(queue.count += 10)}`);
     await kit.ref.call('run');
-    await eventually(() => expect(seen.slice(1)).toEqual([expect.stringContaining('count 10')]));
+    await eventually(() =>
+      expect(seen.filter((one) => one.includes('"event"'))).toEqual([expect.stringContaining('count 10')]),
+    );
     subscription.unsubscribe();
     await kit.restart();
     code = ({ count, items, output }: Queue) => [count, items.slice(), output.read()];

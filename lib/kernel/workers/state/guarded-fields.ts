@@ -1,0 +1,91 @@
+// Replaces an instance's state fields with accessors, which notice a task's code and the leftovers of a failed handler.
+// Only a class with tasks, and an instance that has had a failure, pay for them.
+import { placeOf, type StateField } from '../api/worker-definition.interface.js';
+import { tableOf } from '../collections/entry-table.js';
+import type { OwningActivation } from '../handlers/owning-activation.interface.js';
+import { isRevoked } from '../handlers/revoked-code.js';
+import { assertStateAccess } from '../tasks/task-scope.js';
+
+/** The property of an instance that leads its accessors to the values of its state fields. */
+const GUARDED = Symbol('swarm.guarded');
+
+interface Guard {
+  readonly owner: OwningActivation;
+  readonly generation: number | undefined;
+  values: Record<PropertyKey, unknown>;
+  /** True once `values` is no longer the worker's state. */
+  isReleased?: true;
+}
+
+interface GuardedInstance {
+  readonly [GUARDED]: Guard;
+}
+
+/** All instances of a class share their accessors, which would otherwise take more memory than most fields. */
+const accessors = new WeakMap<StateField, PropertyDescriptor>();
+
+/** False if an instance already has its accessors, is sealed, or has accessors of the application's as state fields. */
+export function canGuardStateFields({ hosted }: OwningActivation, instance: object): boolean {
+  if (GUARDED in instance || !Object.isExtensible(instance)) return false;
+  return (hosted.definition.fields ?? []).every(({ key }) => {
+    const own = Object.getOwnPropertyDescriptor(instance, key);
+    return own
+      ? own.configurable && ('value' in own || tableOf(Reflect.get(instance, key)))
+      : !(key in instance);
+  });
+}
+
+/**
+ * Gives an instance its accessors. Returns the object that now holds the values, which the swarm can serialize from any
+ * async context.
+ *
+ * @param inherited that object of a discarded instance. It keeps its hidden fields, because the relays continue with them.
+ */
+export function guardStateFields(owner: OwningActivation, instance: object, inherited?: object): object {
+  const { type, fields = [] } = owner.hosted.definition;
+  const values = (inherited ?? {}) as Guard['values'];
+  const guard: Guard = { owner, generation: owner.generation, values };
+  Object.defineProperty(instance, GUARDED, { configurable: true, value: guard });
+  for (const field of fields) {
+    const { key } = field;
+    if (inherited && field.isHidden) continue;
+    // A collection's field already has an accessor, which rejects assignments.
+    const unset = { value: undefined, writable: true, configurable: true };
+    Object.defineProperty(values, key, Object.getOwnPropertyDescriptor(instance, key) ?? unset);
+    // A step needs an output's field for `pipe()`, so the output's other members do the check.
+    if (field.isOutput) continue;
+    if (!accessors.has(field)) accessors.set(field, accessorOf(field, placeOf(type, field)));
+    Object.defineProperty(instance, key, accessors.get(field)!);
+  }
+  return values;
+}
+
+/** Gives a discarded instance its own object for the values, if it has accessors. */
+export function releaseStateFields(instance: object): void {
+  const guard = (instance as Partial<GuardedInstance>)[GUARDED];
+  if (!guard) return;
+  guard.values = Object.defineProperties({}, Object.getOwnPropertyDescriptors(guard.values));
+  guard.isReleased = true;
+}
+
+function accessorOf({ key }: StateField, place: string): PropertyDescriptor {
+  return {
+    configurable: true,
+    enumerable: true,
+    get(this: GuardedInstance) {
+      const guard = this[GUARDED];
+      const { owner, generation } = guard;
+      assertStateAccess(owner, place);
+      const value = guard.values[key];
+      // Reading a primitive changes nothing, and a collection checks each use.
+      const isMutable = typeof value === 'object' && value !== null && !tableOf(value);
+      return isMutable && isRevoked(owner, generation) ? guard.values[key] : value;
+    },
+    set(this: GuardedInstance, value: unknown) {
+      const guard = this[GUARDED];
+      assertStateAccess(guard.owner, place);
+      // A worker that is ending keeps its instance, so a leftover's write has to be ignored.
+      if (!isRevoked(guard.owner, guard.generation) || guard.isReleased) guard.values[key] = value;
+    },
+  };
+}
