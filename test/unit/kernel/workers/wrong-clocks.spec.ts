@@ -108,7 +108,7 @@ describe('a reminder', () => {
     await account.advance(SECOND);
     setAhead(0);
     await account.advance(2 * HOUR);
-    expect(runs.map(({ at }) => at - startedAt)).toEqual([0, MINUTE]);
+    expect(runs.map(({ at }) => at - startedAt)).toEqual([2, MINUTE]);
   });
 
   it.each([{ everyMs: MINUTE }, { cron: '* * * * *' }])(

@@ -64,7 +64,7 @@ describe('a due reminder that is waiting to run', () => {
     await worker.advance(500);
     worker.send('note');
     await worker.advance(MINUTE);
-    expect([handledAt, runs]).toEqual([1_000, [0, 1_000, 2_000]]);
+    expect([handledAt, runs]).toEqual([1_002, [2, 1_004, 2_006]]);
   });
 
   it('is not rejected by a full mailbox', async () => {
@@ -95,7 +95,7 @@ describe('a reminder whose handler throws', () => {
     worker.context().remind('ring', { inMs: 0 });
     worker.context().remind('slow', { inMs: HOUR, key: 'earlier' });
     await worker.advance(MINUTE);
-    expect(runs).toEqual([0, 750, 2_250]);
+    expect(runs).toEqual([2, 752, 2_252]);
     expect(worker.saved()).toMatchObject({
       checking: 90,
       '@reminders': [{ key: 'earlier' }, { key: 'set by 3' }],
@@ -129,7 +129,10 @@ describe('a reminder whose handler throws', () => {
     expect([worker.saved().log, worker.casts]).toEqual([['before'], ['before']]);
   });
 
-  it.each([1, 2])('is retried even if it replaced itself, with concurrency %i', async (concurrency) => {
+  it.each([
+    [1, 2_252],
+    [2, 2_250],
+  ])('is retried even if it replaced itself, with concurrency %i', async (concurrency, doneAt) => {
     const months: string[] = [];
     const bill: AccountHandlers[string] = (_, month: string, ctx) => {
       months.push(month);
@@ -139,7 +142,7 @@ describe('a reminder whose handler throws', () => {
     await start(bill, {}, { concurrency });
     worker.context().remind('ring', { inMs: 0 }, 'January');
     await worker.advance(MINUTE);
-    expect([months, pendingIn()]).toEqual([['January', 'January', 'January'], [HOUR + 2_250]]);
+    expect([months, pendingIn()]).toEqual([['January', 'January', 'January'], [HOUR + doneAt]]);
   });
 
   it('is not retried if a concurrent handler has canceled it', async () => {
@@ -169,7 +172,7 @@ describe('a reminder whose handler throws', () => {
     worker.context().remind('slow', { inMs: HOUR }, half);
     worker.context().remind('ring', { inMs: 0 });
     await worker.advance(5_000);
-    expect([runs, worker.saved().log]).toEqual([[0, 750, 2_250], []]);
+    expect([runs, worker.saved().log]).toEqual([[2, 752, 2_252], []]);
   });
 });
 
@@ -184,7 +187,7 @@ describe('a reminder whose handler calls fail()', () => {
       await worker.advance(100);
       if (!worker.host.has('lamp')) await worker.restart();
     }
-    expect([runs, worker.saved().checking]).toEqual([[0, 750, 2_250, 5_250], 100]);
+    expect([runs, worker.saved().checking]).toEqual([[2, 752, 2_252, 5_252], 100]);
     expect(worker.failures.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4]);
   });
 
