@@ -147,8 +147,7 @@ export class OrphanRows {
   }
 
   /** See `Orphans.dropSuperseded`. */
-  dropSuperseded(name: string, holder: Row): Row[] {
-    const displaced: Row[] = [];
+  dropSuperseded(name: string, holder: Row): void {
     const living = new Set(
       this.parts.index.rowsOf(name).flatMap((row) => (row.orphaned ? [] : [row.registration])),
     );
@@ -157,15 +156,12 @@ export class OrphanRows {
       if (isNewer(row, holder) || this.parts.isNewerRegistration(row, holder)) continue;
       // Don't tombstone a registration that is still running elsewhere. It ends once its worker has yielded
       // to the holder. A tombstone would also release the replicas that the holder has yet to compare.
-      if (!living.has(row.registration)) {
-        if (row.replicaNodes.length > 0) displaced.push(row);
-        // A tombstone would delete the stored state, although the holder may be a wake that has yet to find it.
-        else if (row.fence > holder.fence && !this.parts.mayBeStored(row.type))
-          this.parts.tombstones.add(row.name, row.registration);
-      }
+      const isAbandoned = !living.has(row.registration) && row.replicaNodes.length === 0;
+      // A tombstone would delete the stored state, although the holder may be a wake that has yet to find it.
+      if (isAbandoned && row.fence > holder.fence && !this.parts.mayBeStored(row.type))
+        this.parts.tombstones.add(row.name, row.registration);
       this.remove(row);
     }
-    return displaced;
   }
 
   /** See `Orphans.registrationEnded`. */

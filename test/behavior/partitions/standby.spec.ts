@@ -35,6 +35,11 @@ class Counter {
   show(): number {
     return this.total;
   }
+
+  @MessagePattern('peek')
+  peek(): number {
+    return this.total;
+  }
 }
 
 @SwarmWorker({ linearizable: true })
@@ -158,19 +163,23 @@ describe('a node that is cut off from the other two', () => {
 
 describe('linearizable', () => {
   it.each([
-    [undefined, Counter, 0],
-    [undefined, Strict, 1],
-    [true, Counter, 1],
-    [true, Relaxed, 0],
-  ])('set to %s for the module makes a read of %o cost %i queries', async (linearizable, cls, queries) => {
-    const store = memoryStore() as StoreBackend;
-    const cluster = await boot(1, [cls], { store, linearizable });
-    const counter = cluster.app(0).get(SwarmRegistry).ref('counter', cls);
-    await counter.call('add');
-    const find = vi.spyOn(store, 'find');
-    expect([await counter.call('add'), await counter.call('show')]).toEqual([2, 2]);
-    expect(find).toHaveBeenCalledTimes(queries);
-  });
+    [undefined, 'show', Counter, 1],
+    [undefined, 'show', Relaxed, 0],
+    [false, 'show', Counter, 0],
+    [false, 'show', Strict, 1],
+    [false, 'peek', Relaxed, 1],
+  ] as const)(
+    'set to %s for the module makes %s of %o cost %i queries',
+    async (linearizable, read, cls, queries) => {
+      const store = memoryStore() as StoreBackend;
+      const cluster = await boot(1, [cls], { store, linearizable });
+      const counter = cluster.app(0).get(SwarmRegistry).ref('counter', cls);
+      await counter.call('add');
+      const find = vi.spyOn(store, 'find');
+      expect([await counter.call('add'), await counter.call(read)]).toEqual([2, 2]);
+      expect(find).toHaveBeenCalledTimes(queries);
+    },
+  );
 });
 
 it.each([

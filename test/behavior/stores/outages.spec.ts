@@ -345,23 +345,19 @@ describe("a running worker's missing row", () => {
   });
 
   it.each([
-    ['stays missing', 'that no node remembers', false],
-    ['is written again', 'that this node has seen', true],
-  ])("%s if its mark's slot has a later ending %s", async (_, __, isSeen) => {
-    const deployment = await Deployment.of(1, undefined, ['name-0', 'name-1']);
-    const { swarm, first, table } = deployment;
-    const { registration } = table.get('name-1') as { registration: string };
-    await swarm.settle(first.kernel.unregister('name-1'));
-    const mark = {
-      registration: isSeen ? registration : 'other',
-      fence: Number.MAX_SAFE_INTEGER,
-      forgottenFence: 0,
-    };
-    const find = vi.spyOn(DeletionMarks.prototype, 'find').mockResolvedValue(mark);
+    ['stays missing', 'a later', Number.MAX_SAFE_INTEGER],
+    ['is written again', 'an earlier', 1],
+  ])("%s if its mark's slot has %s ending", async (outcome, _, fence) => {
+    const deployment = await Deployment.of(1, undefined, ['name-0']);
+    const { table } = deployment;
+    const isLost = outcome === 'stays missing';
+    const find = vi
+      .spyOn(DeletionMarks.prototype, 'find')
+      .mockResolvedValue({ registration: 'other', fence });
     onTestFinished(() => find.mockRestore());
     table.delete('name-0');
     await Promise.allSettled([deployment.call('name-0', 'add', 1)]);
-    expect([table.has('name-0'), deployment.emitted('state-lost').length]).toEqual([isSeen, isSeen ? 0 : 1]);
+    expect([table.has('name-0'), deployment.emitted('state-lost').length]).toEqual([!isLost, Number(isLost)]);
   });
 
   it('stays missing if a script outside the cluster unregistered it, and other endings have reused the marks', async () => {

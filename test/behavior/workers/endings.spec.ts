@@ -203,14 +203,21 @@ describe('the ending of a stored worker', () => {
     return { store, ...(await start({ store: store.backend as StateStore })) };
   }
 
-  it.each(['stop', 'unregister'] as const)('takes three statements after %s()', async (how) => {
+  // A worker that ends itself first reads its row, because it may have been replaced.
+  it.each([
+    ['stop', 2],
+    ['unregister', 1],
+  ] as const)('takes a mark and a deletion after %s(), and %i reads', async (how, reads) => {
     const { store, registry, cart } = await stored();
     await registry.register('printer', Printer);
     const spies = (['find', 'claim', 'remove'] as const).map((method) => vi.spyOn(store.backend, method));
     const { length } = store.saves;
     await (how === 'stop' ? cart.call('stop') : registry.unregister('cart'));
     expect([...spies.map(({ mock }) => mock.calls.length), store.saves.length - length]).toEqual([
-      1, 1, 1, 0,
+      reads,
+      1,
+      1,
+      0,
     ]);
   });
 

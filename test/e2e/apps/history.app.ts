@@ -8,6 +8,7 @@ import { MessagePattern, Payload } from '@nestjs/microservices';
 import {
   type DiscoveryProvider,
   ReadOnly,
+  ring,
   SwarmCluster,
   SwarmList,
   SwarmModule,
@@ -116,10 +117,9 @@ let cluster: SwarmCluster;
 async function start(address: Address): Promise<void> {
   const node = { name: 'node', ...address };
   const links = process.env['HAS_LINKS'] === 'true' ? portlessOptions() : {};
+  const choice = counterStore ? { store: counterStore } : { strategy: ring() };
   @Module({
-    imports: [
-      SwarmModule.forRoot({ ...swarmOptions(), node, discovery: [discovery], store: counterStore, ...links }),
-    ],
+    imports: [SwarmModule.forRoot({ ...swarmOptions(), node, discovery: [discovery], ...choice, ...links })],
     providers: [List, SleepyList, ...(hasEndings ? [EndingList, SleepyEndingList] : [])],
   })
   class AppModule {}

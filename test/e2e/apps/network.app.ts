@@ -4,7 +4,7 @@ import 'reflect-metadata';
 import { subscribe } from 'node:diagnostics_channel';
 import { ConsoleLogger, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { staticPeers, SwarmCluster, type SwarmEvent, SwarmModule, SwarmRegistry } from 'nestjs-swarm';
+import { ring, staticPeers, SwarmCluster, type SwarmEvent, SwarmModule, SwarmRegistry } from 'nestjs-swarm';
 import { machineTime } from '../../support/fence-history.js';
 import { Callers } from './network/callers.js';
 import { lives, OnceCounter, RingCounter, StoredCounter } from './network/counters.js';
@@ -28,6 +28,7 @@ const REGISTER_AT_ONCE = 64;
       discovery: [staticPeers(PEERS.split(','))],
       debug: DEBUG !== '',
       store: counterStore,
+      strategy: ring(),
     }),
   ],
   providers: [RingCounter, OnceCounter, ...(counterStore ? [StoredCounter] : [])],

@@ -7,7 +7,7 @@ import { combinations } from '../../support/combinations.js';
 import { currentDatabaseKinds, databaseKinds, startDatabase, startServer } from '../support/databases.js';
 import { PATIENCE_MS, PATIENT } from '../support/patience.js';
 
-const OPTIONS = JSON.stringify({ ...PATIENT, suspectAfterMs: 6_000, heartbeatMs: 500, linearizable: true });
+const OPTIONS = JSON.stringify({ ...PATIENT, suspectAfterMs: 6_000, heartbeatMs: 500 });
 
 function swarmOf(env: { DATABASE: string; STORE_PEERS?: string }): AppSwarm {
   const swarm = new AppSwarm({ app: 'sensors.app', env: { ...env, OPTIONS } });

@@ -16,20 +16,19 @@ type Sample = ReadonlyArray<readonly [keyof typeof CONFIGURATIONS, readonly Faul
 const MAIN: Sample = [
   ['ring, pauses', ['pause', 'kill']],
   ['quorum of 3 nodes', ['partition', 'kill']],
-  ['linearizable, beside the latest release', ['partition', 'kill']],
-  ['endings, linearizable, PostgreSQL', ['partition', 'kill']],
-  ['unfit nodes, linearizable, PostgreSQL', ['database loss']],
-  ['links, linearizable', ['database crash', 'kill']],
+  ['store, beside the latest release', ['partition', 'kill']],
+  ['endings, store, PostgreSQL', ['partition', 'kill']],
+  ['unfit nodes, store, PostgreSQL', ['database loss']],
+  ['links, store', ['database crash', 'kill']],
   ['ring, late discovery with minNodes', ['late discovery', 'deploy']],
 ];
 
 const OTHERS: Sample = [
-  ['linearizable, Redis', ['partition with resets', 'kill']],
-  ['linearizable, MySQL with collections', ['partition', 'database crash']],
-  ['linearizable, MongoDB with collections', ['kill', 'partition with the primary']],
-  ['links, replicas', ['database outage']],
+  ['store, Redis', ['partition with resets', 'kill']],
+  ['store, MySQL with collections', ['partition', 'database crash']],
+  ['store, MongoDB with collections', ['kill', 'partition with the primary']],
   ['endings, ring', ['pause', 'kill during a drain']],
-  ['endings, linearizable, Redis', ['pause', 'kill']],
+  ['endings, store, Redis', ['pause', 'kill']],
   ['unfit nodes, ring', ['clock jump', 'wrong clock at start']],
   ['ring, late discovery', ['late discovery']],
 ];

@@ -29,7 +29,6 @@ describe('the oracle', () => {
   const checks = {
     noFailures: true,
     mayInterrupt: true,
-    noStaleReads: true,
     nodeOrder: false,
     isOrdered: true,
   };

@@ -234,7 +234,6 @@ function sharedOptionsOf(plan: Plan, node: Node, { hasStore }: Outside): SwarmWo
     ...(plan.options === 'class' && defaultsOf(plan, node)),
     ...(hasStore && plan.sleep === 'yes' && { idleMs: 600_000 }),
     ...(hasStore && plan.idleMs !== 'none' && { idleMs: Number(plan.idleMs) }),
-    ...(!hasStore && plan.links === 'database' && { durability: 'backup' }),
   };
 }
 

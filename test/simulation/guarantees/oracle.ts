@@ -1,13 +1,12 @@
 // Judges a run by what its callers saw, and by each worker's list in the end. It knows nothing about the cluster.
 import { type Call, PUTS } from './callers.js';
 
-/** What a guarantee promises besides that no acknowledged change is lost, doubled, undone, or reordered. */
+/** What a guarantee promises besides that no acknowledged change is lost, doubled, undone, or reordered, and no read is stale. */
 export interface Checks {
   /** No call fails, unless its own node does, or a caller unregisters its worker. */
   readonly noFailures: boolean;
   /** With `noFailures`, a call may still fail with `CallInterruptedError`. */
   readonly mayInterrupt: boolean;
-  readonly noStaleReads: boolean;
   /** The calls of one node are applied in the order in which it sent them. */
   readonly nodeOrder: boolean;
   /** False if the entries have no order. */
@@ -89,7 +88,7 @@ class ListHistory {
         !(checks.mayInterrupt && call.isInterrupted) &&
         pattern !== 'fail' &&
         !this.overlapsEnding(call),
-      stale: checks.noStaleReads && this.isStale(call),
+      stale: this.isStale(call),
       reordered: checks.isOrdered && isPresent && this.puts.includes(call) && this.hasOvertaken(call),
     };
     return Object.entries(anomalies).flatMap(([kind, isFound]) => (isFound ? kind : []));

@@ -2,7 +2,7 @@
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 
 /** The rows of the summary in docs/reference/guarantees.md. */
-export const GUARANTEES = ['deploy', 'one', 'retry', 'quorum', 'store', 'linearizable'] as const;
+export const GUARANTEES = ['deploy', 'one', 'retry', 'quorum', 'store'] as const;
 export type Guarantee = (typeof GUARANTEES)[number];
 
 /** For each feature, the chance that it isn't plain, its plain value, and its other values. */
@@ -56,7 +56,7 @@ const FEATURES = {
   refs: [0.3, 'ref', 'existing'],
   /** The only marked field of a second class, through which some entries pass. See clerk.ts. */
   clerk: [0.3, 'none', 'task', 'outbox'],
-  /** With `database`, the cluster has a store, but the classes use it only if the guarantee names one. */
+  /** With `database`, the cluster has a store, whatever the guarantee. */
   links: [0.15, 'direct', 'database'],
   /** Whether devices also connect, and are registered as local objects. See devices.ts. */
   devices: [0.25, 'no', 'yes'],
@@ -110,9 +110,6 @@ export function parseFeatures(args: readonly string[]): Partial<Plan> {
       throw new Error(`there is no ${feature}=${value}; see test/simulation/guarantees/plan.ts`);
   return Object.fromEntries(pairs);
 }
-
-export const hasStore = (guarantee: Guarantee): boolean =>
-  guarantee === 'store' || guarantee === 'linearizable';
 
 /** Returns the number of nodes. A quorum has an odd number. */
 export function sizeOf(guarantee: Guarantee, { nodes }: Plan): number {

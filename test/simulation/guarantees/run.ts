@@ -9,16 +9,7 @@ import { Groups } from './groups.js';
 import { classesOf, defaultsOf, type Outside } from './ledger.js';
 import { Mail, withSmallOutboxes } from './mail.js';
 import { type Checks, violationsOf } from './oracle.js';
-import {
-  type Guarantee,
-  hasStore,
-  PLAIN,
-  type Plan,
-  planOf,
-  sizeOf,
-  unusualIn,
-  withSetupOf,
-} from './plan.js';
+import { type Guarantee, PLAIN, type Plan, planOf, sizeOf, unusualIn, withSetupOf } from './plan.js';
 import { Sagas } from './sagas.js';
 import { SlowNode } from './slow-node.js';
 import { type Node, World } from './world.js';
@@ -99,7 +90,10 @@ class GuaranteeRun {
     const size = sizeOf(guarantee, plan);
     const log = (line: string): void => this.world.log(line);
     this.outside = {
-      hasStore: hasStore(guarantee) || (guarantee === 'deploy' && plan.sleep === 'yes'),
+      hasStore:
+        guarantee === 'store' ||
+        plan.links === 'database' ||
+        (guarantee === 'deploy' && plan.sleep === 'yes'),
       isTroubled: false,
       runs: 0,
       failedCalls: new Set(),
@@ -133,7 +127,7 @@ class GuaranteeRun {
         ...(node.isReleased && { callTimeoutMs: 15_000 }),
         ...(hasLongCalls && { drain: { timeoutMs: 25_000 + LONG_TIMEOUT_MS } }),
         ...(guarantee === 'quorum' && { strategy: node.library.staticQuorumRing({ size: (size + 1) / 2 }) }),
-        ...(guarantee === 'linearizable' && { linearizable: true }),
+        ...(node.isReleased && this.outside.hasStore && { linearizable: true }),
         ...(plan.options === 'workerDefaults' && { workerDefaults: defaultsOf(plan, node) }),
       }),
       providers: (node) =>
@@ -186,7 +180,7 @@ class GuaranteeRun {
   private get onlyStepsAside(): boolean {
     const { storeFaults, condition, restarts } = this.plan;
     return (
-      hasStore(this.guarantee) && storeFaults === 'oneOutage' && condition === 'none' && restarts === 'no'
+      this.guarantee === 'store' && storeFaults === 'oneOutage' && condition === 'none' && restarts === 'no'
     );
   }
 
@@ -200,7 +194,6 @@ class GuaranteeRun {
     return {
       noFailures: (guarantee === 'deploy' || guarantee === 'retry') && startsInTime,
       mayInterrupt: guarantee === 'retry' && plan.calls === 'plain',
-      noStaleReads: guarantee !== 'store',
       nodeOrder: (guarantee === 'deploy' || this.onlyStepsAside) && plan.calls !== 'concurrent',
       isOrdered: plan.state !== 'reminders',
     };

@@ -31,12 +31,12 @@ class Race {
     retryCalls: boolean,
   ) {
     const strategy = setup === 'quorum' ? staticQuorumRing({ size: 2 }) : undefined;
-    const options = { isLinearizable: setup === 'linearizable', retryCalls, strategy };
+    const options = { retryCalls, strategy };
     this.swarm = new SimulatedSwarm({
       seed,
       loses: (_, { host, port }, _to, { kind }) =>
         kind === FrameKind.Snapshot && `${host}:${port}` === this.losesRowsOf?.key,
-      hasDatabase: setup === 'linearizable' || setup === 'store',
+      hasDatabase: setup === 'store',
       definitions: (app) => this.lists.definitions(app, options),
     });
     this.lists = new EndingLists(this.swarm, PLAIN_LEDGER);
@@ -105,11 +105,9 @@ interface Script {
   play(race: Race): Promise<void>;
 }
 
-const STORES = ['linearizable', 'store'] as const;
-
 function endedInPartition(request: Request): Script {
   return {
-    setups: STORES,
+    setups: ['store'],
     async play(race) {
       const { swarm, host } = race;
       for (const { key } of race.others) swarm.network.cut(host.key, key);
@@ -124,7 +122,7 @@ function endedInPartition(request: Request): Script {
 
 function crashedWhileEnding(request: Request): Script {
   return {
-    setups: [...STORES, 'replicas', 'quorum'],
+    setups: ['store', 'replicas', 'quorum'],
     async play(race) {
       const { swarm, host, seed } = race;
       // Each seed crashes the host a little later.
@@ -144,7 +142,7 @@ export const ENDING_RACES = {
   'the host crashes while a handler unregisters its own name': crashedWhileEnding('appendAndUnregisterSelf'),
 
   'the host is paused while a handler stops': {
-    setups: [...STORES, 'replicas', 'quorum'],
+    setups: ['store', 'replicas', 'quorum'],
     // A retry would stop the successor too.
     retryCalls: false,
     async play(race) {
@@ -159,7 +157,7 @@ export const ENDING_RACES = {
   },
 
   'a paused host resumes after the ending was forgotten': {
-    setups: STORES,
+    setups: ['store'],
     async play(race) {
       await race.forget(2);
       await race.heal(() => race.swarm.resume(race.host));
@@ -199,7 +197,7 @@ export const ENDING_RACES = {
   },
 
   'a node that was never a member unregisters': {
-    setups: STORES,
+    setups: ['store'],
     async play(race) {
       const { swarm, host, seed } = race;
       const { node, started } = swarm.boot(undefined, { hosting: false });
@@ -216,7 +214,7 @@ export const ENDING_RACES = {
   },
 
   'the first attempt of a call waits at a paused host': {
-    setups: [...STORES, 'replicas'],
+    setups: ['store', 'replicas'],
     async play(race) {
       const { swarm, host } = race;
       swarm.pause(host);
@@ -234,7 +232,7 @@ export const ENDING_RACES = {
 
   // This happens if another node forwards the attempt, and only the caller's link to that node is lost.
   'the first attempt of a call arrives late over an open link': {
-    setups: [...STORES, 'replicas'],
+    setups: ['store', 'replicas'],
     async play(race) {
       const { swarm, host } = race;
       const deliver = holdCall(host);
@@ -252,7 +250,7 @@ export const ENDING_RACES = {
   },
 
   'a worker stops just after its row was deleted elsewhere': {
-    setups: STORES,
+    setups: ['store'],
     async play(race) {
       const { swarm, host } = race;
       for (const { key } of race.others) swarm.firewall.reject(host.key, key);
@@ -276,7 +274,7 @@ export const ENDING_RACES = {
   },
 
   'a first start fails on one node and succeeds on another': {
-    setups: STORES,
+    setups: ['store'],
     async play(race) {
       const { swarm, host } = race;
       await race.ask('unregister');
@@ -299,7 +297,7 @@ export const ENDING_RACES = {
   },
 
   'a backup is restored over a recreated worker': {
-    setups: STORES,
+    setups: ['store'],
     async play(race) {
       const { table } = race.swarm.database;
       const restored = { ...table.get(NAME), registration: 'restored' };

@@ -61,7 +61,6 @@ const STORE_FAULTS: readonly EndingFault[] = [
 ];
 const FAULTS_OF = {
   replicas: [...SINGLE_FAULTS, 'pause', 'forget'],
-  linearizable: STORE_FAULTS,
   store: STORE_FAULTS,
   quorum: [...SINGLE_FAULTS, 'partition'],
 } satisfies Record<string, readonly EndingFault[]>;
@@ -86,10 +85,9 @@ export async function endings(
   setup: EndingSetup,
   { faults = FAULTS_OF[setup], endings: requests = WEIGHTED_ENDINGS }: EndingOptions = {},
 ): Promise<EndingOutcome> {
-  const hasStore = setup === 'linearizable' || setup === 'store';
+  const hasStore = setup === 'store';
   const hasCollections = seed % 5 === 0;
   const options = {
-    isLinearizable: setup === 'linearizable',
     retryCalls: seed % 4 > 0,
     idleMs: hasStore && seed % 3 === 0 ? IDLE_MS : undefined,
     strategy: setup === 'quorum' ? QUORUM : undefined,
@@ -133,7 +131,7 @@ class EndingRun {
   }
 
   get violations(): readonly string[] {
-    const anomalies = endingAnomaliesOf(this.lists.operations, { allowsStaleReads: this.setup === 'store' });
+    const anomalies = endingAnomaliesOf(this.lists.operations, { allowsStaleReads: false });
     return [
       ...anomalies.map((anomaly) => `P15: ${describeAnomaly(anomaly)}`),
       ...this.lists.violations,

@@ -1,6 +1,6 @@
 // A long partition splits a cluster whose nodes all reach the store, and callers stay busy on both sides. Once
-// the larger side has taken over, it must lose no claim and fail no call. No read may be stale, even without
-// `linearizable`. After the partition heals, no backoff may keep a worker down.
+// the larger side has taken over, it must lose no claim and fail no call. No read may be stale.
+// After the partition heals, no backoff may keep a worker down.
 import { ListCalls } from '../harness/list-calls.js';
 import { advanceUntil } from '../harness/recovery.js';
 import { isUp, SimulatedSwarm, type SimulatedNode } from '../harness/simulated-swarm.js';
@@ -29,7 +29,7 @@ export function longPartition(seed: number, { nodes, cutOff }: LongPartition): P
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
-    definitions: (app) => storedLists(app, { isLinearizable: false, retryCalls: true }),
+    definitions: (app) => storedLists(app, { retryCalls: true }),
   });
   const calls = new ListCalls(swarm);
   const found = new Set<string>();

@@ -38,7 +38,6 @@ export function unlinkedNodes(seed: number, isLinearizable = true) {
     async startWorker(): Promise<void> {
       await swarm.settle(Promise.all(boots.map(({ started }) => started)));
       await write(stale);
-      // Any doubt that the node had while starting has passed.
       await swarm.advance(10_000);
     },
     takeClaim: () => write(other),

@@ -20,7 +20,7 @@ export async function lostReplica(
   const swarm = new SimulatedSwarm({
     seed,
     hasDatabase: true,
-    definitions: (app) => storedLists(app, { isLinearizable: false, form }),
+    definitions: (app) => storedLists(app, { form }),
   });
   const calls = new ListCalls(swarm);
   const found: string[] = [];

@@ -59,7 +59,7 @@ export class UnfitCluster {
     this.swarm = new SimulatedSwarm({
       seed,
       hasDatabase: true,
-      definitions: (app) => storedLists(app, { isLinearizable: true, retryCalls: true }),
+      definitions: (app) => storedLists(app, { retryCalls: true }),
       ...options,
     });
     this.calls = new ListCalls(this.swarm);

@@ -13,7 +13,7 @@ export function unlinkedClusters(seed: number): Promise<Outcome> {
     seeds: 0,
     hasDatabase: true,
     hasStorePeers: seed % 2 === 0,
-    definitions: (app) => storedLists(app, { isLinearizable: false, retryCalls: true }),
+    definitions: (app) => storedLists(app, { retryCalls: true }),
   });
   const calls = new ListCalls(swarm);
   const violations: string[] = [];

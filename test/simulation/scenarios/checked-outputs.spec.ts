@@ -1,4 +1,4 @@
-// What a linearizable worker sends besides its replies must wait for a claim check too (guarantee P13).
+// What a stored worker sends besides its replies must wait for a claim check too (guarantee P13).
 import { describe, expect, it } from 'vitest';
 import type { HandlerEntry } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { MessageContext } from '../../../lib/kernel/workers/handlers/message-context.js';
@@ -160,7 +160,7 @@ describe('a replaced activation', () => {
     expect(sent).toEqual([]);
   });
 
-  it("doesn't cast a change that the store refused, even without linearizable", async () => {
+  it("doesn't cast a change that the store refused, even with linearizable: false", async () => {
     const { swarm, sent, produce, takeClaim } = await startCounter({ isLinearizable: false });
     await takeClaim();
     produce('cast after a change');

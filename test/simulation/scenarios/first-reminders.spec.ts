@@ -10,7 +10,7 @@ const DUE_MS = 30_000;
 async function threeNodes(hasDatabase: boolean) {
   const world = { rings: 0 };
   const type = workerType('Alarm', {
-    ...{ isReplicated: true, isStored: true, isLinearizable: hasDatabase },
+    ...{ isReplicated: true, isStored: true },
     handler: (pattern) => ({
       accepts: 'message',
       invoke(_instance, _data, { worker }) {
@@ -45,7 +45,7 @@ describe.each([true, false])('with a store: %s', (hasDatabase) => {
   });
 });
 
-it("doesn't list outdated reminders in a partition, if it's linearizable", async () => {
+it("doesn't list outdated reminders in a partition", async () => {
   const { host, other, register, call, isolateHost } = await threeNodes(true);
   await register(host);
   await isolateHost();

@@ -17,7 +17,6 @@ function cart(noteLength: number): WorkerDefinition {
     concurrency: 1,
     mailboxLimit: undefined,
     isStored: true,
-    isLinearizable: true,
     fields: ['items', 'note'].map((key) => ({ key, name: key })),
     create: (): Cart => ({ items: 0, note: 'x'.repeat(noteLength) }),
     handler: (pattern) => ({

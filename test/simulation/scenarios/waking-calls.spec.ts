@@ -16,7 +16,7 @@ async function withSleepers(idleMs: number, count = 1, retryCalls = false, hook 
     latencyMs: () => LATENCY_MS,
     loses: (_random, _from, _to, frame) => (frames.push(frame), false),
     definitions(app) {
-      const list = storedLists(app, { isLinearizable: false, retryCalls }).get('List')!;
+      const list = storedLists(app, { retryCalls }).get('List')!;
       const hooks = { start: () => void seen.starts++, [hook]: () => void seen.sleptAt.push(swarm.now) };
       return new Map([['List', { ...list, ...hooks, idleMs }]]);
     },

@@ -15,7 +15,7 @@ export async function countWakes(): Promise<Record<string, Counts | Record<strin
     seed: 1,
     hasDatabase: true,
     definitions(app) {
-      const list = storedLists(app, { isLinearizable: false, retryCalls: true }).get('List')!;
+      const list = storedLists(app, { retryCalls: true }).get('List')!;
       const idempotency = DEFAULT_KEY_LIMITS;
       return new Map([['List', { ...list, idleMs: IDLE_MS, idempotency }]]);
     },

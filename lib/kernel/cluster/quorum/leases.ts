@@ -53,11 +53,6 @@ export class Leases {
     return this.leases.get(type)?.until ?? Infinity;
   }
 
-  /** Returns the quorum seats as they were when the type's lease was last extended. */
-  lastSeatsOf(type: string): Seats | undefined {
-    return this.leases.get(type)?.seats;
-  }
-
   /** Lists each lease's remaining time for `inspect()`. */
   list(): Array<{ readonly type: string; readonly leftMs: number }> {
     const now = this.parts.runtime.now();

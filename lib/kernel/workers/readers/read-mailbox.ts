@@ -4,7 +4,7 @@ import { type SwarmError, UnknownPatternError } from '../../../common/errors/ind
 import { Header } from '../../../protocol/envelope.js';
 import { type MemberChanges, PRESENCE } from '../../../protocol/presence.js';
 import { outputOfFeed, type StreamRequest, streamRequestOf } from '../../../protocol/stream-request.js';
-import { copyOfReply } from '../fields/ended-message.js';
+import { copyOfReply, whyReplyWaits } from '../fields/ended-message.js';
 import { Mailbox, type MailboxOwner } from '../mailbox/mailbox.js';
 import type { Body, Message } from '../mailbox/message.js';
 import type { Overload } from '../mailbox/overload.js';
@@ -200,7 +200,8 @@ export class ReadMailbox implements MailboxOwner {
     if (isRepeatable) this.unanswered.add(message);
     /** Returns false if the message has been passed on to the next activation. */
     const take = (): boolean => !isRepeatable || this.unanswered.delete(message);
-    return (error, body) =>
+    return (error, body) => {
+      if (owner.durable) message.delayReason = whyReplyWaits(owner);
       barrier.afterSave({
         send: () => {
           if (!take()) return;
@@ -211,5 +212,6 @@ export class ReadMailbox implements MailboxOwner {
           if (take()) message.reply(owner.refusal());
         },
       });
+    };
   }
 }

@@ -57,7 +57,6 @@ const LINK_FAULTS: readonly Fault[] = [
 const MONGO_FAULTS: readonly Fault[] = [...ALL_FAULTS, 'election', 'partition with the primary'];
 
 const worker = { retryCalls: true };
-const linearizable = { ...worker, linearizable: true };
 const guarantee = 'linearizable';
 const hasEndings = true;
 
@@ -92,47 +91,39 @@ export const CONFIGURATIONS = {
     failsNoCall: true,
     faults: times(2, 'deploy', 'restart'),
   },
-  // A node checks its claims only once it has noticed that something is wrong.
-  'ring, store': { worker, store: 'postgres', guarantee: 'durable', faults: STORE_FAULTS },
-  'linearizable, PostgreSQL': { worker: linearizable, store: 'postgres', guarantee, faults: ALL_FAULTS },
-  'linearizable, Redis': { worker: linearizable, store: 'redis', guarantee, faults: ALL_FAULTS },
-  'linearizable, MariaDB': { worker: linearizable, store: 'mariadb', guarantee, faults: ALL_FAULTS },
-  'linearizable, MySQL with collections': {
-    worker: linearizable,
+  'store, PostgreSQL': { worker, store: 'postgres', guarantee, faults: ALL_FAULTS },
+  'store, Redis': { worker, store: 'redis', guarantee, faults: ALL_FAULTS },
+  'store, MariaDB': { worker, store: 'mariadb', guarantee, faults: ALL_FAULTS },
+  'store, MySQL with collections': {
+    worker,
     store: 'mysql',
     hasCollections: true,
     guarantee,
     faults: ALL_FAULTS,
   },
-  'linearizable, MongoDB': { worker: linearizable, store: 'mongodb', guarantee, faults: MONGO_FAULTS },
-  'linearizable, MongoDB with collections': {
-    worker: linearizable,
+  'store, MongoDB': { worker, store: 'mongodb', guarantee, faults: MONGO_FAULTS },
+  'store, MongoDB with collections': {
+    worker,
     store: 'mongodb',
     hasCollections: true,
     guarantee,
     faults: MONGO_FAULTS,
   },
-  'linearizable, beside the latest release': {
-    worker: linearizable,
+  'store, beside the latest release': {
+    // The latest release checks no reads by default.
+    worker: { ...worker, linearizable: true },
     store: 'postgres',
     isUpgrading: true,
     guarantee,
     faults: ALL_FAULTS,
   },
-  'links, linearizable': {
-    worker: linearizable,
+  'links, store': {
+    worker,
     store: 'postgres',
     hasLinks: true,
     hasEndings,
     guarantee,
     faults: [...LINK_FAULTS, 'kill all'],
-  },
-  'links, replicas': {
-    worker: { ...worker, durability: 'backup' },
-    store: 'postgres',
-    hasLinks: true,
-    guarantee: 'durable',
-    faults: LINK_FAULTS,
   },
   'endings, ring': {
     worker,
@@ -140,31 +131,31 @@ export const CONFIGURATIONS = {
     guarantee,
     faults: times(3, 'kill', 'kill', 'short pause', ...PAUSES),
   },
-  'endings, linearizable, PostgreSQL': {
-    worker: linearizable,
+  'endings, store, PostgreSQL': {
+    worker,
     store: 'postgres',
     hasEndings,
     guarantee,
     faults: ALL_FAULTS,
   },
-  'endings, linearizable, Redis': {
-    worker: linearizable,
+  'endings, store, Redis': {
+    worker,
     store: 'redis',
     hasEndings,
     guarantee,
     faults: ALL_FAULTS,
   },
   'endings, interrupted drains, ring': { worker, hasEndings, guarantee, faults: times(2, ...DRAIN_FAULTS) },
-  'endings, interrupted drains, linearizable, PostgreSQL': {
-    worker: linearizable,
+  'endings, interrupted drains, store, PostgreSQL': {
+    worker,
     store: 'postgres',
     hasEndings,
     guarantee,
     faults: times(2, ...DRAIN_FAULTS),
   },
   'unfit nodes, ring': { worker, guarantee, failsNoCall: true, faults: times(2, ...CLOCK_FAULTS) },
-  'unfit nodes, linearizable, PostgreSQL': {
-    worker: linearizable,
+  'unfit nodes, store, PostgreSQL': {
+    worker,
     store: 'postgres',
     module: { callTimeoutMs: 30_000 },
     guarantee,

@@ -19,7 +19,13 @@ it.each<[string, SwarmModuleOptions]>([
 });
 
 it("rejects a worker class's quorum", () => {
-  expect(linksProblems(VALID, [{ strategy }])).toEqual([expect.stringContaining('quorum')]);
+  expect(linksProblems(VALID, [{ type: 'Wallet', strategy }])).toEqual([expect.stringContaining('quorum')]);
+});
+
+it('rejects a class with replicas, and names it', () => {
+  expect(linksProblems(VALID, [{ type: 'Wallet', isReplicated: true }])).toEqual([
+    expect.stringMatching(/durability 'backup'.*Wallet/),
+  ]);
 });
 
 it('rejects a URL without quoting it', () => {

@@ -44,7 +44,7 @@ it('adds no revision for a claim check that fails after the worker has stopped',
     { spend, read: (own) => own.checking },
     { isLinearizable: true },
     {},
-    { needsClaimCheck: () => true, checkClaim },
+    { checkClaim },
   );
   worker.send('spend');
   await worker.advance(10);
