@@ -265,7 +265,7 @@ export class Registrar {
     if (storedNames && replace) await storedNames.ifAvailable(name, () => this.endReplacedSleeper(row));
     this.assertOwnRegistration(row, registration);
     try {
-      await this.rowAcks.acknowledged(row, deadline);
+      await this.rowAcks.known(row, deadline);
     } catch (error) {
       // The caller gets no ref, and unregistering by name could hit a successor.
       await this.stops.endRegistration(row, 'unregistered', 'replacement');

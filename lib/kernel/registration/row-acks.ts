@@ -21,10 +21,16 @@ export class RowAcks {
   }
 
   /** The promise-based form of `whenAcknowledged`. */
-  acknowledged(row: ReplicatedRow, deadline: number, requester?: NodeId): Promise<void> {
+  acknowledged(row: ReplicatedRow, deadline: number, requester?: NodeId, mustBeKnown = false): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.whenAcknowledged(row, deadline, requester, (error) => (error ? reject(error) : resolve()));
+      const done = (error?: Error): void => (error ? reject(error) : resolve());
+      this.whenAcknowledged(row, deadline, requester, done, mustBeKnown);
     });
+  }
+
+  /** Like `acknowledged`, but also waits for every responsive peer, so that the caller's next request finds the change on any node. */
+  known(row: ReplicatedRow, deadline: number): Promise<void> {
+    return this.acknowledged(row, deadline, undefined, true);
   }
 
   /**
@@ -33,12 +39,14 @@ export class RowAcks {
    *
    * @param requester the requesting peer, which doesn't need to acknowledge because it receives the row
    * before the reply. The reply must be sent in the same tick.
+   * @param mustBeKnown see `known`
    */
   whenAcknowledged(
     row: ReplicatedRow,
     deadline: number,
     requester: NodeId | undefined,
     done: (error?: OperationTimeoutError) => void,
+    mustBeKnown = false,
   ): void {
     const { name, type } = row;
     const { runtime, logPublisher, placements, membership } = this.parts;
@@ -61,11 +69,18 @@ export class RowAcks {
       done();
     };
     this.deadlines.set(timeout, deadline, now);
-    const cancelWait = logPublisher.whenAcknowledged(acks, requester, acknowledged, quorumAcks, isVoter);
+    const cancelWait = logPublisher.whenAcknowledged(
+      acks,
+      requester,
+      acknowledged,
+      quorumAcks,
+      isVoter,
+      mustBeKnown,
+    );
   }
 
   /**
-   * Returns a function that waits for enough peers to acknowledge a row and then calls `done`. It calls
+   * Returns a function that waits until a row is `known`, and then calls `done`. It calls
    * `failed` instead if the deadline passes, or if this node has been fenced since this call.
    */
   watch(
@@ -77,11 +92,17 @@ export class RowAcks {
   ): (row: Row, done: () => void) => void {
     const wasFenced = quorum === undefined ? () => false : this.watchIncarnation();
     return (row, done) =>
-      this.whenAcknowledged(row, deadline, requester, (error) => {
-        if (error) failed(error);
-        else if (wasFenced()) failed(new NodeUnavailableError(this.parts.self, fencedReason()));
-        else done();
-      });
+      this.whenAcknowledged(
+        row,
+        deadline,
+        requester,
+        (error) => {
+          if (error) failed(error);
+          else if (wasFenced()) failed(new NodeUnavailableError(this.parts.self, fencedReason()));
+          else done();
+        },
+        true,
+      );
   }
 
   /** Returns a function that reports whether this node has been fenced and has rejoined since this call. */

@@ -38,6 +38,8 @@ class AckWaiter implements LinkedItem {
      */
     readonly requester: NodeId | undefined,
     readonly done: () => void,
+    /** Until this monotonic time, every responsive peer must acknowledge too. */
+    readonly allUntil: number,
   ) {}
 }
 
@@ -54,6 +56,8 @@ export interface LogPublisherParts {
   logGrew(): void;
   /** Returns the number of other members, whether or not they're connected. */
   peerCount(): number;
+  /** How long a peer may take to acknowledge the log before it counts as unresponsive. */
+  readonly patienceMs: number;
 }
 
 export class LogPublisher {
@@ -134,6 +138,7 @@ export class LogPublisher {
    * function that cancels the wait.
    *
    * @param requester the peer that `done` replies to, which doesn't need to acknowledge
+   * @param mustBeKnown true to wait for every responsive peer as well
    */
   whenAcknowledged(
     acks: number,
@@ -141,8 +146,10 @@ export class LogPublisher {
     done: () => void,
     minVoters = 0,
     isVoter: (peer: NodeId) => boolean = () => true,
+    mustBeKnown = false,
   ): () => void {
-    const waiter = new AckWaiter(this.log.seq, acks, minVoters, isVoter, requester, done);
+    const allUntil = mustBeKnown ? this.parts.runtime.now() + this.parts.patienceMs : 0;
+    const waiter = new AckWaiter(this.log.seq, acks, minVoters, isVoter, requester, done, allUntil);
     this.log.whenFlushed(() => {
       if (waiter.isDone) return undefined;
       if (this.isAcknowledged(waiter)) return done();
@@ -153,6 +160,22 @@ export class LogPublisher {
       waiter.isDone = true;
       removeItem(waiter);
     };
+  }
+
+  /** Resolves once every responsive peer has acknowledged the current log, and to true if those are all members. */
+  whenKnown(): Promise<boolean> {
+    const { seq } = this.log;
+    const count = (): number => [...this.senders.values()].filter(({ acked }) => acked >= seq).length;
+    return new Promise((resolve) => {
+      this.whenAcknowledged(
+        0,
+        undefined,
+        () => resolve(count() >= this.parts.peerCount()),
+        0,
+        undefined,
+        true,
+      );
+    });
   }
 
   /** True if every connected peer has been sent the whole log. */
@@ -220,7 +243,7 @@ export class LogPublisher {
       hasAcknowledged(sender, waiter) ? Number.MAX_SAFE_INTEGER : sender.acked;
     const candidates = this.sendersAt(this.streamedSeq).sort((a, b) => ackedBy(b) - ackedBy(a));
     if (minVoters > 0) candidates.sort((a, b) => Number(isVoter(b.peer)) - Number(isVoter(a.peer)));
-    for (const sender of candidates.slice(0, this.requiredAcks(acks, minVoters)))
+    for (const sender of candidates.slice(0, waiter.allUntil ? Infinity : this.requiredAcks(acks, minVoters)))
       if (!hasAcknowledged(sender, waiter)) this.requestAck(sender);
     this.scheduleHedge();
   }
@@ -236,8 +259,17 @@ export class LogPublisher {
       if (first === undefined) return;
       if (first.seq <= streamedSeq)
         for (const sender of this.sendersAt(this.streamedSeq)) this.requestAck(sender);
+      this.giveUpOnSlowPeers();
       this.scheduleHedge();
     });
+  }
+
+  private giveUpOnSlowPeers(): void {
+    const now = this.parts.runtime.now();
+    const late = this.waiters.items().findLast(({ allUntil }) => allUntil > 0 && allUntil <= now);
+    if (!late) return;
+    for (const sender of this.senders.values()) if (sender.acked < late.seq) sender.overdue = late.seq;
+    this.recheckWaiters();
   }
 
   /**
@@ -273,7 +305,10 @@ export class LogPublisher {
   private isAcknowledged(waiter: AckWaiter): boolean {
     const { acks, minVoters, isVoter } = waiter;
     let peers = 0;
-    for (const sender of this.senders.values()) if (hasAcknowledged(sender, waiter)) peers++;
+    for (const sender of this.senders.values()) {
+      if (hasAcknowledged(sender, waiter)) peers++;
+      else if (waiter.allUntil > 0 && sender.acked >= sender.overdue) return false;
+    }
     if (peers < this.requiredAcks(acks, minVoters)) return false;
     if (minVoters === 0) return true;
     let voters = 0;

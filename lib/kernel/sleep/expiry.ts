@@ -220,8 +220,8 @@ export class Expiry {
       const marks: MarkRequest[] = [];
       const overdue: WorkerRecord[] = [];
       for (const record of records) {
-        const { name, reminders, asleepSince } = record;
-        if (record.type !== type || reminders !== null || index.get(name)) continue;
+        const { name, reminders, groups, asleepSince } = record;
+        if (record.type !== type || reminders !== null || groups.length > 0 || index.get(name)) continue;
         if (asleepSince === undefined) marks.push({ record, asleepSince: latest + delayMs });
         else if (asleepSince + lifetimeMs <= earliest) overdue.push(record);
         else nextAt = Math.min(nextAt, asleepSince + lifetimeMs);

@@ -48,7 +48,12 @@ export class Sleep {
 
   /** When the worker was last active, on the calendar's monotonic clock. `undefined` if it can't sleep now. */
   get idleSince(): number | undefined {
-    return this.owner.isIdle && !this.isFallingAsleep ? this.activeAt : undefined;
+    return this.owner.isIdle && !this.isFallingAsleep && !this.isMember ? this.activeAt : undefined;
+  }
+
+  /** Members don't sleep, because a group's messages go only to the workers in the registry. */
+  private get isMember(): boolean {
+    return this.owner.hosted.parts.services.groups.isMember(this.owner.name);
   }
 
   /** Puts the worker to sleep now, if it's idle. */
@@ -99,8 +104,8 @@ export class Sleep {
     if (durable?.isSaved) await hosted.parts.services.verifySaved(owner.name);
     if (durable?.isSaved === false) await new Promise<void>((resolve) => durable.whenSaved(resolve));
     if (owner.isEnded) return;
-    // If background work has called `save()` in the meantime, the worker isn't idle after all.
-    if (durable?.isSaved !== false && owner.mayWork()) {
+    // If background work has called `save()` or joined a group in the meantime, the worker stays.
+    if (durable?.isSaved !== false && owner.mayWork() && !this.isMember) {
       // The node stops the activation synchronously, unless it has other plans for the worker.
       this.isAsleep = true;
       hosted.parts.services.workerIdle(owner.name, owner.fence);

@@ -20,6 +20,7 @@ import { FailureLog } from './handlers/failure-log.js';
 import { LeaseGate } from './leases/lease-gate.js';
 import { LeasedReplies } from './leases/leased-replies.js';
 import type { DurableState } from './revisions/durable-state.js';
+import type { OwningActivation } from './handlers/owning-activation.interface.js';
 import type {
   ActivationParts,
   DispatchObserver,
@@ -564,6 +565,12 @@ export class WorkerHost {
   /** Returns the instance of a running worker. */
   instanceOf(name: string): object | undefined {
     return this.activations.get(name)?.liveInstance;
+  }
+
+  /** Returns a worker's activation, unless it has stopped. */
+  liveActivation(name: string): OwningActivation | undefined {
+    const activation = this.activations.get(name);
+    return activation?.isEnded ? undefined : activation;
   }
 
   /** Returns the name of any worker that is running a handler, waiting for a save, or stopping. */

@@ -5,7 +5,6 @@ import {
   OnHandoff,
   Projection,
   ReadOnly,
-  SwarmGroups,
   SwarmModule,
   SwarmProjection,
   SwarmRegistry,
@@ -170,35 +169,6 @@ describe.each([1, 3])('a worker that casts to itself when it starts, on %i node(
     await cluster.advance(1.5 * DAY, { timeoutMs: 20_000 });
     expect((await Promise.all(names.map((name) => swarm.locate(name)))).filter(Boolean)).toEqual([]);
   });
-});
-
-it('expires a worker that publishes to its own group as it starts', async () => {
-  @SwarmWorker({ inbox: true, idleMs: MINUTE, expireAfterMs: DAY })
-  class Player {
-    @SwarmState() starts = 0;
-    constructor(private readonly groups: SwarmGroups) {}
-    async onWorkerStart(worker: WorkerContext) {
-      await worker.join(worker.name);
-      this.starts++;
-      this.groups.publish(worker.name, 'greet');
-    }
-    @MessagePattern('greet') greet() {}
-  }
-  const store = memoryStore();
-  const cluster = await SwarmTestCluster.create({
-    nodes: 3,
-    module: (swarm) => ({
-      module: class {},
-      imports: [SwarmModule.forRoot({ ...swarm, store })],
-      providers: [Player],
-    }),
-  });
-  onTestFinished(() => cluster.close());
-  const swarm = cluster.app(0).get(SwarmRegistry);
-  const names = ['a', 'b', 'c', 'd', 'e', 'f'];
-  for (const name of names) await swarm.ref(name, Player).call('greet');
-  await cluster.advance(1.5 * DAY, { timeoutMs: 20_000 });
-  expect((await Promise.all(names.map((name) => swarm.locate(name)))).filter(Boolean)).toEqual([]);
 });
 
 it("handles another sender's cast that arrives during the worker's expiry", async () => {

@@ -95,12 +95,8 @@ class Bell {
 }
 
 @SwarmWorker({ idleMs: MINUTE })
-class Sleeper implements OnWorkerStart {
+class Sleeper {
   @SwarmState() private total = 0;
-
-  async onWorkerStart(ctx: WorkerContext): Promise<void> {
-    if (!ctx.restored) await ctx.join('sleepers');
-  }
 
   @MessagePattern('add')
   add(@Payload() value: number): number {
@@ -218,7 +214,7 @@ describe('a reminder', () => {
 });
 
 describe('a sleeping worker', () => {
-  it('is unlisted, keeps its name, state, and groups, and wakes for a message', async () => {
+  it('is unlisted, keeps its name and state, and wakes for a message', async () => {
     await start(2, Sleeper, { store: memoryStore() });
     await registry().register('s', Sleeper);
     expect(await registry(1).call('s', 'add', 3)).toBe(3);
@@ -226,7 +222,6 @@ describe('a sleeping worker', () => {
     expect([registry().count(), [...registry().registered()]]).toEqual([0, []]);
     expect((await registry(1).locate('s'))?.toJSON()).toMatchObject({ name: 's', type: 'Sleeper' });
     expect(await registry(1).call('s', 'add', 4)).toBe(7);
-    expect([...registry(1).registered({ group: 'sleepers' })].map(({ name }) => name)).toEqual(['s']);
     await fallAsleep('s');
     await expect(registry().register('s', Sleeper)).rejects.toMatchObject({
       code: 'ERR_SWARM_ALREADY_REGISTERED',

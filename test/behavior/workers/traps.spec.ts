@@ -70,31 +70,9 @@ describe('watch()', () => {
         ]),
       );
   });
-
-  it("tells sleep from leaving the filter's group", async () => {
-    const { cluster, swarm, groups } = await boot();
-    const { items } = watch(swarm.watch({ group: 'carts' }));
-    for (const name of ['left', 'idle']) await groups.join('carts', await swarm.register(name, Cart));
-    await groups.leave('carts', 'left');
-    await cluster.advance(2 * MINUTE);
-    expect(ends(items)).toEqual([
-      ['left', false],
-      ['idle', true],
-    ]);
-  });
 });
 
 describe('warnings', () => {
-  it('name a class with idleMs once if its workers join groups', async () => {
-    const { swarm, groups, warnings } = await boot();
-    const cart = await swarm.register('cart', Cart);
-    await groups.join('all', await swarm.register('order', Order));
-    await groups.leave('all', cart);
-    expect(warnings).toEqual([]);
-    for (const group of ['all', 'carts']) await groups.join(group, cart);
-    expect(warnings).toEqual([expect.stringMatching(/^Cart "cart" joined the group "all".*idleMs/)]);
-  });
-
   it('name each unknown option once', async () => {
     const { swarm, groups, warnings } = await boot();
     const order = swarm.ref('order', 'Order');

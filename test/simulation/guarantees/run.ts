@@ -1,6 +1,7 @@
 // Tests one of the manual's guarantees from outside: it injects only the faults that the guarantee names, and judges
 // only what callers saw. If a seed fails, fix the library or narrow the guarantee. Never add an exemption.
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
+import type { SwarmWorkerOptions } from '../../../lib/index.js';
 import type { Outcome } from '../runs/outcome.js';
 import { Callers } from './callers.js';
 import { Devices } from './devices.js';
@@ -56,6 +57,11 @@ function timeoutOf(guarantee: Guarantee, { slow, refusals, rollback, start, die 
   return refusals !== 'none' && guarantee !== 'deploy' ? LONG_TIMEOUT_MS : undefined;
 }
 
+/** Members must ignore `idleMs`, which those of 0.7.0 don't. */
+function memberOptionsOf({ idleMs }: Plan, { isReleased }: Node, { hasStore }: Outside): SwarmWorkerOptions {
+  return hasStore && !isReleased && idleMs !== 'none' ? { idleMs: Number(idleMs) } : {};
+}
+
 /** Once every worker has replied, an operator must see none that waits for a failover. */
 function orphansOn({ app, library, port }: Node): string[] {
   const tables = app?.get(library.SwarmCluster).inspect().rows ?? [];
@@ -78,7 +84,7 @@ class GuaranteeRun {
   private sagaViolations: string[] = [];
   private bookViolations: string[] = [];
   private deviceViolations: string[] = [];
-  private shiftViolations: string[] = [];
+  private changeViolations: string[] = [];
   private orphanViolations: string[] = [];
 
   constructor(
@@ -133,7 +139,7 @@ class GuaranteeRun {
       providers: (node) =>
         classesOf(plan, node, this.outside).concat(
           this.mail?.classOf(node) ?? [],
-          this.groups?.providersFor(node) ?? [],
+          this.groups?.providersFor(node, memberOptionsOf(plan, node, this.outside)) ?? [],
         ),
       booted: (node) => this.slowNode.offer('new', node),
       resumed: (node) => this.slowNode.offer('resumed', node),
@@ -169,7 +175,7 @@ class GuaranteeRun {
       ...this.bookViolations,
       ...this.deviceViolations,
       ...(this.groups?.violations(this.guarantee === 'deploy') ?? []),
-      ...this.shiftViolations,
+      ...this.changeViolations,
       ...this.orphanViolations,
       ...alarms.map((name) => `alarm: state-lost for "${name}"`),
     ];
@@ -226,7 +232,9 @@ class GuaranteeRun {
     await this.forEachName((name) => this.readFinal(name));
     await this.groups?.send(world.alive[0]!);
     const isSmooth = this.guarantee === 'deploy' && this.checks().noFailures && plan.slow === 'none';
-    if (this.groups) this.shiftViolations = this.groups.shiftViolations(world.alive[0]!, isSmooth);
+    const isStored = this.outside.hasStore && plan.build === 'current';
+    if (this.groups)
+      this.changeViolations = await this.groups.changeViolations(world.alive[0]!, isSmooth, isStored);
     this.orphanViolations = world.alive.flatMap(orphansOn);
     if (this.devices) this.deviceViolations = await this.devices.violations();
     if (this.outside.books) this.bookViolations = await this.outside.books.violations();
@@ -247,7 +255,12 @@ class GuaranteeRun {
 
   private async loadGroup(groups: Groups): Promise<void> {
     const { world, callers, random } = this;
-    // Other nodes see a join only shortly afterward.
+    // Under a fault, the oracle can't tell which nodes are responsive.
+    const areAllResponsive =
+      this.guarantee === 'deploy' && this.plan.slow === 'none' && this.plan.build === 'current';
+    const witnesses = (): Node[] =>
+      areAllResponsive ? world.alive.filter((one) => one.isReady && !one.isStopping) : [];
+    // A node of 0.7.0 sees a join only shortly afterward.
     for (await world.sleep(1_000); callers.isLoaded; await world.sleep(1_500 * random() ** 3)) {
       const node = callers.anyReadyNode();
       if (!node) continue;
@@ -255,7 +268,7 @@ class GuaranteeRun {
       const rounds = this.guarantee === 'deploy' && this.plan.slow === 'none' ? 30 : 2;
       for (let sent = 0; sent < rounds && !node.isStopping && !node.isGone; sent++) {
         void groups.send(node);
-        groups.changeShifts(node);
+        groups.changeMemberships(node, random, witnesses);
         await world.sleep(20 * random());
       }
     }

@@ -1,7 +1,7 @@
 // Gentle runs lose at most one node at a time, and their partitions heal before any node is suspected. They
 // check the guarantees for `ring()`, both continuously and at rest.
 import { KernelNode } from '../../../lib/kernel/assembly/kernel-node.js';
-import { PublishReceipt } from '../../../lib/kernel/messaging/publish-receipt.js';
+import { PublishReceipt } from '../../../lib/kernel/groups/publish-receipt.js';
 import { SwarmError, WorkerNotFoundError } from '../../../lib/common/errors/index.js';
 import { seededRandom } from '../../../lib/common/runtime/virtual-runtime.js';
 import { MIXED_TYPES, MORTAL_TYPES, PINNED_COUNTER, registerAny, VERSATILE } from '../harness/mixture.js';

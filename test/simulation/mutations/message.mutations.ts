@@ -2,7 +2,7 @@
 import { GroupMembers } from '../../../lib/kernel/groups/group-members.js';
 import { LocalMessages } from '../../../lib/kernel/messaging/local-messages.js';
 import { MessageOrder } from '../../../lib/kernel/messaging/message-order.js';
-import { PublishReceipt } from '../../../lib/kernel/messaging/publish-receipt.js';
+import { PublishReceipt } from '../../../lib/kernel/groups/publish-receipt.js';
 import { RemoteMessages } from '../../../lib/kernel/messaging/remote-messages.js';
 import { Queries } from '../../../lib/kernel/monitoring/queries.js';
 import type { Row } from '../../../lib/kernel/registry/row.js';

@@ -133,12 +133,10 @@ class Casts {
   private publish(node: SimulatedNode, pattern: string): void {
     const members = this.membersAt(node);
     for (const name of members) this.sent.add(`${pattern} to ${name}`);
-    const before = this.dropped;
     const addressed = node.kernel.publish(GROUP, pattern, undefined);
-    const refused = this.dropped - before;
-    if (addressed + refused !== members.length)
+    if (addressed !== members.length)
       this.violations.push(
-        `losses: ${pattern} from ${node.key} went to ${addressed} of ${members.length} members, ${refused} were told as dropped`,
+        `losses: ${pattern} from ${node.key} went to ${addressed} of ${members.length} members`,
       );
   }
 

@@ -63,7 +63,7 @@ class MovesUnderWay {
     const token = `token ${++this.token}`;
     const kind = swarm.random();
     // A publish counts as sent only once its node knows the members.
-    if (kind < 0.1 && node.kernel['assembly']?.groupMembers.whyIncomplete === undefined) {
+    if (kind < 0.1 && node.kernel['assembly']?.groupMembers.areKnown) {
       for (const member of NAMES) swarm.messageSent(`${token} for ${member}`, node, member, CALL_MS);
       node.kernel.publish(GROUP, 'hear', token);
     } else {

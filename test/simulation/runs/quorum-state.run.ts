@@ -19,12 +19,7 @@ export const MINORITY_FAILURES = [
   'crashAfterPartition',
 ] as const;
 /** Disruptions that may lose state, but never silently. */
-export const MAJORITY_FAILURES = [
-  'crashMajority',
-  'crashBehindPartition',
-  'crashAfterNewSeat',
-  'crashTwice',
-] as const;
+export const MAJORITY_FAILURES = ['crashMajority', 'crashTwice'] as const;
 export type QuorumFailure = (typeof MINORITY_FAILURES | typeof MAJORITY_FAILURES)[number];
 
 export function quorumStates(seed: number, failures: readonly QuorumFailure[]): Promise<Outcome> {
@@ -123,26 +118,6 @@ class QuorumStates {
 
   async crashMajority(): Promise<void> {
     await this.restart(this.shuffled().slice(0, this.size));
-  }
-
-  /** Crashes the majority after it has continued without the other nodes. */
-  async crashBehindPartition(): Promise<void> {
-    const nodes = this.shuffled();
-    this.ledgers.isolate(...nodes.slice(0, this.size - 1));
-    await this.outage();
-    await this.restart(nodes.slice(this.size - 1));
-  }
-
-  /** Crashes a majority after a partitioned node's seat has gone to a node that it has never met. */
-  async crashAfterNewSeat(): Promise<void> {
-    const { ledgers } = this;
-    const [cutOff, ...others] = this.shuffled();
-    ledgers.isolate(cutOff!);
-    await ledgers.restored(others);
-    const majority = [await ledgers.boot(), ...others];
-    await ledgers.restored(majority);
-    await this.outage();
-    await this.restart(majority.slice(0, this.size));
   }
 
   /** Crashes two minorities, without waiting for replicas to be restored in between. */

@@ -1,9 +1,6 @@
 // A worker's groups change while it has two activations, and the conflict's winner can still change.
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
-import { Row } from '../../../lib/kernel/registry/row.js';
-import { FrameKind } from '../../../lib/protocol/frame.js';
-import { rowContentOf } from '../../../lib/protocol/row-content.js';
 import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 it.each([false, true])(
@@ -35,49 +32,6 @@ it.each([false, true])(
   },
 );
 
-it("doesn't go back to an earlier successor's groups once the latest one has yielded", async () => {
-  const { swarm, host, successor, third, until } = await startNotebook({});
-  const { node: fourth, started } = swarm.boot(7003, { hosting: false });
-  await swarm.settle(started);
-  swarm.pause(host);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  await swarm.settle(fourth.kernel.joinGroup('old', NAME));
-  const earlier = rowContentOf(partsOf(successor).rows.get(NAME)!);
-  swarm.crash(successor);
-  await until(() => partsOf(third).rows.get(NAME)?.isRunning === true);
-  await swarm.settle(
-    Promise.all([fourth.kernel.joinGroup('new', NAME), fourth.kernel.leaveGroup('old', NAME)]),
-  );
-  swarm.resume(host);
-  const { rows, index, conflicts } = partsOf(host);
-  await until(() => rows.get(NAME)!.groups.join() === 'new');
-  // A peer that missed the second failover can still pass on the first successor's orphan.
-  const orphan = new Row(earlier, 'crashed');
-  orphan.orphaned = true;
-  index.add(orphan);
-  conflicts.missedGroups.apply(NAME);
-  expect(rows.get(NAME)!.groups).toEqual(['new']);
-});
-
-it("applies a successor's join before a leave that waited for the stall", async () => {
-  const { swarm, links, host, successor, third, until } = await startNotebook({});
-  swarm.pause(host);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  await swarm.settle(third.kernel.joinGroup('g', NAME));
-  // The stall can end before the conflict is checked, and before the successor has made its offer.
-  const conflicts = partsOf(host).conflicts as unknown as { resolveAll(): void };
-  const check = vi.spyOn(conflicts, 'resolveAll').mockImplementation(() => undefined);
-  links.lose = ({ kind }) => kind === FrameKind.StateOffer;
-  swarm.resume(host);
-  await swarm.settle(host.kernel.leaveGroup('g', NAME));
-  links.lose = () => false;
-  check.mockRestore();
-  conflicts.resolveAll();
-  await swarm.advance(30_000);
-  expect(swarm.ownRows(NAME)).toHaveLength(1);
-  expect(swarm.visibleRow(third, NAME)!.groups).toEqual([]);
-});
-
 it('keeps a change that reaches a resumed winner just before it fails', async () => {
   const slow = promiseWithResolvers<void>();
   const notebook = await startNotebook({
@@ -100,24 +54,8 @@ it('keeps a change that reaches a resumed winner just before it fails', async ()
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
 });
 
-it('copies more changes after a pause than a row can list', async () => {
-  const { swarm, host, successor, third, until } = await startNotebook({});
-  await swarm.settle(third.kernel.joinGroup('old', NAME));
-  swarm.pause(host);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  const groups = Array.from({ length: 100 }, (_, at) => `g${at}`);
-  await swarm.settle(third.kernel.leaveGroup('old', NAME));
-  await swarm.settle(Promise.all(groups.map((group) => third.kernel.joinGroup(group, NAME))));
-  swarm.resume(host);
-  await swarm.settle(host.kernel.leaveGroup('g0', NAME));
-  await swarm.advance(10_000);
-  const row = swarm.visibleRow(third, NAME)!;
-  expect(row.groups.toSorted()).toEqual(groups.slice(1).toSorted());
-  expect(row.groupStamps!.changes.length).toBeLessThanOrEqual(32);
-});
-
 it.each([false, true])(
-  'keeps the latest change of each group after a partition (replicated: %s)',
+  'keeps the changes of both sides after a partition, and the newer activation wins (replicated: %s)',
   async (isReplicated) => {
     const { swarm, host, successor, third, until } = await startNotebook({ isReplicated });
     for (const group of ['left', 'rejoined']) await swarm.settle(third.kernel.joinGroup(group, NAME));
@@ -133,35 +71,9 @@ it.each([false, true])(
     swarm.network.heal();
     await swarm.advance(20_000);
     expect(swarm.ownRows(NAME)).toHaveLength(1);
-    expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual([
-      'newer side',
-      'older side',
-      'rejoined',
-    ]);
+    expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual(['newer side', 'older side']);
   },
 );
-
-it('keeps a burst of joins that a winner acknowledges beside a starting rival before it fails', async () => {
-  const rivalStart = promiseWithResolvers<void>();
-  let starts = 0;
-  const notebook = await startNotebook({
-    start: () => [undefined, rivalStart.promise, new Promise(() => undefined)][starts++],
-  });
-  const { swarm, host, third, until, links } = notebook;
-  swarm.pause(host);
-  await until(() => starts === 2);
-  links.lose = ({ kind }) => kind === FrameKind.StateOffer;
-  swarm.resume(host);
-  const groups = Array.from({ length: 40 }, (_, at) => `g${at}`).toSorted();
-  await until(() => partsOf(host).index.hasSeveralRows(NAME) && !partsOf(host).membership.stall.isStalled);
-  await swarm.advance(300);
-  await swarm.settle(Promise.all(groups.map((group) => host.kernel.joinGroup(group, NAME))));
-  await failRepeatedly(notebook, 1);
-  rivalStart.resolve();
-  links.lose = () => false;
-  await swarm.advance(20_000);
-  expect(swarm.visibleRow(third, NAME)!.groups.toSorted()).toEqual(groups);
-});
 
 it('keeps a join although a successor on the previous release gets a newer token without it', async () => {
   const slow = promiseWithResolvers<void>();

@@ -444,6 +444,8 @@ it("delivers the leaving node's casts, in order, if their worker starts after it
   await swarm.settle(stopped);
   isDown = false;
   await swarm.settle(successor.kernel.restart(NAME, {}));
+  // A call from another node can overtake the casts.
+  await swarm.advance(100);
   expect(await call('read')).toEqual(['first', 'second', 'third']);
   expect(swarm.story.filter((line) => line.includes('dropped'))).toEqual([]);
 });

@@ -206,17 +206,3 @@ it("postpones a restart until a busy replica node has saved a reply's changes", 
   for (const confirmation of delayed) replicaSaver.onStatesSaved(...confirmation);
   expect(await swarm.settle(Promise.all([reply, restarted]))).toEqual([['first', 'a'], true]);
 });
-
-it("reports a publish that a member's former host doesn't forward in time", async () => {
-  const { swarm, host, successor, third, until } = await startNotebook({ isReplicated: true });
-  await swarm.settle(third.kernel.joinGroup('all', NAME));
-  const dropped = vi.spyOn(partsOf(third).events, 'messageDropped');
-  vi.spyOn(partsOf(successor).router, 'onCast').mockImplementation(() => undefined);
-  vi.spyOn(partsOf(successor).router, 'onMarker').mockImplementation(() => undefined);
-  expect(await partsOf(host).host.pause(NAME, 5_000)).toBe(true);
-  third.kernel.publish('all', 'add', 'a');
-  await swarm.advance(10);
-  void swarm.stop(host);
-  await until(() => dropped.mock.calls.length > 0);
-  expect(dropped.mock.calls).toEqual([['all', 'add', expect.stringContaining('out of order')]]);
-});

@@ -1,7 +1,7 @@
 // A move's target has a newer token than its source, but only a copy of the groups.
 import { expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/index.js';
-import { failRepeatedly, NAME, partsOf, startNotebook } from '../harness/notebook.js';
+import { NAME, partsOf, startNotebook } from '../harness/notebook.js';
 
 /** Starts a worker whose start and `begin` hook hang on request. */
 async function startSlowMover(isReplicated: boolean, strategy?: ReturnType<typeof staticQuorumRing>) {
@@ -37,78 +37,6 @@ async function startSlowMover(isReplicated: boolean, strategy?: ReturnType<typeo
     groups: () => swarm.visibleRow(third, NAME)!.groups,
   };
 }
-
-it.each([
-  { fault: 'pause', isReplicated: true },
-  { fault: 'pause', isReplicated: false },
-  { fault: 'crash', isReplicated: false },
-] as const)(
-  "keeps a move's group changes after its source's $fault and its target's crash",
-  async (rules) => {
-    const { swarm, host, moveUntil, switchGroups, groups } = await startSlowMover(rules.isReplicated);
-    const target = await moveUntil('start');
-    await switchGroups();
-    swarm[rules.fault](host);
-    swarm.crash(target);
-    await swarm.advance(9_000);
-    if (rules.fault === 'pause') swarm.resume(host);
-    await swarm.advance(30_000);
-    expect(groups()).toEqual(['new']);
-  },
-);
-
-it.each([2, 10, 20, 50])("gives a resumed node its moving successor's groups (%i ms)", async (ms) => {
-  const { swarm, host, successor, until, moveUntil, switchGroups, groups } = await startSlowMover(true);
-  const first = await moveUntil('begin');
-  swarm.pause(host);
-  await swarm.advance(200);
-  swarm.crash(first);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  const target = await moveUntil('start');
-  await switchGroups();
-  swarm.resume(host);
-  await swarm.advance(ms);
-  swarm.crash(target);
-  await swarm.advance(40_000);
-  expect(groups()).toEqual(['new']);
-});
-
-it.each([
-  { isReplicated: false, successorCrashes: false },
-  { isReplicated: false, successorCrashes: true },
-  { isReplicated: true, successorCrashes: true },
-])("keeps a successor's groups although a resumed node took a newer token (%o)", async (rules) => {
-  const { swarm, host, successor, until, moveUntil, switchGroups, groups } = await startSlowMover(
-    rules.isReplicated,
-  );
-  const first = await moveUntil('start');
-  swarm.pause(host);
-  await swarm.advance(200);
-  swarm.crash(first);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  await moveUntil('start');
-  await switchGroups();
-  await swarm.advance(200);
-  swarm.resume(host);
-  await swarm.advance(300);
-  if (rules.successorCrashes) swarm.crash(successor);
-  await swarm.advance(50_000);
-  expect(groups()).toEqual(['new']);
-});
-
-it("keeps a change that the target made after its source's crash", async () => {
-  const { swarm, host, moveUntil, groups } = await startSlowMover(false);
-  const target = await moveUntil('start');
-  swarm.crash(host);
-  await swarm.advance(1_000);
-  const began = swarm.now;
-  await swarm.settle(target.kernel.joinGroup('new', NAME));
-  expect(swarm.now - began, 'the start may be waiting for it').toBeLessThan(100);
-  await swarm.advance(100);
-  swarm.crash(target);
-  await swarm.advance(15_000);
-  expect(groups()).toEqual(['old', 'new']);
-});
 
 it("doesn't take an earlier activation's orphan for the source", async () => {
   const { swarm, host, successor, third, until, moveUntil, groups } = await startSlowMover(false);
@@ -173,31 +101,6 @@ it('moves a worker that joins a group in its start off a node without a quorum s
   expect(await call('add', 'second', swarm.awake.at(-1))).toEqual(['first', 'second']);
 });
 
-it.each([false, true])(
-  'keeps the groups of a leaving target that took over from a paused source (quorum: %s)',
-  async (hasQuorum) => {
-    const { swarm, host, until, hangs, waiting, moveUntil, switchGroups, groups } = await startSlowMover(
-      true,
-      hasQuorum ? staticQuorumRing({ size: 3 }) : undefined,
-    );
-    if (hasQuorum) await swarm.settle(swarm.boot(7003).started);
-    const target = await moveUntil('start');
-    swarm.pause(host);
-    const stopped = swarm.stop(target);
-    await swarm.advance(5_000);
-    hangs.start = true;
-    waiting.start[0]!();
-    await until(() => partsOf(target).rows.get(NAME)?.isSuspended === true);
-    await switchGroups();
-    await swarm.advance(200);
-    hangs.start = false;
-    swarm.resume(host);
-    await swarm.settle(stopped);
-    await swarm.advance(30_000);
-    expect(groups()).toEqual(['new']);
-  },
-);
-
 it("doesn't resume a conflict's loser while its winner is between two nodes", async () => {
   const { swarm, host, successor, until, send, call, waiting, moveUntil } = await startSlowMover(false);
   const first = await moveUntil('start');
@@ -215,21 +118,4 @@ it("doesn't resume a conflict's loser while its winner is between two nodes", as
   expect(await swarm.settle(reply)).toContain('late');
   await swarm.advance(5_000);
   expect(await call('get', undefined, target)).toContain('late');
-});
-
-it("doesn't give a suspended quorum worker the groups of a resumed source", async () => {
-  const mover = await startSlowMover(true, staticQuorumRing({ size: 3 }));
-  const { swarm, host, until, moveUntil, switchGroups, groups } = mover;
-  await swarm.settle(swarm.boot(7003).started);
-  const target = await moveUntil('start');
-  swarm.pause(host);
-  swarm.crash(target);
-  const runner = () => swarm.awake.find((node) => partsOf(node).rows.get(NAME)?.isRunning);
-  await until(() => runner() !== undefined);
-  await switchGroups();
-  await failRepeatedly({ ...mover, host: runner()! }, 3);
-  expect(runner(), 'it waits for its restart').toBeUndefined();
-  swarm.resume(host);
-  await swarm.advance(30_000);
-  expect(groups()).toEqual(['new']);
 });

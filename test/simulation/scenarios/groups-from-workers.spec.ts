@@ -92,7 +92,6 @@ it('reports a buffered publish to the members that its handler unregisters after
     kernel.publish('room', 'bye', '');
     await kernel.leaveGroup('room', 'w1');
     for (const name of ended) await kernel.unregister(name);
-    await kernel.register('w2', 'Member', undefined, {});
   };
   await call('w0', 'close');
   await swarm.advance(1_000);

@@ -338,7 +338,7 @@ describe('after a full restart', () => {
       expect(app!.get(SwarmRegistry).count()).toBe(MEMBERS - 1);
     }));
 
-  it('stops waking the members of a class that has gained idleMs', () =>
+  it('wakes the members of a class that has gained idleMs, and keeps them awake', () =>
     withSite(async (site) => {
       await site.store();
       site.options = { idleMs: 2_000 };
@@ -346,7 +346,7 @@ describe('after a full restart', () => {
       await site.world.sleep(10_000);
       const claim = vi.spyOn(WorkerStore.prototype, 'claim');
       await site.world.sleep(10_000);
-      expect([membersOn(node), claim.mock.calls]).toEqual([0, []]);
+      expect([membersOn(node), claim.mock.calls]).toEqual([MEMBERS, []]);
     }));
 });
 
@@ -421,43 +421,6 @@ it('waits for the members of a node that lost its power before the sender joined
     },
     { hasStore: false },
   ));
-
-it("doesn't let a resumed node forward messages that newer ones have overtaken", () =>
-  withSite(async (site) => {
-    const [sender, , victim] = [await site.boot(), await site.boot(), await site.boot()];
-    await site.world.sleep(2_000);
-    await site.groups.create(sender);
-    void site.world.pause(victim, 8_000);
-    for (let round = 0; round < 40; round++) {
-      void site.groups.send(sender);
-      await site.world.sleep(500);
-    }
-    // A stale activation may run them, but can't save.
-    for (const ids of site.groups.kept.values()) expect(ids).toEqual(ids.toSorted((a, b) => a - b));
-    expect(site.groups.violations(false)).toEqual([]);
-  }));
-
-it.each([
-  ['a deploy', true],
-  ['a rollback', false],
-])('keeps the change of a restarting member whose host crashes in %s', (_, isReleased) =>
-  withSite(async (site) => {
-    const host = await Object.assign(site, { isReleased }).boot();
-    await site.groups.create(host);
-    const groups = host.app!.get(host.library.SwarmGroups);
-    groups.publish(GROUP, 'fail');
-    await site.world.sleep(50);
-    await groups.leave(GROUP, 'member-0');
-    const next = await Object.assign(site, { isReleased: !isReleased }).boot();
-    expect(runningOn(host)).toBe(0);
-    site.world.crash(host);
-    await site.world.sleep(20_000);
-    expect([runningOn(next), site.database.table.get('member-0')]).toMatchObject([
-      MEMBERS - 1,
-      { groups: '[]' },
-    ]);
-  }),
-);
 
 describe('a publisher that shuts down', () => {
   it.each([

@@ -224,41 +224,6 @@ it('stops a worker that stops itself while starting on the target, even if the s
       expect(node.kernel.lookup(name), `${name} ${swarm.story.join('\n')}`).toBeUndefined();
 });
 
-it('keeps a group that a prepared worker joined if the source crashes before releasing it', async () => {
-  let isJoining = false;
-  let source: SimulatedNode | undefined;
-  const prepared = new Set<string>();
-  const swarm = new SimulatedSwarm({
-    seed: 3,
-    loses: (_, __, to, frame) => {
-      if (!isJoining || frame.kind !== FrameKind.MovePrepared) return false;
-      const at = `${to.host}:${to.port}`;
-      source ??= swarm.nodes.find(({ key }) => key === at)!;
-      if (source.key !== at) return false;
-      for (const [name] of frame.results) prepared.add(name);
-      return true;
-    },
-  });
-  await form(swarm, 3);
-  isJoining = true;
-  await swarm.settle(swarm.boot().started);
-  expect(await swarm.scheduler.runUntil(() => prepared.size > 0, 5_000)).toBe(true);
-  const names = [...prepared].sort();
-  await swarm.settle(Promise.all(names.map((name) => source!.kernel.joinGroup('group', name))));
-  await swarm.advance(20);
-  const members = (): string[][] =>
-    swarm.alive.map(({ kernel: one }) =>
-      one
-        .members('group')
-        .map(({ name }) => name)
-        .sort(),
-    );
-  expect(members(), swarm.story.join('\n')).toEqual(swarm.alive.map(() => names));
-  swarm.crash(source!);
-  await swarm.advance(10_000);
-  expect(members(), swarm.story.join('\n')).toEqual(swarm.alive.map(() => names));
-});
-
 it("doesn't restart a failed worker elsewhere if it is unregistered while stopping", async () => {
   const contexts = new Map<string, WorkerContext>();
   const swarm = new SimulatedSwarm({

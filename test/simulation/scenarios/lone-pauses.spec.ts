@@ -38,14 +38,12 @@ it.each([
   [40_000, 1],
 ])('counts a pause of %d ms as %d chances for a takeover', async (pauseMs, count) => {
   const { swarm, node } = await resumeAfter(pauseMs);
-  expect(partsOf(node).groups.messages.isDirect('a')).toBe(count === 0);
   await swarm.advance(1_000);
   expect([node.kernel.pauses, partsOf(node).membership.stall.count]).toEqual([count, count]);
 });
 
-it('doubts its groups after a short pause if it has a store', async () => {
+it('counts a short pause as a stall if it has a store', async () => {
   const { swarm, node } = await resumeAfter(5_000, true);
-  expect(partsOf(node).groups.messages.isDirect('a')).toBe(false);
   await swarm.advance(1_000);
   expect([node.kernel.pauses, node.kernel.stalls]).toEqual([0, 1]);
 });

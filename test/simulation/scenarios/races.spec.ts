@@ -145,26 +145,6 @@ it('restarts an orphan whose row was replaced during a failed attempt', async ()
   expect(b.kernel.lookup(name)?.groups).toEqual(['group']);
 });
 
-it('repeats a group join if the name was registered again before the change became visible', async () => {
-  const { swarm, a, b } = await swarmOf(3, {
-    loses: (_random, _from, to, frame) => to.port === B && carriesRows(frame),
-  });
-  const [name] = namesWhere(1, (home) => home(A, B, C) === A) as [string];
-  await swarm.settle(b.kernel.register(name, 'Counter', undefined, {}));
-
-  // B gets the reply, but reads the join, the removal, and the new row in one batch.
-  swarm.losesFrames = true;
-  const joined = b.kernel.joinGroup('group', name);
-  await swarm.advance(10);
-  expect(a.kernel.lookup(name)?.groups).toEqual(['group']);
-  await swarm.settle(a.kernel.unregister(name));
-  await swarm.settle(a.kernel.register(name, 'Counter', undefined, {}));
-  swarm.losesFrames = false;
-
-  await swarm.settle(joined);
-  expect(b.kernel.lookup(name)?.groups).toEqual(['group']);
-});
-
 it('tells a caller that its registration succeeded and ended, not that the name was taken', async () => {
   const { swarm, a, b, c } = await swarmOf(3);
   const [name] = namesWhere(1, (home) => home(A, B, C) === A && home(B, C) === C) as [string];

@@ -4,23 +4,26 @@ import { NAME, startNotebook } from '../harness/notebook.js';
 
 it.each(['queued', 'running'])("doesn't apply a refused call whose first attempt was %s", async (phase) => {
   let pause = (): void => undefined;
-  const { swarm, host, third, send, call, alarms } = await startNotebook({
-    isReplicated: true,
-    retryCalls: true,
-    retryable: { readOnly: [], recorded: ['withdraw', 'read'] },
-    handler: (pattern) => ({
-      accepts: 'message',
-      invoke(instance, note) {
-        const { notes } = instance as { notes: unknown[] };
-        if (pattern === 'add') notes.push(note);
-        if (pattern !== 'withdraw') return [...notes];
-        if (!notes.includes('deposit')) return 'refused';
-        notes.push('withdrawal');
-        pause();
-        return 'done';
-      },
-    }),
-  });
+  const { swarm, host, third, send, call, alarms } = await startNotebook(
+    {
+      isReplicated: true,
+      retryCalls: true,
+      retryable: { readOnly: [], recorded: ['withdraw', 'read'] },
+      handler: (pattern) => ({
+        accepts: 'message',
+        invoke(instance, note) {
+          const { notes } = instance as { notes: unknown[] };
+          if (pattern === 'add') notes.push(note);
+          if (pattern !== 'withdraw') return [...notes];
+          if (!notes.includes('deposit')) return 'refused';
+          notes.push('withdrawal');
+          pause();
+          return 'done';
+        },
+      }),
+    },
+    { latencyMs: () => 2 },
+  );
   if (phase === 'queued') swarm.pause(host);
   else pause = () => swarm.pause(host);
   third.kernel.cast(NAME, { pattern: 'add', data: 'deposit' });

@@ -112,27 +112,6 @@ describe.each(Object.keys(KINDS) as Kind[])('%s workers', (kind) => {
       expect(new Set(handled.map((one) => JSON.stringify(one))).size).toBe(handled.length);
     },
   );
-
-  // With seed 3, a successor falls asleep during the stall. With seed 7, its row arrives as the stall ends.
-  it.each([...new Set([...SEEDS, 3, 7])].flatMap((seed) => EVENTS.map((event) => [seed, event] as const)))(
-    'get group messages and messages by name in order (seed %i, %s during the pause)',
-    async (seed, meanwhile) => {
-      const { swarm, senders, paused, handled, dropped } = await changeDuringPause(kind, seed, meanwhile);
-      await swarm.settle(Promise.all(NAMES.map((name) => senders[1]!.kernel.call(name, callOf('wake')))));
-      const { key, kernel } = paused;
-      swarm.resume(paused);
-      kernel.publish('joined', key, '1');
-      for (const name of NAMES) kernel.cast(name, callOf(key, '2'));
-      kernel.publish('stayed', key, '3');
-      void kernel.multiCall('joined', callOf(key, '4'));
-      await swarm.settle(Promise.all(NAMES.map((name) => kernel.call(name, callOf(key, '5')))));
-      expect(dropped).toEqual([]);
-      for (const name of NAMES) {
-        const received = handled.filter((one) => one.name === name && one.pattern === key);
-        expect(received.map(({ data }) => data).join()).toBe('1,2,3,4,5');
-      }
-    },
-  );
 });
 
 it('keeps publishes until the resumed node can read the store', async () => {
@@ -149,20 +128,6 @@ it('keeps publishes until the resumed node can read the store', async () => {
     expect(handled.flatMap(({ name, pattern }) => (pattern === key ? name : [])).toSorted()).toEqual(
       NAMES.toSorted(),
     );
-});
-
-it("fails only the affected groups' calls while the resumed node can't read the store", async () => {
-  const { swarm, paused, peer, handled, callGroup } = await changeDuringPause('sleeping', 1);
-  for (const { key } of swarm.nodes) swarm.database.unreachable.add(key);
-  swarm.resume(paused);
-  await swarm.advance(3_000);
-  for (const node of [paused, peer]) {
-    expect(await swarm.settle(callGroup(node, 'left'))).toMatch(/TIMEOUT/);
-    expect(await swarm.settle(callGroup(node, 'other'))).toEqual([]);
-  }
-  swarm.database.unreachable.clear();
-  expect(await swarm.settle(callGroup(peer, 'left'))).toEqual([]);
-  expect(handled.filter(({ pattern }) => pattern === 'left')).toEqual([]);
 });
 
 it.each(SEEDS.flatMap((seed) => [true, false].map((hasStore) => [seed, hasStore] as const)))(
@@ -182,86 +147,6 @@ it.each(SEEDS.flatMap((seed) => [true, false].map((hasStore) => [seed, hasStore]
   },
 );
 
-it('reports on a local object that disconnects while its resumed node catches up', async () => {
-  const { swarm, paused, callGroup } = await changeDuringPause('stored', 1, 'nothing', async (all, node) => {
-    await all.settle(node.kernel.registerLocal('device', workerType('Session'), {}));
-    await all.settle(node.kernel.joinGroup('fleet', 'device'));
-    all.pause(node);
-  });
-  swarm.resume(paused);
-  const [names] = await swarm.settle(
-    Promise.all([callGroup(paused, 'fleet'), paused.kernel.unregister('device')]),
-  );
-  expect(names).toEqual(['device']);
-});
-
-/** Resumes a node that needs `delayMs` to check its groups, and wakes a member on it meanwhile. */
-async function memberInDoubt(delayMs: number) {
-  const scene = await changeDuringPause('sleeping', 1);
-  const { swarm, paused, peer, handled } = scene;
-  const { durability, rows } = partsOf(paused);
-  const adopt = durability.adoptGroupsIfTaken.bind(durability);
-  durability.adoptGroupsIfTaken = async (row) => {
-    await new Promise<void>((resolve) => void partsOf(paused).runtime.after(delayMs, resolve));
-    return adopt(row);
-  };
-  const name = NAMES.find((one) => rows.get(one))!;
-  swarm.resume(paused);
-  await swarm.advance(2_000);
-  await swarm.settle(peer.kernel.call(name, callOf('wake')));
-  await swarm.settle(peer.kernel.joinGroup('solo', name));
-  expect(rows.get(name)?.isRunning).toBe(true);
-  handled.length = 0;
-  return { ...scene, name, patterns: () => handled.map(({ pattern }) => pattern) };
-}
-
-describe('a member in doubt', () => {
-  it("gets a peer's messages in order", async () => {
-    const { swarm, peer, name, patterns, dropped } = await memberInDoubt(4_000);
-    peer.kernel.publish('solo', 'published', '');
-    await swarm.settle(peer.kernel.call(name, callOf('called')));
-    expect([patterns(), dropped]).toEqual([['published', 'called'], []]);
-  });
-
-  it('replies to calls by name while the doubt lasts, and the sender reports what they overtake', async () => {
-    const { swarm, peer, name, patterns, dropped } = await memberInDoubt(5_000);
-    peer.kernel.publish('solo', 'published', '');
-    await swarm.settle(peer.kernel.call(name, { ...callOf('urgent'), timeoutMs: 500 }));
-    await swarm.settle(peer.kernel.call(name, callOf('next')));
-    await swarm.advance(6_000);
-    expect([patterns(), dropped]).toEqual([['urgent', 'next', 'published'], [`${name} published`]]);
-  });
-
-  it('wakes for the messages that were sent before it fell asleep', async () => {
-    const { swarm, paused, peer, name, patterns, dropped, callGroup } = await memberInDoubt(4_000);
-    peer.kernel.publish('solo', 'published', '');
-    const called = callGroup(peer, 'solo');
-    await swarm.settle(partsOf(paused).host.sleepEarly(name));
-    expect(await swarm.settle(called)).toEqual([name]);
-    expect([patterns(), dropped]).toEqual([['published', 'solo'], []]);
-  });
-
-  it.each([false, true])('is reported if it ends (name reused: %s)', async (isReused) => {
-    const { swarm, paused, peer, name, patterns, dropped } = await memberInDoubt(4_000);
-    peer.kernel.publish('solo', 'published', '');
-    const called = peer.kernel.multiCall('solo', callOf('called'));
-    await swarm.settle(paused.kernel.unregister(name));
-    if (isReused) await swarm.settle(paused.kernel.register(name, 'Member', undefined, {}));
-    expect(await swarm.settle(called)).toMatchObject([{ error: { name: 'WorkerNotFoundError' } }]);
-    expect([patterns(), dropped]).toEqual([[], [`${name} published`]]);
-  });
-
-  it('calls its own group while it starts', async () => {
-    const { swarm, paused, peer, name, hooks } = await memberInDoubt(4_000);
-    await swarm.settle(partsOf(paused).host.sleepEarly(name));
-    let called: Promise<unknown> | undefined;
-    const call = { ...callOf('hello'), timeoutMs: 4_000, chain: [name] };
-    hooks.start = () => (called ??= outcomeOf(paused.kernel.multiCall('solo', call)));
-    await swarm.settle(peer.kernel.call(name, callOf('wake')));
-    expect(await called).toEqual([]);
-  });
-});
-
 it.each(SEEDS)("doesn't wait for the old row of a sleeper that had moved (seed %i)", async (seed) => {
   const { swarm, paused } = await changeDuringPause('sleeping', seed, 'a new node');
   const call = (group: string, timeoutMs: number) =>
@@ -270,46 +155,6 @@ it.each(SEEDS)("doesn't wait for the old row of a sleeper that had moved (seed %
   const [left, stayed] = await swarm.settle(Promise.all([call('left', 500), call('stayed', 4_500)]));
   expect(left).toEqual([]);
   expect(stayed.filter((one) => 'error' in one)).toEqual([]);
-});
-
-it.each(SEEDS)(
-  "reaches a new member whose successor's row is gone before the check ends (seed %i)",
-  async (seed) => {
-    const { swarm, paused, peer, callGroup } = await changeDuringPause('stored', seed, 'a new node');
-    const name = NAMES.find((one) => partsOf(paused).rows.get(one))!;
-    await swarm.settle(peer.kernel.joinGroup('solo', name));
-    const isListed = (): boolean =>
-      partsOf(peer)
-        .index.rowsOf(name)
-        .some(({ groups }) => groups.includes('solo'));
-    swarm.database.delayMs = (key) => (key === paused.key ? 500 : 0);
-    // A successor yields to an activation without a claim only during an outage, which would skip the check.
-    Object.assign(partsOf(paused).conflicts, { mayLackClaim: () => false });
-    swarm.resume(paused);
-    for (let ms = 0; ms < 3_000 && isListed(); ms++) await swarm.advance(1);
-    expect(isListed()).toBe(false);
-    expect(await swarm.settle(callGroup(peer, 'solo'))).toEqual([name]);
-  },
-);
-
-it.each(['sender', 'host'])(
-  'reports a member that its %s removes from the group during a hold',
-  async (who) => {
-    const { swarm, paused, peer, name, patterns, dropped, callGroup } = await memberInDoubt(4_000);
-    peer.kernel.publish('solo', 'published', '');
-    const called = callGroup(peer, 'solo');
-    await swarm.settle((who === 'host' ? paused : peer).kernel.leaveGroup('solo', name));
-    expect(await swarm.settle(called)).toEqual([]);
-    expect([patterns(), dropped]).toEqual([[], [`${name} published`, `${name} solo`]]);
-  },
-);
-
-it('sends a waiting cast before its node shuts down', async () => {
-  const { swarm, peer, name, patterns, dropped } = await memberInDoubt(20_000);
-  peer.kernel.publish('solo', 'published', '');
-  peer.kernel.cast(name, callOf('cast'));
-  await swarm.settle(peer.kernel.drain({ timeoutMs: 3_000 }));
-  expect([patterns(), dropped]).toEqual([['cast'], ['solo published']]);
 });
 
 it('delivers a held publish before the only node stops its workers', async () => {

@@ -87,20 +87,6 @@ it('merges the result of a begin hook that leaves a group while a handler hangs'
   expect(merged).toEqual(['session']);
 });
 
-it("applies a begin hook's change of another worker's groups", async () => {
-  let outcome: unknown = 'none';
-  const { swarm, host, third, merged, successor } = await resumedLoser(async (worker) => {
-    outcome = await outcomeOf(partsOf(host).groupChanges.changeMembership('g', 'other', false, null, worker));
-  });
-  await swarm.settle(third.kernel.register('other', 'Notebook', undefined, {}));
-  await swarm.settle(third.kernel.joinGroup('g', 'other'));
-  swarm.resume(host);
-  await swarm.advance(20_000);
-  expect(outcome).toBeUndefined();
-  expect(merged).toEqual(['session']);
-  expect(swarm.visibleRow(successor, 'other')!.groups).toEqual([]);
-});
-
 it('keeps the join of a resumed activation that has lost to its successor', async () => {
   const { swarm, host, third, reply } = await resumedLoser(async () => undefined, 'join');
   // The stall can end before the loser is paused, so that it handles the call.
@@ -112,19 +98,6 @@ it('keeps the join of a resumed activation that has lost to its successor', asyn
   conflicts.startYielding();
   await swarm.advance(5_000);
   expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
-});
-
-it("keeps the join of a resumed loser's timer", async () => {
-  let finish!: () => void;
-  const { swarm, host, third, target, workers, until, seen } = await resumedLoser(
-    () => new Promise<void>((resolve) => (finish = resolve)),
-  );
-  swarm.resume(host);
-  await until(() => seen.begins === 1 && !partsOf(host).membership.stall.isStalled);
-  await swarm.settle(workers[0]!.join('g'));
-  finish();
-  await swarm.advance(5_000);
-  expect(swarm.visibleRow(third, NAME)).toMatchObject({ node: partsOf(target).self, groups: ['g'] });
 });
 
 it("doesn't remove the winner from a group that the loser's begin hook leaves", async () => {

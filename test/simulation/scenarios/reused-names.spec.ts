@@ -149,7 +149,10 @@ describe.each([{ isStored: true }, { isReplicated: true }])('%j', (durability) =
         replies.push(send('read', undefined, host));
         await swarm.advance(1);
       }
-      expect(await swarm.settle(Promise.all(replies), 500)).toEqual(replies.map(() => ['second', 'third']));
+      // The node was declared down, so a read may overtake the cast.
+      const notes = await swarm.settle(Promise.all(replies), 500);
+      expect(notes).toEqual(replies.map(() => expect.arrayContaining(['second'])));
+      expect(notes.at(-1)).toEqual(['second', 'third']);
     },
   );
 

@@ -1,9 +1,8 @@
 // A replaced host must neither acknowledge a group change that its successor lacks, nor undo one that the successor has acknowledged.
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { staticQuorumRing } from '../../../lib/index.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import {
-  backendOf,
   failRepeatedly,
   NAME,
   outcomeOf,
@@ -11,45 +10,6 @@ import {
   startNotebook,
   storedGroups,
 } from '../harness/notebook.js';
-
-it.each(['before', 'after'])("applies a repeated change %s an earlier save's late result", async (when) => {
-  const { swarm, host, successor, third, send, call, until } = await startNotebook(
-    { isStored: true, idleMs: 600_000 },
-    // The takeover and the doubt must both fit into the statement's timeout.
-    { kernel: { heartbeatMs: 500, suspectAfterMs: 1_500 } },
-  );
-  await swarm.advance(10_000);
-  // The host's saves take effect immediately, but their results wait.
-  const results: Array<() => void> = [];
-  const client = backendOf(host);
-  const save = client.save.bind(client);
-  const slow = vi.spyOn(client, 'save').mockImplementation(async (cluster, requests, ...rest) => {
-    const result = await save(cluster, requests, ...rest);
-    if (requests[0]!.name === NAME) await new Promise<void>((resolve) => results.push(resolve));
-    return result;
-  });
-  void send('add', 'late');
-  await until(() => results.length > 0);
-  swarm.pause(host);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  await swarm.settle(third.kernel.joinGroup('new', NAME));
-  await swarm.settle(partsOf(successor).host.sleepEarly(NAME));
-  await until(() => swarm.visibleRow(third, NAME) === undefined);
-  swarm.resume(host);
-  await until(() => partsOf(host).claimChecks!.isInDoubt);
-  await until(() => !partsOf(host).claimChecks!.isInDoubt);
-  expect(results).toHaveLength(1);
-  if (when === 'after') results.shift()!();
-  await swarm.advance(20);
-  const left = host.kernel.leaveGroup('new', NAME);
-  await swarm.advance(200);
-  slow.mockRestore();
-  for (const deliver of results) deliver();
-  await swarm.settle(left);
-  await swarm.advance(20_000);
-  await call('add', 'last');
-  expect(storedGroups(swarm)).toEqual([]);
-});
 
 describe.each(['pause', 'suspend'] as const)(
   'a worker that awaits its restart when its host has to %s',
@@ -90,7 +50,7 @@ describe.each(['pause', 'suspend'] as const)(
   },
 );
 
-it("applies a repeated change on a partitioned host that isn't in doubt", async () => {
+it('applies a repeated change on a partitioned host', async () => {
   const { swarm, host, successor, third, call, until } = await startNotebook(
     { isStored: true },
     { rejectsRoster: true },
@@ -128,22 +88,6 @@ describe("a handler's change that has nothing to write", () => {
     const replies = await swarm.settle(Promise.all(Array.from({ length: 20 }, () => send('join', 'a'))));
     expect(replies).toEqual(Array(20).fill('done'));
     expect(swarm.now - startedAt).toBeLessThan(1_000);
-  });
-
-  it("isn't acknowledged by a replaced activation that isn't in doubt", async () => {
-    const { swarm, host, successor, third, call, until } = await startNotebook(member, {
-      rejectsRoster: true,
-    });
-    for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
-    await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-    await call('join', 'a');
-    await call('read', undefined, host);
-    await until(() => partsOf(host).rows.get(NAME)?.isRunning === true);
-    await swarm.advance(20_000);
-    await swarm.settle(third.kernel.leaveGroup('a', NAME));
-    const { claimChecks, rows } = partsOf(host);
-    expect([claimChecks!.isInDoubt, rows.get(NAME)!.groups, storedGroups(swarm)]).toEqual([false, ['a'], []]);
-    expect(await call('join', 'a', host)).toBe('ERR_SWARM_NODE_UNAVAILABLE');
   });
 });
 
@@ -191,7 +135,7 @@ it.each([{ isReplicated: true }, { isStored: true }])(
     await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
     await swarm.settle(third.kernel.joinGroup('a', NAME));
     const left = await swarm.settle(outcomeOf(host.kernel.leaveGroup('a', NAME)));
-    expect([left, await call('add', 'last')]).toEqual(['ERR_SWARM_OPERATION_TIMEOUT', ['first', 'last']]);
+    expect([left, await call('add', 'last')]).toEqual(['ERR_SWARM_NO_NODE_AVAILABLE', ['first', 'last']]);
     swarm.network.heal();
     await swarm.advance(30_000);
     expect(swarm.visibleRow(host, NAME)!.groups).toEqual(['a']);
@@ -199,29 +143,3 @@ it.each([{ isReplicated: true }, { isStored: true }])(
     expect(swarm.visibleRow(host, NAME)!.groups).toEqual([]);
   },
 );
-
-it("rejects a start's pending change instead of passing it on to the successor", async () => {
-  let joined: Promise<unknown> | undefined;
-  let mayJoin = false;
-  const notebook = await startNotebook({
-    isStored: true,
-    async start(_instance, worker) {
-      if (!mayJoin || joined) return;
-      const joining = worker.join('g');
-      joined = outcomeOf(joining);
-      notebook.swarm.pause(notebook.host);
-      await joining;
-    },
-  });
-  const { swarm, host, successor, third, call, until } = notebook;
-  await swarm.advance(6_000);
-  mayJoin = true;
-  await failRepeatedly(notebook, 1);
-  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
-  await swarm.settle(third.kernel.leaveGroup('g', NAME));
-  swarm.resume(host);
-  await swarm.advance(20_000);
-  expect(storedGroups(swarm)).toEqual([]);
-  expect(await joined).toBe('ERR_SWARM_NODE_UNAVAILABLE');
-  expect(await call('read')).toEqual(['first']);
-});

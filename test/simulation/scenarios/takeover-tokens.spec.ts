@@ -55,42 +55,6 @@ for (const how of ['cut', 'cut, leaving'])
     },
   );
 
-// A suspended worker with handoff data moves with a deferred start.
-it('keeps the groups of a leaving target that took over a deferred move', async () => {
-  let fails = false;
-  const { swarm, links, host, third, until } = await startNotebook({
-    start: () => {
-      if (fails) throw new Error('a dependency is down');
-    },
-    begin: () => resume('session'),
-    end: () => undefined,
-  });
-  await swarm.settle(third.kernel.joinGroup('old', NAME));
-  fails = true;
-  await swarm.settle(swarm.stop(host), 120_000);
-  const source = swarm.awake.find((n) => partsOf(n).rows.get(NAME))!;
-  const client = swarm.boot(7009, { hosting: false });
-  await swarm.settle(client.started);
-  links.lose = ({ kind }) => kind === FrameKind.MovePrepared;
-  const target = swarm.boot(7004).node;
-  await until(() => partsOf(target).rows.get(NAME)?.isPrepared === true);
-  swarm.pause(source);
-  await swarm.advance(50);
-  const stopped = swarm.stop(target);
-  links.lose = ({ kind }) => kind === FrameKind.PrepareMove;
-  await until(() => partsOf(target).rows.get(NAME)?.isSuspended === true);
-  await swarm.settle(
-    Promise.all([client.node.kernel.joinGroup('new', NAME), client.node.kernel.leaveGroup('old', NAME)]),
-  );
-  swarm.resume(source);
-  await swarm.advance(2_000);
-  links.lose = () => false;
-  fails = false;
-  await swarm.settle(stopped);
-  await swarm.advance(60_000);
-  expect(swarm.visibleRow(client.node, NAME)!.groups).toEqual(['new']);
-});
-
 it('reports no loss if a deferred takeover finds the replicas of a source that aborted', async () => {
   let fails = false;
   const { swarm, links, host, until, call, alarms } = await startNotebook({

@@ -12,7 +12,6 @@ const WAKE = { ...READ, timeoutMs: 5_000, starter: { missing: { type: 'Notebook'
 async function crashDuringWake(options: Partial<SimulationOptions> = {}) {
   const notebook = await startNotebook({ isStored: true, idleMs: 1_500 }, options);
   const { swarm, host, third, until } = notebook;
-  await swarm.settle(third.kernel.joinGroup('old', NAME));
   const { registration } = swarm.visibleRow(third, NAME)!;
   await until(() => !swarm.visibleRow(third, NAME));
   const release = swarm.database.stall(host.key);
@@ -57,14 +56,10 @@ it("keeps the stored state if such a registration outlives the real one's node",
   expect(await call('read')).toEqual(['first']);
 });
 
-it.each([
-  ['joinGroup', 'new', ['old', 'new']],
-  ['leaveGroup', 'old', []],
-] as const)('applies %s() to the stored worker', async (method, group, groups) => {
+it('applies joinGroup() to the stored worker', async () => {
   const { swarm, third, call } = await crashDuringWake();
-  await swarm.settle(third.kernel[method](group, NAME));
-  await call('read');
-  expect(third.kernel.lookup(NAME)?.groups).toEqual(groups);
+  await swarm.settle(third.kernel.joinGroup('new', NAME));
+  expect([await call('read'), third.kernel.lookup(NAME)?.groups]).toEqual([['first'], ['new']]);
 });
 
 it('unregisters the stored worker through its ref', async () => {
@@ -89,7 +84,7 @@ it("keeps a member in its groups if such a registration outlives the member's no
   const supervision = { restart: 'transient', maxRestarts: 0, withinMs: 60_000 } as const;
   const { swarm, host, successor, third, send, until } = await startNotebook({ isStored: true, supervision });
   await swarm.settle(third.kernel.joinGroup('readers', NAME));
-  // A member without `idleMs` sleeps only after it has failed.
+  // A member sleeps only after it has failed.
   swarm.database.rejects = ({ state }) => state?.includes('forbidden') === true;
   void send('add', 'forbidden');
   await until(() => !swarm.visibleRow(host, NAME));

@@ -1,5 +1,5 @@
 // Keeps a task's branch from ending the process if it rejects before anything awaits it. Every replay would reject in the
-// same way, on one node after another. `catchUnhandled` uses it for other code that the swarm has to reject.
+// same way, on one node after another.
 //
 // A branch's promise belongs to an async function of the application, so only a promise hook can reach it. The hook is
 // enabled just while a task's function is running, and adds a handler to the promises that this function settles. It
@@ -7,15 +7,13 @@
 import { promiseHooks } from 'node:v8';
 import { NativePromise } from '../../../common/runtime/thenables.js';
 import { scopeStorage } from './call-scope.js';
-import type { ActivationParts } from './hosted-type.js';
-import { tolerate } from './uncaught-errors.js';
 
 /** The number of a run's errors that are remembered for `unawaited`. */
 const MAX_ERRORS = 100;
 
 /** The guards that are open. They share one hook, which every promise of the process passes through. */
 const guards = new Map<object | undefined, BranchGuard>();
-/** Every guard, by its run or scope. A rejection is reported only after its guard has closed. */
+/** Every guard, by its run. A rejection is reported only after its guard has closed. */
 const guardsByActor = new WeakMap<object, BranchGuard>();
 /** The promises that are known to have a handler. */
 const handled = new WeakSet<Promise<unknown>>();
@@ -26,11 +24,8 @@ export class BranchGuard {
   /** The last promise that each error has rejected. */
   private readonly rejected = new Map<unknown, Promise<unknown>>();
 
-  constructor(
-    readonly actor: { readonly isOwnCode: boolean; readonly isStepCode: boolean },
-    private readonly key: object = actor,
-  ) {
-    guardsByActor.set(key, this);
+  constructor(readonly actor: { readonly isOwnCode: boolean; readonly isStepCode: boolean }) {
+    guardsByActor.set(actor, this);
   }
 
   /** The errors that nothing has been seen to await. An `await` from before the first `open()` can't be seen. */
@@ -40,13 +35,13 @@ export class BranchGuard {
 
   /** Call it before the task's function continues. */
   open(): void {
-    guards.set(this.key, this);
+    guards.set(this.actor, this);
     disableHook ??= enableHook();
   }
 
   /** Call it once the function has come to rest. */
   close(): void {
-    if (!guards.delete(this.key) || guards.size > 0) return;
+    if (!guards.delete(this.actor) || guards.size > 0) return;
     disableHook?.();
     disableHook = undefined;
   }
@@ -65,28 +60,6 @@ export class BranchGuard {
   }
 }
 
-/** Call it before rejecting code that may be a timer or a listener with a logged error. For a while, its unhandled errors go to `report`. */
-export function catchUnhandled(
-  { runtime, saveTimeoutMs }: ActivationParts,
-  rejection: unknown,
-  report: (error: unknown) => void,
-): void {
-  const scope = scopeStorage.getStore();
-  if (!scope) return;
-  const endExemption = tolerate(rejection);
-  const guard = new BranchGuard({ isOwnCode: true, isStepCode: false }, scope);
-  guard.open();
-  // The error may pass through `finally` blocks that await.
-  (runtime.afterOrAtExit ?? runtime.after).call(runtime, saveTimeoutMs, () => {
-    endExemption();
-    for (const error of guard.unawaited) report(error);
-    if (guards.get(scope) !== guard) return;
-    guard.close();
-    // On Bun, it would swallow the scope's later errors.
-    guardsByActor.delete(scope);
-  });
-}
-
 /** The promises that `BranchGuard.settled` creates, which would otherwise get handlers without end. */
 const own = new WeakSet<Promise<unknown>>();
 
@@ -94,7 +67,7 @@ function ignore(): void {}
 
 function currentGuardIn(all: Pick<typeof guardsByActor, 'get'>): BranchGuard | undefined {
   const scope = scopeStorage.getStore();
-  return scope && (all.get(scope) ?? all.get(scope.actor));
+  return scope && all.get(scope.actor);
 }
 
 function onUnhandledRejection(error: unknown, promise: Promise<unknown>): void {

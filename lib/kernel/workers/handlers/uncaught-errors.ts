@@ -8,7 +8,6 @@ type Listener = (worker: string, error: unknown) => void;
  * many nodes in one process.
  */
 const listeners = new Set<Listener>();
-const tolerated = new Set<unknown>();
 
 /**
  * Calls `listener` with the worker's name when an uncaught exception comes from a worker's code, including
@@ -16,35 +15,17 @@ const tolerated = new Set<unknown>();
  * removes the listener.
  */
 export function onUncaughtError(listener: Listener): () => void {
-  return monitorWith(listeners, listener);
-}
-
-/**
- * Keeps the process running if a worker's code rethrows this error, as an `EventTarget` does with a listener's rejection.
- * Returns a function that ends the exemption.
- */
-export function tolerate(error: unknown): () => void {
-  return monitorWith(tolerated, error);
-}
-
-function monitorWith<T>(entries: Set<T>, entry: T): () => void {
-  const isUnused = (): boolean => listeners.size + tolerated.size === 0;
-  if (isUnused()) process.on('uncaughtExceptionMonitor', monitor);
-  entries.add(entry);
+  if (listeners.size === 0) process.on('uncaughtExceptionMonitor', monitor);
+  listeners.add(listener);
   return () => {
-    entries.delete(entry);
-    if (isUnused()) process.off('uncaughtExceptionMonitor', monitor);
+    listeners.delete(listener);
+    if (listeners.size === 0) process.off('uncaughtExceptionMonitor', monitor);
   };
 }
 
 function monitor(error: unknown): void {
   const worker = scopeStorage.getStore()?.worker;
   if (worker === undefined) return;
-  if (tolerated.has(error)) {
-    // Node.js looks for a handler right after its monitors. A lasting one would swallow the application's errors.
-    if (!process.hasUncaughtExceptionCaptureCallback()) process.once('uncaughtException', () => undefined);
-    return;
-  }
   for (const listener of listeners) {
     try {
       listener(worker, error);

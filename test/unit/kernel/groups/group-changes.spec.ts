@@ -53,7 +53,7 @@ describe('joining or leaving a group', () => {
   it.each([
     ['a ring', ring()],
     ['a quorum', staticQuorumRing({ size: 2 })],
-  ])("is handled by a move's target if the source crashes before replying (%s)", async (_, strategy) => {
+  ])("lasts on a move's target if the source crashes before the commit (%s)", async (_, strategy) => {
     const swarm = new KernelSwarm();
     let arrives = false;
     const type = workerType('Device', {
@@ -79,10 +79,10 @@ describe('joining or leaving a group', () => {
       await swarm.settle(first!.kernel.call(name, CALL));
     }
     arrives = true;
-    swarm.loses = ({ kind }) => kind === FrameKind.ChangeGroup;
+    swarm.loses = ({ kind }) => kind === FrameKind.MovePrepared;
     const third = swarm.boot({ types: [type] });
     await swarm.until(() => first!.kernel.inspect().moves.length > 0);
-    // By then, the workers have started on the target and requested their group changes.
+    // By then, the workers have started on the target and changed their groups there.
     await swarm.scheduler.advance(50);
     const moving = first!.kernel.inspect().moves.map(({ name }) => name);
     expect(moving.length).toBeGreaterThan(0);

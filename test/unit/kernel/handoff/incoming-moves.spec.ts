@@ -26,7 +26,6 @@ class Target {
   readonly rows: OwnRows;
   readonly sourceRow = new Row({ ...CONTENT, fence: 10, status: RowStatus.running }, 'source');
   adopted: PreparedWorker | undefined;
-  groupsForFailover: readonly string[] | undefined;
   isConfirmedStopped = true;
   hasSeat = true;
   quorum: number | undefined;
@@ -109,7 +108,6 @@ class Target {
       {
         adopt: (worker) => (this.adopted = worker),
         release: () => (this.adopted = undefined),
-        keepGroups: (_, { groups }) => (this.groupsForFailover = groups),
       },
       { isAllowed: () => false },
     );
@@ -231,16 +229,9 @@ describe('sourceStopped', () => {
     expect([target.row, target.adopted]).toEqual([undefined, undefined]);
   });
 
-  it('when starting: lets the worker change its groups', async () => {
-    const target = await targetIn('starting');
-    expect(target.moves.changeableBy(NAME, 'target', false)).toBeUndefined();
-    target.sourceDown();
-    expect(target.moves.changeableBy(NAME, 'target', false)).toEqual({ row: target.row, isCopy: false });
-  });
-
   it("when prepared: hands the worker to Failover with its orphan's groups", async () => {
     const target = await targetIn('prepared');
-    target.sourceRow.changeGroup('group', true, 0);
+    target.sourceRow.changeGroup('group', true);
     target.sourceDown();
     expect(target.adopted?.row).toBe(target.row);
     expect([target.row?.isPrepared, target.row?.groups]).toEqual([true, ['group']]);
@@ -313,13 +304,6 @@ describe('abort', () => {
       expect([target.row, target.moves.size]).toEqual([undefined, 0]);
     },
   );
-
-  it('when starting-orphaned: passes changed groups to Failover if the start fails', async () => {
-    const target = await targetIn('starting-orphaned');
-    target.rows.changeGroup(target.row!, 'group', true);
-    await target.startFailed();
-    expect([target.row, target.groupsForFailover]).toEqual([undefined, ['group']]);
-  });
 
   it('when orphaned: aborts the move if a newer activation exists', async () => {
     const target = await targetIn('orphaned');

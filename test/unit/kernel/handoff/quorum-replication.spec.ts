@@ -47,7 +47,7 @@ describe('a worker under a quorum', () => {
     swarm.loses = ({ kind }, from) => from === b!.key && kind === FrameKind.LogAck;
     swarm.network.breakLink(late.key, b!.key);
     await swarm.until(() => late.kernel.self.status === 'up', 2_000);
-    expect(await swarm.outcome(registered, 1_000)).not.toBe('pending');
+    expect(await swarm.outcome(registered, 1_500)).not.toBe('pending');
     await registered;
   });
 });

@@ -121,14 +121,14 @@ describe('a publish', () => {
     expect(nodes[1]!.dropped[0]).toContain('m2 on');
   });
 
-  it('returns the number of members that it was sent to', () => {
+  it('returns the number of members, and reports the unreachable ones', () => {
     const { runtime, nodes } = group();
     const [publisher] = nodes;
     // The member rejects it immediately, as a full mailbox would.
     publisher!.host.workers.delete('m0');
-    expect(publisher!.groups.publish('lights', 'on', 1)).toBe(5);
+    expect(publisher!.groups.publish('lights', 'on', 1)).toBe(6);
     publisher!.transport.room = 0;
-    expect(publisher!.groups.publish('lights', 'on', 2)).toBe(1);
+    expect(publisher!.groups.publish('lights', 'on', 2)).toBe(6);
     expect(publisher!.dropped.map((line) => line.split(' ')[0])).toEqual([
       'm0',
       'm0',
@@ -147,7 +147,7 @@ describe('a publish', () => {
 
   it('reports every member as dropped if the sender may not publish', () => {
     const { nodes } = group();
-    expect(nodes[0]!.groups.publish('lights', 'on', 1, 'not now')).toBe(0);
+    nodes[0]!.groups.publish('lights', 'on', 1, 'not now');
     expect(nodes[0]!.dropped).toEqual(
       ['m0', 'm1', 'm2', 'm3', 'm4', 'm5'].map((name) => `${name} on: not now`),
     );

@@ -14,10 +14,10 @@ import { ManualRuntime } from '../../common/runtime/support/manual-runtime.js';
 const LARGE = new Uint8Array(64 * 1024 * 1024);
 const DEADLINE = 1_000;
 
-function make(waitOf?: () => 'wake') {
+function make() {
   const runtime = new ManualRuntime();
   const routed: Message[] = [];
-  const parked = new ParkedMessages(runtime, (message) => void routed.push(message), undefined, waitOf);
+  const parked = new ParkedMessages(runtime, (message) => void routed.push(message));
   const refused: SwarmError[] = [];
   const park = (more: MessageFields = {}, isRerouted = false): void => {
     const reply: MessageFields['reply'] = (error) => void refused.push(error!);
@@ -29,13 +29,6 @@ function make(waitOf?: () => 'wake') {
 }
 
 describe('parked messages', () => {
-  it('outlast their deadlines for waking members only in half of the queue', () => {
-    const { runtime, parked, park, refused } = make(() => 'wake');
-    for (const name of ['a', 'b', 'c', 'd']) park({ name, kind: 'cast', timeoutMs: DEADLINE });
-    runtime.pass(5 * DEADLINE);
-    expect([parked.size, refused.length]).toEqual([1, 3]);
-  });
-
   it('are limited to 256 MiB', () => {
     const { parked, park, refused } = make();
     for (const name of ['a', 'b', 'c', 'd']) park({ name });

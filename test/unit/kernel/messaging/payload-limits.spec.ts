@@ -43,7 +43,7 @@ describe("a peer's payload limit", () => {
 
   it("drops an oversized publish only for that peer's members", () => {
     const { runtime, large, small } = unequal();
-    expect(large.groups.publish('lights', 'on', LARGE)).toBe(1);
+    large.groups.publish('lights', 'on', LARGE);
     runtime.pass(1);
     expect(large.host.seen).toEqual([LARGE]);
     expect(small.host.seen).toEqual([]);

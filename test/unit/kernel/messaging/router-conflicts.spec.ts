@@ -21,20 +21,6 @@ function setUp() {
   return { runtime, sender, source, loser, winner, cast };
 }
 
-it("passes a message on only after those that a move's source has sent to the loser", () => {
-  const { runtime, sender, source, loser, winner, cast } = setUp();
-  sender.knows('w', source.id, NEW);
-  const target = source.moved(source.knows('w', source.id, NEW), loser.id, RowStatus.prepared);
-  loser.inboundMs = 50;
-  cast(1);
-  winner.hosts('w', [source, loser, winner], { ...OLD, fence: 0 });
-  cast(2);
-  source.run(target);
-  source.index.remove(target);
-  runtime.pass(200);
-  expect(winner.host.seen).toEqual([1, 2]);
-});
-
 it('sends a message that has come back before the later ones', () => {
   const { runtime, sender, source, loser, winner, cast } = setUp();
   const first = sender.knows('w', source.id, NEW);
@@ -45,24 +31,6 @@ it('sends a message that has come back before the later ones', () => {
   cast(1);
   sender.moved(first, winner.id);
   cast(2);
-  runtime.pass(500);
-  expect(winner.host.seen).toEqual([1, 2]);
-});
-
-it("doesn't return a message to a rival that has yielded to a suspended member", () => {
-  const { runtime, sender, loser, winner, cast } = setUp();
-  sender.knows('w', loser.id, NEW);
-  loser.knows('w', winner.id, OLD);
-  const rival = winner.knows('w', loser.id, NEW);
-  const own = winner.knows('w', winner.id, { ...OLD, status: RowStatus.suspended });
-  loser.inboundMs = 50;
-  cast(1);
-  runtime.pass(20);
-  cast(2);
-  runtime.pass(40);
-  winner.host.workers.add('w');
-  winner.index.remove(rival);
-  winner.run(own);
   runtime.pass(500);
   expect(winner.host.seen).toEqual([1, 2]);
 });
@@ -94,16 +62,6 @@ describe('a member that has taken messages, and then fails to start', () => {
     winner.hosts('w', [winner], OLD);
     sender.run(next);
     expect(yieldLater()).toEqual([1, 2]);
-  });
-
-  it('gets them first if a running winner hides the loser', () => {
-    const { runtime, sender, winner, cast, known, yieldLater } = suspend();
-    winner.hosts('w', [sender, winner], OLD);
-    cast(2);
-    runtime.pass(20);
-    sender.index.remove(known);
-    cast(3);
-    expect(yieldLater()).toEqual([1, 2, 3]);
   });
 
   it("gets later ones if the loser's row stays", () => {

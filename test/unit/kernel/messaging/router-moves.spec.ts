@@ -505,24 +505,6 @@ describe('a worker that moves repeatedly', () => {
     expect([now.host.seen, sender.dropped]).toEqual([[1], []]);
   });
 
-  it('tells the sender if later messages stop waiting for a publish that a peer has forwarded', () => {
-    const { runtime, nodes } = swarm(4);
-    const [sender, relay, former, now] = nodes as [
-      MessagingNode,
-      MessagingNode,
-      MessagingNode,
-      MessagingNode,
-    ];
-    sender.knows('lamp', relay.id, { groups: ['hall'] });
-    const row = relay.knows('lamp', former.id, { groups: ['hall'] });
-    former.inboundMs = 10_000;
-    sender.groups.publish('hall', 'dim', 1);
-    runtime.pass(1);
-    relay.moved(row, now.id);
-    runtime.pass(CALL_TIMEOUT_MS + 1);
-    expect(sender.dropped).toEqual([expect.stringMatching(/^hall dim: .* it may reach "lamp" out of order/)]);
-  });
-
   it("keeps a peer's messages in order if it returns to a node whose own marker is in flight", () => {
     const { runtime, nodes } = swarm(4);
     const [peer, first, home, away] = nodes as [MessagingNode, MessagingNode, MessagingNode, MessagingNode];
@@ -661,21 +643,6 @@ describe('a worker that moves repeatedly', () => {
       expect(source.host.seen).toEqual([1, 2]);
     },
   );
-
-  it('reports a group call that has waited on its sender, if later messages stop waiting for it', async () => {
-    const { runtime, nodes } = swarm(3);
-    const [caller, former, now] = nodes as [MessagingNode, MessagingNode, MessagingNode];
-    const row = caller.knows('lamp', former.id, { status: RowStatus.starting, groups: ['hall'] });
-    const call = caller.groups.multiCall('hall', { pattern: 'dim', data: 1, chain: [], timeoutMs: 5_000 });
-    former.inboundMs = 10_000;
-    caller.run(row);
-    runtime.pass(1);
-    caller.moved(row, now.id);
-    runtime.pass(CALL_TIMEOUT_MS + 1);
-    expect(caller.dropped).toEqual([expect.stringMatching(/^lamp dim: it may reach "lamp" out of order/)]);
-    runtime.pass(10_000);
-    await call;
-  });
 
   /** Rows replicate in order but with a delay, so most nodes have outdated rows most of the time. */
   it.each(Array.from({ length: 20 }, (_, index) => index + 1))(

@@ -445,8 +445,8 @@ describe('the log stream', () => {
     runtime.pass(1);
     const ops = a.transport.of(FrameKind.LogBatch, b.id).at(-1)?.entries;
     expect(ops).toEqual([
-      [3, 'lamp', 'one-more', true, 0],
-      [3, 'lamp', 'group-7', false, 0],
+      [3, 'lamp', 'one-more', true],
+      [3, 'lamp', 'group-7', false],
     ]);
     expect(b.changes.length).toBe(changes + 2);
     expect([[...b.index.membersOf('one-more')].length, [...b.index.membersOf('group-7')].length]).toEqual([

@@ -94,7 +94,7 @@ describe('the registry index', () => {
     const lamp = row('lamp', 'a', { groups: ['hall'] });
     index.add(lamp);
     const change = (group: string, joins: boolean): void =>
-      index.changeGroup(lamp, group, joins, () => lamp.changeGroup(group, joins, 0));
+      index.changeGroup(lamp, group, joins, () => lamp.changeGroup(group, joins));
     for (let times = 0; times < 2; times++) change('lights', true);
     expect([[...index.membersOf('lights')], index.groupNames(), changed]).toEqual([
       [lamp],
@@ -114,7 +114,7 @@ describe('the registry index', () => {
     for (const each of [older, newer, starting]) index.add(each);
     changed.length = 0;
     for (const each of [newer, starting])
-      index.changeGroup(each, 'hall', true, () => each.changeGroup('hall', true, 0));
+      index.changeGroup(each, 'hall', true, () => each.changeGroup('hall', true));
     expect(changed).toEqual(['lamp: b', 'door: a']);
     expect([[...index.membersOf('hall')], index.rowsOf('lamp')]).toEqual([[starting], [older, newer]]);
     index.remove(older);

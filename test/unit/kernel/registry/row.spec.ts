@@ -16,7 +16,7 @@ describe("a row's hash", () => {
       const group = GROUPS[below(GROUPS.length)]!;
       if (step % 7 === 0) row.update(below(5) as RowStatus, row.groups);
       else if (step % 11 === 0) row.update(row.status, GROUPS.slice(below(GROUPS.length)));
-      else row.changeGroup(group, random() < 0.5, 0);
+      else row.changeGroup(group, random() < 0.5);
       expect(new Row(rowContentOf(row), 'a').hash).toBe(row.hash);
     }
     row.update(RowStatus.running, []);
@@ -47,7 +47,7 @@ describe("a row's hash", () => {
       for (let i = 0; i < 2_000; i += 2) {
         const rows = [i, i + 1].map((number) => new Row(content(`lamp-${number}`), 'a'));
         const before = digestOf(rows);
-        for (const row of rows) row.changeGroup(group, true, 0);
+        for (const row of rows) row.changeGroup(group, true);
         expect(digestOf(rows)).not.toBe(before);
       }
     }

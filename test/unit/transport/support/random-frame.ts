@@ -23,12 +23,6 @@ export function row(random: Random): RowContent {
         isBlocked: random.bool(),
       },
     }),
-    ...(random.bool() && {
-      groupStamps: {
-        floor: 1 + random.below(2 ** 50),
-        changes: random.list(3, () => [random.name(), random.below(2 ** 50), random.bool()] as const),
-      },
-    }),
     name: random.name(),
     type: random.name(),
     args: random.bool() ? null : new Uint8Array(random.bytes(random.below(30))),
@@ -56,7 +50,7 @@ function rowOp(random: Random): LogEntry {
     () => [0, row(random)],
     () => [1, random.name(), random.below(3)],
     () => [2, random.name(), random.below(5), random.list(3, () => random.name())],
-    () => [3, random.name(), random.name(), random.bool(), random.below(1000)],
+    () => [3, random.name(), random.name(), random.bool()],
   ])();
 }
 

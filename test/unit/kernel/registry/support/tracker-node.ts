@@ -85,6 +85,7 @@ export class TrackerNode {
       },
       backlogRead: () => undefined,
       logGrew: () => undefined,
+      patienceMs: 1_000,
       peerCount: () => this.members.size,
     });
     this.rows = new OwnRows(id, this.stream.log, this.index);

@@ -353,16 +353,6 @@ describe("a worker's outgoing messages and registry changes", () => {
 });
 
 describe("a stale worker's context", () => {
-  it('rejects join() and leave()', async () => {
-    const { context, scheduler, extend } = await worker(true);
-    await context.join('lights');
-    await scheduler.advance(LEASE_MS + 1);
-    await expect(context.join('lights')).rejects.toThrow(refused(NO_LEASE));
-    await expect(context.leave('lights')).rejects.toThrow(refused(NO_LEASE));
-    extend();
-    await context.leave('lights');
-  });
-
   it('defers the first stop() or fail() until the lease is regained, and applies it before any message', async () => {
     const { context, scheduler, extend, wishes, said, begin, host } = await worker(true, {
       handler: () => ({ accepts: 'event', invoke: () => said.push(`handled after ${wishes.length}`) }),

@@ -1,23 +1,22 @@
 // Finds the group members in the store. Every save of a member marks its row with a due time that precedes all others, so
 // the index of due times lists them, however many other workers there are.
 //
-// A row lacks the mark if an earlier release saved it last, or if its class had `idleMs` then. Only a scan finds those. It's
+// A row lacks the mark if a release before 0.7.0 saved it last. Only a scan finds those. It's
 // needed once, because a member that starts or moves without the mark saves it.
-import { messageOf } from '../../../common/errors/thrown.js';
-import type { KernelLogger, Runtime } from '../../../common/runtime/runtime.interface.js';
+import { messageOf } from '../../common/errors/thrown.js';
+import type { KernelLogger, Runtime } from '../../common/runtime/runtime.interface.js';
 import {
   type DueRow,
   MAX_BATCH_NAMES,
   MAX_SCANNED_ROWS,
   type ScannedRow,
   type StoredWorker,
-} from '../../../stores/index.js';
-import type { RegistryIndex } from '../../registry/registry-index.js';
-import type { SharedRows } from '../roster/shared-rows.js';
-import type { StoreConnection } from '../connection/store-connection.js';
-import type { StoredWorkers } from './stored-workers.js';
-import type { UnlinkedClusters } from '../roster/unlinked-clusters.js';
-import { delay } from '../../../common/runtime/backoff.js';
+} from '../../stores/index.js';
+import type { RegistryIndex } from '../registry/registry-index.js';
+import type { SharedRows } from '../durability/roster/shared-rows.js';
+import type { StoreConnection } from '../durability/connection/store-connection.js';
+import type { StoredWorkers } from '../durability/store/stored-workers.js';
+import type { UnlinkedClusters } from '../durability/roster/unlinked-clusters.js';
 
 /** The shared row that lists the types whose rows need no scan. */
 const SCANNED = 'groups';
@@ -25,12 +24,11 @@ const SCANNED = 'groups';
 const MAX_REJECTIONS = 3;
 /** A failure that takes longer comes from a slow store, and not from a missing permission. */
 const REJECTED_WITHIN_MS = 2_000;
-const RETRY_MS = 1_000;
 
 export type StoredMember = Pick<StoredWorker, 'name' | 'type' | 'registration' | 'groups' | 'node' | 'fence'>;
 
 export interface StoredMembersParts {
-  readonly runtime: Pick<Runtime, 'now' | 'after'>;
+  readonly runtime: Pick<Runtime, 'now'>;
   readonly logger: KernelLogger;
   readonly index: Pick<RegistryIndex, 'lookup'>;
   readonly storeConnection: Pick<StoreConnection, 'acceptsWrites' | 'outage'>;
@@ -39,21 +37,18 @@ export interface StoredMembersParts {
   readonly unlinkedClusters: Pick<UnlinkedClusters, 'followsEarlierRelease'> | undefined;
 }
 
-/** Every method but `requireScan` rejects if the store fails. */
+/** Every method rejects if the store fails. */
 export class StoredMembers {
   private rejections = 0;
   /** The types whose long scan has finished, but isn't recorded yet. */
   private readonly scanned = new Set<string>();
-  private readonly unlisted = new Set<string>();
 
   constructor(private readonly parts: StoredMembersParts) {}
 
-  /** Returns those of the workers that are in a group, or with `ifCurrent`, whose rows have every acknowledged group change. */
-  async among(names: readonly string[], ifCurrent = false): Promise<StoredMember[]> {
-    const isWanted = ({ groups, revision }: StoredWorker): boolean =>
-      ifCurrent ? revision > 0 : groups.length > 0;
+  /** Returns those of the workers that are in a group. */
+  async among(names: readonly string[]): Promise<StoredMember[]> {
     const workers = await this.parts.storedWorkers.find(names);
-    return workers.flatMap((worker) => (worker && isWanted(worker) ? storedMemberOf(worker) : []));
+    return workers.flatMap((worker) => (worker?.groups.length ? storedMemberOf(worker) : []));
   }
 
   /** Yields the marked members of these types that aren't running, a page at a time. */
@@ -90,24 +85,6 @@ export class StoredMembers {
     if (!types.every((type) => this.scanned.has(type))) return;
     const added = Object.fromEntries(types.map((type) => [type, true]));
     await this.parts.sharedRows.update(SCANNED, (scanned) => ({ ...scanned, ...added }));
-  }
-
-  /** Undoes `recordScan`, in case the type loses its `idleMs` again. Keeps trying until that's saved. */
-  async requireScan(type: string): Promise<void> {
-    const { sharedRows, logger, runtime } = this.parts;
-    if (this.unlisted.has(type)) return;
-    this.unlisted.add(type);
-    for (;;) {
-      try {
-        await sharedRows.update(SCANNED, ({ [type]: isListed, ...others }) =>
-          isListed ? others : undefined,
-        );
-        return;
-      } catch (error) {
-        logger.debug(`Failed to record that ${type} has idleMs: ${messageOf(error)}`);
-        await delay(runtime, RETRY_MS);
-      }
-    }
   }
 
   private async *scan(types: readonly string[]): AsyncGenerator<StoredMember[]> {

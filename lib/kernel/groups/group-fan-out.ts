@@ -1,7 +1,7 @@
 // Sends one message to every member of a group. Each node gets a single frame that lists its members, and
 // delivers the message to them. Only the sender decides who the members are, so a member that is moving gets
 // the message exactly once (guarantee P5). If a member isn't running, its message waits on the sender, like one by name.
-import type { OutgoingCall } from './outgoing-call.js';
+import type { OutgoingCall } from '../messaging/outgoing-call.js';
 import { type Row, RowStatus } from '../registry/row.js';
 import {
   FrameKind,
@@ -15,16 +15,16 @@ import { wireErrorBytes } from '../../protocol/codec/field-codec.js';
 import type { Envelope } from '../../protocol/envelope.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { PayloadRules } from '../../common/payload/payload.interface.js';
-import { CallTimeoutError, NodeUnavailableError, WorkerNotFoundError } from '../../common/errors/index.js';
+import { CallTimeoutError } from '../../common/errors/index.js';
 import { withWholeTimeout } from '../../common/errors/whole-timeout.js';
 import { payloadSizeError } from '../../protocol/payload-limit.js';
 import { scopeStorage, sendWhenSaved } from '../workers/handlers/call-scope.js';
 import { type Body, Message, type ReplyTarget } from '../workers/mailbox/message.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import { withProperties } from '../../common/collections/with-properties.js';
-import { leaseExpiredError, validForMs } from './reply-validity.js';
-import { describeCycle } from './call-cycles.js';
-import { ReplyCodec, interruptedCallError, unsentReplyError } from './reply-codec.js';
+import { leaseExpiredError, validForMs } from '../messaging/reply-validity.js';
+import { describeCycle } from '../messaging/call-cycles.js';
+import { ReplyCodec, interruptedCallError, unsentReplyError } from '../messaging/reply-codec.js';
 import { MultiCallRequest, memberTimeout } from './multi-call-request.js';
 import {
   outcomesByRow,
@@ -35,26 +35,22 @@ import {
   type MemberOutcome,
   type Outcome,
 } from './member-outcome.js';
-import { earlyReplyMs } from './call-timeout.js';
-import type { MemberSource } from './group-messages.interface.js';
-import { GroupMessages, LEFT } from './group-messages.js';
-import { PendingRequests } from './pending-requests.js';
+import { earlyReplyMs } from '../messaging/call-timeout.js';
+import type { GroupMembers } from './group-members.js';
+import { sleeperOf } from './sleeping-members.js';
+import { PendingRequests } from '../messaging/pending-requests.js';
 import { PublishReceipt } from './publish-receipt.js';
-import type { Router, RouterParts } from './router.js';
+import type { Router, RouterParts } from '../messaging/router.js';
 import { breakStartDeadlocks, isParked } from './start-deadlocks.js';
-import { asSwarmError, toWireError } from './wire-error.js';
+import { asSwarmError, toWireError } from '../messaging/wire-error.js';
 
 /** Maximum number of names per frame, so that neither the frame nor its reply gets too large. */
 const MAX_NAMES_PER_FRAME = 4096;
 const MAY_BE_MISSING = "some of the group's members may be missing";
-const STOPPED = 'the member stopped or fell asleep before the publishing worker had saved its changes';
 const NOT_RUNNING = "a starting worker can't wait for a member that isn't running";
 
 type Result = MultiAnswerFrame['results'][number];
-interface Publication extends Pick<PublishFrame, 'envelope' | 'pattern' | 'body'> {
-  /** The publishing worker, if it's starting. It isn't sent to other nodes. */
-  readonly starter?: string | undefined;
-}
+type Publication = Pick<PublishFrame, 'envelope' | 'pattern' | 'body'>;
 type Call = Publication & Pick<MultiCallFrame, 'group' | 'chain' | 'timeoutMs'>;
 
 interface Moves {
@@ -82,10 +78,7 @@ export type GroupFanOutParts = Pick<
 >;
 
 export class GroupFanOut {
-  readonly messages: GroupMessages;
   private readonly pending: PendingRequests<MultiAnswerFrame, MultiCallRequest | PublishReceipt>;
-  /** The requests that `orderLost` has reported. */
-  private readonly overtaken = new WeakSet<object>();
   private readonly dataRules: PayloadRules;
   private readonly replyCodec: ReplyCodec;
 
@@ -93,20 +86,11 @@ export class GroupFanOut {
     private readonly parts: GroupFanOutParts,
     private readonly router: Pick<
       Router,
-      | 'deliverToMember'
-      | 'linkTo'
-      | 'publishLinkTo'
-      | 'groupMessages'
-      | 'cycles'
-      | 'parked'
-      | 'memberMessageSent'
-      | 'hasEarlierMessages'
-      | 'delaysMessages'
+      'deliverToMember' | 'cycles' | 'parked' | 'memberMessageSent' | 'hasEarlierMessages' | 'delaysMessages'
     >,
-    private readonly members: MemberSource,
+    private readonly members: GroupMembers,
     private readonly moves: Moves,
   ) {
-    this.messages = router.groupMessages = new GroupMessages(parts.runtime, members);
     this.pending = new PendingRequests(parts.runtime);
     this.dataRules = { root: 'data', instances: 'flatten', maxBytes: parts.maxPayloadBytes };
     this.replyCodec = new ReplyCodec(parts.codec, parts.maxPayloadBytes);
@@ -114,7 +98,7 @@ export class GroupFanOut {
 
   /** The number of pending requests to other nodes, and of messages that wait for unknown members. */
   get size(): number {
-    return this.pending.size + this.messages.size;
+    return this.pending.size + this.members.size;
   }
 
   /** How many of the pending requests are publishes. */
@@ -134,62 +118,36 @@ export class GroupFanOut {
     if (this.isFromStart(scope?.chain ?? [])) return members.filter(({ isListed }) => isListed);
     if (!scope?.isRunning) return members;
     return members.filter(
-      (row) => !row.lacksPredecessor || row.isPrepared || this.members.hasSleeper?.(row.name),
+      (row) => !row.lacksPredecessor || row.isPrepared || this.members.sleeping.has(row.name),
     );
   }
 
   /**
-   * Publishes a message to a group, and returns the number of members it was sent to. For all other members,
-   * the message is reported as dropped. If the message has to wait for the publishing worker's state to be
-   * saved, returns the current number of members.
+   * Casts a message to the members that this node knows now, and returns their number. A worker's message waits for
+   * its save, so a handler can announce the end of a room, and then empty it.
    *
    * @param refusal if set, the message is dropped for this reason
    * @throws UnserializableError, PayloadTooLargeError
    */
   publish(group: string, pattern: string, data: unknown, refusal?: string, envelope?: Envelope): number {
-    const { codec, dropped, index, callTimeoutMs: timeoutMs } = this.parts;
-    const worker = scopeStorage.getStore()?.worker;
-    const starter = worker !== undefined && this.isFromStart([worker]) ? worker : undefined;
-    const publication = { envelope, pattern, body: codec.encode(data, this.dataRules), starter };
-    let addressed: number | undefined;
-    let held = 0;
-    const mark = index.leaves.mark(group);
-    const wasDirect = this.messages.isDirect(group);
+    const { codec, dropped, index, callTimeoutMs } = this.parts;
+    const { members } = this;
+    const publication = { envelope, pattern, body: codec.encode(data, this.dataRules) };
+    const { areKnown } = members;
+    const known = members.of(group);
+    let hasWaited = false;
     sendWhenSaved((whyUnsaved) => {
-      // A handler may announce the end of a room, and then empty it.
-      const leavers = mark.next && index.leaves.since(mark, group);
-      if (leavers?.size) {
-        const doubt = wasDirect && this.messages.isDirect(group) ? undefined : LEFT;
-        this.publishToLeavers(group, leavers, publication, refusal ?? whyUnsaved ?? doubt);
-      }
-      held = this.messages.send(group, {
-        bytes: publication.body.length,
-        isOneWay: true,
-        timeoutMs,
-        sendTo: (members) => (addressed = this.publishTo(group, members, publication, refusal ?? whyUnsaved)),
-        missed: ({ name }) => dropped(name, pattern, new WorkerNotFoundError(name).message),
-        report: ({ name }, reason) => dropped(name, pattern, reason),
-        done: (why) => why && dropped(group, pattern, `${MAY_BE_MISSING}: ${why}`),
+      const sendTo = (rows: readonly Row[]): void =>
+        this.publishTo(group, rows, publication, refusal ?? whyUnsaved);
+      if (areKnown)
+        return sendTo(hasWaited ? known.map((row) => index.get(row.name) ?? sleeperOf(row)) : known);
+      return members.hold(publication.body.length, callTimeoutMs, (whyIncomplete) => {
+        sendTo(members.of(group));
+        if (whyIncomplete) dropped(group, pattern, `${MAY_BE_MISSING}: ${whyIncomplete}`);
       });
     });
-    return addressed === undefined ? this.members.of(group).length : addressed + held;
-  }
-
-  private publishToLeavers(
-    group: string,
-    leavers: Map<string, string>,
-    publication: Publication,
-    refusal?: string,
-  ): void {
-    const { index, dropped } = this.parts;
-    for (const { name } of this.members.of(group)) leavers.delete(name);
-    const rows: Row[] = [];
-    for (const [name, registration] of leavers) {
-      const row = index.get(name);
-      if (row?.registration === registration) rows.push(row);
-      else dropped(name, publication.pattern, STOPPED);
-    }
-    this.publishTo(group, rows, publication, refusal);
+    hasWaited = true;
+    return known.length;
   }
 
   private publishTo(
@@ -197,22 +155,17 @@ export class GroupFanOut {
     all: readonly Row[],
     publication: Publication,
     refusal: string | undefined,
-  ): number {
+  ): void {
     const { self, dropped } = this.parts;
-    let addressed = 0;
     for (const [node, members] of this.byNode(all)) {
       for (const rows of chunksOf(members)) {
         const names = rows.map(({ name }) => name);
-        if (node === self && refusal === undefined) {
-          addressed += this.publishHere(names, self, publication);
-          continue;
-        }
-        const reason = refusal ?? this.publishThere(node, group, names, publication);
-        if (reason === undefined) addressed += names.length;
-        else for (const name of names) dropped(name, publication.pattern, reason);
+        let reason = refusal;
+        if (node !== self) reason ??= this.publishThere(node, group, names, publication);
+        else if (reason === undefined) this.publishHere(names, self, publication);
+        if (reason !== undefined) for (const name of names) dropped(name, publication.pattern, reason);
       }
     }
-    return addressed;
   }
 
   onPublish(from: NodeId, frame: PublishFrame): void {
@@ -229,26 +182,19 @@ export class GroupFanOut {
     const { pattern, data, chain, envelope, timeoutMs = callTimeoutMs } = outgoing;
     const body = codec.encode(data, this.dataRules);
     const call: Call = { group, envelope, pattern, chain, timeoutMs, body };
-    const outcomes: Array<Promise<NodeOutcomes>> = [];
-    let deadline: number | undefined;
-    const sendTo = (members: readonly Row[]): void => {
-      const leftMs = deadline === undefined ? timeoutMs : Math.max(1, Math.floor(deadline - runtime.now()));
-      deadline ??= runtime.now() + timeoutMs;
-      outcomes.push(...this.callAll(members, { ...call, timeoutMs: leftMs }));
-    };
-    const ended: MemberOutcome[] = [];
-    const missed = (row: Row): void => void ended.push({ row, error: new WorkerNotFoundError(row.name) });
-    const report = ({ name }: Row, reason: string): void => this.parts.dropped(name, pattern, reason);
-    const why = await new Promise<string | undefined>((done) =>
-      this.messages.send(group, { bytes: body.length, timeoutMs, sendTo, missed, report, done }),
-    );
-    if (why !== undefined)
-      throw new CallTimeoutError(
-        `the call "${pattern}" to "${group}"`,
-        timeoutMs,
-        `${MAY_BE_MISSING}: ${why}`,
+    const { members } = this;
+    const deadline = runtime.now() + timeoutMs;
+    const callAll = (leftMs: number): Promise<NodeOutcomes[]> =>
+      Promise.all(this.callAll(members.of(group), { ...call, timeoutMs: leftMs }));
+    const callLater = (): Promise<NodeOutcomes[]> =>
+      new Promise((resolve, reject) =>
+        members.hold(body.length, timeoutMs, (why) => {
+          const what = `the call "${pattern}" to "${group}"`;
+          if (why) reject(new CallTimeoutError(what, timeoutMs, `${MAY_BE_MISSING}: ${why}`));
+          else resolve(callAll(Math.max(1, Math.floor(deadline - runtime.now()))));
+        }),
       );
-    const all = (await Promise.all(outcomes)).flatMap(outcomesByRow).concat(ended);
+    const all = (await (members.areKnown ? callAll(timeoutMs) : callLater())).flatMap(outcomesByRow);
     for (const outcome of all) {
       const { type, name } = outcome.row;
       observer?.callEnded(type, name, pattern, undefined, 'error' in outcome ? outcome.error : undefined);
@@ -280,32 +226,12 @@ export class GroupFanOut {
     this.parts.forwardedCallsSettled?.();
   }
 
-  /** Reports the unconfirmed group messages that newer ones may overtake on their way to a moved member (guarantee P18). */
-  orderLost(name: string, unanswered: () => Message[]): void {
-    const { self, index, dropped } = this.parts;
-    const groups = index.get(name)?.groups;
-    if (!groups?.length) return;
-    const reason = `it may reach "${name}" out of order or not at all, because that worker's former node is slow to forward it`;
-    for (const request of this.pending.values()) {
-      const { group, pattern } = request instanceof PublishReceipt ? request : request.call;
-      if (!groups.includes(group) || this.overtaken.has(request)) continue;
-      this.overtaken.add(request);
-      dropped(group, pattern, reason);
-    }
-    for (const message of unanswered()) {
-      // A failed receipt also reaches the sender of a forwarded publish.
-      if (message.kind === 'cast') message.reply(new NodeUnavailableError(self, reason));
-      // A group call that has waited on this node is sent like a call by name, but keeps its shared body.
-      else if ('isShared' in message.body) dropped(name, message.pattern, reason);
-    }
-  }
-
   nodeUnlinked(node: NodeId): void {
     this.pending.nodeUnlinked(node);
   }
 
   close(): void {
-    this.messages.close();
+    this.members.releaseAll();
     this.pending.close(() => interruptedCallError(this.parts.self));
   }
 
@@ -361,8 +287,7 @@ export class GroupFanOut {
   }
 
   /**
-   * Delivers the message to the members on this node. Returns the number of members that didn't reject it
-   * synchronously.
+   * Delivers the message to the members on this node.
    *
    * @param confirm called once: with the first failure, or with none when all members have handled the message
    */
@@ -371,12 +296,10 @@ export class GroupFanOut {
     from: NodeId,
     publication: Publication,
     confirm?: (failures: Result[]) => void,
-  ): number {
+  ): void {
     const { runtime, callTimeoutMs: timeoutMs, dropped, observer, index } = this.parts;
     const { envelope, pattern } = publication;
-    let accepted = names.length;
     let unconfirmed = names.length;
-    let isSending = true;
     const publisher: ReplyTarget = {
       needsReceipt: true,
       replied({ name }, error) {
@@ -386,21 +309,14 @@ export class GroupFanOut {
         }
         if (unconfirmed > 0) confirm?.([[name, null, toWireError(error)]]);
         unconfirmed = 0;
-        if (isSending) accepted--;
         observer?.callEnded(index.get(name)?.type, name, pattern, undefined, error);
         dropped(name, pattern, error.message);
       },
     };
     const body: Body = { bytes: publication.body, isShared: true };
     const delivery = { hops: 0, deadline: runtime.now() + timeoutMs, timeoutMs, replyTo: publisher };
-    const link = confirm && this.router.publishLinkTo(from);
-    for (const name of names) {
-      const message = Message.cast({ name, pattern, body, envelope, from }, delivery);
-      if (name === publication.starter) message.isFromOwnStart = true;
-      this.router.deliverToMember(message, link);
-    }
-    isSending = false;
-    return accepted;
+    for (const name of names)
+      this.router.deliverToMember(Message.cast({ name, pattern, body, envelope, from }, delivery));
   }
 
   private *callAll(all: readonly Row[], call: Call): IterableIterator<Promise<NodeOutcomes>> {
@@ -515,14 +431,13 @@ export class GroupFanOut {
         },
       };
       const delivery = { hops: 0, deadline, timeoutMs: leftMs, replyTo: caller };
-      const link = from === this.parts.self ? undefined : this.router.linkTo(from);
       const isFromMover = this.movingCallerOf(call, from) !== undefined;
       const parked: Message[] = [];
       for (const name of [...open]) {
         const message = Message.call({ name, pattern, body, envelope, from, chain }, delivery);
         if (isFromMover && this.isMoving(name))
           message.reply(new NotHandledError(this.parts.self, NOT_RUNNING));
-        else this.router.deliverToMember(message, link);
+        else this.router.deliverToMember(message);
         if (chain.length > 0 && isParked(message)) parked.push(message);
       }
       breakStartDeadlocks(this.parts, this.router.parked, parked);

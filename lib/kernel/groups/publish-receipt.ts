@@ -3,7 +3,7 @@
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import type { MultiAnswerFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
-import type { PendingRequest } from './pending-requests.js';
+import type { PendingRequest } from '../messaging/pending-requests.js';
 
 /** The sender's record of a frame that hasn't been confirmed. */
 export class PublishReceipt implements PendingRequest<MultiAnswerFrame> {

@@ -3,7 +3,7 @@
 import { NodeUnavailableError, type SwarmError } from '../../common/errors/index.js';
 import type { Row } from '../registry/row.js';
 import type { Body } from '../workers/mailbox/message.js';
-import { asSwarmError } from './wire-error.js';
+import { asSwarmError } from '../messaging/wire-error.js';
 
 /** One member's result or error, as returned to the caller. */
 export type MemberOutcome =

@@ -6,10 +6,10 @@ import type { Row } from '../registry/row.js';
 import type { MultiAnswerFrame } from '../../protocol/frame.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { PayloadCodec, RefFactory } from '../../common/payload/payload.interface.js';
-import { leaseExpiredError, validUntil } from './reply-validity.js';
+import { leaseExpiredError, validUntil } from '../messaging/reply-validity.js';
 import { isExpired, outcomeOf, type NodeOutcomes, type Outcome } from './member-outcome.js';
-import type { PendingRequest } from './pending-requests.js';
-import { fromWireError } from './wire-error.js';
+import type { PendingRequest } from '../messaging/pending-requests.js';
+import { fromWireError } from '../messaging/wire-error.js';
 
 export interface MultiCallRequestParts {
   readonly runtime: Runtime;

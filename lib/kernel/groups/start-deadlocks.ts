@@ -3,8 +3,8 @@
 import { RowStatus } from '../registry/row.js';
 import { NotHandledError } from '../workers/api/not-handled.error.js';
 import type { Message } from '../workers/mailbox/message.js';
-import { ParkedMessages } from './parked-messages.js';
-import type { RouterParts } from './router.js';
+import { ParkedMessages } from '../messaging/parked-messages.js';
+import type { RouterParts } from '../messaging/router.js';
 
 /** The delay of the first check, because the handler may return without awaiting its call. Later ones back off. */
 const CHECK_MS = 50;
