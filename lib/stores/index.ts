@@ -2,6 +2,7 @@
 // only the one that it uses.
 export { StateStore } from './backend/state-store.js';
 export {
+  claimedRevisionOf,
   DELETION_MARK_TYPE,
   MAX_ROW_FORMAT,
   MAX_SCANNED_ROWS,
@@ -9,6 +10,7 @@ export {
   RowFormat,
   STATEMENT_TIMEOUT_MS,
   StoreBackend,
+  type ClaimedRevision,
   type CreatedTable,
   type DueRow,
   type EntryChanges,

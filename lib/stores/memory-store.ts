@@ -6,6 +6,8 @@ import {
   orderedPageOf,
   RowFormat,
   type EntryChanges,
+  type ClaimedRevision,
+  claimedRevisionOf,
   type DueRequest,
   type DueRow,
   checksEntry,
@@ -135,6 +137,11 @@ class MemoryBackend extends StoreBackend {
   async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     const rows = this.rowsOf(cluster);
     return names.map((name) => rows.get(name));
+  }
+
+  async checkClaims(cluster: string, names: readonly string[]): Promise<Array<ClaimedRevision | undefined>> {
+    const rows = this.rowsOf(cluster);
+    return names.map((name) => claimedRevisionOf(rows.get(name)));
   }
 
   async due(cluster: string, { at, after, since, limit }: DueRequest): Promise<DueRow[]> {

@@ -11,6 +11,7 @@ import { StatementRunner, type StatementWrapper } from './statement-runner.js';
 import type { StateStore } from './backend/state-store.js';
 import {
   StoreBackend,
+  type ClaimedRevision,
   type CreatedTable,
   type DueRow,
   type EntryChanges,
@@ -277,6 +278,19 @@ export class WorkerStore {
         batch.map(({ name }) => name),
       );
     return this.convert(await this.run('find', requests, timeoutMs, find), unlessFailed(foundWorkerOf));
+  }
+
+  /** Returns the claim and the revision of each name's row, or `undefined` if it has none. */
+  checkClaims(
+    requests: ReadonlyArray<{ readonly name: string }>,
+    timeoutMs: number,
+  ): Promise<Array<StoreOutcome<ClaimedRevision | undefined>>> {
+    return this.run('find', requests, timeoutMs, (batch) =>
+      this.backend.checkClaims(
+        this.cluster,
+        batch.map(({ name }) => name),
+      ),
+    );
   }
 
   /**

@@ -14,6 +14,11 @@ export interface StoreClaim {
   readonly node: string;
 }
 
+/** All that a claim check needs of a row: the last activation to claim it, and its state's revision. */
+export interface ClaimedRevision extends StoreClaim {
+  readonly revision: number;
+}
+
 /**
  * The columns that describe a registration. Only `groups` changes after the insert. `args` and `groups` are
  * JSON.
@@ -283,6 +288,11 @@ export abstract class StoreBackend extends StateStore {
   /** Returns true for each request whose entry exists. */
   abstract checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]>;
   abstract find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>>;
+  /** Like `find`, and as consistent, but reads no column that can be large. A node runs it for each reply that no save covers. */
+  abstract checkClaims(
+    cluster: string,
+    names: readonly string[],
+  ): Promise<Array<ClaimedRevision | undefined>>;
   /** Returns a page of the due workers, ordered by due time and then by name. Only the last page is short. */
   abstract due(cluster: string, request: DueRequest): Promise<DueRow[]>;
   /** Returns a page of a scan. A complete scan includes every matching row that exists throughout it, at least once. */
@@ -369,6 +379,13 @@ export interface UnsafeSetting {
 export function withNumbers<R extends StoreRow>(row: R): R {
   const [fence, revision, format] = [Number(row.fence), Number(row.revision), Number(row.format)];
   return withProperties(row, { fence, revision, format }) as R;
+}
+
+/** Picks the columns of a claim check from a row of any client. */
+export function claimedRevisionOf(
+  row: Readonly<Partial<Record<keyof ClaimedRevision, unknown>>> | undefined,
+): ClaimedRevision | undefined {
+  return row && { fence: Number(row.fence), node: String(row.node), revision: Number(row.revision) };
 }
 
 /** Returns the page for entries that were read in ID order, starting above `Number(cursor ?? -1)`. */

@@ -46,6 +46,8 @@ import {
   ROSTER_CLUSTER_PREFIX,
   RowFormat,
   StoreBackend,
+  type ClaimedRevision,
+  claimedRevisionOf,
   type DueRequest,
   type DueRow,
   checksEntry,
@@ -215,6 +217,13 @@ class MongoBackend extends StoreBackend {
 
   async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     return this.run(() => this.rows(cluster, names, WITHOUT.stateAndAnswers));
+  }
+
+  async checkClaims(cluster: string, names: readonly string[]): Promise<Array<ClaimedRevision | undefined>> {
+    const documents = await this.run(() =>
+      this.documents(cluster, names, { fence: 1, node: 1, revision: 1 }),
+    );
+    return documents.map(claimedRevisionOf);
   }
 
   read(cluster: string, names: readonly string[], withState: boolean): Promise<Array<FullRow | undefined>> {
@@ -412,11 +421,19 @@ class MongoBackend extends StoreBackend {
     names: readonly string[],
     projection: Document,
   ): Promise<Array<FullRow | undefined>> {
+    return (await this.documents(cluster, names, projection)).map((document) => document && rowOf(document));
+  }
+
+  private async documents(
+    cluster: string,
+    names: readonly string[],
+    projection: Document,
+  ): Promise<Array<Document | undefined>> {
     if (names.length === 0) return [];
     const filter = { _id: { $in: names.map((name) => idOf(cluster, name)) } };
     const documents = await this.commands.find(this.workers, filter, { projection });
-    const rows = new Map(documents.map((document) => [nameOf(document), rowOf(document)]));
-    return names.map((name) => rows.get(name));
+    const byName = new Map(documents.map((document) => [nameOf(document), document]));
+    return names.map((name) => byName.get(name));
   }
 
   private async run<R>(work: () => Promise<R>): Promise<R> {

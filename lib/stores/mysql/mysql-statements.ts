@@ -107,6 +107,10 @@ ${where(cluster, [name])} and id > ${after} order by id limit ${limit}`;
     return `select ${columns} from ${this.table} force index (primary) ${where(cluster, names)} ${lock}`;
   }
 
+  checkClaims(cluster: string, names: readonly string[]): string {
+    return `select name, fence, node, revision from ${this.table} force index (primary) ${where(cluster, names)}`;
+  }
+
   private hasEntry(cluster: string, checks: readonly EntryCheck[]): string {
     const cases = checks.map(({ name, ifEntry }) => `when ${key(name)} then ${ifEntry}`);
     return `(select 1 from ${this.entriesTable} force index (primary)

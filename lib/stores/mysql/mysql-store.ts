@@ -42,6 +42,8 @@ import {
   withFirstPages,
   type StoreEntry,
   StoreBackend,
+  type ClaimedRevision,
+  claimedRevisionOf,
   type DueRequest,
   type DueRow,
   checksEntry,
@@ -205,6 +207,13 @@ class MysqlBackend extends StoreBackend {
 
   find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     return this.select(cluster, names, 'found');
+  }
+
+  async checkClaims(cluster: string, names: readonly string[]): Promise<Array<ClaimedRevision | undefined>> {
+    const sql = this.statements.checkClaims(cluster, names);
+    const found = await this.run((session) => session.query(sql).catch(blameTable));
+    const rows = new Map(found.map(([name, fence, node, revision]) => [name, { fence, node, revision }]));
+    return names.map((name) => claimedRevisionOf(rows.get(name)));
   }
 
   read(cluster: string, names: readonly string[], withState: boolean): Promise<Array<FullRow | undefined>> {

@@ -32,18 +32,9 @@ export const RETURNED_FIELDS = [
  */
 export const ROW_ERROR = 'BADROW';
 
-/**
- * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request the
- * arguments that `argumentsOf` returns. The operation `entries` has one request, followed by a cursor and a count. A `claim`
- * that may insert ends with a deadline. Its reply ends with Redis's time, and has nothing else if the deadline has passed. Fencing tokens and revisions are
- * compared as numbers but stored as the strings that were sent, because Lua rounds large numbers when it formats them.
- *
- * Redis checks `maxmemory` only on a script's first write, and not at all if that is a deletion. So inserts and saves start with HSET,
- * and fail if Redis is full. Claims of existing rows, sleep marks, and deletion marks start with an HDEL that deletes nothing, because `unregister` and expiry
- * need them before they can free memory. Redis also rejects that HDEL on a replica, whose stale rows must not decide a request.
- */
-export const rowsScript = new RedisScript(`
-local alternate, operation = ARGV[1], ARGV[2]
+/** Defines the Lua functions that find a name's row, and report one that can't be read. */
+const LOCATE_ROWS = `
+local alternate = ARGV[1]
 
 local function read(due, name)
   local row = {due = due, key = due .. ':' .. name}
@@ -52,7 +43,7 @@ local function read(due, name)
     row.fault = fields.err
   elseif fields[1] then
     row.format, row.fence, row.revision = tonumber(fields[1]), tonumber(fields[3]), tonumber(fields[5])
-    row.exists, row.registration, row.node = true, fields[2], fields[4]
+    row.exists, row.registration, row.node, row.fields = true, fields[2], fields[4], fields
     row.is_known = row.format and row.format <= ${MAX_ROW_FORMAT}
     if not row.format or (row.is_known and not (row.fence and row.revision)) then
       row.fault = 'format, fence, and revision must be numbers'
@@ -72,6 +63,30 @@ local function locate(name)
   if other.registration == own.registration and (other.fence or 0) > (own.fence or 0) then return other, own end
   return own, other
 end
+
+local function reject(row, reason)
+  return redis.error_reply('${ROW_ERROR} key "' .. row.key .. '": ' .. reason)
+end
+
+local function error_of(row)
+  -- Any other error, such as a missing permission, affects all rows.
+  if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
+  return reject(row, row.fault)
+end`;
+
+/**
+ * KEYS: the sorted set, then one hash for each request. ARGV: the alternate keyspace and the operation, then for each request the
+ * arguments that `argumentsOf` returns. The operation `entries` has one request, followed by a cursor and a count. A `claim`
+ * that may insert ends with a deadline. Its reply ends with Redis's time, and has nothing else if the deadline has passed. Fencing tokens and revisions are
+ * compared as numbers but stored as the strings that were sent, because Lua rounds large numbers when it formats them.
+ *
+ * Redis checks `maxmemory` only on a script's first write, and not at all if that is a deletion. So inserts and saves start with HSET,
+ * and fail if Redis is full. Claims of existing rows, sleep marks, and deletion marks start with an HDEL that deletes nothing, because `unregister` and expiry
+ * need them before they can free memory. Redis also rejects that HDEL on a replica, whose stale rows must not decide a request.
+ */
+export const rowsScript = new RedisScript(`
+${LOCATE_ROWS}
+local operation = ARGV[2]
 
 -- Sends a command with any number of arguments, although unpack() takes only a few thousand.
 local function in_chunks(command, key, values)
@@ -108,19 +123,11 @@ local function entry_page(key, position, count)
   return page
 end
 
-local function reject(row, reason)
-  return redis.error_reply('${ROW_ERROR} key "' .. row.key .. '": ' .. reason)
-end
-
 local requests, at = {}, 3
 for index = 2, #KEYS do
   local name = string.sub(KEYS[index], #KEYS[1] + 2)
   local row, shadowed = locate(name)
-  if row.fault then
-    -- Any other error, such as a missing permission, affects all rows.
-    if not row.exists and not string.find(row.fault, 'WRONGTYPE') then return redis.error_reply(row.fault) end
-    return reject(row, row.fault)
-  end
+  if row.fault then return error_of(row) end
   local fence, node, revision, if_revision, registration, if_node, if_entry, due_at, entries, deleted, written, count =
     unpack(ARGV, at, at + 11)
   requests[index - 1] = {
@@ -231,6 +238,17 @@ for index, request in ipairs(requests) do
   end
 end
 results[#results + 1] = now or nil
+return results`);
+
+/** KEYS and ARGV[1] are as in `rowsScript`. Returns each row's fencing token, node, and revision, or an empty list if it's missing. */
+export const claimsScript = new RedisScript(`
+${LOCATE_ROWS}
+local results = {}
+for index = 2, #KEYS do
+  local row = locate(string.sub(KEYS[index], #KEYS[1] + 2))
+  if row.fault then return error_of(row) end
+  results[index - 1] = row.exists and {unpack(row.fields, 3)} or {}
+end
 return results`);
 
 /**

@@ -6,6 +6,7 @@ import { entryLinesOf, entryPageOf, fieldOfId } from './redis-entries.js';
 import {
   alternateScript,
   appendOnlyScript,
+  claimsScript,
   entryCommandsScript,
   evictionScript,
   RETURNED_FIELDS,
@@ -18,6 +19,8 @@ import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
   type EntryChanges,
+  type ClaimedRevision,
+  claimedRevisionOf,
   type DueRequest,
   type DueRow,
   type EntryCheck,
@@ -172,6 +175,14 @@ class RedisBackend extends StoreBackend {
     );
   }
 
+  async checkClaims(cluster: string, names: readonly string[]): Promise<Array<ClaimedRevision | undefined>> {
+    const args = [await this.readableAlternate(cluster)];
+    const rows = (await this.scripts.run(claimsScript, this.keysOf(cluster, names), args)) as unknown[][];
+    return rows.map(([fence, node, revision]) =>
+      fence === undefined ? undefined : claimedRevisionOf({ fence, node, revision }),
+    );
+  }
+
   async due(cluster: string, { at, after, since, limit }: DueRequest): Promise<DueRow[]> {
     const start = after?.dueAt ?? String(since?.getTime() ?? '');
     const args = [String(at.getTime()), String(limit), start, after?.name ?? ''];
@@ -254,6 +265,12 @@ class RedisBackend extends StoreBackend {
     return `${this.prefix}{${encodeURIComponent(cluster)}}`;
   }
 
+  /** Returns a cluster's base key, followed by the key of each name's hash. */
+  private keysOf(cluster: string, names: readonly string[]): [string, ...string[]] {
+    const key = this.keyOf(cluster);
+    return [key, ...names.map((name) => `${key}:${name}`)];
+  }
+
   private async run(
     operation: ScriptOperation,
     cluster: string,
@@ -269,15 +286,17 @@ class RedisBackend extends StoreBackend {
     requests: readonly ScriptRequest[],
     lastArgs: readonly string[] = [],
   ): Promise<unknown[]> {
-    const key = this.keyOf(cluster);
-    const hashes = requests.map(({ name }) => `${key}:${name}`);
+    const keys = this.keysOf(
+      cluster,
+      requests.map(({ name }) => name),
+    );
     const args = [
       await this.readableAlternate(cluster),
       operation,
       ...requests.flatMap(argumentsOf),
       ...lastArgs,
     ];
-    return (await this.scripts.run(rowsScript, [key, ...hashes], args)) as unknown[];
+    return (await this.scripts.run(rowsScript, keys, args)) as unknown[];
   }
 
   /**

@@ -16,6 +16,8 @@ import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backe
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
+  type ClaimedRevision,
+  claimedRevisionOf,
   type DueRequest,
   type DueRow,
   checksEntry,
@@ -64,7 +66,18 @@ export function sqliteStore(
 }
 
 type Statements = Record<
-  'find' | 'lookUp' | 'state' | 'insert' | 'claim' | 'save' | 'remove' | 'due' | 'scan' | 'read' | 'mark',
+  | 'find'
+  | 'lookUp'
+  | 'check'
+  | 'state'
+  | 'insert'
+  | 'claim'
+  | 'save'
+  | 'remove'
+  | 'due'
+  | 'scan'
+  | 'read'
+  | 'mark',
   SqliteStatement
 >;
 
@@ -198,6 +211,11 @@ class SqliteBackend extends StoreBackend {
   async find(cluster: string, names: readonly string[]): Promise<Array<FoundRow | undefined>> {
     const { lookUp } = this.prepared();
     return names.map((name) => lookUp.all(cluster, name)[0] as FoundRow | undefined);
+  }
+
+  async checkClaims(cluster: string, names: readonly string[]): Promise<Array<ClaimedRevision | undefined>> {
+    const { check } = this.prepared();
+    return names.map((name) => claimedRevisionOf(check.all(cluster, name)[0] as ClaimedRevision | undefined));
   }
 
   async due(cluster: string, { at, after, since, limit }: DueRequest): Promise<DueRow[]> {
@@ -357,6 +375,9 @@ create index if not exists ${table}_due on ${table} (cluster, due_at, name) wher
       find: client.prepare(`select ${COLUMNS} from ${table} ${where}`),
       lookUp: client.prepare(`select ${COLUMNS},
         case when instr(reminders, '${OUTBOX_TASK}') then cast(reminders as text) end as reminders from ${table} ${where}`),
+      check: client.prepare(
+        `select cast(fence as real) as fence, node, cast(revision as real) as revision from ${table} ${where}`,
+      ),
       // Cast to text, because an operator's `readfile()` stores a blob, which would otherwise look like a
       // missing state.
       state: client.prepare(`select cast(state as text) as state, cast(reminders as text) as reminders,

@@ -152,7 +152,8 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
       expect(String(error)).toMatch(new RegExp(`swarm:\\{shop\\}:${bad}.*${message}`));
       expect(store.isRowError(error)).toBe(true);
     }
-    expect(await isRowErrorOf(store, store.find('shop', [good, bad]))).toBe(true);
+    for (const read of ['find', 'checkClaims'] as const)
+      expect(await isRowErrorOf(store, store[read]('shop', [good, bad]))).toBe(true);
     expect(await stateOf(nodeStore(store), good)).toBe('first');
   });
 

@@ -36,6 +36,7 @@ class ScriptedDatabase extends StoreBackend {
   claim = () => Promise.reject(new Error('not used'));
   remove = this.claim;
   find = this.claim;
+  checkClaims = this.claim;
   due = this.claim;
   scan = this.claim;
   read = this.claim;

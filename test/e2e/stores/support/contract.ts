@@ -68,6 +68,31 @@ export function describeStore(title: string, start: () => Promise<Database>, ski
     const save = async (request: SaveRequest) => (await store.save([request], TIMEOUT_MS))[0]!;
     const find = async (name: string) => (await store.find([name], TIMEOUT_MS))[0];
 
+    describe('checkClaims', () => {
+      it.each([1, 3])("returns only each row's latest claim and revision (batch of %i)", async (count) => {
+        const [name, ...missing] = Array.from({ length: count }, () => `${newName()} ä`) as [string];
+        const other = nodeStore(database.open());
+        const expectChecked = async (row: object | undefined) => {
+          const requests = [...missing, name].map((one) => ({ name: one }));
+          expect(await store.checkClaims(requests, TIMEOUT_MS)).toEqual([
+            ...missing.map(() => undefined),
+            row,
+          ]);
+        };
+        await expectChecked(undefined);
+        await other.claim([firstClaim(name)], TIMEOUT_MS);
+        await expectChecked({ fence: 1, node: 'a', revision: 0 });
+        const taken = { fence: 2 ** 52 + 1, node: 'bü' };
+        await other.claim([{ name, ...taken }], TIMEOUT_MS);
+        await other.save([{ name, ...taken, revision: 7, state: encoded({ total: 3 }) }], TIMEOUT_MS);
+        await expectChecked({ ...taken, revision: 7 });
+        const elsewhere = nodeStore(database.open(), 'another cluster');
+        expect(await elsewhere.checkClaims([{ name }], TIMEOUT_MS)).toEqual([undefined]);
+        await other.remove([{ name, ...taken }], TIMEOUT_MS);
+        await expectChecked(undefined);
+      });
+    });
+
     describe('claim', () => {
       it('inserts a new name that other nodes can find', async () => {
         const name = newName();
