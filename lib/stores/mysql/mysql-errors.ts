@@ -14,6 +14,9 @@ export const ERROR_NUMBERS = {
   NOWAIT: 3572,
 } as const;
 
+/** The driver's code for a server that doesn't offer TLS. */
+export const NO_TLS = 'HANDSHAKE_NO_SSL_SUPPORT';
+
 /** Matches the SQLSTATE codes of invalid data, a violated constraint, and a trigger's `signal`. */
 const REJECTED_STATES = /^(22|23|45)/;
 /**
@@ -27,14 +30,14 @@ const CLOSING_NUMBERS: ReadonlySet<unknown> = new Set([1927, 4031]);
 const CREDENTIALS =
   "check the user, the password, and the user's allowed hosts. If the user requires TLS, add ssl-mode to the URL";
 const UNCACHED_PASSWORD =
-  "check the user and the password. If they're right, add ssl-mode to the URL, or allowPublicKeyRetrieval=true on a network that you trust";
+  "check the user and the password. If they're right, connect with TLS, or add allowPublicKeyRetrieval=true to the URL on a network that you trust";
 /** By error number, or by the driver's code. */
 const LOGIN_REMEDIES: ReadonlyMap<unknown, string> = new Map<unknown, string>([
   [1045, CREDENTIALS],
   [1130, CREDENTIALS],
   [1698, CREDENTIALS],
   [3159, 'add ssl-mode=VERIFY_IDENTITY or ssl-mode=REQUIRED to the URL'],
-  ['HANDSHAKE_NO_SSL_SUPPORT', 'turn on TLS on the server, or use ssl-mode=DISABLED'],
+  [NO_TLS, 'turn on TLS on the server, or use ssl-mode=DISABLED'],
 ]);
 
 /** Thrown if the pool hands out a connection on which the application has left a transaction open. */

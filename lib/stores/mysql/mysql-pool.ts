@@ -9,12 +9,13 @@ import {
   POOL_SIZE,
   urlOf,
 } from '../backend/owned-pool.js';
+import { type DriverPool, OptionalTlsPool } from './mysql-optional-tls.js';
 import type { Mysql2Pool } from './mysql-sessions.js';
 import { mysqlOptionsOf } from './mysql-url.js';
 
 interface Driver {
   readonly default?: Driver;
-  createPool(options: object): { promise(): { readonly pool: Mysql2Pool; end(): Promise<void> } };
+  createPool(options: object): { promise(): DriverPool };
 }
 
 /**
@@ -29,10 +30,13 @@ export function ownMysqlPool(given: ConnectionOptions): { pool: OwnedPool; clien
   if (faults.length === 0 && !URL.canParse(uri))
     faults.push('connectionString must be a URL, such as mysql://user:password@localhost/shop');
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlStore');
-  const options = { ...mysqlOptionsOf(uri), connectionLimit: POOL_SIZE, connectTimeout: CONNECT_TIMEOUT_MS };
+  const { ssl, isTlsOptional, ...address } = mysqlOptionsOf(uri);
+  const options = { ...address, connectionLimit: POOL_SIZE, connectTimeout: CONNECT_TIMEOUT_MS };
   const pool = new OwnedPool(async () => {
     const driver = await loadDriver();
-    return () => (driver.default ?? driver).createPool(options).promise();
+    const create = (tls?: object) =>
+      (driver.default ?? driver).createPool({ ...options, ssl: tls }).promise();
+    return (): DriverPool => (isTlsOptional ? new OptionalTlsPool(create(ssl), create()) : create(ssl));
   });
   const client = {
     config: { connectionConfig: { database: decodeURIComponent(new URL(uri).pathname.slice(1)) } },

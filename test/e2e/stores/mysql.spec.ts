@@ -7,7 +7,7 @@ import {
 } from 'typeorm-transactional';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { RUNS_ALL_COMBINATIONS } from '../../support/combinations.js';
-import { STATEMENT_TIMEOUT_MS } from '../../../lib/stores/index.js';
+import { STATEMENT_TIMEOUT_MS, type StoreBackend } from '../../../lib/stores/index.js';
 import { MysqlSession } from '../../../lib/stores/mysql/mysql-sessions.js';
 import { mysqlStore } from '../../../lib/stores/mysql/mysql-store.js';
 import { codeBelow } from '../../package/support/pages.js';
@@ -452,6 +452,19 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       );
       await eventually(async () => expect(await stateOf(node, 'cart')).toBe('first'));
     });
+
+    it.runIf(program === 'mysql')(
+      "logs in with a plain URL if the server hasn't cached the password",
+      async () => {
+        await sql(`create user uncached identified with caching_sha2_password by 'secret';
+        grant all on ${database}.* to uncached`);
+        const store = mysqlStore({
+          connectionString: urlOf(server, database, 'uncached:secret'),
+        }) as StoreBackend;
+        onTestFinished(await store.ownedPool!.open());
+        await firstSave(nodeStore(store), 'cart', 'saved');
+      },
+    );
 
     it('warns about a DataSource that would give up on its primary', async () => {
       const place = { url: urlOf(server, database) };

@@ -180,6 +180,7 @@ it.skipIf(whyNoServer('mariadb') !== undefined)("honors a MySQL URL's TLS parame
   const ca = join(folder, 'ca');
   for (const [query, result] of [
     ['ssl-mode=DISABLED', 'add ssl-mode'],
+    ['', 'connected'],
     ['ssl-mode=REQUIRED', 'connected'],
     ['sslmode=require', 'connected'],
     ['sslaccept=accept_invalid_certs', 'connected'],

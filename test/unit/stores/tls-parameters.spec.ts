@@ -56,6 +56,17 @@ it('translates ssl=1 and ssl=require for mysql2', () => {
   expect(mysqlTls('ssl=require')).toEqual({ rejectUnauthorized: false });
 });
 
+it.each([
+  ['', true],
+  ['ssl-mode=PREFERRED', true],
+  ['ssl-mode=DISABLED', false],
+  ['ssl-mode=PREFERRED&sslaccept=strict', false],
+  ['ssl={}', false],
+  ['socketPath=/run/mysqld.sock', false],
+])('makes TLS optional for MySQL with "%s": %s', (query, isOptional) => {
+  expect(mysqlOptionsOf(`mysql://host/app?${query}`).isTlsOptional === true).toBe(isOptional);
+});
+
 it.each(['ssl=yes', 'ssl={ca}', 'a=1?sslmode=require'])('rejects %s for MySQL', (query) => {
   expect(() => mysqlTls(query)).toThrow(SwarmConfigurationError);
 });
