@@ -209,6 +209,12 @@ export class WorkerStore {
     this.backend.onTableCreated = listener;
   }
 
+  /** See `StoreBackend.setupFaults`. */
+  async setupFaults(timeoutMs: number): Promise<string[]> {
+    const read = this.backend.setupFaults?.bind(this.backend, this.cluster);
+    return read ? this.runner.run(read, timeoutMs) : [];
+  }
+
   /** Returns warnings about client or server settings that put state at risk. */
   warnings(timeoutMs: number): Promise<string[]> {
     return this.runner.run(() => this.backend.warnings(this.cluster), timeoutMs);

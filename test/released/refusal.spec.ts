@@ -50,7 +50,7 @@ async function newCluster(options: SwarmModuleOptions) {
       cluster: 'shop',
       node: { host: '127.0.0.1', port: 0 },
       discovery: peer ? [library.staticPeers([peer.address])] : [],
-      store: stores.sqliteStore(database),
+      store: stores.sqliteStore(database, { acceptDataLoss: true }),
       ...options,
     });
     const log = (line: unknown) => void logs.push(String(line));

@@ -4,13 +4,11 @@ export const GENERAL_WARNINGS = ['hidden-fields', 'global-pipes', 'mixed-env', '
 /** The checks that apply only with `NODE_ENV=production`, in the order in which they're logged. */
 export const PRODUCTION_WARNINGS = [
   'no-store',
-  'create-tables',
   'min-nodes',
   'npm-start',
   'worker-type',
   'begin-conflict',
   'tls-expiry',
-  'store-durability',
 ] as const;
 
 export type WarningId = (typeof GENERAL_WARNINGS | typeof PRODUCTION_WARNINGS)[number];

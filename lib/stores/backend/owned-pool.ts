@@ -13,8 +13,10 @@ export interface ConnectionOptions {
   readonly connectionString: string | undefined;
   /** The table name, optionally qualified with a schema or a database. */
   readonly table?: string | undefined;
-  /** False to treat a missing table as an error. By default, it's created. */
+  /** Whether the store creates its missing tables. By default, it does unless `NODE_ENV` is `production`. */
   readonly createTables?: boolean | undefined;
+  /** True to use a database whose settings can lose acknowledged changes, for development or a cache. By default, it's refused. */
+  readonly acceptDataLoss?: boolean | undefined;
 }
 
 /** True if a store was given options instead of a client. */
@@ -30,7 +32,7 @@ export function isConnectionOptions(given: unknown): given is ConnectionOptions 
 /** Never quotes the string, which has a password. */
 export function connectionFaults({ connectionString, ...others }: ConnectionOptions): string[] {
   const faults = Object.keys(others)
-    .filter((key) => key !== 'table' && key !== 'createTables')
+    .filter((key) => !['table', 'createTables', 'acceptDataLoss'].includes(key))
     .map(
       (key) => `${key} is not a known option; put it in the connection string, or pass a pool of your own`,
     );

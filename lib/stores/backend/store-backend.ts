@@ -263,8 +263,6 @@ export const STATEMENT_TIMEOUT_MS = 5_000;
 export abstract class StoreBackend extends StateStore {
   /** Called when the backend has created a table. */
   onTableCreated: ((table: CreatedTable) => void) | undefined;
-  /** True if the backend may create a missing SQL table. */
-  createsTables = false;
   /** Set if the store has a pool of its own, which a node must open first. */
   ownedPool: OwnedPool | undefined;
   /** Shared by all users of the client. */
@@ -335,10 +333,11 @@ export abstract class StoreBackend extends StateStore {
    */
   countStalled?(ageMs: number): Promise<number>;
 
-  /** Returns the settings with which a crash of the database loses commits, unless `warnings` covers them. */
-  async unsafeSettings(_cluster: string): Promise<UnsafeSetting[]> {
-    return [];
-  }
+  /**
+   * Returns the reasons to fail the boot: settings that can lose commits, and missing tables that the store must not create. Changes no
+   * data. A backend must not rely on this call to keep off an unsafe server, because the database may be unreachable at boot.
+   */
+  setupFaults?(cluster: string): Promise<string[]>;
 
   /** Returns warnings about client or server settings that put state at risk. Called once the store has replied. */
   async warnings(_cluster: string): Promise<string[]> {
@@ -366,13 +365,6 @@ export function checksEntry<R extends Pick<RowSave, 'name' | 'ifEntry'>>(
   request: R,
 ): request is R & EntryCheck {
   return request.ifEntry !== undefined;
-}
-
-export interface UnsafeSetting {
-  readonly name: string;
-  readonly value: string;
-  /** What to set it to. */
-  readonly safe: string;
 }
 
 /** Converts a row's integer columns to numbers, because database clients return large integers as strings. */

@@ -1,15 +1,14 @@
 // Decides whether a SQL store may create a missing table, and reports the tables that it has created. A table may be missing because
 // an ORM's migration has dropped it, and every worker then starts empty.
+import { booleanFaults, type DurabilityOptions } from './durability-check.js';
 import type { StoreBackend } from './store-backend.js';
 
-export interface SqlStoreOptions {
+export interface SqlStoreOptions extends DurabilityOptions {
   readonly createTables?: boolean | undefined;
 }
 
-export function tableOptionFaults({ createTables = true }: SqlStoreOptions): string[] {
-  return typeof createTables === 'boolean'
-    ? []
-    : [`createTables must be true or false, not ${JSON.stringify(createTables)}`];
+export function sqlOptionFaults(options: SqlStoreOptions): string[] {
+  return booleanFaults(options, 'createTables', 'acceptDataLoss');
 }
 
 export class TableCreation {
@@ -17,18 +16,37 @@ export class TableCreation {
   private readonly creations = new Map<string, number>();
 
   constructor(
-    private readonly backend: Pick<StoreBackend, 'onTableCreated' | 'createsTables'>,
+    private readonly backend: Pick<StoreBackend, 'onTableCreated'>,
     private readonly options: SqlStoreOptions,
-  ) {
-    backend.createsTables = options.createTables !== false;
+  ) {}
+
+  /** Read late, because a store may be created before a `.env` file is loaded. */
+  private get isAllowed(): boolean {
+    return this.options.createTables ?? process.env['NODE_ENV'] !== 'production';
   }
 
   /** Throws if a missing table must not be created. */
   assertAllowed(table: string): void {
-    if (this.options.createTables === false)
-      throw new Error(
-        `the table ${table} is missing, and createTables is false. If it was dropped, restore it from a backup. Otherwise, create it as shown in docs/databases/README.md`,
-      );
+    if (!this.isAllowed)
+      throw new Error(`${this.describe([table])}. Otherwise, create it as shown in docs/databases/README.md`);
+  }
+
+  /** Returns the reason not to start without these tables, if there is one. */
+  faults(missing: readonly string[], migration: readonly string[]): string[] {
+    if (this.isAllowed || missing.length === 0) return [];
+    return [
+      `${this.describe(missing)}. Otherwise, pass createTables: true to the store, or run this migration:\n\n${migration.join(';\n')};\n`,
+    ];
+  }
+
+  private describe(missing: readonly string[]): string {
+    const subject =
+      missing.length > 1 ? `the tables ${missing.join(' and ')} are` : `the table ${missing[0]} is`;
+    const reason =
+      this.options.createTables === false
+        ? 'createTables is false'
+        : 'the store creates no tables in production';
+    return `${subject} missing, and ${reason}. If a table was dropped, restore it from a backup`;
   }
 
   /** Starts a check of a table. Call the result once the table exists. Concurrent checks report one creation. */

@@ -30,6 +30,7 @@ import {
   isRowError,
   WriteError,
 } from './mongo-errors.js';
+import { booleanFaults } from '../backend/durability-check.js';
 import { duePageOf } from '../backend/due-page.js';
 import { insertDeadline } from '../backend/insert-deadline.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
@@ -82,15 +83,16 @@ const NEEDS_TRANSACTIONS =
  * doesn't exist.
  *
  * @param options.collection the collection's name. The default is `swarm_workers`.
+ * @param options.acceptDataLoss as on the other stores. This one sets its own write concern, so it refuses no server's settings.
  * @throws SwarmConfigurationError if the client or collection name is invalid
  */
 export function mongoStore(
   client: MongoDb | MongooseConnection,
-  options: { readonly collection?: string | undefined } = {},
+  options: { readonly collection?: string | undefined; readonly acceptDataLoss?: boolean | undefined } = {},
 ): StateStore {
   const { collection = 'swarm_workers' } = options;
   const { command, databaseName, getClient } = (client ?? {}) as Partial<MongoDb & MongooseConnection>;
-  const faults: string[] = [];
+  const faults = booleanFaults(options, 'acceptDataLoss');
   if (typeof getClient !== 'function' && (typeof command !== 'function' || databaseName === undefined))
     faults.push('the client must be a database from client.db() of mongodb, or a Mongoose connection');
   if (!COLLECTION.test(collection))

@@ -92,6 +92,10 @@ where time >= ${Math.floor(ageMs / 1_000)} and id <> connection_id() and left(in
 ) ${TABLE_OPTIONS}`;
   }
 
+  migration(): string[] {
+    return [this.makeTable(), this.makeEntriesTable()];
+  }
+
   /** Selects what `entryOf` reads, followed by `tag`. */
   selectEntries(cluster: string, name: string, after: number, limit: number, tag = 0): string {
     return `select id, field, \`key\`, value, ${tag} from ${this.entriesTable} force index (primary)

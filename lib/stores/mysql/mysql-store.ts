@@ -29,11 +29,12 @@ import {
   usesOtherDriver,
 } from './mysql-sessions.js';
 import { type Detail, entryOf, type Lock, MysqlStatements, rowOf } from './mysql-statements.js';
-import { serverWarnings } from './mysql-settings.js';
-import { prepareTable } from './mysql-tables.js';
+import { lossRisks, serverWarnings } from './mysql-settings.js';
+import { definitionOf, prepareTable } from './mysql-tables.js';
+import { DurabilityCheck } from '../backend/durability-check.js';
 import { assertBefore, insertDeadline } from '../backend/insert-deadline.js';
 import { scanInOrder } from '../backend/ordered-scan.js';
-import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
+import { type SqlStoreOptions, sqlOptionFaults, TableCreation } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   CLAIMED_ENTRIES,
@@ -82,12 +83,17 @@ export function mysqlStore(options: ConnectionOptions): StateStore;
  * Creates a store that persists worker state as readable JSON in a table of MySQL 8 or later, or MariaDB 10.11 or later.
  *
  * @param options.table the table name, optionally qualified with a database. The default is `swarm_workers` in the client's database.
- * @param options.createTables false to treat a missing table as an error. By default, it's created.
+ * @param options.createTables whether the store creates its missing tables. By default, it does unless `NODE_ENV` is `production`.
+ * @param options.acceptDataLoss true to use a database whose settings can lose acknowledged changes. By default, it's refused.
  * @throws SwarmConfigurationError if the client or table name is invalid, or if neither names a database
  */
 export function mysqlStore(
   client: Mysql2Pool | TypeOrmDataSource,
-  options?: { readonly table?: string | undefined; readonly createTables?: boolean | undefined },
+  options?: {
+    readonly table?: string | undefined;
+    readonly createTables?: boolean | undefined;
+    readonly acceptDataLoss?: boolean | undefined;
+  },
 ): StateStore;
 export function mysqlStore(
   given: Mysql2Pool | TypeOrmDataSource | ConnectionOptions,
@@ -112,8 +118,7 @@ export function mysqlSchema(options: { readonly table?: string | undefined } = {
   const faults = tableNameFaults(table);
   if (faults.length > 0) throw new SwarmConfigurationError(faults, 'mysqlSchema');
   const [name, database] = table.split('.').toReversed();
-  const statements = new MysqlStatements(database, name!);
-  return [statements.makeTable(), statements.makeEntriesTable()];
+  return new MysqlStatements(database, name!).migration();
 }
 
 type TableOptions = Omit<ConnectionOptions, 'connectionString'>;
@@ -129,7 +134,7 @@ function tableNameFaults(table: string): string[] {
 function backendFor(client: Mysql2Pool | TypeOrmDataSource, options: TableOptions): MysqlBackend {
   const { table = DEFAULT_TABLE } = options;
   const { getConnection, options: source } = (client ?? {}) as Partial<Mysql2Pool & TypeOrmDataSource>;
-  const faults = tableOptionFaults(options);
+  const faults = sqlOptionFaults(options);
   if (typeof getConnection !== 'function' && source?.type !== 'mysql' && source?.type !== 'mariadb')
     faults.push(
       'the client must be a pool from createPool() of mysql2, or a TypeORM DataSource of the type "mysql" or "mariadb"',
@@ -153,9 +158,10 @@ type TableKind = 'workers' | 'entries';
 
 class MysqlBackend extends StoreBackend {
   readonly database = 'MySQL';
-  /** The tables that have been checked. After an unexpected error, they're checked again. */
+  /** The tables that have been checked. After an unexpected error, they're checked again, and so is the server. */
   private readonly readyTables = new Set<TableKind>();
   private readonly creation: TableCreation;
+  private readonly durability: DurabilityCheck;
 
   constructor(
     private readonly sessions: MysqlSessions,
@@ -164,6 +170,7 @@ class MysqlBackend extends StoreBackend {
   ) {
     super();
     this.creation = new TableCreation(this, options);
+    this.durability = new DurabilityCheck(this.database, options);
   }
 
   claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -272,6 +279,17 @@ class MysqlBackend extends StoreBackend {
       session.query(this.statements.stalled(ageMs)),
     );
     return Number(count);
+  }
+
+  override setupFaults(): Promise<string[]> {
+    const { statements, durability, creation } = this;
+    return this.sessions.run(async (session) => {
+      const unsafe = durability.faults(await lossRisks(session));
+      const missing: string[] = [];
+      for (const table of [statements.table, statements.entriesTable])
+        if ((await definitionOf(session, table)) === undefined) missing.push(table);
+      return [...unsafe, ...creation.faults(missing, statements.migration())];
+    });
   }
 
   override async warnings(): Promise<string[]> {
@@ -391,6 +409,7 @@ class MysqlBackend extends StoreBackend {
   private async run<R>(work: (session: MysqlSession) => Promise<R>, timeoutMs?: number): Promise<R> {
     try {
       return await this.sessions.run(async (session) => {
+        if (!this.readyTables.has('workers')) this.durability.assertSafe(await lossRisks(session));
         await this.prepare(session, 'workers');
         return work(session);
       }, timeoutMs);

@@ -43,7 +43,8 @@ export async function prepareTable(
   if (faults.length > 0) throw new Error(`the table ${table} ${faults.join(', and ')}. ${HELP}`);
 }
 
-async function definitionOf(session: MysqlSession, table: string): Promise<string | undefined> {
+/** Returns `undefined` if the table is missing, or if the user has no privilege on it, and so can't tell. */
+export async function definitionOf(session: MysqlSession, table: string): Promise<string | undefined> {
   try {
     return String((await session.query(`show create table ${table}`))[0]?.[1]);
   } catch (error) {

@@ -31,11 +31,17 @@ export class PostgresTable {
   /** The result of the last check. After a statement fails or times out, the table is checked again before the next statement. */
   private state: 'unchecked' | 'ready' | 'failed' = 'unchecked';
 
+  /** @param checkServer throws if the server must not be used. It's called before each check of the table. */
   constructor(
     private readonly queries: PostgresQueries,
     private readonly statements: TableStatements,
     private readonly creation: TableCreation,
+    private readonly checkServer?: () => Promise<void>,
   ) {}
+
+  get name(): string {
+    return this.statements.name;
+  }
 
   get isReady(): boolean {
     return this.state === 'ready';
@@ -52,14 +58,18 @@ export class PostgresTable {
     }
   }
 
+  async isMissing(): Promise<boolean> {
+    return isMissing(await this.status());
+  }
+
   statementTimedOut(): void {
     this.state = 'failed';
   }
 
   /** Creates the table if it's missing. Users who may not create tables can run the same SQL beforehand. */
   private async prepare(): Promise<void> {
-    const { name } = this.statements;
-    const { creation } = this;
+    const { name, creation } = this;
+    await this.checkServer?.();
     const checked = creation.startCheck(name);
     const status = await this.status();
     // Nodes that start together briefly wait for each other's `create index`, so lock waits matter only after

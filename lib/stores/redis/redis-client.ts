@@ -26,6 +26,23 @@ interface NodeRedisSentinel {
 /** A node-redis cluster or Sentinel client, whose `sendCommand` takes extra routing arguments. */
 export type RoutingRedisClient = NodeRedisCluster | NodeRedisSentinel;
 
+/** A node-redis client from `createClientPool`. */
+interface NodeRedisPool {
+  readonly idleClients: unknown;
+  execute<R>(use: (connection: RedisClient) => Promise<R>): Promise<R>;
+}
+
+type AnyClient = RedisClient | RoutingRedisClient;
+
+/** A script's keys. The first one selects the server. */
+export type Keys = readonly [string, ...string[]];
+
+/** The name must be uppercase. For a lowercase one, ioredis before 5.9 would apply its `keyPrefix`, changing where new rows go. */
+type Command = [name: string, ...args: string[]];
+
+/** Matches the reply of a server or a proxy that forbids a command, as opposed to a failed connection. */
+const FORBIDDEN = /^(ERR|NOPERM)\b|(unknown|unsupported) command/i;
+
 export class RedisScript {
   /** The SHA-1 digest that Redis caches the script under, for use with EVALSHA. */
   readonly sha: string;
@@ -42,11 +59,13 @@ export class ScriptRunner {
   readonly keyPrefix: string = '';
   /** True if the client is an ioredis `Cluster`. */
   readonly isIoredisCluster: boolean = false;
+  /** True for the Redis Cluster client of either package. */
+  readonly isCluster: boolean;
   /** True if an ioredis client uses Sentinel, but doesn't listen for its failovers. */
   readonly missesFailovers: boolean = false;
 
   /** @throws SwarmConfigurationError if the object isn't a Redis client */
-  constructor(private readonly client: RedisClient | RoutingRedisClient) {
+  constructor(private readonly client: AnyClient) {
     const { call, sendCommand, options, isCluster } = (client ?? {}) as {
       readonly call?: unknown;
       readonly sendCommand?: unknown;
@@ -61,35 +80,81 @@ export class ScriptRunner {
       const fault = 'the client must have a call or sendCommand method, like an ioredis or redis client';
       throw new SwarmConfigurationError([fault], 'redisStore');
     }
+    this.isCluster = this.isIoredisCluster || 'getSlotRandomNode' in client;
   }
 
   /**
    * Runs a script on the primary that owns the first key. Any Buffers in the reply are converted to strings.
    */
-  async run(
-    script: RedisScript,
-    keys: readonly [string, ...string[]],
-    args: readonly string[],
-  ): Promise<unknown> {
-    const rest = [String(keys.length), ...keys, ...args];
-    const reply = await this.send(keys[0], 'EVALSHA', [script.sha, ...rest]).catch((error: unknown) => {
-      if (!messageOf(error).includes('NOSCRIPT')) throw error;
-      return this.send(keys[0], 'EVAL', [script.source, ...rest]);
-    });
-    return withStrings(reply);
+  async run(script: RedisScript, keys: Keys, args: readonly string[]): Promise<unknown> {
+    return withStrings(await evaluate(script, keys, args, (command) => send(this.client, keys[0], command)));
   }
 
   /**
-   * @param command must be uppercase. For a lowercase command, ioredis before 5.9 would apply its
-   * `keyPrefix`, changing where new rows go.
+   * Like `run`, and then waits for replicas. Also returns how many have the script's writes, or `undefined` if WAIT is forbidden.
+   *
+   * WAIT covers only its own connection's writes. It's sent in the same tick as the script, which saves a round trip, and makes a Sentinel
+   * client use one connection for both.
    */
-  private async send(key: string, command: string, args: string[]): Promise<unknown> {
+  async runAndWait(
+    script: RedisScript,
+    keys: Keys,
+    args: readonly string[],
+    { replicas, timeoutMs }: { readonly replicas: number; readonly timeoutMs: number },
+  ): Promise<[reply: unknown, replicas: number | undefined]> {
     const { client } = this;
-    if ('call' in client) return client.call(command, ...args);
-    if ('getSlotRandomNode' in client) return client.sendCommand(key, false, [command, ...args]);
-    if ('getSentinelNode' in client) return client.sendCommand(false, [command, ...args]);
-    return client.sendCommand([command, ...args]);
+    const wait: Command = ['WAIT', String(replicas), String(Math.ceil(timeoutMs))];
+    const [reply, count] = await evaluate(script, keys, args, (command) => {
+      const sendBoth = (connection: AnyClient) =>
+        Promise.all([
+          send(connection, keys[0], command),
+          send(connection, keys[0], wait).catch(unlessForbidden),
+        ]);
+      return 'idleClients' in client
+        ? (client as unknown as NodeRedisPool).execute(sendBoth)
+        : sendBoth(client);
+    });
+    return [withStrings(reply), count === undefined ? undefined : Number(count)];
   }
+
+  /** Returns the server's settings that match a pattern, or none if CONFIG is forbidden. */
+  async settings(key: string, pattern: string): Promise<Map<string, string>> {
+    const reply = (await send(this.client, key, ['CONFIG', 'GET', pattern]).catch(unlessForbidden)) ?? [];
+    // The reply's type depends on the protocol's version, and on the client's options.
+    const pairs: unknown[] = Array.isArray(reply)
+      ? reply
+      : reply instanceof Map
+        ? [...reply]
+        : Object.entries(reply);
+    const texts = pairs.flat().map(String);
+    return new Map(texts.flatMap((name, at) => (at % 2 === 0 ? [[name, texts[at + 1]!]] : [])));
+  }
+}
+
+/** Sends a script by its digest, or in full if the server hasn't cached it. */
+function evaluate<R>(
+  script: RedisScript,
+  keys: Keys,
+  args: readonly string[],
+  sendCommand: (command: Command) => Promise<R>,
+): Promise<R> {
+  const rest = [String(keys.length), ...keys, ...args];
+  return sendCommand(['EVALSHA', script.sha, ...rest]).catch((error: unknown) => {
+    if (!messageOf(error).includes('NOSCRIPT')) throw error;
+    return sendCommand(['EVAL', script.source, ...rest]);
+  });
+}
+
+async function send(client: AnyClient, key: string, command: Command): Promise<unknown> {
+  if ('call' in client) return client.call(...command);
+  if ('getSlotRandomNode' in client) return client.sendCommand(key, false, command);
+  if ('getSentinelNode' in client) return client.sendCommand(false, command);
+  return client.sendCommand(command);
+}
+
+function unlessForbidden(error: unknown): undefined {
+  if (!FORBIDDEN.test(messageOf(error))) throw error;
+  return undefined;
 }
 
 function withStrings(reply: unknown): unknown {

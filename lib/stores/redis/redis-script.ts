@@ -265,15 +265,28 @@ export const entryCommandsScript = new RedisScript(`
 redis.call('HKEYS', KEYS[1] .. ':')
 redis.call('HSCAN', KEYS[1] .. ':', '0')`);
 
-/**
- * Returns the eviction policy, or nil if the user may not run INFO. Managed services disable CONFIG, but not INFO. In a Redis Cluster,
- * the script runs on the node that has the rows.
- */
-export const evictionScript = new RedisScript(`
-local info = redis.pcall('INFO', 'memory')
-return type(info) == 'string' and string.match(info, 'maxmemory_policy:(%S+)')`);
+/** Defines a Lua function that returns a `Replication`. Tools such as `redis-cli --rdb` look like replicas, but have no port. */
+const REPLICATION = `
+local function replication(info)
+  if type(info) ~= 'string' then return {'', 0} end
+  return {string.match(info, 'master_replid:(%x+)') or '', select(2, string.gsub(info, 'port=[1-9]%d*,state=online', ''))}
+end`;
 
-/** Returns "1" if Redis has an append-only file, "0" if it has none, or nil like `evictionScript`. */
-export const appendOnlyScript = new RedisScript(`
-local info = redis.pcall('INFO', 'persistence')
-return type(info) == 'string' and string.match(info, 'aof_enabled:(%d)')`);
+/** A primary's replication ID, which is empty if it's unknown, and the number of its replicas that are online. */
+export type Replication = [id: string, replicas: number];
+
+/** Runs `rowsScript`, and returns its reply and the `Replication` of the server that has run it. */
+export const replicatedRowsScript = new RedisScript(`
+${REPLICATION}
+local reply = (function() ${rowsScript.source} end)()
+return reply.err and reply or {reply, replication(redis.pcall('INFO', 'replication'))}`);
+
+/**
+ * Returns the `Replication`, `aof_enabled`, and the eviction policy. They're empty if the user may not run INFO, which more managed
+ * services allow than CONFIG. In a Redis Cluster, the script runs on the node that has the rows.
+ */
+export const serverScript = new RedisScript(`
+${REPLICATION}
+local info = redis.pcall('INFO')
+if type(info) ~= 'string' then info = '' end
+return {replication(info), string.match(info, 'aof_enabled:(%d)') or '', string.match(info, 'maxmemory_policy:(%S+)') or ''}`);

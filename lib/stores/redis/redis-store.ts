@@ -1,20 +1,20 @@
-import { messageOf } from '../../common/errors/thrown.js';
+import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { withProperties } from '../../common/collections/with-properties.js';
-import { type RedisClient, type RoutingRedisClient, ScriptRunner } from './redis-client.js';
+import { type Keys, type RedisClient, type RoutingRedisClient, ScriptRunner } from './redis-client.js';
 import { dueScript } from './redis-due.js';
 import { entryLinesOf, entryPageOf, fieldOfId } from './redis-entries.js';
 import {
   alternateScript,
-  appendOnlyScript,
   claimsScript,
   entryCommandsScript,
-  evictionScript,
   RETURNED_FIELDS,
-  ROW_ERROR,
   rowsScript,
 } from './redis-script.js';
 import { scanArgumentsOf, scanPageOf, scanScript } from './redis-scan.js';
+import { isRowError, RedisServer } from './redis-server.js';
+import { booleanFaults, DurabilityCheck } from '../backend/durability-check.js';
 import { DatabaseClock, insertDeadline } from '../backend/insert-deadline.js';
+import { extraMsFor } from '../request-batches.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
@@ -38,7 +38,6 @@ import {
   type RowSave,
   type ScanPage,
   type ScanRequest,
-  type UnsafeSetting,
 } from '../backend/store-backend.js';
 import type { StoreOperation } from '../backend/store.error.js';
 
@@ -52,6 +51,11 @@ export interface RedisStoreOptions {
    * @default 'swarm:'
    */
   readonly prefix?: string | undefined;
+  /**
+   * True to use a server that can lose acknowledged changes, for development or a cache: one that doesn't sync every write to its
+   * append-only file, or that evicts keys. By default, it's refused.
+   */
+  readonly acceptDataLoss?: boolean | undefined;
 }
 
 /**
@@ -62,14 +66,16 @@ export function redisStore(client: RoutingRedisClient, options?: RedisStoreOptio
 /**
  * Creates a store that persists each worker in a Redis hash, with its state as readable JSON.
  *
- * @throws SwarmConfigurationError if `client` isn't a Redis client
+ * @throws SwarmConfigurationError if `client` isn't a Redis client, or an option is invalid
  */
 export function redisStore(client: RedisClient, options?: RedisStoreOptions): StateStore;
 export function redisStore(
   client: RedisClient | RoutingRedisClient,
   options: RedisStoreOptions = {},
 ): StateStore {
-  return new RedisBackend(new ScriptRunner(client), options.prefix ?? 'swarm:');
+  const faults = booleanFaults(options, 'acceptDataLoss');
+  if (faults.length > 0) throw new SwarmConfigurationError(faults, 'redisStore');
+  return new RedisBackend(new ScriptRunner(client), options);
 }
 
 /**
@@ -89,6 +95,8 @@ type Fields = Readonly<Record<string, string | number | null | undefined>>;
 
 /** `read state` is a `read` that includes the state. */
 type ScriptOperation = StoreOperation | 'entries' | 'check' | 'read' | 'read state';
+
+const WRITES: ReadonlySet<ScriptOperation> = new Set(['claim', 'save', 'remove', 'mark']);
 
 /** One request to `rowsScript`. */
 interface ScriptRequest extends Partial<RowRemoval> {
@@ -112,12 +120,16 @@ class RedisBackend extends StoreBackend {
   private readonly clock = new DatabaseClock();
   /** False once a script couldn't run TIME. Redis 6 would add every further attempt to its ACL log. */
   private hasTime = true;
+  private readonly prefix: string;
+  private readonly server: RedisServer;
 
   constructor(
     private readonly scripts: ScriptRunner,
-    private readonly prefix: string,
+    options: RedisStoreOptions,
   ) {
     super();
+    this.prefix = options.prefix ?? 'swarm:';
+    this.server = new RedisServer(scripts, new DurabilityCheck(this.database, options));
   }
 
   async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -161,7 +173,7 @@ class RedisBackend extends StoreBackend {
   }
 
   override async prepareEntries(cluster: string): Promise<void> {
-    await this.scripts.run(entryCommandsScript, [this.keyOf(cluster)], []);
+    await this.server.read(entryCommandsScript, [this.keyOf(cluster)], []);
   }
 
   async checkEntries(cluster: string, requests: readonly EntryCheck[]): Promise<boolean[]> {
@@ -177,7 +189,7 @@ class RedisBackend extends StoreBackend {
 
   async checkClaims(cluster: string, names: readonly string[]): Promise<Array<ClaimedRevision | undefined>> {
     const args = [await this.readableAlternate(cluster)];
-    const rows = (await this.scripts.run(claimsScript, this.keysOf(cluster, names), args)) as unknown[][];
+    const rows = (await this.server.read(claimsScript, this.keysOf(cluster, names), args)) as unknown[][];
     return rows.map(([fence, node, revision]) =>
       fence === undefined ? undefined : claimedRevisionOf({ fence, node, revision }),
     );
@@ -187,7 +199,7 @@ class RedisBackend extends StoreBackend {
     const start = after?.dueAt ?? String(since?.getTime() ?? '');
     const args = [String(at.getTime()), String(limit), start, after?.name ?? ''];
     const alternate = await this.readableAlternate(cluster);
-    const rows = (await this.scripts.run(dueScript, [this.keyOf(cluster)], [alternate, ...args])) as Array<
+    const rows = (await this.server.read(dueScript, [this.keyOf(cluster)], [alternate, ...args])) as Array<
       [string, string, string]
     >;
     return rows.map(([name, dueAt, type]) => ({ name, type, dueAt }));
@@ -195,7 +207,7 @@ class RedisBackend extends StoreBackend {
 
   async scan(cluster: string, request: ScanRequest): Promise<ScanPage> {
     const args = [await this.readableAlternate(cluster), ...scanArgumentsOf(request)];
-    const reply = await this.scripts.run(scanScript, [this.keyOf(cluster)], args);
+    const reply = await this.server.read(scanScript, [this.keyOf(cluster)], args);
     return scanPageOf(reply as string[], request.limit);
   }
 
@@ -220,29 +232,21 @@ class RedisBackend extends StoreBackend {
   }
 
   override isRowError(error: unknown): boolean {
-    return messageOf(error).startsWith(ROW_ERROR);
+    return isRowError(error);
   }
 
-  override async unsafeSettings(cluster: string): Promise<UnsafeSetting[]> {
-    const enabled = await this.scripts.run(appendOnlyScript, [this.keyOf(cluster)], []);
-    return enabled === '0'
-      ? [{ name: 'appendonly', value: 'no', safe: 'yes, and appendfsync to always' }]
-      : [];
+  override statementTimedOut(): void {
+    this.server.forget();
+  }
+
+  override setupFaults(cluster: string): Promise<string[]> {
+    return this.server.faults(this.keyOf(cluster));
   }
 
   override async warnings(cluster: string): Promise<string[]> {
+    if (this.scripts.keyPrefix === '') return [];
     const warnings: string[] = [];
     const key = this.keyOf(cluster);
-    const policy = await this.scripts.run(evictionScript, [key], []);
-    if (typeof policy === 'string' && policy.startsWith('allkeys-'))
-      warnings.push(
-        `Redis has maxmemory-policy ${policy}, so it evicts worker state when it runs out of memory. Set the policy to noeviction`,
-      );
-    if (this.scripts.missesFailovers)
-      warnings.push(
-        'After a Sentinel failover, ioredis keeps writing to the old primary, which loses acknowledged changes. Create the client with failoverDetector: true',
-      );
-    if (this.scripts.keyPrefix === '') return warnings;
     const alternate = await this.alternateOf(cluster);
     if (alternate.key !== key)
       warnings.push(
@@ -266,7 +270,7 @@ class RedisBackend extends StoreBackend {
   }
 
   /** Returns a cluster's base key, followed by the key of each name's hash. */
-  private keysOf(cluster: string, names: readonly string[]): [string, ...string[]] {
+  private keysOf(cluster: string, names: readonly string[]): Keys {
     const key = this.keyOf(cluster);
     return [key, ...names.map((name) => `${key}:${name}`)];
   }
@@ -296,7 +300,10 @@ class RedisBackend extends StoreBackend {
       ...requests.flatMap(argumentsOf),
       ...lastArgs,
     ];
-    return (await this.scripts.run(rowsScript, keys, args)) as unknown[];
+    const reply = WRITES.has(operation)
+      ? this.server.write(keys, args, operation === 'save' ? extraMsFor(requests) : 0)
+      : this.server.read(rowsScript, keys, args);
+    return (await reply) as unknown[];
   }
 
   /**

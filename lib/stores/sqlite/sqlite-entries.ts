@@ -15,12 +15,8 @@ import {
   type StoreEntry,
 } from '../backend/store-backend.js';
 
-export class SqliteEntries {
-  private readonly statements: Record<'write' | 'delete' | 'clear' | 'has' | 'page', SqliteStatement>;
-
-  /** Creates the table if it's missing. */
-  constructor(client: SqliteDatabase, table: string) {
-    client.exec(`create table if not exists ${table} (
+export function entriesTableText(table: string): string {
+  return `create table if not exists ${table} (
   cluster text not null,
   name text not null,
   id integer not null,
@@ -28,7 +24,15 @@ export class SqliteEntries {
   key text,
   value text,
   primary key (cluster, name, id)
-)`);
+)`;
+}
+
+export class SqliteEntries {
+  private readonly statements: Record<'write' | 'delete' | 'clear' | 'has' | 'page', SqliteStatement>;
+
+  /** Creates the table if it's missing. */
+  constructor(client: SqliteDatabase, table: string) {
+    client.exec(entriesTableText(table));
     const where = 'where cluster = ? and name = ?';
     this.statements = {
       write:

@@ -3,11 +3,11 @@
 import { fstatSync, readdirSync, statSync } from 'node:fs';
 import { attempt } from '../../common/errors/attempt.js';
 import type { SqliteDatabase } from './sqlite-client.js';
+import { fileOf, journalModeOf } from './sqlite-settings.js';
 
 /** Returns a function that throws if the database's path no longer leads to its current file, or to its log. */
 export function fileCheckOf(client: SqliteDatabase): () => void {
-  const [main] = client.prepare('pragma database_list').all() as Array<{ readonly file?: string }>;
-  const file = main?.file ?? '';
+  const file = fileOf(client);
   const opened = inodeOf(file);
   // The database may be in memory or on a server.
   if (typeof opened !== 'number') return () => {};
@@ -36,8 +36,7 @@ export function fileCheckOf(client: SqliteDatabase): () => void {
 /** Returns true in WAL mode. After a switch to that mode, it takes a read to create the log. */
 function opensLog(client: SqliteDatabase): boolean {
   client.exec('pragma schema_version');
-  const [row] = client.prepare('pragma journal_mode').all() as Array<{ readonly journal_mode?: string }>;
-  return row?.journal_mode === 'wal';
+  return journalModeOf(client) === 'wal';
 }
 
 /** Returns the inodes of this process's open files, as far as the platform lists them. */

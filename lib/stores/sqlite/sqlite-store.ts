@@ -10,9 +10,11 @@ import {
   type SqliteDatabase,
   type SqliteStatement,
 } from './sqlite-client.js';
-import { SqliteEntries } from './sqlite-entries.js';
+import { entriesTableText, SqliteEntries } from './sqlite-entries.js';
 import { fileCheckOf } from './sqlite-file.js';
-import { type SqlStoreOptions, TableCreation, tableOptionFaults } from '../backend/table-creation.js';
+import { lossRisks, setPragmas } from './sqlite-settings.js';
+import { DurabilityCheck, type LossRisk } from '../backend/durability-check.js';
+import { type SqlStoreOptions, sqlOptionFaults, TableCreation } from '../backend/table-creation.js';
 import type { StateStore } from '../backend/state-store.js';
 import {
   RowFormat,
@@ -36,7 +38,6 @@ import {
   type ScannedRow,
   type ScanPage,
   type ScanRequest,
-  type UnsafeSetting,
 } from '../backend/store-backend.js';
 import { OUTBOX_TASK } from '../json/state-columns.js';
 
@@ -45,18 +46,24 @@ export type { SqliteDatabase };
 const TABLE = /^[a-z_]\w*$/i;
 
 /**
- * Creates a store that persists worker state as readable JSON in a SQLite table.
+ * Creates a store that persists worker state as readable JSON in a SQLite table. It sets the connection's `synchronous` to `extra`, and
+ * its `busy_timeout` to 0.
  *
  * @param options.table the table name. The default is `swarm_workers`.
- * @param options.createTables false to treat a missing table as an error. By default, it's created.
+ * @param options.createTables whether the store creates its missing tables. By default, it does unless `NODE_ENV` is `production`.
+ * @param options.acceptDataLoss true to use a database whose settings can lose acknowledged changes. By default, it's refused.
  * @throws SwarmConfigurationError if the database or table name is invalid
  */
 export function sqliteStore(
   database: SqliteDatabase,
-  options: { readonly table?: string | undefined; readonly createTables?: boolean | undefined } = {},
+  options: {
+    readonly table?: string | undefined;
+    readonly createTables?: boolean | undefined;
+    readonly acceptDataLoss?: boolean | undefined;
+  } = {},
 ): StateStore {
   const { table = 'swarm_workers' } = options;
-  const faults = tableOptionFaults(options);
+  const faults = sqlOptionFaults(options);
   if (typeof database?.exec !== 'function' || typeof database.prepare !== 'function')
     faults.push('the database must be an open node:sqlite or better-sqlite3 database');
   if (!TABLE.test(table))
@@ -99,11 +106,6 @@ const VALUE_ERROR = /malformed JSON|JSON cannot hold|integer overflow/;
  * The latest time that sorts correctly as text. Later years start with `+`, which sorts before all digits.
  */
 const LAST_SORTED_TIME = new Date('9999-12-31T23:59:59.999Z');
-/**
- * The longest `busy_timeout` that doesn't trigger a warning. Blocking for longer uses up much of the default
- * `suspectAfterMs`.
- */
-const MAX_BUSY_TIMEOUT_MS = 1_000;
 
 /**
  * The fraction of a transaction's duration to wait before starting the next one. SQLite's lock isn't fair, so
@@ -116,6 +118,8 @@ const SHORT_MS = 2;
 class SqliteBackend extends StoreBackend {
   readonly database = 'SQLite';
   private readonly creation: TableCreation;
+  private readonly durability: DurabilityCheck;
+  private hasPragmas = false;
   private assertSameFile: (() => void) | undefined;
   private statements: Statements | undefined;
   private entryTable: SqliteEntries | undefined;
@@ -132,6 +136,7 @@ class SqliteBackend extends StoreBackend {
   ) {
     super();
     this.creation = new TableCreation(this, options);
+    this.durability = new DurabilityCheck(this.database, options);
   }
 
   async claim(cluster: string, requests: readonly RowClaim[]): Promise<RowResult[]> {
@@ -259,7 +264,7 @@ class SqliteBackend extends StoreBackend {
    * connection.
    */
   override isBusy(error: unknown): boolean {
-    return hasResultCode(error, 'BUSY') || messageOf(error).includes('within a transaction');
+    return hasResultCode(error, 'BUSY') || /(within|inside) a transaction/.test(messageOf(error));
   }
 
   override isRowError(error: unknown): boolean {
@@ -270,19 +275,13 @@ class SqliteBackend extends StoreBackend {
     );
   }
 
-  override async unsafeSettings(): Promise<UnsafeSetting[]> {
-    const [row] = this.client.prepare('pragma synchronous').all() as Array<{ readonly synchronous: unknown }>;
-    const value = ['off', 'normal'][Number(row?.synchronous)];
-    return value === undefined ? [] : [{ name: 'synchronous', value, safe: 'full' }];
-  }
-
-  override async warnings(): Promise<string[]> {
-    const [row] = this.client.prepare('pragma busy_timeout').all() as Array<{ readonly timeout: unknown }>;
-    const timeoutMs = Number(row?.timeout ?? 0);
-    if (timeoutMs <= MAX_BUSY_TIMEOUT_MS) return [];
+  override async setupFaults(): Promise<string[]> {
+    const [workers, entries] = [this.table, `${this.table}_entries`];
+    const unsafe = this.durability.faults(this.configure());
+    const missing = [workers, entries].filter((table) => this.isMissing(table));
     return [
-      `SQLite's busy timeout is ${timeoutMs} ms, so a locked file blocks the event loop for that long, and other nodes may declare ` +
-        'this one dead. Run "pragma busy_timeout = 0" on the store\'s connection: the store retries without blocking',
+      ...unsafe,
+      ...this.creation.faults(missing, [workersTableText(workers), entriesTableText(entries)]),
     ];
   }
 
@@ -327,7 +326,20 @@ class SqliteBackend extends StoreBackend {
   }
 
   private prepared(): Statements {
-    return (this.statements ??= this.withTable(this.table, () => this.prepare()));
+    if (this.statements) return this.statements;
+    this.durability.assertSafe(this.configure());
+    return (this.statements = this.withTable(this.table, () => this.prepare()));
+  }
+
+  /** Makes the connection as durable as the store can, and returns the remaining risks. */
+  private configure(): LossRisk[] {
+    if (!this.hasPragmas) setPragmas(this.client);
+    this.hasPragmas = true;
+    return lossRisks(this.client);
+  }
+
+  private isMissing(table: string): boolean {
+    return this.client.prepare('select 1 from pragma_table_info(?)').all(table).length === 0;
   }
 
   private preparedEntries(): SqliteEntries {
@@ -337,9 +349,9 @@ class SqliteBackend extends StoreBackend {
 
   /** @param open creates the table if it's missing */
   private withTable<T>(table: string, open: () => T): T {
-    const { client, creation } = this;
+    const { creation } = this;
     const checked = creation.startCheck(table);
-    const isMissing = client.prepare('select 1 from pragma_table_info(?)').all(table).length === 0;
+    const isMissing = this.isMissing(table);
     if (isMissing) creation.assertAllowed(table);
     const opened = open();
     checked(isMissing);
@@ -348,25 +360,7 @@ class SqliteBackend extends StoreBackend {
 
   private prepare(): Statements {
     const { client, table } = this;
-    client.exec(`create table if not exists ${table} (
-  cluster text not null,
-  name text not null,
-  type text not null,
-  args text,
-  groups text not null,
-  state text,
-  saved_at text not null default (strftime('%Y-%m-%dT%H:%M:%fZ')),
-  revision integer not null,
-  fence integer not null,
-  node text not null,
-  registration text not null,
-  format integer not null,
-  reminders text,
-  due_at text,
-  answers text,
-  primary key (cluster, name)
-);
-create index if not exists ${table}_due on ${table} (cluster, due_at, name) where due_at is not null`);
+    client.exec(workersTableText(table));
     const where = 'where cluster = ? and name = ?';
     const unlessKept = ['state', 'reminders', 'answers', 'groups'].map(
       (column) => `${column} = case when ? then ${column} else ? end`,
@@ -399,6 +393,28 @@ create index if not exists ${table}_due on ${table} (cluster, due_at, name) wher
       mark: client.prepare(`update ${table} set answers = ? ${where}`),
     };
   }
+}
+
+function workersTableText(table: string): string {
+  return `create table if not exists ${table} (
+  cluster text not null,
+  name text not null,
+  type text not null,
+  args text,
+  groups text not null,
+  state text,
+  saved_at text not null default (strftime('%Y-%m-%dT%H:%M:%fZ')),
+  revision integer not null,
+  fence integer not null,
+  node text not null,
+  registration text not null,
+  format integer not null,
+  reminders text,
+  due_at text,
+  answers text,
+  primary key (cluster, name)
+);
+create index if not exists ${table}_due on ${table} (cluster, due_at, name) where due_at is not null`;
 }
 
 /**

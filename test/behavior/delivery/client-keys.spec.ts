@@ -57,7 +57,7 @@ async function newDatabase() {
   const column = (query: string): unknown[] =>
     (database.prepare(query).all() as Array<{ value: unknown }>).map(({ value }) => value);
   return {
-    store: sqliteStore(database),
+    store: sqliteStore(database, { acceptDataLoss: true }),
     keyCount: () => column('select id as value from swarm_workers_entries').length,
     format: () => column("select format as value from swarm_workers where name = 'poll'")[0],
   };

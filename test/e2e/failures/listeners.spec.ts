@@ -42,7 +42,7 @@ MessagePattern('add')(Device.prototype, 'add', Object.getOwnPropertyDescriptor(D
 SwarmWorker()(Device);
 
 class App {}
-const options = { cluster: 'listeners', node: { port: 0 }, store: sqliteStore(database), registerTimeoutMs: 3000 };
+const options = { cluster: 'listeners', node: { port: 0 }, store: sqliteStore(database, { acceptDataLoss: true }), registerTimeoutMs: 3000 };
 Module({ imports: [SwarmModule.forRoot(options)], providers: [Device] })(App);
 const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
 const swarm = app.get(SwarmRegistry);

@@ -35,7 +35,15 @@ import {
   unusualPool,
   urlOf,
 } from './support/mysql-clients.js';
-import { firstSave, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
+import {
+  expectMigration,
+  expectRefusal,
+  faultsOf,
+  firstSave,
+  stateOf,
+  stateWithReminder,
+  warningsOf,
+} from './support/requests.js';
 import { expectEntriesToBeDeleted, expectTableCreation } from './support/schema-changes.js';
 import { insertAll } from './support/scan-contract.js';
 
@@ -477,13 +485,14 @@ describe.each(['mysql', 'mariadb'] as const)('%s', (program) => {
       expect(await warningsWith({ restoreNodeTimeout: 1_000 })).toEqual([]);
     });
 
-    it('warns about a server that acknowledges commits before they are on disk', async () => {
-      expect(await warningsOf(mysqlStore(pool()))).toEqual([]);
+    it('refuses a server that acknowledges commits before they are on disk', async () => {
+      expect(await faultsOf(mysqlStore(pool()))).toEqual([]);
       await setGlobal('innodb_flush_log_at_trx_commit', 2);
-      expect(await warningsOf(mysqlStore(pool()))).toEqual([
-        expect.stringContaining('innodb_flush_log_at_trx_commit is 2'),
-      ]);
+      await expectRefusal((options) => mysqlStore(pool(), options), 'innodb_flush_log_at_trx_commit is 2');
     });
+
+    it('prints the migration for its missing tables', () =>
+      expectMigration(mysqlStore(pool(), { createTables: false }), sql, 'drop table swarm_workers_entries'));
 
     // MySQL takes long to recover. The history tests crash it too.
     it.runIf(program === 'mariadb')('keeps every acknowledged change when the server is killed', async () => {

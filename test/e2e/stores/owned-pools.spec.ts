@@ -1,16 +1,14 @@
-// Stores that are given a connection string, and the checks of a database's settings.
+// Stores that are given a connection string.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MessagePattern } from '@nestjs/microservices';
-import { Redis } from 'ioredis';
 import { Client } from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { type StateStore, SwarmList, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import type { StoreBackend } from '../../../lib/stores/index.js';
 import { mysqlSchema, mysqlStore } from '../../../lib/stores/mysql/mysql-store.js';
 import { postgresLinks, postgresSchema, postgresStore } from '../../../lib/stores/postgres/postgres-store.js';
-import { redisStore } from '../../../lib/stores/redis/redis-store.js';
 import { Authority } from '../../support/certificates.js';
 import { boot } from '../../unit/nest/module/boot.js';
 import { requireClient } from '../support/clients.js';
@@ -51,9 +49,6 @@ async function expectLifecycle(store: StateStore, connections: () => Promise<unk
   return next;
 }
 
-const unsafeIn = async (store: StateStore) =>
-  (await (store as StoreBackend).unsafeSettings('shop')).map(({ name }) => name);
-
 it.skipIf(whyNoServer('postgres') !== undefined)('owns a PostgreSQL pool', async () => {
   const connectionString = `postgres://postgres@127.0.0.1:${(await startServer('postgres')).port}/postgres`;
   const client = new Client(connectionString);
@@ -69,10 +64,6 @@ it.skipIf(whyNoServer('postgres') !== undefined)('owns a PostgreSQL pool', async
   const node = await expectLifecycle(store, async () => (await client.query(`select pid ${others}`)).rows);
   await client.query(`select pg_terminate_backend(pid) ${others}`);
   expect(await node.add()).toBe(3);
-  for (const value of ['off', 'local']) {
-    await client.query(`set synchronous_commit = ${value}`);
-    expect((await unsafeIn(postgresStore(client))).includes('synchronous_commit')).toBe(value === 'off');
-  }
 });
 
 it.skipIf(whyNoServer('mariadb') !== undefined)('owns a MySQL pool', async () => {
@@ -95,15 +86,6 @@ it.skipIf(whyNoServer('mariadb') !== undefined)('owns a MySQL pool', async () =>
   ])
     await writer.query(statement);
   for (const statement of ['set lock_wait_timeout = 1', ...mysqlSchema()]) await client.query(statement);
-});
-
-it.skipIf(whyNoServer('redis') !== undefined)('reports a Redis without an append-only file', async () => {
-  const redis = new Redis((await startServer('redis')).port, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
-  for (const value of ['yes', 'no']) {
-    await redis.config('SET', 'appendonly', value);
-    expect(await unsafeIn(redisStore(redis))).toEqual(value === 'no' ? ['appendonly'] : []);
-  }
 });
 
 it.each([postgresStore, mysqlStore])('%o rejects a missing string and unknown options', (create) => {

@@ -1,6 +1,6 @@
 import { Pool } from 'pg';
 import postgres from 'postgres';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { postgresStatements } from '../../../lib/stores/postgres/postgres-statements.js';
 import { postgresStore, type PostgresClient } from '../../../lib/stores/postgres/postgres-store.js';
 import { WITH_LZ4 } from '../../../lib/stores/postgres/postgres-table.js';
@@ -8,6 +8,9 @@ import { countThroughCrashes } from './support/crashes.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { codeBelow } from '../../package/support/pages.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
+import { saveAll } from './support/batches.js';
+import { expectMigration, expectRefusal } from './support/requests.js';
+import { insertAll } from './support/scan-contract.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
 import { eventually } from '../../support/eventually.js';
@@ -84,6 +87,52 @@ describe.skipIf(skipReason !== undefined)('PostgreSQL', () => {
     expect((await prepared()).rows).toEqual([]);
     await connection.end();
   });
+
+  it.each([
+    ['off', 'on', ['a']],
+    ['off', 'on', ['a', 'b']],
+    ['remote_apply', 'remote_apply', ['a']],
+  ])('with synchronous_commit %s, commits all but claims with %s (%j)', async (setting, used, names) => {
+    const schema = `commits_${setting}_${names.length}`;
+    const session = new Pool({ ...pool.options, max: 1, options: `-c synchronous_commit=${setting}` });
+    onTestFinished(() => session.end());
+    const node = nodeStore(postgresStore(session, { table: `${schema}.workers` }));
+    await node.find(names, TIMEOUT_MS);
+    await pool.query(`create table ${schema}.log (id serial, setting text);
+      create function ${schema}.note() returns trigger language plpgsql as $$ begin
+        insert into ${schema}.log (setting) values (current_setting('synchronous_commit')); return null; end $$;
+      create constraint trigger note after insert or update or delete on ${schema}.workers
+        initially deferred for each row execute function ${schema}.note()`);
+    await insertAll(node, names);
+    await saveAll(node, Object.fromEntries(names.map((name) => [name, {}])));
+    const claims = names.map((name) => ({ name, fence: 2, node: 'b', registration: `r-${name}` }));
+    await node.claim(claims, TIMEOUT_MS);
+    await node.remove(claims, TIMEOUT_MS);
+    const { rows } = await pool.query(`select setting from ${schema}.log order by id`);
+    expect(rows).toEqual([used, used, 'off', used].flatMap((one) => names.map(() => ({ setting: one }))));
+    expect((await session.query('show synchronous_commit')).rows).toEqual([{ synchronous_commit: setting }]);
+  });
+
+  it('refuses a server without fsync', async () => {
+    const setFsync = async (value: string): Promise<void> => {
+      await pool.query(`alter system set fsync = ${value}`);
+      await pool.query('select pg_reload_conf()');
+      await eventually(async () => expect((await pool.query('show fsync')).rows).toEqual([{ fsync: value }]));
+    };
+    onTestFinished(() => setFsync('on'));
+    await setFsync('off');
+    await expectRefusal(
+      (options) => postgresStore(pool, { ...options, table: 'unsafe.workers' }),
+      'fsync is off',
+    );
+  });
+
+  it('prints the migration for its missing tables', () =>
+    expectMigration(
+      postgresStore(pool, { table: 'migrated.workers', createTables: false }),
+      (sql) => pool.query(sql),
+      'drop table migrated.workers_entries',
+    ));
 
   it('creates the table safely when many nodes start concurrently', async () => {
     const nodes = Array.from({ length: 10 }, () =>

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { Cluster, Redis } from 'ioredis';
 import { Cluster as OldCluster } from 'ioredis-5.8';
-import { createClient, createCluster, createSentinel } from 'redis';
+import { createClient, createClientPool, createCluster, createSentinel } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { redisStore } from '../../../lib/stores/redis/redis-store.js';
 import { type StateStore } from '../../../lib/stores/index.js';
@@ -13,7 +13,14 @@ import { freePort } from '../../support/free-port.js';
 import { encoded, nodeStore, remindersOf, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { expectEntries } from './support/entry-contract.js';
-import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
+import {
+  faultsOf,
+  firstSave,
+  isRowErrorOf,
+  stateOf,
+  stateWithReminder,
+  warningsOf,
+} from './support/requests.js';
 import { expectMarks, scanned } from './support/scan-contract.js';
 import { dueNames } from './support/node-store.js';
 
@@ -106,11 +113,13 @@ describe.skipIf(isSkipped)('Redis Cluster', () => {
     const client = createCluster({ rootNodes: [{ socket: primaries[0]!.address }] });
     await client.connect();
     onTestFinished(() => client.destroy());
-    const store = redisStore(client) as StoreBackend;
+    const store = redisStore(client);
     for (const cluster of CLUSTERS) await expectWorking(store, cluster);
-    await primaries[1]!.admin.config('SET', 'maxmemory-policy', 'allkeys-lru');
-    const warnings = await Promise.all(CLUSTERS.map((cluster) => store.warnings(cluster)));
-    expect(warnings).toEqual([[], [expect.stringContaining('allkeys-lru')]]);
+    const setPolicy = (policy: string) => primaries[1]!.admin.config('SET', 'maxmemory-policy', policy);
+    onTestFinished(async () => void (await setPolicy('noeviction')));
+    await setPolicy('allkeys-lru');
+    const faults = await Promise.all(CLUSTERS.map((cluster) => faultsOf(store, cluster)));
+    expect(faults).toEqual([[], [expect.stringContaining('allkeys-lru')]]);
   });
 
   it('lets ioredis 5.11 read rows that 5.8 wrote with a keyPrefix', async () => {
@@ -129,15 +138,15 @@ describe.skipIf(isSkipped)('Redis Cluster', () => {
 });
 
 describe.skipIf(isSkipped)('Redis Sentinel', () => {
-  it("warns if ioredis doesn't detect failovers", async () => {
+  it("refuses an ioredis client that doesn't detect failovers", async () => {
     const sentinel = memberOf(await DatabaseServer.sentinel((await startReplicated()).primary.server));
-    const warningsWith = (options: { failoverDetector?: boolean }) => {
+    const faultsWith = (options: { failoverDetector?: boolean }) => {
       const client = new Redis({ name: 'primary', sentinels: [sentinel.address], ...options });
       onTestFinished(() => client.disconnect());
-      return warningsOf(redisStore(client.on('error', ignore)));
+      return faultsOf(redisStore(client.on('error', ignore)));
     };
-    expect(await warningsWith({})).toEqual([expect.stringContaining('failoverDetector: true')]);
-    expect(await warningsWith({ failoverDetector: true })).toEqual([]);
+    expect(await faultsWith({})).toEqual([expect.stringContaining('failoverDetector: true')]);
+    expect(await faultsWith({ failoverDetector: true })).toEqual([]);
   });
 
   it('supports node-redis createSentinel and ioredis across a failover', async () => {
@@ -145,7 +154,10 @@ describe.skipIf(isSkipped)('Redis Sentinel', () => {
     const sentinel = memberOf(await DatabaseServer.sentinel(primary.server));
     const nodeRedis = createSentinel({ name: 'primary', sentinelRootNodes: [sentinel.address] });
     await nodeRedis.on('error', ignore).connect();
-    const ioredis = new Redis({ name: 'primary', sentinels: [sentinel.address] }).on('error', ignore);
+    const ioredis = new Redis({ name: 'primary', sentinels: [sentinel.address], failoverDetector: true }).on(
+      'error',
+      ignore,
+    );
     onTestFinished(async () => {
       ioredis.disconnect();
       await nodeRedis.destroy();
@@ -163,6 +175,46 @@ describe.skipIf(isSkipped)('Redis Sentinel', () => {
       expect(await eventually(() => secondSave(store, name))).toEqual([{ isDone: true }]);
       expect(await replica.admin.hget(`swarm:{shop}:${name}`, 'state')).toBe('"second"');
     }
+  });
+});
+
+describe.skipIf(isSkipped)('a primary with a replica', () => {
+  async function startOnline() {
+    const pair = await startReplicated();
+    await eventually(async () =>
+      expect(await pair.primary.admin.info('replication')).toContain('state=online'),
+    );
+    return pair;
+  }
+
+  it('acknowledges no write that the replica lacks, even after that was promoted', async () => {
+    const { primary, replica } = await startOnline();
+    const pool = createClientPool({ socket: primary.address }, { minimum: 4 });
+    await pool.connect();
+    const client = new Redis(primary.address);
+    onTestFinished(() => (client.disconnect(), pool.destroy()));
+    const stores = Object.entries({ ioredis: redisStore(client), pool: redisStore(pool) });
+    const expectRefused = (write: (store: StateStore, name: string) => Promise<unknown>) =>
+      Promise.all(
+        stores.map(([name, store]) => expect(write(store, name)).rejects.toThrow('only 0 of its 1 replicas')),
+      );
+    // A busy machine can delay the replica for longer than a write waits.
+    for (const [name, store] of stores) await eventually(() => firstSave(nodeStore(store), name, 'first'));
+    expect(await replica.admin.hget('swarm:{shop}:pool', 'state')).toBe('"first"');
+
+    replica.server.signal('SIGSTOP');
+    await expectRefused(secondSave).finally(() => replica.server.signal('SIGCONT'));
+    await replica.admin.replicaof('NO', 'ONE');
+    await expectRefused((store, name) =>
+      nodeStore(store).remove([{ name, fence: 1, node: 'a' }], TIMEOUT_MS),
+    );
+  });
+
+  it('saves without waiting if WAIT is forbidden', async () => {
+    const { primary } = await startOnline();
+    await primary.admin.acl('SETUSER', 'default', '-wait');
+    await firstSave(nodeStore(redisStore(primary.admin)), 'cart', 'first');
+    expect(await primary.admin.info('commandstats')).toMatch(/cmdstat_wait:calls=0,.*rejected_calls=[12],/);
   });
 });
 

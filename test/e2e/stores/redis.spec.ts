@@ -8,7 +8,14 @@ import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } fr
 import { countThroughCrashes } from './support/crashes.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
-import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
+import {
+  expectRefusal,
+  faultsOf,
+  firstSave,
+  isRowErrorOf,
+  stateOf,
+  stateWithReminder,
+} from './support/requests.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
 
@@ -320,27 +327,68 @@ describe.skipIf(skipReason !== undefined)('Redis', () => {
     });
   });
 
-  describe('eviction warnings', () => {
-    async function setPolicy(policy: string): Promise<void> {
-      onTestFinished(async () => void (await client.config('SET', 'maxmemory-policy', 'noeviction')));
-      await client.config('SET', 'maxmemory-policy', policy);
+  describe('settings', () => {
+    async function configure(name: string, value: string): Promise<void> {
+      const [, before] = (await client.config('GET', name)) as string[];
+      onTestFinished(async () => void (await client.config('SET', name, before!)));
+      await client.config('SET', name, value);
     }
 
-    it.each(['noeviction', 'volatile-lru'])("doesn't warn about the %s policy", async (policy) => {
-      await setPolicy(policy);
-      expect(await warningsOf(redisStore(client))).toEqual([]);
+    it.each([
+      ['appendonly', 'no'],
+      ['appendfsync', 'everysec'],
+      ['no-appendfsync-on-rewrite', 'yes'],
+      ['maxmemory-policy', 'allkeys-lfu'],
+    ])('refuses %s %s', async (name, value) => {
+      await configure(name, value);
+      await expectRefusal((options) => redisStore(client, options), `${name} is ${value}`);
     });
 
-    it('warns about an allkeys policy, even if CONFIG is disabled', async () => {
-      await setPolicy('allkeys-lfu');
+    it.each([2, 3] as const)('reads them through node-redis with RESP %i', async (RESP) => {
+      await configure('appendfsync', 'no');
+      const other = await createClient({ RESP, socket: { host: server.host, port: server.port } }).connect();
+      onTestFinished(() => other.destroy());
+      expect(await faultsOf(redisStore(other))).toEqual([expect.stringContaining('appendfsync is no')]);
+    });
+
+    it('accepts a policy that evicts only keys that expire', async () => {
+      await configure('maxmemory-policy', 'volatile-lru');
+      expect(await faultsOf(redisStore(client))).toEqual([]);
+    });
+
+    it('checks what INFO shows if CONFIG is forbidden', async () => {
+      await configure('appendonly', 'no');
+      await configure('maxmemory-policy', 'allkeys-lru');
       const store = redisStore(await restrictedClient('no-config', '~*', '+@all', '-config'));
-      expect(await warningsOf(store)).toEqual([expect.stringContaining('maxmemory-policy allkeys-lfu')]);
+      expect(await faultsOf(store)).toEqual([
+        expect.stringContaining('appendonly is no, and maxmemory-policy is allkeys-lru'),
+      ]);
     });
 
-    it("doesn't warn if INFO is also disabled", async () => {
-      await setPolicy('allkeys-lfu');
+    it('uses a server that forbids both', async () => {
       const store = redisStore(await restrictedClient('no-info', '~*', '+@all', '-@dangerous'));
-      expect(await warningsOf(store)).toEqual([]);
+      expect(await faultsOf(store)).toEqual([]);
+      await firstSave(nodeStore(store), 'unchecked', 'saved');
+    });
+
+    it("doesn't take a lost connection for a forbidden CONFIG", async () => {
+      const call = (command: string, ...args: string[]) =>
+        command === 'CONFIG'
+          ? Promise.reject(new Error('Connection is closed.'))
+          : client.call(command, ...args);
+      await expect(firstSave(nodeStore(redisStore({ call })), 'unsaved', {})).rejects.toThrow('is closed');
+    });
+
+    it('checks another server before it acknowledges a write, and uses it once it passes', async () => {
+      const node = nodeStore(redisStore(client));
+      await firstSave(node, 'before', {});
+      await configure('appendfsync', 'everysec');
+      // A promotion changes the replication ID.
+      await client.replicaof(server.host, server.port);
+      await client.replicaof('NO', 'ONE');
+      await expect(firstSave(node, 'after', {})).rejects.toThrow('appendfsync is everysec');
+      await client.config('SET', 'appendfsync', 'always');
+      await firstSave(node, 'after', {});
     });
   });
 

@@ -11,7 +11,7 @@ import { saveOf } from './support/batches.js';
 import { nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { DatabaseServer, whyNoServer } from './support/database-server.js';
 import { newPool, urlOf } from './support/mysql-clients.js';
-import { warningsOf } from './support/requests.js';
+import { faultsOf, warningsOf } from './support/requests.js';
 import { insertAll } from './support/scan-contract.js';
 
 const PATIENCE = { timeout: TIMEOUT_MS };
@@ -49,6 +49,7 @@ async function ledgerOn(store: StateStore, { onTestFinished }: TestContext) {
 async function mariadb({ onTestFinished }: TestContext, ...settings: string[]) {
   const server = await DatabaseServer.mysql('mariadb', undefined, [
     '--log-bin=log',
+    '--sync-binlog=1',
     '--rpl-semi-sync-master-timeout=3600000',
     ...settings,
   ]);
@@ -76,7 +77,7 @@ async function saveInVain(store: StateStore, { expect }: TestContext) {
 describe.skipIf(whyNoServer('mariadb') !== undefined).concurrent('MariaDB', () => {
   it('keeps every acknowledged entry in a failover to a replica that was away', async (test) => {
     const [primary, replica] = await Promise.all([
-      mariadb(test, '--server-id=1', '--sync-binlog=1'),
+      mariadb(test, '--server-id=1'),
       mariadb(test, '--server-id=2', '--rpl-semi-sync-slave-enabled'),
     ]);
     const [{ File, Position } = {}] = await primary.sql('show master status');
@@ -101,18 +102,25 @@ describe.skipIf(whyNoServer('mariadb') !== undefined).concurrent('MariaDB', () =
     test.expect(await after.add('third')).toEqual(['first', 'third']);
   });
 
-  it('waits for the replica even if a claim changes nothing, and warns about the defaults', async (test) => {
+  it('waits for the replica even if a claim changes nothing, and warns about the default wait point', async (test) => {
     const { pool, sql } = await mariadb(test);
     const node = nodeStore(mysqlStore(pool()));
     await insertAll(node, ['cart']);
     await sql('set global rpl_semi_sync_master_enabled = 1');
     test
       .expect(await warningsOf(mysqlStore(pool())))
-      .toEqual(['sync_binlog is 0', 'is AFTER_COMMIT'].map((text) => test.expect.stringContaining(text)));
+      .toEqual([test.expect.stringContaining('is AFTER_COMMIT')]);
     await test
       .expect(node.claim([{ name: 'cart', fence: 1, node: 'a' }], STALL_MS))
       .rejects.toThrow('timed out');
     test.expect(await node.find(['cart'], TIMEOUT_MS)).toMatchObject([{ fence: 1 }]);
+  });
+
+  it("refuses a binary log that isn't synced", async (test) => {
+    const { pool } = await mariadb(test, '--sync-binlog=0');
+    test
+      .expect(await faultsOf(mysqlStore(pool())))
+      .toEqual([test.expect.stringContaining('sync_binlog is 0')]);
   });
 
   it('keeps at most four commits waiting, and continues when they end', async (test) => {

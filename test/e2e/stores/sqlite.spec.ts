@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { sqliteStore } from '../../../lib/stores/sqlite/sqlite-store.js';
+import { type SqliteDatabase, sqliteStore } from '../../../lib/stores/sqlite/sqlite-store.js';
 import type { StoreBackend } from '../../../lib/stores/backend/store-backend.js';
 import { decoded, describeStore, encoded, firstClaim, nodeStore, TIMEOUT_MS } from './support/contract.js';
 import { entriesOf, entryOf, entrySave, expectEntries } from './support/entry-contract.js';
 import { openSqlite } from './support/open-sqlite.mjs';
-import { firstSave, isRowErrorOf, stateOf, stateWithReminder, warningsOf } from './support/requests.js';
+import { firstSave, isRowErrorOf, stateOf, stateWithReminder } from './support/requests.js';
 import { expectTableCreation } from './support/schema-changes.js';
 import { expectWritten, writtenFile } from './written/format-1.js';
 import { expectWrittenEntries } from './written/format-2.js';
@@ -19,6 +19,10 @@ import { dueNames } from './support/node-store.js';
 const WRITER = fileURLToPath(new URL('./support/sqlite-writer.mjs', import.meta.url));
 /** The number of acknowledged changes that each writer makes before it's killed. */
 const CHANGES = 100;
+
+/** Many of these databases are in memory, and on Node.js 20, libsql's SQLite is too old for WAL mode. */
+const storeOn = (database: SqliteDatabase, createTables?: boolean) =>
+  sqliteStore(database, { createTables, acceptDataLoss: true });
 
 /**
  * Runs two writer processes, each with its own workers, then kills them. Records each worker's last
@@ -65,7 +69,7 @@ describeStore(
     let opened = 0;
     const where = `where cluster = 'shop' and name = ?`;
     return {
-      open: () => sqliteStore(databases[(opened += 1) % databases.length]!),
+      open: () => storeOn(databases[(opened += 1) % databases.length]!),
       columns: {
         async write(name, column, value) {
           first!.prepare(`update swarm_workers set ${column} = ? ${where}`).run(value, name);
@@ -94,14 +98,14 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
   it('reads rows written in format 1', async () => {
     const database = await openSqlite(':memory:');
     database.exec(writtenFile('format-1.sqlite.sql'));
-    await expectWritten(sqliteStore(database));
+    await expectWritten(storeOn(database));
     database.close();
   });
 
   it('reads rows written in format 2', async () => {
     const database = await openSqlite(':memory:');
     database.exec(writtenFile('format-2.sqlite.sql'));
-    await expectWrittenEntries(sqliteStore(database));
+    await expectWrittenEntries(storeOn(database));
     database.close();
   });
 
@@ -114,7 +118,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
       // Close the last connection, so that the next one has to recover the file.
       database.close();
       database = await openSqlite(file);
-      const found = await nodeStore(sqliteStore(database)).find([...confirmed.keys()], TIMEOUT_MS);
+      const found = await nodeStore(storeOn(database)).find([...confirmed.keys()], TIMEOUT_MS);
       for (const [index, [name, revision]] of [...confirmed].entries())
         expect(found[index]?.revision, name).toBeGreaterThanOrEqual(revision);
     }
@@ -135,7 +139,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
         while (performance.now() < until);
       },
     };
-    const node = nodeStore(sqliteStore(slow));
+    const node = nodeStore(storeOn(slow));
     const others = setInterval(() => {
       if (steps.at(-1) === 'commit') steps.push('free');
     }, 1);
@@ -149,7 +153,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
   it.each(['missing', 'replaced'])("doesn't acknowledge a save while the file is %s", async (how) => {
     const file = join(folder, `${how}.db`);
     const database = await openSqlite(file);
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await node.claim([firstClaim('cart')], TIMEOUT_MS);
     renameSync(file, `${file}.old`);
     if (how === 'replaced') copyFileSync(`${file}.old`, file);
@@ -163,7 +167,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
   it("doesn't acknowledge a save after the log is gone, even if another one appears", async () => {
     const file = join(folder, 'no-log.db');
     const database = await openSqlite(file);
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await node.claim([firstClaim('cart')], TIMEOUT_MS);
     const save = { name: 'cart', fence: 1, node: 'a', revision: 1, state: encoded('kept') };
     renameSync(`${file}-wal`, `${file}.old`);
@@ -176,7 +180,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
   it("doesn't acknowledge a save if the log was replaced since the last one", async () => {
     const file = join(folder, 'other-log.db');
     const database = await openSqlite(file);
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await node.claim([firstClaim('cart')], TIMEOUT_MS);
     copyFileSync(`${file}-wal`, `${file}.new`);
     renameSync(`${file}.new`, `${file}-wal`);
@@ -187,7 +191,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
 
   it('keeps saving if the application switches the journal mode', async () => {
     const database = await openSqlite(join(folder, 'switched.db'));
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     for (const [index, modes] of [[], ['delete'], ['wal'], ['delete', 'wal']].entries()) {
       for (const mode of modes) database.exec(`pragma journal_mode = ${mode}`);
       await firstSave(node, `cart${index}`, index);
@@ -199,7 +203,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
   it("keeps saving if the file can't be checked", async () => {
     const file = join(folder, 'unchecked.db');
     const database = await openSqlite(file);
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await firstSave(node, 'first', 1);
     // A loop fails the check like a missing permission, and also for root.
     renameSync(file, `${file}.old`);
@@ -211,7 +215,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
 
   it("waits for the application's open transaction to end", async () => {
     const database = await openSqlite(join(folder, 'busy.db'));
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await node.claim([firstClaim('cart')], TIMEOUT_MS);
     database.exec('begin');
     const save = { name: 'cart', fence: 1, node: 'a', revision: 1, state: encoded('kept') };
@@ -249,7 +253,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     ],
   ])('reports %s as a row error, and saves the other rows afterwards', async (_, sql, message) => {
     const database = await openSqlite(':memory:');
-    const store = sqliteStore(database) as StoreBackend;
+    const store = storeOn(database) as StoreBackend;
     for (const name of ['good', 'bad']) await firstSave(nodeStore(store), name, {});
     database.exec(sql!);
     const saves = ['good', 'bad'].map((name) => {
@@ -275,7 +279,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
   it('reports the tables that it creates, unless createTables is false', async () => {
     const database = await openSqlite(':memory:');
     await expectTableCreation(
-      (createTables) => sqliteStore(database, { createTables }),
+      (createTables) => storeOn(database, createTables),
       () => database.exec('drop table swarm_workers; drop table swarm_workers_entries'),
     );
     database.close();
@@ -283,7 +287,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
 
   it('creates the entries table only for a row that has entries', async () => {
     const database = await openSqlite(':memory:');
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     const tables = () => database.prepare("select name from sqlite_master where type = 'table'").all();
     for (const name of ['cart', 'room']) await firstSave(node, name, {});
     await node.remove([{ name: 'cart', fence: 1, node: 'a' }], TIMEOUT_MS);
@@ -299,7 +303,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
     ['delete', { replacesAll: true }],
   ])('rejects a whole save if a trigger skips the %s of an entry', async (event, changes) => {
     const database = await openSqlite(':memory:');
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await firstSave(node, 'room', {});
     await expectEntries(node, 'room', 2);
     database.exec(
@@ -315,7 +319,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
 
   it("doesn't report a read-only database as a row error", async () => {
     const database = await openSqlite(':memory:');
-    const store = sqliteStore(database) as StoreBackend;
+    const store = storeOn(database) as StoreBackend;
     await firstSave(nodeStore(store), 'cart', {});
     database.exec('pragma query_only = true');
     expect(await isRowErrorOf(store, store.remove('shop', [{ name: 'cart', fence: 1, node: 'a' }]))).toBe(
@@ -326,7 +330,7 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
 
   it('reads a state that an operator stored as a blob', async () => {
     const database = await openSqlite(':memory:');
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await firstSave(node, 'cart', {});
     database.exec(`update swarm_workers set state = cast('{"total":3}' as blob)`);
     expect(await stateOf(node, 'cart')).toEqual({ total: 3 });
@@ -335,18 +339,9 @@ describe.skipIf(skipReason !== undefined)('SQLite', () => {
 
   it("doesn't treat a reminder after the year 9999 as due", async () => {
     const database = await openSqlite(':memory:');
-    const node = nodeStore(sqliteStore(database));
+    const node = nodeStore(storeOn(database));
     await firstSave(node, 'cart', stateWithReminder(new Date(Date.UTC(10_000, 0))));
     expect(await dueNames(node, Date.now())).toEqual([]);
-    database.close();
-  });
-
-  it("warns about better-sqlite3's default busy timeout", async () => {
-    const database = await openSqlite(':memory:');
-    const store = sqliteStore(database);
-    expect(await warningsOf(store)).toEqual([]);
-    database.exec('pragma busy_timeout = 5000');
-    expect(await warningsOf(store)).toEqual([expect.stringContaining('busy timeout is 5000 ms')]);
     database.close();
   });
 });

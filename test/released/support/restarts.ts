@@ -21,7 +21,7 @@ export async function restartsOf(classesOf: (library: typeof current, build: Bui
       ...PATIENT,
       cluster: 'shop',
       discovery: [],
-      store: stores.sqliteStore(database),
+      store: stores.sqliteStore(database, { acceptDataLoss: true }),
     });
     app = await bootApp({ imports: [swarm], providers: classesOf(library, build) });
     return app.get(library.SwarmRegistry);

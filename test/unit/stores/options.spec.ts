@@ -45,6 +45,11 @@ it.each([
     () => postgresStore({ query }, { createTables: 'false' as never }),
     'true or false',
   ],
+  [
+    'a string for acceptDataLoss',
+    () => redisStore({ call: query }, { acceptDataLoss: 'false' as never }),
+    'true or false',
+  ],
   ['a MongoClient', () => mongoStore({ db: query } as never), 'client.db()'],
   ['no client', () => mongoStore(undefined as never), 'client.db()'],
   [

@@ -33,8 +33,8 @@ const STORES: Readonly<Record<string, (place: string) => StateStore>> = {
       // If another process is switching the same new file, SQLite ignores the timeout. Wait for that process.
       database.exec('begin immediate; commit; pragma journal_mode = wal');
     }
-    database.exec('pragma synchronous = full; pragma busy_timeout = 0');
-    return sqliteStore(database);
+    // Node.js 20 runs this on libsql, whose SQLite is too old for WAL mode.
+    return sqliteStore(database, { acceptDataLoss: true });
   },
 };
 

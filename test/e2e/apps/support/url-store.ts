@@ -5,7 +5,9 @@ import { requireClient } from '../../support/clients.js';
 export async function urlStore(url: string): Promise<StateStore> {
   if (url.startsWith('mysql:')) {
     const { mysqlStore } = await import('nestjs-swarm/mysql');
-    return mysqlStore(requireClient('mysql2/promise').createPool({ uri: url, connectionLimit: 4 }));
+    const pool = requireClient('mysql2/promise').createPool({ uri: url, connectionLimit: 4 });
+    // The benchmarks run with NODE_ENV=production.
+    return mysqlStore(pool, { createTables: true });
   }
   const { mongoStore } = await import('nestjs-swarm/mongodb');
   return mongoStore(new (requireClient('mongodb').MongoClient)(url).db());

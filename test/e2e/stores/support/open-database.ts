@@ -56,7 +56,8 @@ export async function openDatabase(kind: DatabaseKind): Promise<OpenDatabase> {
       rmSync(folder, { recursive: true });
     });
     return {
-      openStore: ({ sqliteStore }) => sqliteStore(database),
+      // Node.js 20 runs this on libsql, whose SQLite is too old for WAL mode.
+      openStore: ({ sqliteStore }) => sqliteStore(database, { acceptDataLoss: true }),
       seed: async (count) => database.exec(insertInto('swarm_workers', count)),
       entryLosses: {
         delete: () => database.exec('delete from swarm_workers_entries'),

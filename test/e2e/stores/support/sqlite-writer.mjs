@@ -8,7 +8,11 @@ import { WorkerStore } from '../../../../build/modules/stores/index.js';
 import { openSqlite } from './open-sqlite.mjs';
 
 const [file, ...names] = process.argv.slice(2);
-const store = new WorkerStore(sqliteStore(await openSqlite(file)), 'shop', new NodeRuntime());
+const store = new WorkerStore(
+  sqliteStore(await openSqlite(file), { acceptDataLoss: true }),
+  'shop',
+  new NodeRuntime(),
+);
 const claims = names.map((name) => {
   const insert = { registration: name, type: 'Counter', args: null, groups: [] };
   return { name, fence: 1, node: 'a', insert };

@@ -54,7 +54,8 @@ const pool =
 const storeSockets = new Set<Socket>();
 pool?.on('connect', (client) => storeSockets.add((client as Client).connection.stream as Socket));
 const storeUrl = process.env['STORE_URL'];
-const store = storeUrl === undefined ? pool && postgresStore(pool) : await urlStore(storeUrl);
+const store =
+  storeUrl === undefined ? pool && postgresStore(pool, { createTables: true }) : await urlStore(storeUrl);
 /** The number of lookups between clock reads. */
 const LOOKUPS = 10_000;
 /** The number of `ownerOf` calls per tick, which take well under a millisecond. */

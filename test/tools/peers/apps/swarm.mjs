@@ -21,14 +21,14 @@ const decorate = ({ prototype }, name, decorator) =>
 const STORES = {
   async postgres(connectionString) {
     const { postgresStore } = await import('nestjs-swarm/postgres');
-    return postgresStore({ connectionString });
+    return postgresStore({ connectionString, createTables: true });
   },
   async sqlite(file) {
     const { sqliteStore } = await import('nestjs-swarm/sqlite');
     const { DatabaseSync } = await import('node:sqlite');
     const database = new DatabaseSync(file);
-    database.exec('pragma journal_mode = wal; pragma synchronous = full');
-    return sqliteStore(database);
+    database.exec('pragma journal_mode = wal');
+    return sqliteStore(database, { createTables: true });
   },
 };
 

@@ -56,7 +56,10 @@ class Deploy {
       discovery: [
         { name: 'ports', candidates: async () => this.ports.map((port) => ({ host: '127.0.0.1', port })) },
       ],
-      store: this.file === undefined ? undefined : stores.sqliteStore(await openSqlite(this.file)),
+      store:
+        this.file === undefined
+          ? undefined
+          : stores.sqliteStore(await openSqlite(this.file), { acceptDataLoss: true }),
     });
     const logger = { log() {}, warn() {}, error: (line: unknown) => void this.errors.push(line) };
     const app = await bootApp({ imports: [swarm], providers: [Reports] }, { logger });

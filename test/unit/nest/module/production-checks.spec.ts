@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { MessagePattern } from '@nestjs/microservices';
-import Database from 'libsql';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { GENERAL_WARNINGS, PRODUCTION_WARNINGS } from '../../../../lib/common/runtime/advice.js';
 import type { Runtime } from '../../../../lib/common/runtime/runtime.interface.js';
@@ -14,7 +13,6 @@ import {
 } from '../../../../lib/index.js';
 import { ProductionChecks } from '../../../../lib/nest/module/production-checks.js';
 import { NodeLogger } from '../../../../lib/nest/monitoring/node-logger.js';
-import { sqliteStore } from '../../../../lib/stores/sqlite/sqlite-store.js';
 import { memoryStore } from '../../../../lib/testing/index.js';
 import { Authority } from '../../../support/certificates.js';
 import { eventually } from '../../../support/eventually.js';
@@ -66,19 +64,10 @@ it('logs the warnings as one block, in order', async () => {
   expect(logs).toHaveLength(1);
 });
 
-it('checks the store, and skips ignored warnings', async () => {
-  const database = new Database(':memory:');
-  database.exec('pragma synchronous = normal');
+it('skips ignored warnings', async () => {
   const ignoreWarnings = ['min-nodes', 'begin-conflict:Other'];
-  const { labels } = await boot({ store: sqliteStore(database), ignoreWarnings }, { providers });
-  await eventually(() =>
-    expect(labels()).toEqual([
-      'create-tables',
-      'worker-type:Cart',
-      'begin-conflict:Hooked',
-      'store-durability:synchronous',
-    ]),
-  );
+  const { labels } = await boot({ store: memoryStore(), ignoreWarnings }, { providers });
+  expect(labels()).toEqual(['worker-type:Cart', 'begin-conflict:Hooked']);
 });
 
 it('skips the checks in scripts and in development', async () => {
