@@ -468,6 +468,14 @@ describe.skipIf(whyNoServer('redis') !== undefined)('Redis', () => {
     expect(await addWith(redisStore(client, { prefix: 'app:swarm:' }))).toBe(1);
     expect(await client.exists('app:swarm:{shop}:cart-1')).toBe(1);
   });
+
+  it('stores a cart in a cache only with acceptDataLoss', async () => {
+    const client = await createClient({ url: await startRedis() }).connect();
+    onTestFinished(() => client.destroy());
+    await client.configSet('maxmemory-policy', 'allkeys-lru');
+    await expect(addWith(redisStore(client))).rejects.toThrow('maxmemory-policy is allkeys-lru');
+    expect(await addWith(redisStore(client, { acceptDataLoss: true }))).toBe(1);
+  });
 });
 
 it.skipIf(whyNoServer('mariadb') !== undefined)('stores a cart in MariaDB', async () => {
