@@ -6,6 +6,7 @@ import type { Runtime } from '../../../../lib/common/runtime/runtime.interface.j
 import {
   OnHandoff,
   resume,
+  ring,
   staticPeers,
   SwarmScriptModule,
   SwarmState,
@@ -57,7 +58,7 @@ afterEach(() => void vi.unstubAllEnvs());
 it('logs the warnings as one block, in order', async () => {
   vi.stubEnv('npm_lifecycle_event', 'start');
   const { logs, labels } = await boot(
-    { discovery: [{ name: 'none', candidates: async () => [] }], aloneAfterMs: 0 },
+    { discovery: [{ name: 'none', candidates: async () => [] }], aloneAfterMs: 0, strategy: ring() },
     { providers },
   );
   expect(labels()).toEqual(['no-store', 'min-nodes', 'npm-start', 'begin-conflict:Hooked']);
