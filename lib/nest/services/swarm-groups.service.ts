@@ -12,7 +12,7 @@ import type { OwnRef, WorkerRef } from './worker-ref.interface.js';
 /**
  * Manages groups of workers and sends messages to all members of a group. A group exists as long as it has
  * members. Membership survives moves and restarts, and ends when the worker is unregistered. Messages wait for a member
- * that is starting or moving, but skip one that is asleep because of `idleMs`.
+ * that is starting or moving, and members don't sleep.
  *
  * Every method except `publish` can also throw the common errors listed on `SwarmRegistry`. Modeled on
  * `join/2`, `publish/2`, and `multi_call/2` in Elixir's swarm.
@@ -43,12 +43,12 @@ export class SwarmGroups {
   }
 
   /**
-   * Adds a worker to a group, unless it's already a member. Once the promise resolves, a `publish` from this
-   * node reaches the worker. Other nodes see the change shortly afterward.
+   * Adds a worker to a group, unless it's already a member. Once the promise resolves, the change is saved
+   * or replicated, and a `publish` from any responsive node reaches the worker.
    *
    * @throws WorkerNotFoundError if the worker isn't registered, or the ref's local object has been replaced
    * @throws NoNodeAvailableError if the worker's node is down and no other node can host it
-   * @throws NodeUnavailableError if the calling worker may have been replaced by a newer activation
+   * @throws NodeUnavailableError if the calling worker has stopped or lost its lease
    * @throws OperationTimeoutError after the module's `registerTimeoutMs`; the worker may have joined anyway
    */
   join(group: string, member: string | WorkerRef | OwnRef): Promise<void> {
@@ -60,7 +60,7 @@ export class SwarmGroups {
    *
    * @throws WorkerNotFoundError if the worker isn't registered
    * @throws NoNodeAvailableError if the worker's node is down and no other node can host it
-   * @throws NodeUnavailableError if the calling worker may have been replaced by a newer activation
+   * @throws NodeUnavailableError if the calling worker has stopped or lost its lease
    * @throws OperationTimeoutError after the module's `registerTimeoutMs`; the worker may have left anyway
    */
   leave(group: string, member: string | WorkerRef | OwnRef): Promise<void> {
@@ -88,8 +88,7 @@ export class SwarmGroups {
    * and `@EventPattern` handlers. The message is sent once per node, which delivers it to its local members.
    * As with `WorkerRef.cast`, a lost message causes a `message-dropped` event instead of an error.
    *
-   * @returns the number of members that the message was sent to. A node that has just started may find more afterward,
-   * which get it too.
+   * @returns the number of members that this node knows. One that has just started may find more, which get it too.
    * @throws InvalidNameError, PayloadTooLargeError, or UnserializableError if the message is invalid
    * @throws NotStartedError if the node hasn't started
    */
@@ -114,7 +113,7 @@ export class SwarmGroups {
    *
    * @param options `timeoutMs` defaults to the module's `callTimeoutMs`
    * @throws PayloadTooLargeError or UnserializableError if the payload can't be sent
-   * @throws CallTimeoutError if this node can't find all members in time, after its start or any node's long pause
+   * @throws CallTimeoutError if this node can't find all members in time, after its start or a long pause
    */
   async multiCall<R = unknown>(
     group: string,
@@ -134,7 +133,7 @@ export class SwarmGroups {
    *
    * @param options `timeoutMs` defaults to the module's `callTimeoutMs`
    * @throws PayloadTooLargeError or UnserializableError if the payload can't be sent
-   * @throws CallTimeoutError if this node can't find all members in time, after its start or any node's long pause
+   * @throws CallTimeoutError if this node can't find all members in time, after its start or a long pause
    */
   multiCallSettled<R = unknown>(
     group: string,

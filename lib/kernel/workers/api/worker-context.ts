@@ -30,18 +30,16 @@ export abstract class WorkerContext<W = unknown> {
   /** A signal that is aborted when this instance stops for any reason, including a move or a restart. */
   abstract readonly signal: AbortSignal;
   /**
-   * Adds the worker to a group. Once the promise resolves, a `publish()` to the group from this node reaches
-   * the worker. In a timer or a listener of an activation that has been replaced, it can resolve without effect.
+   * Adds the worker to a group. Once the promise resolves, a `publish()` from any responsive node reaches the worker. The
+   * change is saved with the state, and undone if the handler fails. Does nothing once this activation has stopped.
    *
    * @throws InvalidNameError if the group name is invalid
-   * @throws NodeUnavailableError if another activation of this worker may be running
    */
   abstract join(group: string): Promise<void>;
   /**
-   * Removes the worker from a group.
+   * Removes the worker from a group, under the same rules as `join()`.
    *
    * @throws InvalidNameError if the group name is invalid
-   * @throws NodeUnavailableError if another activation of this worker may be running
    */
   abstract leave(group: string): Promise<void>;
   /**
