@@ -148,6 +148,7 @@ export class RemainingWorkers {
     const whenIdle = (): boolean | Promise<boolean> =>
       host.pause(name, Math.max(0, deadline - runtime.now()));
     if (!isRunning || !(await whenIdle()) || !host.stateOf(name)) return;
+    host.handOver(name);
     try {
       host.packFields(name);
     } catch (error) {

@@ -1,3 +1,5 @@
+import type { Timer } from '../../common/runtime/runtime.interface.js';
+import type { Handover } from './state/activation.interface.js';
 import type { WorkerState } from './state/worker-state.js';
 import type { CallScope } from './handlers/call-scope.js';
 import type { OwningActivation } from './handlers/owning-activation.interface.js';
@@ -6,7 +8,11 @@ import type { ActivationReaders } from './readers/activation-readers.js';
 
 /** Adds the parts that an activation creates on first use, which the folders below this one can't name. */
 export interface ActivationInternals extends OwningActivation {
-  readonly sleep: { readonly isAsleep: boolean } | undefined;
+  readonly sleep: { readonly isAsleep: boolean; timerEnded(): void } | undefined;
+  /** The instance's timers, which are canceled when it stops. */
+  timers: Set<Timer> | undefined;
+  /** Set from when a move is about to take the state until the worker resumes. */
+  readonly handover: Handover | undefined;
   /**
    * The worker's state. Set only if the worker has reminders or state fields, including fields saved by
    * another version of its class.
@@ -22,6 +28,8 @@ export interface ActivationInternals extends OwningActivation {
   readonly isIdle: boolean;
   /** The scope of the running handler, if that needs a checkpoint as soon as the worker has a state. */
   statelessHandler: CallScope | undefined;
+  /** Aborts the signal of an instance that is being handed over. */
+  abortForMove(): void;
   ensureFields(): WorkerState;
   ensureReaders(): ActivationReaders;
   ensurePause(): Pause;

@@ -1,10 +1,12 @@
-// Replaces a discarded instance with a new one, within the same activation. The state, the claim, the fencing token, and
+// Replaces an instance that a failed message or a failed move has discarded with a new one, within the same activation. The state, the claim, the fencing token, and
 // the mailbox stay, so a restart needs no store, no other node, and no copy of the entries. To the rest of the node, it
 // looks like a running handler.
 //
 // Any caller can cause a restart, so unlike `fail()`, it has no backoff and no limit.
 import { messageOf } from '../../common/errors/thrown.js';
 import { withTimeout } from '../../common/runtime/with-timeout.js';
+import type { DieReason } from './api/worker-definition.interface.js';
+import type { Handover } from './state/activation.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 
 /** The shortest life of an instance whose own start has caused the work that then failed. That would be a hot loop. */
@@ -15,13 +17,15 @@ export interface RestartingActivation extends ActivationInternals {
   /** True if the worker is running, but none of its methods is, and it isn't about to leave this node or to sleep. */
   readonly mayRestart: boolean;
   /** Aborts the instance's signal, and runs its `die` hook. */
-  stopInstance(): Promise<void>;
-  /** Runs the constructor, hands the state over, and runs `onWorkerStart`. */
-  startNextInstance(): Promise<void>;
+  stopInstance(reason: DieReason): Promise<void>;
+  /** Runs the constructor, hands the state over, and runs `onWorkerStart`, and then the hook for a failed move's state. */
+  startNextInstance(movedState: Uint8Array | undefined): Promise<void>;
   restartEnded(): void;
 }
 
 export class InstanceRestart {
+  /** Set if a move has failed. Both instances then experience what they would have if it had succeeded. */
+  failedMove: Handover | undefined;
   /** `failed` lasts until the activation has stopped. */
   private phase: 'due' | 'scheduled' | 'running' | 'failed' = 'due';
 
@@ -61,20 +65,27 @@ export class InstanceRestart {
   }
 
   private async run(): Promise<void> {
-    const { owner } = this;
+    const { owner, failedMove } = this;
     const { runtime, services } = owner.hosted.parts;
     // The earlier messages' changes must not wait for the hooks, or be saved with a part of theirs.
-    owner.fields!.saveChanges();
-    await owner.stopInstance();
+    owner.fields?.saveChanges();
+    await owner.stopInstance(failedMove ? 'moved' : 'failed');
     try {
       const late = `it didn't start within ${services.startTimeoutMs} ms`;
-      await withTimeout(runtime, services.startTimeoutMs, late, () => owner.startNextInstance());
+      await withTimeout(runtime, services.startTimeoutMs, late, () =>
+        owner.startNextInstance(failedMove?.state),
+      );
       this.phase = 'due';
     } catch (error) {
       this.phase = 'failed';
       // The supervisor takes over, with a backoff. It restarts the worker from what is saved.
       const failure = new Error(`its new instance failed to start: ${messageOf(error)}`, { cause: error });
-      owner.durable!.whenSaved(() => owner.lastingContext.fail(failure));
+      const fail = (): void => {
+        if (!owner.isEnded) failedMove?.keepForRestart();
+        owner.lastingContext.fail(failure);
+      };
+      if (owner.durable) owner.durable.whenSaved(fail);
+      else fail();
     }
     owner.restartEnded();
   }

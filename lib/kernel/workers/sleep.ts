@@ -23,6 +23,7 @@ export class Sleep {
   isAsleep = false;
   /** Set while a worker with relays falls asleep after `idleMs`. An early sleep has no time for that. */
   declare lastRound: LastRound | undefined;
+  declare private hasRunTimer: boolean | undefined;
   private activeAt = 0;
   private extraMs = 0;
   private timer: Timer | undefined;
@@ -44,6 +45,17 @@ export class Sleep {
   noteActivity(): void {
     this.activeAt = this.owner.hosted.parts.runtime.calendar.now();
     this.extraMs = 0;
+  }
+
+  /** Called right before `handlersEnded` if the handler was a timer's callback, which doesn't keep a worker awake. */
+  timerEnded(): void {
+    this.hasRunTimer = true;
+  }
+
+  handlersEnded(): void {
+    if (this.hasRunTimer) this.hasRunTimer = false;
+    else this.noteActivity();
+    this.lastRound?.check();
   }
 
   /** When the worker was last active, on the calendar's monotonic clock. `undefined` if it can't sleep now. */

@@ -35,6 +35,7 @@ import { alwaysHasState, type DieReason, type WorkerDefinition } from './api/wor
 import type {
   ActivationSpec,
   CommitStatus,
+  Handover,
   MailboxLength,
   StoppedWorker,
   PackedDecision,
@@ -338,6 +339,15 @@ export class WorkerHost {
     } catch (error) {
       return Promise.reject(error as Error);
     }
+  }
+
+  /**
+   * Aborts a paused worker's `signal`, because its state is about to be taken. If the worker then resumes, it gets a new
+   * instance, unless it has never read the signal. Returns true if the listeners have just run, and may have changed the state.
+   */
+  handOver(name: string, handover?: Handover): boolean {
+    const activation = this.activations.get(name);
+    return activation?.isEnded === false && activation.handOver(handover);
   }
 
   /**

@@ -22,6 +22,7 @@ export interface WorkerMethods {
   readonly handlers: readonly HandlerMethod[];
   /** The name of the `@OnHandoff` method for each phase. */
   readonly phases: Readonly<Partial<Record<HandoffPhase, string>>>;
+  readonly hasCreate: boolean;
   readonly hasStart: boolean;
   readonly problems: readonly string[];
 }
@@ -63,7 +64,8 @@ export function workerMethodsOf(cls: Type<object>): WorkerMethods {
     ...unscannedProblems(cls),
   );
   const phases = Object.fromEntries(HANDOFF_PHASES.map((phase) => [phase, byPhase.get(phase)?.[0]]));
-  return { handlers, phases, hasStart: typeof prototype['onWorkerStart'] === 'function', problems };
+  const has = (hook: string): boolean => typeof prototype[hook] === 'function';
+  return { handlers, phases, hasCreate: has('onWorkerCreate'), hasStart: has('onWorkerStart'), problems };
 }
 
 /** Returns a warning for each hook whose method has been replaced by one without the decorator. */

@@ -41,12 +41,17 @@ export type Answer<W, K> =
         : never
       : never;
 
-/** The type of a worker's start arguments, taken from the second parameter of its `onWorkerStart`. */
-export type StartArgs<W> = W extends { onWorkerStart(ctx: never, ...rest: infer R): unknown }
-  ? R extends []
-    ? undefined
-    : R[0]
-  : undefined;
+/** The type of a worker's start arguments, taken from the second parameter of its `onWorkerCreate` or `onWorkerStart`. */
+export type StartArgs<W> =
+  HookArgs<W, 'onWorkerCreate'> extends []
+    ? HookArgs<W, 'onWorkerStart'> extends []
+      ? undefined
+      : HookArgs<W, 'onWorkerStart'>[0]
+    : HookArgs<W, 'onWorkerStart'> extends []
+      ? HookArgs<W, 'onWorkerCreate'>[0]
+      : HookArgs<W, 'onWorkerCreate'>[0] & HookArgs<W, 'onWorkerStart'>[0];
+
+type HookArgs<W, K extends string> = W extends Record<K, (ctx: never, ...rest: infer R) => unknown> ? R : [];
 
 /**
  * The trailing parameters of `register`: the start arguments, which are optional if the worker doesn't

@@ -175,9 +175,9 @@ describe('linearizable', () => {
       const cluster = await boot(1, [cls], { store, linearizable });
       const counter = cluster.app(0).get(SwarmRegistry).ref('counter', cls);
       await counter.call('add');
-      const find = vi.spyOn(store, 'find');
+      const check = vi.spyOn(store, 'checkClaims');
       expect([await counter.call('add'), await counter.call(read)]).toEqual([2, 2]);
-      expect(find).toHaveBeenCalledTimes(queries);
+      expect(check).toHaveBeenCalledTimes(queries);
     },
   );
 });

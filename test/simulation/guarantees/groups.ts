@@ -51,7 +51,7 @@ export class Groups {
     const { SwarmWorker, SwarmState, SwarmCluster: Cluster } = node.library;
     const { plan, handled, kept, dropped, rounds } = this;
 
-    @SwarmWorker({ type: 'Member', ...options })
+    @SwarmWorker({ type: 'Member', rollbackOnError: true, ...options })
     class Member {
       @SwarmState() notes: number[] = [];
       @SwarmState() room: string | undefined = undefined;

@@ -17,6 +17,11 @@ it.each(['upgrade', 'rollback'] as const)(
   },
 );
 
+it.each(['deploy', 'store'] as const)('keeps the guarantee "%s" for timers and groups', async (guarantee) => {
+  const plan = { ...PLAIN, meters: 'yes', groups: 'join', start: '800' } as const;
+  expect((await testGuarantee(guarantee, 1, plan)).violations).toEqual([]);
+});
+
 it.each(['direct', 'database'] as const)('repeats a seed exactly with %s links', async (links) => {
   const run = () => testGuarantee('one', 1, { ...PLAIN, fault: 'pause', during: 'deploy', links });
   const storyOf = async () => (await run()).story.filter((line) => line.includes(' call '));

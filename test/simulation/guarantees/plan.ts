@@ -66,6 +66,8 @@ const FEATURES = {
   groups: [0.3, 'none', 'join', 'added'],
   /** Whether the nodes of this build have `handoff.sleep`. Stored classes then have `idleMs`, and a deploy has a store. */
   sleep: [0.3, 'no', 'yes'],
+  /** Whether the workers of another class have timers and `onWorkerCreate`, which 0.7.0 lacks. See meters.ts. */
+  meters: [0.4, 'no', 'yes'],
 } as const;
 
 /** The reply, or the error message, with which a handler refuses a call. */
@@ -139,5 +141,6 @@ export function withSetupOf(guarantee: Guarantee, plan: Plan): Plan {
     ...(state === 'reminders' && plan.refusals === 'branches' && { refusals: 'throws' }),
     ...(state === 'reminders' && { sagas: 'no' }),
     ...(guarantee === 'quorum' && { links: 'direct' }),
+    ...(plan.build !== 'current' && { meters: 'no' }),
   };
 }

@@ -9,6 +9,7 @@ import { Faults } from './faults.js';
 import { Groups } from './groups.js';
 import { classesOf, defaultsOf, type Outside } from './ledger.js';
 import { Mail, withSmallOutboxes } from './mail.js';
+import { Meters } from './meters.js';
 import { type Checks, violationsOf } from './oracle.js';
 import { type Guarantee, PLAIN, type Plan, planOf, sizeOf, unusualIn, withSetupOf } from './plan.js';
 import { Sagas } from './sagas.js';
@@ -79,12 +80,14 @@ class GuaranteeRun {
   private readonly devices: Devices | undefined;
   private readonly mail: Mail | undefined;
   private readonly groups: Groups | undefined;
+  private readonly meters: Meters | undefined;
   private readonly random: () => number;
   private readonly finals = new Map<string, readonly number[] | undefined>();
   private sagaViolations: string[] = [];
   private bookViolations: string[] = [];
   private deviceViolations: string[] = [];
   private changeViolations: string[] = [];
+  private meterViolations: string[] = [];
   private orphanViolations: string[] = [];
 
   constructor(
@@ -117,6 +120,8 @@ class GuaranteeRun {
     if (plan.mail !== 'none') this.mail = new Mail(() => this.world, !this.outside.hasStore);
     this.groups =
       plan.groups === 'none' ? undefined : new Groups(plan, () => this.world.now, timeoutOf(guarantee, plan));
+    const mayStart = (): boolean => !this.outside.isTroubled || plan.condition !== 'startsThrow';
+    this.meters = plan.meters === 'yes' ? new Meters(plan, () => this.world.now, mayStart) : undefined;
     // A node that has exited can't pass on a reply, so a deploy must leave as much time as its calls may take.
     const hasLongCalls = guarantee === 'deploy' && timeoutOf(guarantee, plan) !== undefined;
     this.world = new World({
@@ -139,6 +144,7 @@ class GuaranteeRun {
       providers: (node) =>
         classesOf(plan, node, this.outside).concat(
           this.mail?.classOf(node) ?? [],
+          this.meters?.classOf(node) ?? [],
           this.groups?.providersFor(node, memberOptionsOf(plan, node, this.outside)) ?? [],
         ),
       booted: (node) => this.slowNode.offer('new', node),
@@ -176,6 +182,7 @@ class GuaranteeRun {
       ...this.deviceViolations,
       ...(this.groups?.violations(this.guarantee === 'deploy') ?? []),
       ...this.changeViolations,
+      ...this.meterViolations,
       ...this.orphanViolations,
       ...alarms.map((name) => `alarm: state-lost for "${name}"`),
     ];
@@ -211,6 +218,7 @@ class GuaranteeRun {
     await world.sleep(5_000);
     await this.forEachName((name) => callers.send(name, 'put'));
     await this.groups?.create(world.alive[0]!);
+    await this.meters?.create(world.alive[0]!);
     this.mail?.visitors.expect({
       noFailures: this.checks().noFailures,
       timeoutMs: timeoutOf(this.guarantee, plan),
@@ -235,6 +243,8 @@ class GuaranteeRun {
     const isStored = this.outside.hasStore && plan.build === 'current';
     if (this.groups)
       this.changeViolations = await this.groups.changeViolations(world.alive[0]!, isSmooth, isStored);
+    if (this.meters)
+      this.meterViolations = await this.meters.violations(world.alive[0]!, this.guarantee === 'deploy');
     this.orphanViolations = world.alive.flatMap(orphansOn);
     if (this.devices) this.deviceViolations = await this.devices.violations();
     if (this.outside.books) this.bookViolations = await this.outside.books.violations();

@@ -18,7 +18,7 @@ export type PresenceOf<W> = Extract<
 >['~presence'];
 
 /** `K`, unless it names a method that only the swarm calls. */
-type UnlessLifecycle<W, K> = K extends 'onWorkerStart'
+type UnlessLifecycle<W, K> = K extends 'onWorkerCreate' | 'onWorkerStart'
   ? never
   : K extends 'onMemberJoin' | 'onMemberLeave'
     ? [PresenceOf<W>] extends [never]
@@ -28,7 +28,7 @@ type UnlessLifecycle<W, K> = K extends 'onWorkerStart'
 
 /**
  * The method names that can be used as patterns for worker class `W`: all public methods except
- * `onWorkerStart` and those of presence. If `W` is unknown, any string is allowed.
+ * `onWorkerCreate`, `onWorkerStart`, and those of presence. If `W` is unknown, any string is allowed.
  */
 export type HandlerOf<W> =
   IsUnknown<W> extends true

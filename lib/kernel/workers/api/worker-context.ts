@@ -27,7 +27,11 @@ export abstract class WorkerContext<W = unknown> {
    * true, a field added since that state was saved has its initial value.
    */
   abstract readonly restored: boolean;
-  /** A signal that is aborted when this instance stops for any reason, including a move or a restart. */
+  /**
+   * A signal that is aborted when this instance stops for any reason, including a restart. A move aborts it before it
+   * takes the state, so every change that you make until then is kept. If the move then fails, the worker continues in a
+   * new instance.
+   */
   abstract readonly signal: AbortSignal;
   /**
    * Adds the worker to a group. Once the promise resolves, a `publish()` from any responsive node reaches the worker. The
@@ -46,15 +50,16 @@ export abstract class WorkerContext<W = unknown> {
    * Saves the `@SwarmState()` fields now, and resolves once they're replicated or persisted.
    *
    * State is saved automatically before each reply. Call this method after changing state outside a handler,
-   * such as in a timer or socket callback, or before an external side effect that the worker must remember.
+   * such as in a socket's callback, or before an external side effect that the worker must remember.
    *
    * Resolves immediately with `durability: 'moves'`, or with `'backup'` if there is no other node. Counts as
    * activity for `idleMs`. In a move's `onWorkerStart` or `end` hook, it also resolves immediately, and the changes are
    * saved only if the move succeeds.
    *
-   * It never settles if a failed message undoes the caller's changes, or has already replaced its instance.
+   * Outside a handler, it never settles if a failed message undoes the caller's changes, or if the instance stops first.
+   * The calling code then ends there, as after a crash.
    *
-   * @throws NodeUnavailableError if this activation has stopped, another activation may be running, or the save
+   * @throws NodeUnavailableError if the handler has outlived its activation, another activation may be running, or the save
    * isn't confirmed within the module's `callTimeoutMs`
    */
   abstract save(): Promise<void>;
@@ -99,6 +104,21 @@ export abstract class WorkerContext<W = unknown> {
    * listed only if it repeats, with the time of its next occurrence.
    */
   abstract reminders(): readonly PendingReminder[];
+  /**
+   * Runs `callback` after `ms` milliseconds, as a message to this worker: it waits for its turn, and its changes are saved,
+   * or undone and logged if it throws. `cancel()` also stops a timer that is already due.
+   *
+   * The timer belongs to this instance. It ends when the worker moves, sleeps, or restarts, even after another handler's
+   * failure, and doesn't keep the worker awake. If it must fire, use `remind()`.
+   *
+   * @throws RangeError if `ms` isn't a number, or is more than 24 days
+   */
+  abstract setTimeout(callback: () => unknown, ms: number): { cancel(): void };
+  /**
+   * Like `setTimeout()`, but runs `callback` again `ms` milliseconds after each run has ended. Set it in `onWorkerStart`,
+   * so that every instance has it.
+   */
+  abstract setInterval(callback: () => unknown, ms: number): { cancel(): void };
   /**
    * Returns the current time on the clock that reminders use, in milliseconds since the Unix epoch. It equals
    * `Date.now()`, except in tests that move the clock with `advance()`.

@@ -111,8 +111,8 @@ export class ActivationReaders implements ReadMailboxParts {
   }
 
   /** Ends the streams and subscriptions of a discarded instance. The subscribers return for a new snapshot. */
-  instanceStopped(): void {
-    for (const stream of this.runningStreams()) stream.abandon(this.interruption('it has restarted'));
+  instanceStopped(why: string): void {
+    for (const stream of this.runningStreams()) stream.abandon(this.interruption(why));
     this.stateReplaced();
     this.topics.close();
   }

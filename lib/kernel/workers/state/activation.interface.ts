@@ -65,6 +65,14 @@ export type PackedDecision =
   | { readonly kind: 'resume'; readonly state: Uint8Array }
   | { readonly kind: 'restart' | 'ignore' };
 
+/** What a worker needs to continue on its node if its move fails. */
+export interface Handover {
+  /** The serialized value that `@OnHandoff('begin')` has passed to `resume()`. */
+  readonly state: Uint8Array | undefined;
+  /** Keeps the data that isn't saved for the worker's next activation, because no new instance could start. */
+  keepForRestart(): void;
+}
+
 /**
  * Decides what happens to a worker's unsent messages when its registration ends:
  *

@@ -7,12 +7,14 @@ import type { DurableState } from '../revisions/durable-state.js';
 /**
  * Waits until the latest revision is saved.
  *
+ * @param isBackground true if no handler or hook is waiting, so that an error could end the process
  * @param deferred set to wait for the next capture instead, which follows the running handler
  * @param queriesUpdated what the caller must also wait for
  */
 export function waitForSave(
   { name, hosted }: OwningActivation,
   durable: DurableState,
+  isBackground: boolean,
   deferred: { readonly checkpoint: Checkpoint | undefined } | undefined,
   queriesUpdated?: Promise<void>,
 ): Promise<void> {
@@ -29,15 +31,19 @@ export function waitForSave(
       end(() => reject(new NodeUnavailableError(services.node, reason)));
     };
     const timedOut = failWith(`the save wasn't confirmed within ${saveTimeoutMs} ms`);
-    let timer = runtime.after(saveTimeoutMs, () => {
-      if (hosted.isStored && services.maySaveThroughPeer()) timer = runtime.after(saveTimeoutMs, timedOut);
+    const expire = (): void => {
+      // A move has its own time limit.
+      if (durable.isHandedOver) timer = runtime.after(saveTimeoutMs, expire);
+      else if (hosted.isStored && services.maySaveThroughPeer())
+        timer = runtime.after(saveTimeoutMs, timedOut);
       else timedOut();
-    });
+    };
+    let timer = runtime.after(saveTimeoutMs, expire);
     const send = (): void => {
       durable.lineage?.changeConfirmed();
       end(() => resolve(queriesUpdated));
     };
-    const fail = failWith('the worker has stopped');
+    const fail = isBackground ? () => end() : failWith('the worker has stopped');
     if (!deferred) return durable.whenSaved(send, fail);
     // An atomic class discards the caller's instance, whose code then never continues, as after a crash.
     deferred.checkpoint?.addWaitingSave(hosted.isAtomic ? end : failWith('a failed message has undone it'));

@@ -1,0 +1,69 @@
+// The timers of `WorkerContext`. A due timer waits in the mailbox, and its callback runs as a message, so it never
+// overlaps with a handler or a move. An interval is set again only after its run, so runs never pile up.
+import { MAX_TIMER_MS, type Timer } from '../../common/runtime/runtime.interface.js';
+import type { ActivationInternals } from './activation-internals.interface.js';
+import { Message, type RunHandler, type Turn } from './mailbox/message.js';
+
+export type TimerKind = 'setTimeout' | 'setInterval';
+
+export class InstanceTimer implements Turn, Timer {
+  private readonly ms: number;
+  private timer: Timer | undefined;
+
+  /** @throws TypeError, RangeError */
+  constructor(
+    private readonly owner: ActivationInternals,
+    private readonly kind: TimerKind,
+    private readonly callback: () => unknown,
+    ms: number,
+  ) {
+    if (typeof callback !== 'function') throw new TypeError(`${kind}() takes a function, and then a delay`);
+    if (typeof ms !== 'number' || !(ms <= MAX_TIMER_MS))
+      throw new RangeError(
+        `${kind}() takes a delay of up to ${MAX_TIMER_MS} ms, not ${String(ms)}; use remind() for a longer one`,
+      );
+    // A delay that is computed from a deadline can be negative.
+    this.ms = Math.max(ms, kind === 'setInterval' ? 1 : 0);
+  }
+
+  start(): void {
+    const { owner } = this;
+    (owner.timers ??= new Set()).add(this);
+    if (!owner.hasStarted) owner.fields?.startHasScheduled(this.ms);
+    this.schedule();
+  }
+
+  cancel(): void {
+    this.owner.timers?.delete(this);
+    this.timer?.cancel();
+  }
+
+  runTurn(run: RunHandler): Promise<void> | void {
+    const { owner, kind, callback } = this;
+    if (!this.isSet) return this.ran();
+    if (kind === 'setTimeout') this.cancel();
+    owner.mailbox.nameHandler(kind);
+    const message = Message.toSelf(owner.name, owner.hosted.parts.services.node, kind);
+    const running = run({ accepts: 'event', invoke: () => callback() }, message);
+    return running ? running.then(() => this.ran()) : this.ran();
+  }
+
+  private get isSet(): boolean {
+    return this.owner.timers?.has(this) === true;
+  }
+
+  private ran(): void {
+    this.owner.sleep?.timerEnded();
+    this.schedule();
+  }
+
+  private schedule(): void {
+    if (!this.isSet) return;
+    const { name, mailbox, hosted } = this.owner;
+    const { runtime, services } = hosted.parts;
+    this.timer = runtime.calendar.after(this.ms, () => {
+      // The node's mailboxes can be out of memory.
+      if (!mailbox.push(Message.placeholder(name, services.node, this))) this.schedule();
+    });
+  }
+}
