@@ -1,11 +1,11 @@
 // Runs the manual's code blocks that no spec of their own page covers, and the inline examples for databases.
 // package.spec.ts checks the blocks' types.
-import { once } from 'node:events';
+import { type EventEmitter, once } from 'node:events';
 import { mkdir, rm, symlink } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Controller, type DynamicModule, Get, type Type, UseFilters } from '@nestjs/common';
+import { Controller, type DynamicModule, Get, Logger, type Type, UseFilters } from '@nestjs/common';
 import {
   MailboxFullError,
   type StateStore,
@@ -44,6 +44,7 @@ const PAGES = [
   'reference/guarantees',
   'reference/without-a-store',
   ...['device', 'queue'].map((name) => `recipes/${name}`),
+  'start/coming-from',
   'guides/calls',
   'guides/groups',
   'guides/lifecycle',
@@ -54,6 +55,7 @@ const PAGES = [
   'guides/sleep',
   'guides/state',
   'guides/stores',
+  'guides/timers',
   'guides/users',
   'guides/workers',
 ];
@@ -109,6 +111,40 @@ describe('the README', () => {
     expect(await lightHall(swarm, cluster.app(0).get(SwarmGroups))).toEqual([15, 15]);
     await cluster.stop(swarm.whereis('light:1')?.node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1);
     expect(log).toHaveBeenCalledWith('Moving at level 15');
+  });
+});
+
+describe('timers', () => {
+  it('polls a meter every second', async () => {
+    const cluster = await startCluster([await documented('meters/meter.worker', 'Meter')]);
+    const meter = await cluster.app(0).get(SwarmRegistry).register('meter', 'Meter');
+    await cluster.advance(60_000);
+    expect(await meter.call('polls')).toBeGreaterThanOrEqual(60);
+  });
+
+  it("adds a listener's trades, and removes the listener", async () => {
+    const trades = await documented<EventEmitter>('meters/ticker.worker', 'trades');
+    const cluster = await startCluster([await documented('meters/ticker.worker', 'Ticker')]);
+    const swarm = cluster.app(0).get(SwarmRegistry);
+    const ticker = await swarm.register('ACME', 'Ticker');
+    trades.emit('ACME', 5);
+    await expect.poll(() => ticker.call('add', 0)).toBe(5);
+    await swarm.unregister('ACME');
+    expect(trades.listenerCount('ACME')).toBe(0);
+  });
+
+  it("keeps the delay of swarm's greeter through a move", async () => {
+    const log = vi.spyOn(Logger, 'log').mockReturnValue();
+    onTestFinished(() => log.mockRestore());
+    const greetings = () =>
+      log.mock.calls.flatMap(([text]) => (String(text).includes('says hi') ? text : []));
+    const cluster = await startCluster([await documented('greeter.worker', 'Greeter')]);
+    const { node } = await cluster.app(0).get(SwarmRegistry).register('greeter:1', 'Greeter');
+    await cluster.advance(10_000);
+    await cluster.stop(node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1);
+    const { length } = greetings();
+    await cluster.advance(10_000);
+    expect([length > 1, greetings().length > length + 1, new Set(greetings()).size]).toEqual([true, true, 1]);
   });
 });
 

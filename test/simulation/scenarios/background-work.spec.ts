@@ -1,55 +1,191 @@
-// A worker's listener acts while a handler is about to be rolled back, or while the worker is moving.
-import { AsyncResource } from 'node:async_hooks';
-import { expect, it } from 'vitest';
-import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
-import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
+// What a move does to the work that a worker runs outside its messages.
+import { describe, expect, it } from 'vitest';
+import { ignore, resume, type WorkerContext } from '../../../lib/index.js';
+import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, startNotebook } from '../harness/notebook.js';
 
-it.each([
-  [NAME, ['first', 'heard']],
-  ['other', []],
-])("lets a rollback drop a listener's cast to %s only if that's another worker", async (to, expected) => {
-  const { promise, reject } = promiseWithResolvers<void>();
-  let listener: AsyncResource | undefined;
-  const { swarm, host, send } = await startNotebook({
-    isStored: true,
-    start: () => void (listener ??= new AsyncResource('listener')),
-    handler: (pattern) => ({
-      accepts: 'message',
-      invoke(instance, note) {
-        const { notes } = instance as { notes: unknown[] };
-        if (note) notes.push(note);
-        return pattern === 'refuse' ? promise : [...notes];
-      },
-    }),
+interface Notebook {
+  notes: unknown[];
+}
+
+const KINDS = [
+  ['stored', { isStored: true }],
+  ['replicated', {}],
+  ['unsaved', { isReplicated: false }],
+] as const;
+
+/** The worker notes its signal's abort. Its starts fail on the nodes for which `isDown` returns true. */
+async function start(more: Partial<WorkerDefinition>, usesSignal = true) {
+  const hooks: string[] = [];
+  const instances: Array<{ notebook: Notebook; worker: WorkerContext }> = [];
+  const outage = { isDown: (_node: string) => false };
+  const started = await startNotebook({
+    start(instance, worker) {
+      if (outage.isDown(worker.node)) throw new Error('connect ECONNREFUSED');
+      const notebook = instance as Notebook;
+      instances.push({ notebook, worker });
+      hooks.push('start');
+      if (usesSignal) worker.signal.addEventListener('abort', () => notebook.notes.push('aborted'));
+    },
+    die: (_instance, reason) => void hooks.push(`die ${reason}`),
+    ...more,
   });
-  const { kernel } = host;
-  await swarm.settle(kernel.register('other', 'Notebook', undefined, {}));
-  void send('refuse', 'undone');
-  await swarm.advance(100);
-  listener!.runInAsyncScope(() => kernel.cast(to, { pattern: 'add', data: 'heard' }));
-  reject(new Error('refused'));
-  await swarm.advance(1_000);
-  const read = kernel.call(to, { pattern: 'read', data: 0, timeoutMs: 1_000, chain: [] });
-  expect(await swarm.settle(read)).toEqual(expected);
+  const { swarm, host, until } = started;
+  /** Begins a drain whose first move fails. */
+  const failMove = async (isDown = (node: string) => node !== host.kernel.self.id) => {
+    outage.isDown = isDown;
+    const stopped = swarm.stop(host);
+    await until(() => swarm.story.some((line) => line.includes('failed to move')));
+    return { stopped };
+  };
+  return { ...started, hooks, instances, outage, failMove };
+}
+
+describe.each(KINDS)('a %s worker', (_, kind) => {
+  it("moves with the changes of its signal's listener", async () => {
+    const { swarm, host, call } = await start(kind);
+    await swarm.settle(swarm.stop(host));
+    expect(await call('read')).toEqual(['first', 'aborted']);
+  });
+
+  it.each(['stay', 'end'] as const)('continues in a new instance with %s if its move fails', async (hook) => {
+    const given: unknown[] = [];
+    const hooksOfMove = {
+      begin: () => resume('data'),
+      end: () => undefined,
+      [hook]: (instance: object, state: unknown) => void given.push([(instance as Notebook).notes[1], state]),
+    };
+    const { swarm, hooks, instances, outage, failMove, until, call } = await start({
+      ...kind,
+      ...hooksOfMove,
+    });
+    const { stopped } = await failMove();
+    await until(() => given.length > 0);
+    expect([hooks, given]).toEqual([['start', 'die moved', 'start'], [['aborted', 'data']]]);
+    expect(instances.map(({ worker }) => worker.signal.aborted)).toEqual([true, false]);
+    outage.isDown = () => false;
+    await swarm.settle(stopped);
+    expect(await call('read')).toEqual(['first', ...instances.slice(1).map(() => 'aborted')]);
+  });
+
+  it('keeps its data if no instance can start on either node for a while', async () => {
+    const end = (instance: object, state: unknown) => void (instance as Notebook).notes.push(state);
+    const { swarm, outage, failMove, call } = await start({ ...kind, begin: () => resume('data'), end });
+    const { stopped } = await failMove(() => true);
+    await swarm.advance(3_000);
+    outage.isDown = () => false;
+    await swarm.settle(stopped);
+    expect(await call('read')).toEqual(['first', 'aborted', 'data']);
+  });
+
+  it('keeps its instance after a failed move if it has never read its signal', async () => {
+    const { swarm, hooks, failMove } = await start(kind, false);
+    await failMove();
+    await swarm.advance(2_000);
+    expect(hooks).toEqual(['start']);
+  });
+});
+
+it('restarts a worker without state if its move fails', async () => {
+  const { hooks, instances, failMove, until } = await start({ fields: [] });
+  await failMove();
+  await until(() => hooks.length === 3);
+  expect(instances.map(({ worker }) => [worker.signal.aborted, worker.restored])).toEqual([
+    [true, false],
+    [false, false],
+  ]);
 });
 
 it.each([
-  ['succeeds', true],
-  ['fails', false],
-])("warns of a listener's reminder only if a move that %s has lost it", async (_, isLost) => {
-  const { promise, resolve, reject } = promiseWithResolvers<void>();
-  const workers: WorkerContext[] = [];
-  const { swarm, host, until } = await startNotebook({
-    isStored: true,
-    start: (_instance, worker) => (workers.push(worker) === 2 ? promise : undefined),
+  ['declines', () => ignore()],
+  ['throws', () => Promise.reject(new Error('not now'))],
+])('aborts nothing if begin %s', async (_, begin) => {
+  let begins = 0;
+  const { swarm, instances, until } = await start({ begin: () => (begins++, begin()), end() {} });
+  await swarm.settle(swarm.boot(7003, { weight: 1_000 }).started);
+  await until(() => begins > 0);
+  await swarm.advance(500);
+  expect(instances.map(({ worker }) => worker.signal.aborted)).toEqual([false]);
+});
+
+describe('while the target is starting', () => {
+  async function holdTarget(more: Partial<WorkerDefinition> = {}) {
+    const instances: Array<{ notebook: Notebook; worker: WorkerContext }> = [];
+    let release!: () => void;
+    const notebook = await startNotebook({
+      start(instance, worker) {
+        if (instances.push({ notebook: instance as Notebook, worker }) === 1) return undefined;
+        return new Promise<void>((resolve) => (release = resolve));
+      },
+      ...more,
+    });
+    const move = async () => {
+      const stopped = notebook.swarm.stop(notebook.host);
+      await notebook.until(() => instances.length === 2);
+      return () => (release(), notebook.swarm.settle(stopped));
+    };
+    return { ...notebook, old: instances[0]!, move };
+  }
+
+  it('has aborted a signal that is read for the first time', async () => {
+    const { old, move } = await holdTarget();
+    await move();
+    expect(old.worker.signal.aborted).toBe(true);
   });
-  const stopped = swarm.stop(host);
-  await until(() => workers.length === 2);
-  workers[0]!.remind('add', { inMs: 600_000 });
-  if (isLost) resolve();
-  else reject(new Error('down'));
-  await swarm.settle(stopped);
-  const isLogged = swarm.story.join().includes('after a move had taken its state');
-  expect([isLogged, workers.at(-1)!.reminders().length]).toEqual([isLost, isLost ? 0 : 1]);
+
+  it("never settles the old instance's save(), then or later", async () => {
+    const { swarm, old, move, call } = await holdTarget({ isStored: true });
+    const settled: unknown[] = [];
+    const save = () => void old.worker.save().then(() => settled.push('saved'), settled.push.bind(settled));
+    const finish = await move();
+    old.notebook.notes.push('late');
+    save();
+    await finish();
+    save();
+    await swarm.advance(60_000);
+    expect([settled, await call('read')]).toEqual([[], ['first']]);
+  });
+
+  it('runs a read again whose signal the move has aborted', async () => {
+    let reads = 0;
+    const { swarm, send, until, move } = await holdTarget({
+      handler: (pattern) => ({
+        accepts: 'message',
+        isReadOnly: pattern === 'read',
+        invoke: (_instance, _data, { signal }) =>
+          pattern === 'read' && ++reads === 1
+            ? new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+            : 'done',
+      }),
+    });
+    const reply = send('read');
+    await until(() => reads === 1);
+    const finish = await move();
+    await swarm.advance(100);
+    await finish();
+    expect(await swarm.settle(reply)).toBe('done');
+  });
+});
+
+it("saves the changes of the signal's listener when the last node stops", async () => {
+  const { swarm, host, successor, third } = await start({ isStored: true });
+  for (const node of [successor, third, host]) await swarm.settle(swarm.stop(node));
+  expect((swarm.database.table.get(NAME) as { state: string }).state).toContain('aborted');
+});
+
+it('reports no loss if a class without state gets onWorkerCreate during a failover', async () => {
+  let creations = 0;
+  let booted = 0;
+  const definitions = () => {
+    const onCreate = booted++ === 0 ? undefined : () => void creations++;
+    return new Map([['Notebook', workerType('Notebook', { isStored: true, onCreate })]]);
+  };
+  const { swarm, host, until, alarms } = await startNotebook(
+    { isStored: true },
+    { definitions, isUnused: true },
+  );
+  swarm.crash(host);
+  await until(() => creations === 1);
+  expect(alarms()).toEqual([]);
 });

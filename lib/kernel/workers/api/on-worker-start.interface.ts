@@ -21,8 +21,8 @@ export interface OnWorkerStart<A = void> {
   /**
    * Called once per activation, after the state is restored and before the first message.
    *
-   * @param ctx the worker's context. Store it if you need it later, for example to read `fence` or join
-   * groups.
+   * @param ctx the worker's context. Store it if you need it later, for example to read `fence` or set
+   * timers.
    * @param args a copy of the start arguments passed to `register`
    */
   onWorkerStart(ctx: WorkerContext, args: A): unknown;
