@@ -15,7 +15,7 @@ import {
 } from 'nestjs-swarm';
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { type Client, Pool } from 'pg';
-import { urlStore } from '../../../e2e/apps/support/url-store.js';
+import { bareReads, storeAt } from './read-databases.js';
 import { bareUpdates } from './bare-updates.js';
 import { BenchWorker } from './bench.worker.js';
 import { collectionOperations } from './collection-operations.js';
@@ -55,7 +55,7 @@ const storeSockets = new Set<Socket>();
 pool?.on('connect', (client) => storeSockets.add((client as Client).connection.stream as Socket));
 const storeUrl = process.env['STORE_URL'];
 const store =
-  storeUrl === undefined ? pool && postgresStore(pool, { createTables: true }) : await urlStore(storeUrl);
+  storeUrl === undefined ? pool && postgresStore(pool, { createTables: true }) : await storeAt(storeUrl);
 /** The number of lookups between clock reads. */
 const LOOKUPS = 10_000;
 /** The number of `ownerOf` calls per tick, which take well under a millisecond. */
@@ -364,6 +364,7 @@ serve(cluster.self.id, {
   ...streamingOperations(registry),
   ...rowOperations(Number(database)),
   ...bareUpdates(),
+  ...bareReads(),
   /** Returns the memory usage after garbage collection. */
   memory: async () => {
     if (!globalThis.gc) throw new Error('the process was started without --expose-gc');

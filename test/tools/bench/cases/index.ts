@@ -20,6 +20,7 @@ import { feedCase } from './feeds.case.js';
 import { retriesCase } from './retries.case.js';
 import { collectionsCase } from './collections.case.js';
 import { otherStoresCase } from './other-stores.case.js';
+import { checkedReadsCase } from './checked-reads.case.js';
 import { overloadCase } from './overload.case.js';
 import { storedSizesCase } from './stored-sizes.case.js';
 import { gatewayCase } from './gateway.case.js';
@@ -47,6 +48,7 @@ export const cases: readonly BenchCase[] = [
   retriesCase,
   collectionsCase,
   otherStoresCase,
+  checkedReadsCase,
   overloadCase,
   storedSizesCase,
   gatewayCase,

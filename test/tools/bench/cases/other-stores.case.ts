@@ -14,7 +14,7 @@ export const otherStoresCase: BenchCase = {
   id: 'other-stores',
   title: 'workers with a MySQL, MariaDB, or MongoDB store',
   run: async (bench) => {
-    for (const [name, start] of Object.entries(DATABASES)) {
+    for (const [name, start] of Object.entries(OTHER_DATABASES)) {
       const database = await start();
       try {
         await changes(bench, name, database.url);
@@ -25,7 +25,7 @@ export const otherStoresCase: BenchCase = {
   },
 };
 
-const DATABASES = {
+export const OTHER_DATABASES = {
   MySQL: () => mysql('mysql'),
   MariaDB: () => mysql('mariadb'),
   MongoDB: () => ReplicaSet.start(),
