@@ -114,6 +114,14 @@ export interface TestWorkerOptions extends Pick<ModuleMetadata, 'imports' | 'pro
    */
   readonly version?: number | undefined;
   /**
+   * True to run everything twice that a crash could repeat, in every worker: a call with an `idempotencyKey` or
+   * `retryCalls`, a reminder, an outbox message, and a task's step. When the first run returns, its result and its
+   * unsaved changes are discarded. Its calls and other side effects remain, so the test shows whether they're idempotent.
+   *
+   * @default false
+   */
+  readonly interruptOnce?: boolean | undefined;
+  /**
    * The logger for Nest and the swarm. Nest's logger is global, so this setting affects the whole process.
    *
    * @default errors only, as in Nest's `Test.createTestingModule`
@@ -150,6 +158,7 @@ export async function createTestWorker<W>(
     imports = [],
     providers = [],
     logger = ['error'],
+    interruptOnce,
   } = options ?? {};
   const type = typeNameOf(worker);
   const store = memoryStore();
@@ -158,6 +167,7 @@ export async function createTestWorker<W>(
     index: 0,
     world: new TestWorld(1, 1),
     logger,
+    interruptOnce,
     adaptWorker: forOneNode,
     module: (swarm) => ({
       module: class TestWorkerModule {},

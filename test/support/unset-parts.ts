@@ -26,4 +26,5 @@ export const UNSET_HOST_PARTS = {
   observer: undefined,
   wrapper: undefined,
   onError: undefined,
+  interruptions: undefined,
 };

@@ -49,6 +49,7 @@ import { LastMessages } from './revisions/last-messages.js';
 import type { Lineage } from './revisions/lineage.js';
 import { LargeStarts } from './handlers/large-starts.js';
 import type { CollectionSize } from './collections/worker-collections.js';
+import type { Interruptions } from './handlers/interruptions.js';
 import { type GatedStep, NodeSteps } from './handlers/step-gate.js';
 import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
 import type { DeferredEnding } from './outbox/deferred-ending.js';
@@ -76,6 +77,8 @@ export interface WorkerHostParts {
   readonly debug: boolean;
   /** True to warn about state fields that share an object, which slows down saves. Default: `debug`. */
   readonly checksState: boolean | undefined;
+  /** Only set in tests. */
+  readonly interruptions: Interruptions | undefined;
   readonly logger: KernelLogger;
   readonly observer: DispatchObserver | undefined;
   readonly wrapper: HandlerWrapper | undefined;
@@ -135,6 +138,7 @@ export class WorkerHost {
       ...{ runtime, codec, logger, services, observer, handlerFailed },
       ...{ mailboxLimit, maxPayloadBytes, saveTimeoutMs, debug },
       checksState: this.parts.checksState ?? debug,
+      interruptions: this.parts.interruptions,
       mayStream: () => this.mayStream,
       mayRunTasks: () => this.mayRunTasks,
       runningTasks: this.taskRuns,
