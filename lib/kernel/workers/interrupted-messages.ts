@@ -35,8 +35,8 @@ export function interruptMessage(
   const hasReturned = !hasFailed && context.thrown === undefined && !context.unsettledCalls;
   const isAwaited = !context.isCutOff && now < message.deadline;
   const isEnding = activation.isEnded || activation.isEnding || fields.relays?.ending.isCertain;
-  if (!scope.repeatable!.end(hasReturned && !fields.records?.isReplay && isAwaited && !isEnding))
-    return false;
+  const hasSucceeded = hasReturned && !fields.records?.isReplay && fields.isSerializable();
+  if (!scope.repeatable!.end(hasSucceeded && isAwaited && !isEnding)) return false;
 
   activation.leaveHandler();
   fields.atomic = undefined;

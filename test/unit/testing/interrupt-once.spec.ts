@@ -339,6 +339,13 @@ describe('a handler', () => {
     expect(ids).toHaveLength(failing);
   });
 
+  it("fails if its first run leaves a state that can't be saved", async () => {
+    const probe = await start(Retried);
+    code = (self) => void (ids.length === 1 && Object.assign(self, { count: () => 1 }));
+    await expect(probe.ref.call('run')).rejects.toThrow('cannot be serialized');
+    expect(logged.splice(0)).toContainEqual(expect.stringContaining('is restarting'));
+  });
+
   it("isn't repeated after its caller has timed out", async () => {
     const probe = await start(Retried);
     code = (self) => pause(100).then(() => ++self.count);
