@@ -43,9 +43,12 @@ export abstract class SwarmContext<W = unknown> {
    */
   abstract readonly signal: AbortSignal;
   /**
-   * A unique ID of the message. It's the same in every attempt of one call or one occurrence of a reminder, and in
-   * every call to this worker with the same `idempotencyKey`. Derive the keys of side effects from it, such as
-   * `${ctx.messageId}:debit`.
+   * A unique ID of the message. It's the same in every attempt of one call, outbox message, or occurrence of a
+   * reminder, and in every call to this worker with the same `idempotencyKey`.
+   *
+   * It's a safe idempotency key only for a side effect that nothing compensates, such as `${ctx.messageId}:email`. After
+   * a refund, a repeated withdrawal would get its recorded reply, and take nothing. To change two workers once, use a
+   * task or an outbox.
    */
   abstract readonly messageId: string;
 }
