@@ -1,8 +1,8 @@
 // Runs the agent sample's worker with the real provider packages, against a local mock. `sample/support/prepare.mjs` builds it.
 import { cpSync, rmSync, symlinkSync } from 'node:fs';
 import type { Type } from '@nestjs/common';
-import type { TaskOutput } from 'nestjs-swarm';
-import { createTestWorker } from 'nestjs-swarm/testing';
+import type { StepContext, TaskOutput } from 'nestjs-swarm';
+import { createTestWorker, type TestWorkerOptions } from 'nestjs-swarm/testing';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { PATIENCE_MS } from '../support/patience.js';
 import { mockModels, type MockReply } from './support/mock-models.js';
@@ -31,7 +31,9 @@ describe.each([
     return ((await import(inBuild(`${FOLDERS[version]}/${path}`).href)) as Record<string, T>)[name]!;
   }
 
-  async function asked(...replies: MockReply[]) {
+  const asked = (...replies: MockReply[]) => askedWith({}, replies);
+
+  async function askedWith(options: TestWorkerOptions, replies: MockReply[]) {
     const { requests, baseURL } = await mockModels(replies);
     const create = await load<CreateProvider>(
       `node_modules/@ai-sdk/${provider}/dist/index.${version === 6 ? 'mjs' : 'js'}`,
@@ -41,11 +43,16 @@ describe.each([
     const Agent = await load('src/agent/agent.service.js', 'Agent');
     const List = await load('src/conversations/conversation-list.worker.js', 'ConversationListWorker');
     const Chat = await load<Type<unknown>>('src/conversations/conversation.worker.js', 'ConversationWorker');
-    const run = vi.fn(async (_call: object) => ({ sky: 'Sunny', at: new Date(0), station: 7n }));
+    const run = vi.fn(async (_call: object, _step: StepContext) => ({
+      sky: 'Sunny',
+      at: new Date(0),
+      station: 7n,
+    }));
     const useValue = Object.assign(new Agent(), { model: create({ baseURL, apiKey: 'mock' })(modelId), run });
     const chat = await createTestWorker(Chat, {
       providers: [List, { provide: Agent, useValue }],
       logger: false,
+      ...options,
     });
     onTestFinished(() => chat.close());
     const ask = () => chat.ref.call('ask', { id: '1', user: 'ada', text: 'Can I?' });
@@ -70,6 +77,17 @@ describe.each([
   ])('gives up after %s', async (_, reply, count) => {
     const { after, requests } = await asked(reply);
     expect([(await after(60_000))[1], requests.length]).toEqual(['failed', count]);
+  });
+
+  it('shows one answer, and gives the tool one key, if everything is interrupted once', async () => {
+    const call = { args: '{"city":"Oslo"}' };
+    const replies = [call, call, { text: 'Rainy.' }, { text: 'Sunny.' }];
+    const { chat, after, run } = await askedWith({ interruptOnce: true }, replies);
+    expect(await after(0)).toEqual(['Sunny.', 'done']);
+    const keys = run.mock.calls.map(([, step]) => step.idempotencyKey);
+    expect(keys).toEqual([expect.any(String), keys[0]]);
+    expect(await chat.registry.call(chat.ref.name, 'history')).toHaveLength(1);
+    expect(await chat.registry.call('conversations:ada', 'newest')).toHaveLength(1);
   });
 
   it('honors Retry-After', async () => {
