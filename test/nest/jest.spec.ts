@@ -72,9 +72,10 @@ beforeAll(async () => {
       'docs/guides/state.md',
       'docs/guides/reminders.md',
       'docs/guides/migrations.md',
+      'docs/guides/testing-repeats.md',
       SKILL,
     ]),
-  ].filter(([name]) => /^src\/(counters|orders|carts|boards|checkout)\/\w+\.worker\.ts$/.test(name));
+  ].filter(([name]) => /^src\/(counters|orders|carts|boards|repeats|checkout)\/\w+\.worker\.ts$/.test(name));
   for (const [name, code] of [...workers, ...codeFiles(['docs/start/production.md']), ...SPECS]) {
     await mkdir(dirname(`${APP}/${name}`), { recursive: true });
     await writeFile(`${APP}/${name}`, forJest(code));

@@ -1,6 +1,8 @@
-// The specs that a fresh application runs under Vitest and Jest: those from docs/guides/testing.md and the skill,
+// The specs that a fresh application runs under Vitest and Jest: those from the testing guides and the skill,
 // and two that use fake timers.
 import { codeFiles, SKILL } from './pages.js';
+
+const GUIDES = ['testing', 'testing-repeats', 'integration-tests'].map((name) => `docs/guides/${name}.md`);
 
 const FAKE_TIMERS_SPEC = `
 import { Ctx, MessagePattern } from '@nestjs/microservices';
@@ -107,9 +109,7 @@ export const KIT_ENV = {
 
 /** Returns the specs by file name, as they're written for Vitest. */
 export function kitSpecs(): Map<string, string> {
-  const documented = [
-    ...codeFiles(['docs/guides/testing.md', 'docs/guides/integration-tests.md', SKILL]),
-  ].filter(([name]) => name.endsWith('.spec.ts'));
+  const documented = [...codeFiles([...GUIDES, SKILL])].filter(([name]) => name.endsWith('.spec.ts'));
   return new Map([
     ...documented,
     ['src/orders/fake-timers.spec.ts', FAKE_TIMERS_SPEC],
