@@ -141,7 +141,8 @@ describe('the kernel', () => {
 
   it.each([
     ['time', /\b(Date\.now|performance\.now|new Date(?!\([^)])|process\.hrtime)\b/],
-    ['timers', /\b(setTimeout|setInterval|setImmediate|nextTick|queueMicrotask)\b/],
+    // `WorkerContext` declares two methods with these names, and quotes them.
+    ['timers', /(?<!['`])\b(setTimeout|setInterval|setImmediate|nextTick|queueMicrotask)\b(?!\(callback: )/],
     ['randomness', /\b(Math\.random|randomBytes|randomUUID)\b/],
     ['sockets', /from 'node:(net|tls|dgram|http)'/],
   ])('has no %s of its own', (_, pattern) => {

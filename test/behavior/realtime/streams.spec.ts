@@ -297,7 +297,7 @@ describe('a stream', () => {
     const seen = watch(ref.stream('peek'));
     await eventually(() => expect(seen.items).toHaveLength(1));
     await swarm(1).drain({ timeoutMs: 600_000 });
-    const failure = { code: 'ERR_SWARM_NODE_UNAVAILABLE', message: expect.stringContaining('drained') };
+    const failure = { code: 'ERR_SWARM_NODE_UNAVAILABLE', message: expect.stringContaining('it is moving') };
     await eventually(() => expect(seen.end).toMatchObject(failure));
   });
 

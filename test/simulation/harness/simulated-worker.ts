@@ -371,6 +371,9 @@ export function simulatedWorkers(
       activations.failingEnds.delete(worker.name);
       worker.total = Number(state);
     },
+    stay(instance, state) {
+      (instance as SimulatedWorker).total = Number(state);
+    },
     conflict(instance, state) {
       (instance as SimulatedWorker).total += Number(state);
     },

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { namesWhere, type SimulatedNode, SimulatedSwarm } from '../harness/simulated-swarm.js';
+import { isPending } from '../../support/is-pending.js';
 
 const [AUCTION, SHIPPING] = [7000, 7001].map(
   (port) => namesWhere(1, (home) => home(7000, 7001) === port)[0]!,
@@ -101,14 +102,13 @@ describe.each([
     expect(await isSold()).toBe(true);
   });
 
-  it("a move drops a timer's cast and fails its save(), if it leaves their change behind", async () => {
+  it("a move drops a timer's cast and never settles its save(), if it leaves their change behind", async () => {
     const { swarm, seen, auctions, sell, isSold, beginMove, inTimer } = await twoNodes(hasDatabase);
     await beginMove();
     inTimer(sell);
-    await expect(swarm.settle(inTimer(() => auctions[0]!.worker.save()))).rejects.toThrow(
-      'the worker has stopped',
-    );
-    expect(await isSold()).toBe(false);
+    const saving = inTimer(() => auctions[0]!.worker.save());
+    await swarm.advance(60_000);
+    expect([await isPending(saving), await isSold()]).toEqual([true, false]);
     expect(seen).toMatchObject({ shipped: 0, dropped: 1 });
   });
 

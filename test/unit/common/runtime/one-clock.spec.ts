@@ -14,8 +14,9 @@ const KERNEL = [
   'transport/memory',
   'transport/relay',
 ];
+/** `WorkerContext` declares two methods with the names of the global timers, and quotes them. */
 const FORBIDDEN =
-  /\b(?:Date\.now|new Date\(\)|Math\.random|performance\.|process\.hrtime|setTimeout|setInterval|setImmediate|node:timers|randomUUID|randomBytes)/;
+  /\b(?:Date\.now|new Date\(\)|Math\.random|performance\.|process\.hrtime|(?<!')set(?:Timeout|Interval)(?!\(callback: )|setImmediate|node:timers|randomUUID|randomBytes)/;
 
 function sources(folder: string): string[] {
   return readdirSync(join(LIB, folder), { recursive: true, encoding: 'utf8' })

@@ -19,6 +19,7 @@ import {
 import { RECORDS } from '../../../../../lib/stores/index.js';
 import { attempt, expectBoundedRecords, retrying } from '../support/attempts.js';
 import { type DurableAccount, durableAccount } from '../support/durable-worker.js';
+import { isPending } from '../../../../support/is-pending.js';
 
 const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
 const RULES = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -104,13 +105,14 @@ describe('save() with retryCalls', () => {
     expect([isSaved, account.revisions()]).toMatchObject([true, [{ checking: 60, savings: 40 }]]);
   });
 
-  it('rejects if the worker stops while it waits', async () => {
+  it('never settles if the worker stops while it waits', async () => {
     const account = await retrying({ hang: (own) => (own.checking--, new Promise(() => undefined)) });
     attempt(account, 'hang', {});
     await account.advance(10);
     const saving = account.context().save();
     account.host.stop('lamp', 'conflict');
-    await expect(saving).rejects.toThrow('the worker has stopped');
+    await account.advance(60_000);
+    expect(await isPending(saving)).toBe(true);
   });
 
   it("doesn't wait in a reminder's handler", async () => {

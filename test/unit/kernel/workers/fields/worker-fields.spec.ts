@@ -6,6 +6,7 @@ import type {
 } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { WorkerContext } from '../../../../../lib/kernel/workers/api/worker-context.js';
 import { hostOf } from '../support/host.js';
+import { isPending } from '../../../../support/is-pending.js';
 
 interface Lamp {
   total?: unknown;
@@ -67,7 +68,7 @@ describe("a worker's state fields", () => {
     const { start, host } = lamps({ start: (_, given) => void (context = given) });
     await start();
     host.stop('lamp', 'moved');
-    await expect(context?.save()).rejects.toThrow('"lamp" has stopped on this node (moved)');
+    expect(await isPending(context!.save())).toBe(true);
   });
 
   it("keep their initial values on the first start, or if they're missing from the saved state", async () => {

@@ -2,6 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import type { DurableState } from '../../../../../lib/kernel/workers/revisions/durable-state.js';
 import { type Account, durableAccount } from '../support/durable-worker.js';
+import { isPending } from '../../../../support/is-pending.js';
 
 const spend = (own: Account) => --own.checking;
 
@@ -30,12 +31,13 @@ it("doesn't save an ending worker's last changes to convert its journals", async
   expect(worker.revisions()).toEqual([]);
 });
 
-it('rejects an unfinished save() when the worker is unregistered', async () => {
+it("never settles a timer's unfinished save() when the worker is unregistered", async () => {
   const worker = await durableAccount({});
   spend(worker.host.instanceOf('lamp') as Account);
   const saved = worker.context().save();
   worker.host.stop('lamp', 'unregistered');
-  await expect(saved).rejects.toThrow('was not saved');
+  await worker.advance(60_000);
+  expect(await isPending(saved)).toBe(true);
 });
 
 it('adds no revision for a claim check that fails after the worker has stopped', async () => {
