@@ -6,6 +6,9 @@ export class LastCallers {
   private timer: Timer | undefined;
   private expectedUntil = -Infinity;
   private isWaiting = false;
+  private finishRequests: (() => Promise<void>) | undefined;
+  /** True from `close()` until the running requests have finished. */
+  areFinishing = false;
 
   constructor(
     private readonly runtime: Runtime,
@@ -26,9 +29,24 @@ export class LastCallers {
 
   /**
    * Keeps the node available for in-flight requests, even without workers, until `stopWaiting()` is called.
+   *
+   * @param finishRequests makes the application refuse new requests, and resolves once the running ones have finished
    */
-  waitForReplies(): void {
+  waitForReplies(finishRequests?: () => Promise<void>): void {
     this.isWaiting = true;
+    this.finishRequests = finishRequests;
+  }
+
+  /** Called if workers are about to stop that no other node can run, so that no request loses them between two calls. */
+  close(): void {
+    const { finishRequests } = this;
+    if (!finishRequests) return;
+    this.finishRequests = undefined;
+    this.areFinishing = true;
+    void finishRequests().then(() => {
+      this.areFinishing = false;
+      this.onChange();
+    });
   }
 
   stopWaiting(): void {

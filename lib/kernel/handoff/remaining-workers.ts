@@ -74,7 +74,7 @@ export class RemainingWorkers {
   }
 
   /**
-   * Keeps serving callers while new requests are expected, lets the running steps finish, and then waits until every
+   * Keeps serving callers while new requests are expected, lets the running requests and steps finish, and then waits until every
    * accepted message has been handled. During that wait, which uses at most half of the remaining time, only workers can send
    * messages.
    *
@@ -88,6 +88,9 @@ export class RemainingWorkers {
   ): Promise<void> {
     const { runtime, idleWaiters, host, hasQueuedWork } = this.parts;
     await idleWaiters.waitFor(deadline, () => !callers.areExpected || !isNeeded());
+    if (isNeeded()) callers.close();
+    // A long poll must not use up the time for the saves.
+    await idleWaiters.waitFor((runtime.now() + deadline) / 2, () => !callers.areFinishing || !isNeeded());
     steps.close();
     await idleWaiters.waitFor(deadline, () => !steps.areRunning || !isNeeded());
     const until = (runtime.now() + deadline) / 2;
@@ -100,21 +103,41 @@ export class RemainingWorkers {
   }
 
   /**
-   * Pauses each worker, waits for its running handlers, and saves its state fields, including changes made by
-   * timers.
+   * Pauses each worker, waits for its running handlers, runs a stored worker's `sleep` hook, and saves its state fields,
+   * including changes made by timers.
    *
    * @param deadline the end of the wait for handlers
    * @param until when to give up, because stopping the workers takes time too
    */
   async save(rows: readonly Row[], deadline: number, until: number): Promise<void> {
-    const { runtime, host, idleWaiters } = this.parts;
+    const { runtime, host, isStored } = this.parts;
+    host.interruptTasks();
+    // A hook may call other workers, so those are paused afterward.
+    const hooked = rows.filter(({ type }) => isStored(type) && host.definition(type)?.sleep);
+    if (hooked.length > 0)
+      await this.forEach(hooked, (runtime.now() + until) / 2, async ({ name, isRunning }) => {
+        if (isRunning && (await this.whenIdle(name, deadline))) await host.runSleepHook(name);
+      });
+    await this.forEach(rows, until, (row) => this.saveOne(row, deadline));
+  }
+
+  private async forEach(
+    rows: readonly Row[],
+    until: number,
+    work: (row: Row) => Promise<void>,
+  ): Promise<void> {
+    const { runtime, idleWaiters } = this.parts;
     let pending = rows.length;
     let isOver = false;
-    const saved = (): void => void (--pending === 0 && idleWaiters.recheck());
-    host.interruptTasks();
-    runSliced(runtime, rows, (row) => !isOver && void this.saveOne(row, deadline).then(saved));
+    const done = (): void => void (--pending === 0 && idleWaiters.recheck());
+    runSliced(runtime, rows, (row) => !isOver && void work(row).then(done));
     await idleWaiters.waitFor(until, () => pending === 0);
     isOver = true;
+  }
+
+  /** Pauses a worker. It counts as idle once its handlers have returned and their changes are saved. */
+  private whenIdle(name: string, deadline: number): boolean | Promise<boolean> {
+    return this.parts.host.pause(name, Math.max(0, deadline - this.parts.runtime.now()));
   }
 
   /**
@@ -143,11 +166,8 @@ export class RemainingWorkers {
   }
 
   private async saveOne({ name, type, isRunning }: Row, deadline: number): Promise<void> {
-    const { host, durability, runtime, typeLogger } = this.parts;
-    // A worker counts as idle once its handlers have returned and their changes are saved.
-    const whenIdle = (): boolean | Promise<boolean> =>
-      host.pause(name, Math.max(0, deadline - runtime.now()));
-    if (!isRunning || !(await whenIdle()) || !host.stateOf(name)) return;
+    const { host, durability, typeLogger } = this.parts;
+    if (!isRunning || !(await this.whenIdle(name, deadline)) || !host.stateOf(name)) return;
     host.handOver(name);
     try {
       host.packFields(name);
@@ -155,6 +175,6 @@ export class RemainingWorkers {
       typeLogger.warn(type, `${type} "${name}" is stopping without its latest changes: ${messageOf(error)}`);
     }
     if (host.stateOf(name)?.isSaved) await durability.verifySaved(name);
-    await whenIdle();
+    await this.whenIdle(name, deadline);
   }
 }

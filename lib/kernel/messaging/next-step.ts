@@ -51,7 +51,7 @@ export function nextStep(message: Message, row: Row, view: RoutingView): Step {
   if (row.isPrepared && (row.node === self || (row.lacksPredecessor && message.from === self))) return 'wait';
   // The row of a replaced activation can list groups that its successor has left. Members don't sleep, so if this node
   // didn't see that successor, it was in no group.
-  if (message.member === 'awaited' && row.groups.length === 0)
+  if (message.member === 'followed' && row.groups.length === 0)
     return new NotHandledError(self, `"${name}" is no longer in any group`);
   if (row.node === self) return message.kind !== 'marker' && view.hasSuccessor?.(row) ? 'wait' : 'deliver';
   return isContested(name, view.index) || !view.isReachable(row) ? 'wait' : 'forward';

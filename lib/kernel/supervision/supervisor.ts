@@ -12,7 +12,6 @@ import {
   type DieReason,
   type Supervision,
 } from '../workers/api/worker-definition.interface.js';
-import { reportCertainLoss } from '../workers/revisions/state-loss.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { CapableHosts } from '../registration/capable-hosts.js';
 import type { WorkerStops } from '../registration/worker-stops.js';
@@ -127,7 +126,7 @@ export class Supervisor {
     const reason = messageOf(error);
     const why = `"${row.name}" failed: ${reason}`;
     const policy = { ...this.policyOf(row.type) };
-    if (this.hasReplicatedRelays(row)) policy.restart = 'permanent';
+    if (this.hasReplicatedState(row)) policy.restart = 'permanent';
     const pauseMs = this.isNeverRestarted(row)
       ? undefined
       : this.backoff.workerFailed(row.registration, why, policy);
@@ -280,10 +279,9 @@ export class Supervisor {
     else this.workerFailed(row, request.error);
   }
 
-  /** True if the restart limit would delete a worker's messages, its inbox's marks, or its unprojected changes. */
-  private hasReplicatedRelays({ name, type }: Row): boolean {
-    const { host, isStored } = this.parts;
-    return !isStored(type) && (host.definition(type)?.relays !== undefined || host.hasStrandedMessages(name));
+  /** True if the restart limit would delete a saved state. A stored worker only falls asleep. */
+  private hasReplicatedState({ name, type }: Row): boolean {
+    return !this.parts.isStored(type) && this.parts.host.stateOf(name) !== undefined;
   }
 
   /** Returns true for temporary workers, and for pinned objects, which the swarm can't recreate. */
@@ -296,14 +294,12 @@ export class Supervisor {
    * elsewhere, so it's suspended and rechecked later instead.
    */
   private endPermanently(row: Row, reason: string): void {
-    const { membership, logger, host } = this.parts;
+    const { membership, logger } = this.parts;
     const { name, type, isPinned } = row;
     if (!isPinned && !membership.leases.isHeld(type))
       return this.suspend(row, { reason, pauseMs: LEASE_RETRY_MS });
     const until = !isPinned && this.parts.isStored(type) ? ' until something wakes it' : '';
     logger.warn(`${type} "${name}" failed and won't be restarted${until}: ${reason}`);
-    // Only a replicated state has a lineage. A stored one stays in the store.
-    if (host.stateOf(name)?.lineage?.saved.entries.length) reportCertainLoss(this.parts, row, 'failures');
     void this.stops.endRegistration(row, 'failed');
   }
 

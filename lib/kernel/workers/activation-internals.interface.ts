@@ -11,7 +11,7 @@ export interface ActivationInternals extends OwningActivation {
   readonly sleep: { readonly isAsleep: boolean; timerEnded(): void } | undefined;
   /** The instance's timers, which are canceled when it stops. */
   timers: Set<Timer> | undefined;
-  /** Set from when a move is about to take the state until the worker resumes. */
+  /** Set from when a move or sleep is about to take the state until the worker resumes. */
   readonly handover: Handover | undefined;
   /**
    * The worker's state. Set only if the worker has reminders or state fields, including fields saved by
@@ -26,8 +26,15 @@ export interface ActivationInternals extends OwningActivation {
   readonly isArriving: boolean;
   /** True if nothing is running, queued, or unsaved, no move is in progress, and the worker has its lease. */
   readonly isIdle: boolean;
+  /** True if no stream, subscriber, task, move, or lost lease keeps the worker from being idle. */
+  readonly isUnclaimed: boolean;
   /** The scope of the running handler, if that needs a checkpoint as soon as the worker has a state. */
   statelessHandler: CallScope | undefined;
+  /** See `WorkerHost.handOver`. */
+  handOver(): boolean;
+  resume(): void;
+  /** Resolves once the worker's move to this node is committed. Returns `undefined` if none is pending. */
+  arrival(): Promise<void> | undefined;
   /** Aborts the signal of an instance that is being handed over. */
   abortForMove(): void;
   ensureFields(): WorkerState;

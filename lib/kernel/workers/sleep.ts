@@ -2,6 +2,7 @@
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
+import { InstanceTimer } from './instance-timers.js';
 import { LastRound } from './last-round.js';
 
 /** Time limit for the `sleep` hook, during which messages wait. */
@@ -53,9 +54,24 @@ export class Sleep {
   }
 
   handlersEnded(): void {
-    if (this.hasRunTimer) this.hasRunTimer = false;
+    if (this.hasRunTimer) this.sleepBetweenTimers();
     else this.noteActivity();
     this.lastRound?.check();
+  }
+
+  /** A slow or frequent timer may be running, or waiting for its save, at every regular check. */
+  private sleepBetweenTimers(): void {
+    const { owner } = this;
+    this.hasRunTimer = false;
+    if (this.leftMs > 0 || this.isFallingAsleep || this.isMember || owner.fields?.relays?.isBehind) return;
+    if (owner.isUnclaimed && owner.mailbox.waitingMessages.every(({ turn }) => turn instanceof InstanceTimer))
+      void this.fallAsleep(false);
+  }
+
+  private get leftMs(): number {
+    return Math.ceil(
+      this.activeAt + this.idleMs + this.extraMs - this.owner.hosted.parts.runtime.calendar.now(),
+    );
   }
 
   /** When the worker was last active, on the calendar's monotonic clock. `undefined` if it can't sleep now. */
@@ -86,7 +102,7 @@ export class Sleep {
       calendar.isSteady || this.owner.hosted.definition.sleep ? 1 : Math.min(ROUND_MS, this.idleMs);
     const now = Math.floor(calendar.now());
     this.timer = calendar.after(Math.ceil((now + ms) / roundMs) * roundMs - now, () => {
-      const leftMs = Math.ceil(this.activeAt + this.idleMs + this.extraMs - calendar.now());
+      const { leftMs } = this;
       // A save that drops expired records is no activity, so it mustn't cost a whole `idleMs`.
       const againMs = this.owner.durable?.isSaved === false ? AFTER_SAVE_MS : this.idleMs;
       this.checkIn(Math.min(leftMs > 0 ? leftMs : againMs, this.idleMs));
@@ -101,7 +117,7 @@ export class Sleep {
     const { durable, hosted } = owner;
     this.isFallingAsleep = true;
     if (!isEarly && owner.fields?.relays) this.lastRound = new LastRound(owner);
-    if (hosted.definition.sleep) await this.runHook();
+    if (hosted.definition.sleep) await runSleepHook(owner, false);
     if (owner.isEnded) return;
     owner.fields?.records?.dropExpired();
     this.capture();
@@ -114,10 +130,13 @@ export class Sleep {
       this.capture();
     }
     if (durable?.isSaved) await hosted.parts.services.verifySaved(owner.name);
-    if (durable?.isSaved === false) await new Promise<void>((resolve) => durable.whenSaved(resolve));
-    if (owner.isEnded) return;
-    // If background work has called `save()` or joined a group in the meantime, the worker stays.
-    if (durable?.isSaved !== false && owner.mayWork() && !this.isMember) {
+    if (durable?.isSaved === false) await this.whenSaved();
+    // Until its signal is aborted, a global timer or a listener can still change the state.
+    if (this.mayStop && !owner.isPaused && owner.handOver()) {
+      this.capture();
+      if (durable?.isSaved === false) await this.whenSaved();
+    }
+    if (this.mayStop) {
       // The node stops the activation synchronously, unless it has other plans for the worker.
       this.isAsleep = true;
       hosted.parts.services.workerIdle(owner.name, owner.fence);
@@ -126,10 +145,22 @@ export class Sleep {
     this.finish();
   }
 
+  private whenSaved(): Promise<void> {
+    return new Promise((resolve) => this.owner.durable!.whenSaved(resolve));
+  }
+
+  /** If background work has called `save()` or joined a group in the meantime, the worker stays. */
+  private get mayStop(): boolean {
+    return this.owner.durable?.isSaved !== false && this.owner.mayWork() && !this.isMember;
+  }
+
   private finish(): void {
     this.isFallingAsleep = false;
     this.lastRound &&= undefined;
-    if (!this.owner.isEnded) this.owner.wake();
+    const { owner } = this;
+    if (owner.isEnded) return;
+    if (owner.handover && !owner.isPaused) owner.resume();
+    else owner.wake();
   }
 
   private capture(): void {
@@ -139,18 +170,19 @@ export class Sleep {
       this.owner.lateFailure('sleep', error);
     }
   }
+}
 
-  private async runHook(): Promise<void> {
-    const { owner } = this;
+/** Runs the `sleep` hook while no other method is running, and logs its failure. A paused worker must already be idle. */
+export async function runSleepHook(owner: ActivationInternals, isPaused: boolean): Promise<void> {
+  const hook = async (): Promise<void> => {
     const instance = owner.liveInstance;
-    const hook = async (): Promise<void> => {
-      if (instance) await owner.runHook('sleep', () => owner.hosted.definition.sleep?.(instance));
-    };
-    const pause = owner.ensurePause();
-    try {
-      await pause.runExclusively(HOOK_TIMEOUT_MS, async (leftMs) => pause.runMethod('sleep', leftMs, hook));
-    } catch (error) {
-      if (!owner.isEnded) owner.lateFailure('sleep', error);
-    }
+    if (instance) await owner.runHook('sleep', () => owner.hosted.definition.sleep?.(instance));
+  };
+  const pause = owner.ensurePause();
+  const run = async (leftMs: number): Promise<void> => pause.runMethod('sleep', leftMs, hook);
+  try {
+    await (isPaused ? run(HOOK_TIMEOUT_MS) : pause.runExclusively(HOOK_TIMEOUT_MS, run));
+  } catch (error) {
+    if (!owner.isEnded) owner.lateFailure('sleep', error);
   }
 }

@@ -55,6 +55,7 @@ import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
 import type { DeferredEnding } from './outbox/deferred-ending.js';
 import type { RelayBacklog } from './api/relay-definitions.interface.js';
 import { backlogsOf } from './outbox/backlogs.js';
+import { runSleepHook } from './sleep.js';
 import { hasStrandedMessages } from './stranded-messages.js';
 import type { Slot } from './collections/slots.js';
 
@@ -343,6 +344,12 @@ export class WorkerHost {
     } catch (error) {
       return Promise.reject(error as Error);
     }
+  }
+
+  /** Runs a paused worker's `sleep` hook, and logs its failure. */
+  async runSleepHook(name: string): Promise<void> {
+    const activation = this.activations.get(name);
+    if (activation) await runSleepHook(activation, true);
   }
 
   /**

@@ -31,13 +31,14 @@ interface HandoffMethod {
  *   passed to `resume`. If `begin` passed state and this hook is missing, the move fails.
  * - `'stay'` runs on the old node if `begin` returned `resume(state)` but the move failed, or was postponed
  *   because the state is large. It receives that state before the next message. Use it to reacquire whatever
- *   `begin` released, such as a timer.
+ *   `begin` released. If the worker has used a `signal`, the hook runs in a new instance, so it must also restore
+ *   whatever `end` does. Without a `stay` hook, that instance runs `end`.
  * - `'conflict'` runs between two messages on the winning (older) activation, after a pause or a partition let a
  *   worker run on two nodes. It receives the state from the loser's `begin` hook, or the loser's state fields
  *   if the class has no such hook. Merge that state into your own. The loser stops regardless of the outcome.
  *   With replicated state fields and no `begin` hook, it runs only if both activations have changed the state.
- * - `'sleep'` runs when a worker with `idleMs` is about to sleep, before its final save and `die('stopped')`.
- *   No handler is running, and new messages are queued. State changes and reminders made here are saved.
+ * - `'sleep'` runs when a worker with `idleMs` is about to sleep, or a stored worker stops with the last node,
+ *   before its final save and `die('stopped')`. No handler is running, and new messages are queued. State changes and reminders made here are saved.
  * - `'die'` runs when the activation stops, after the current handler returns. It receives the reason, and
  *   `{ sleeping }`, which is true if the reason is `'stopped'` because the worker went to sleep.
  *
@@ -62,7 +63,6 @@ interface HandoffMethod {
  * ```ts
  * @OnHandoff('begin')    pack(): HandoffDecision<number> { return resume(this.total); }
  * @OnHandoff('end')      unpack(total: number) { this.total = total; }
- * @OnHandoff('stay')     reopen(total: number) { this.startTimer(); }
  * @OnHandoff('conflict') merge(total: number) { this.total = Math.max(this.total, total); }
  * @OnHandoff('die')      close(reason: DieReason) { return this.file.close(); }
  * ```

@@ -14,6 +14,8 @@ export class HttpShutdown {
   private readonly connections = new Map<Socket, ServerResponse | undefined>();
   private isClosing = false;
   private timer: Timer | undefined;
+  /** The server's own `close()`. */
+  private close: Server['close'] | undefined;
 
   /** Starts tracking the server's connections, so call it before the server listens. */
   constructor(
@@ -40,14 +42,27 @@ export class HttpShutdown {
   expectClose(deadline: number, closing: () => void): boolean {
     const { server } = this;
     if (!server.listening) return false;
-    const { close } = server;
+    const close = (this.close = server.close);
     server.close = (callback) => {
       server.close = close;
-      this.closeConnections(deadline);
+      this.closeConnections();
+      this.destroyStreamsIn(Math.max(deadline - this.runtime.now(), RECHECK_MS));
+      server.once('close', () => this.timer?.cancel());
       closing();
       return server.close(callback);
     };
     return true;
+  }
+
+  /**
+   * Stops accepting requests, and resolves once the running ones have their responses. Those that are already streaming
+   * continue until the server's next `close()`. Call it after `expectClose`.
+   */
+  async finishRequests(): Promise<void> {
+    if (this.server.listening) this.close?.call(this.server);
+    this.closeConnections();
+    const running = [...this.connections.values()].filter((one) => one?.headersSent === false);
+    await Promise.all(running.map((response) => new Promise((resolve) => response!.once('close', resolve))));
   }
 
   private track(socket: Socket, response: ServerResponse | undefined): void {
@@ -55,15 +70,14 @@ export class HttpShutdown {
     this.connections.set(socket, response);
   }
 
-  private closeConnections(deadline: number): void {
+  private closeConnections(): void {
+    if (this.isClosing) return;
     this.isClosing = true;
     for (const [socket, response] of this.connections) {
       if (response) closeAfter(response, socket);
       // Browsers open spare connections, and Node.js doesn't count one as idle until it has had a request.
       else if (socket.bytesRead === 0) socket.destroy();
     }
-    this.destroyStreamsIn(Math.max(deadline - this.runtime.now(), RECHECK_MS));
-    this.server.once('close', () => this.timer?.cancel());
   }
 
   private destroyStreamsIn(ms: number): void {

@@ -56,7 +56,7 @@ export class SwarmGroups {
   }
 
   /**
-   * Removes a worker from a group. Does nothing if it isn't a member.
+   * Removes a worker from a group. Does nothing if it isn't a member, or if the ref's local object has been replaced.
    *
    * @throws WorkerNotFoundError if the worker isn't registered
    * @throws NoNodeAvailableError if the worker's node is down and no other node can host it

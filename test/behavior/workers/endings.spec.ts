@@ -175,9 +175,9 @@ it.each(['running', 'sleeping'])(
 );
 
 it.each([
-  ['reports a certain loss if it deletes a replicated state', {}, [true], 1],
-  ['reports no loss if the state stays in the store', { store: memoryStore() }, [], 2],
-])('a restart policy %s', async (_, options, expected, count) => {
+  ['replicated', {}],
+  ['stored', { store: memoryStore() }],
+])('a %s state survives more than maxRestarts failures', async (_, options) => {
   const { cluster, cart } = await start(options);
   const losses: unknown[] = [];
   for (const index of [0, 1])
@@ -186,8 +186,8 @@ it.each([
       .get(SwarmCluster)
       .events$.subscribe((event) => event.type === 'state-lost' && losses.push(event.certain));
   for (let failure = 0; failure < 2; failure++) await Promise.allSettled([cart.call('fail')]);
-  expect(await cart.call('add', 'new')).toBe(count);
-  expect(losses).toEqual(expected);
+  expect(await cart.call('add', 'new')).toBe(2);
+  expect(losses).toEqual([]);
 });
 
 describe('a handler of a replicated worker', () => {

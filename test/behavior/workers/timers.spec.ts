@@ -33,6 +33,9 @@ class Meter {
 @SwarmWorker({ idleMs: MINUTE })
 class SleepyMeter extends Meter {}
 
+@SwarmWorker({ idleMs: 200 })
+class DrowsyMeter extends Meter {}
+
 async function start(cls = Meter, starts?: Script) {
   onStart = starts;
   const started = await smallCluster([cls], { store: memoryStore() });
@@ -123,6 +126,25 @@ it('lets a worker with an interval sleep', async () => {
   await run((one, worker) => worker.setInterval(() => one.count++, 7_000));
   await cluster.advance(60 * MINUTE);
   expect([swarm.whereis(meter.name), await read()]).toEqual([undefined, 8]);
+});
+
+it('lets a worker sleep whose timers are always running', async () => {
+  const { swarm, meter, run, read } = await start(DrowsyMeter);
+  let ticks = 0;
+  const poll = async (one: Meter) => {
+    await sleep(10);
+    one.count = ++ticks;
+  };
+  await run((one, worker) => [1, 2].map((ms) => worker.setInterval(() => poll(one), ms)));
+  await expect.poll(() => swarm.whereis(meter.name)).toBeUndefined();
+  expect([ticks > 0, await read()]).toEqual([true, ticks]);
+});
+
+it("saves what a signal's listener changes when the worker falls asleep", async () => {
+  const { cluster, swarm, meter, run, read } = await start(SleepyMeter);
+  await run((one, worker) => worker.signal.addEventListener('abort', () => one.count++));
+  await cluster.advance(2 * MINUTE);
+  expect([swarm.whereis(meter.name), await read()]).toEqual([undefined, 1]);
 });
 
 it("doesn't restart in a tight loop if a start's timer always fails", async () => {

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { ignore, resume, type WorkerContext } from '../../../lib/index.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { isPending } from '../../support/is-pending.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
 import { NAME, startNotebook } from '../harness/notebook.js';
 
@@ -166,6 +167,58 @@ describe('while the target is starting', () => {
     await finish();
     expect(await swarm.settle(reply)).toBe('done');
   });
+});
+
+it.each(KINDS.slice(0, 2))(
+  "doesn't confirm a %s timer's save() on a target whose end hook fails",
+  async (_, kind) => {
+    let fail: ((error: Error) => void) | undefined;
+    const end = () => new Promise((_resolve, reject) => (fail = reject));
+    const { swarm, host, instances, until } = await start({
+      ...kind,
+      begin: () => resume(null),
+      end,
+      stay() {},
+    });
+    void swarm.stop(host);
+    await until(() => fail !== undefined);
+    const { notebook, worker } = instances[1]!;
+    notebook.notes.push('early');
+    const saving = worker.save();
+    await swarm.advance(100);
+    fail!(new Error('connect ECONNREFUSED'));
+    await swarm.advance(100);
+    expect(await isPending(saving)).toBe(true);
+  },
+);
+
+it.each(['save', 'remind'] as const)(
+  'moves although a timer calls %s() faster than it is saved',
+  async (method) => {
+    const { swarm, host, instances, call } = await start({ isStored: true });
+    const { notebook, worker } = instances[0]!;
+    let [ticks, saves] = [0, 0];
+    const tick = () => {
+      if (worker.signal.aborted) return;
+      notebook.notes[0] = ++ticks;
+      if (method === 'save') void worker.save().then(() => saves++);
+      else worker.remind('read', { inMs: 1e6 });
+      host.runtime.after(0.2, tick);
+    };
+    tick();
+    await swarm.advance(20);
+    expect(await swarm.settle(swarm.stop(host), 1_000)).toMatchObject({ moved: 1 });
+    expect([await call('read'), saves]).toEqual([[ticks, 'aborted'], method === 'save' ? ticks : 0]);
+  },
+);
+
+it('continues in a new instance if a worker stays awake after its signal was aborted', async () => {
+  const { swarm, instances, until, call } = await start({ isStored: true, idleMs: 1_000 });
+  const { signal } = instances[0]!.worker;
+  signal.addEventListener('abort', () => void instances[0]!.worker.join('awake'));
+  await until(() => instances.length === 2);
+  await swarm.advance(5_000);
+  expect([await call('read'), instances[1]!.worker.signal.aborted]).toEqual([['first', 'aborted'], false]);
 });
 
 it("saves the changes of the signal's listener when the last node stops", async () => {

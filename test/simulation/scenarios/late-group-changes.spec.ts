@@ -21,6 +21,20 @@ it("doesn't let a replaced local object change its successor's groups", async ()
   expect(swarm.visibleRow(third, 'session')!.groups).toEqual(['g']);
 });
 
+it("doesn't apply an old ref's leave() to a successor that its node has yet to see", async () => {
+  const { swarm, host, third } = await startNotebook({});
+  const session = workerType('Session');
+  const { registration } = await swarm.settle(host.kernel.registerLocal('session', session, {}));
+  await swarm.settle(host.kernel.unregister('session', registration));
+  swarm.pause(host);
+  await swarm.advance(15_000);
+  await swarm.settle(third.kernel.registerLocal('session', session, {}, true));
+  await swarm.settle(third.kernel.joinGroup('g', 'session'));
+  swarm.resume(host);
+  await swarm.settle(host.kernel.leaveGroup('g', 'session', registration));
+  expect(swarm.visibleRow(third, 'session')!.groups).toEqual(['g']);
+});
+
 it("lets a replaced local object's handler add its successor by name", async () => {
   const { swarm, host, third, until } = await startNotebook({});
   let proceed: (() => void) | undefined;

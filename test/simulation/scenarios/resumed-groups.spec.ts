@@ -147,6 +147,28 @@ it.each(SEEDS.flatMap((seed) => [true, false].map((hasStore) => [seed, hasStore]
   },
 );
 
+it.each(SEEDS)(
+  'delivers nothing to a former member that has slept during the pause (seed %i)',
+  async (seed) => {
+    const { swarm, paused, peer } = await changeDuringPause('sleeping', seed, 'nothing');
+    const forAll = (work: (name: string) => Promise<unknown>) => swarm.settle(Promise.all(NAMES.map(work)));
+    for (const group of ['joined', 'stayed']) await forAll((name) => peer.kernel.leaveGroup(group, name));
+    await swarm.advance(700_000);
+    expect(NAMES.filter((name) => swarm.visibleRow(peer, name))).toEqual([]);
+    // Group messages reach the old activations until their claims are checked.
+    const release = swarm.database.stall(paused.key);
+    swarm.resume(paused);
+    for (let ms = 0; ms < 3_000; ms += 10) {
+      for (const { kernel } of swarm.nodes) kernel.publish('left', 'left', ms);
+      if (ms === 1_000) release();
+      await swarm.advance(10);
+    }
+    await swarm.advance(20_000);
+    const counts = await forAll((name) => peer.kernel.call(name, callOf('last')));
+    expect(counts).toEqual(NAMES.map(() => 2));
+  },
+);
+
 it.each(SEEDS)("doesn't wait for the old row of a sleeper that had moved (seed %i)", async (seed) => {
   const { swarm, paused } = await changeDuringPause('sleeping', seed, 'a new node');
   const call = (group: string, timeoutMs: number) =>

@@ -56,7 +56,7 @@ export abstract class WorkerContext<W = unknown> {
    * activity for `idleMs`. In a move's `onWorkerStart` or `end` hook, it also resolves immediately, and the changes are
    * saved only if the move succeeds.
    *
-   * Outside a handler, it never settles if a failed message undoes the caller's changes, or if the instance stops first.
+   * Outside a handler, it waits until a running handler has ended. It never settles if a failed message undoes the caller's changes, or if the instance stops first.
    * The calling code then ends there, as after a crash.
    *
    * @throws NodeUnavailableError if the handler has outlived its activation, another activation may be running, or the save

@@ -20,26 +20,10 @@ export function reportPossibleLoss(parts: StateLossParts, { name, type }: Worker
   parts.emit({ type: 'state-lost', name, workerType: type, certain: false });
 }
 
-/** The causes of a certain loss, each with its prevention. */
-const CERTAIN_LOSSES = {
-  conflict: [
-    'two activations changed its state, and only one state survived',
-    "use a store, a quorum, or @OnHandoff('conflict')",
-  ],
-  failures: [
-    'it failed more than maxRestarts times, so it was deleted',
-    "set restart: 'permanent', or use a store",
-  ],
-} as const;
-
-export function reportCertainLoss(
-  parts: StateLossParts,
-  { name, type }: Worker,
-  cause: keyof typeof CERTAIN_LOSSES,
-): void {
-  const [why, prevention] = CERTAIN_LOSSES[cause];
+/** Only a conflict gives that proof. */
+export function reportCertainLoss(parts: StateLossParts, { name, type }: Worker): void {
   parts.logger.error(
-    `${type} "${name}" has lost acknowledged changes: ${why}. Restore the changes from your own records. To prevent this, ${prevention}`,
+    `${type} "${name}" has lost acknowledged changes: two activations changed its state, and only one state survived. Restore the changes from your own records. To prevent this, use a store, a quorum, or @OnHandoff('conflict')`,
   );
   parts.emit({ type: 'state-lost', name, workerType: type, certain: true });
 }

@@ -24,7 +24,7 @@ function sqliteFile(url: string) {
 }
 
 export async function storeAt(url: string): Promise<StateStore> {
-  if (kindOf(url) === 'postgres') return postgresStore(url, { createTables: true });
+  if (kindOf(url) === 'postgres') return postgresStore({ connectionString: url, createTables: true });
   if (kindOf(url) === 'sqlite') return sqliteStore(sqliteFile(url), { createTables: true });
   return kindOf(url) === 'redis' ? redisStore(new Redis(url)) : urlStore(url);
 }

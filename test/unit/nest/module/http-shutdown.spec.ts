@@ -5,6 +5,7 @@ import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import type { Runtime } from '../../../../lib/common/runtime/runtime.interface.js';
 import { HttpShutdown } from '../../../../lib/nest/module/http-shutdown.js';
+import { isPending } from '../../../support/is-pending.js';
 
 const DEADLINE = 25_000;
 
@@ -21,6 +22,7 @@ async function start(closing = () => undefined as unknown) {
   onTestFinished(() => agent.destroy());
   return {
     server,
+    shutdown,
     timers,
     close: () => once(server.close(), 'close'),
     async request() {
@@ -45,6 +47,23 @@ it('calls the listener once, while the server is still listening', async () => {
   await close();
   server.close();
   expect(calls).toEqual([true]);
+});
+
+it('stops listening, and waits only for the responses that are being computed', async () => {
+  const calls: string[] = [];
+  const { server, shutdown, request, close } = await start(() => calls.push('closing'));
+  const [streamed, computed] = [await request(), await request()];
+  streamed.response.write('a');
+  const finished = shutdown.finishRequests();
+  expect([server.listening, await isPending(finished)]).toEqual([false, true]);
+  computed.response.end('done');
+  await finished;
+  expect([await text(await computed.received), calls]).toEqual(['done', []]);
+  const closed = close();
+  streamed.response.end();
+  await text(await streamed.received);
+  await closed;
+  expect(calls).toEqual(['closing']);
 });
 
 it('closes a keep-alive connection after sending all of its streamed response', async () => {
