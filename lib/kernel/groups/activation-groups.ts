@@ -44,6 +44,12 @@ export class ActivationGroups implements GroupServices {
     return Boolean(this.parts.rows.get(name)?.groups.length);
   }
 
+  /** True if the worker's running activation has joined or left a group since its start. */
+  hasChanged(name: string): boolean {
+    const worker = this.parts.host.liveActivation(name);
+    return worker !== undefined && this.histories.has(worker);
+  }
+
   change(name: string, group: string, joins: boolean): Promise<void> | undefined {
     const { rows, host, hasBegunToYield } = this.parts;
     const [row, worker] = [rows.get(name), host.liveActivation(name)];

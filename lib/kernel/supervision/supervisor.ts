@@ -28,6 +28,8 @@ const LEASE_RETRY_MS = 100;
  * first backoff about a second.
  */
 const CLAIM_BACKOFF_FACTOR = 10;
+/** The worker's own earlier failures also raise that backoff. */
+const MAX_CLAIM_BACKOFF_MS = 30_000;
 /** The time that an unlinked node gets to handle the calls for which it has claimed a worker. */
 const TAKEN_PAUSE_MS = 100;
 
@@ -201,7 +203,8 @@ export class Supervisor {
     const policy = { ...DEFAULT_SUPERVISION, restart: 'permanent' } as const;
     const backoffMs =
       this.backoff.workerFailed(registration, `"${name}" stopped here: ${reason}`, policy) ?? 0;
-    this.suspend(row, { reason, pauseMs: CLAIM_BACKOFF_FACTOR * backoffMs }, 'conflict');
+    const pauseMs = Math.min(CLAIM_BACKOFF_FACTOR * backoffMs, MAX_CLAIM_BACKOFF_MS);
+    this.suspend(row, { reason, pauseMs }, 'conflict');
   }
 
   /** Suspends a worker while this node stands by. It restarts afterward without a backoff. */

@@ -22,6 +22,11 @@ it.each(['deploy', 'store'] as const)('keeps the guarantee "%s" for timers and g
   expect((await testGuarantee(guarantee, 1, plan)).violations).toEqual([]);
 });
 
+it('lets ending workers send their last messages although their moves fail', async () => {
+  const plan = { ...PLAIN, books: 'escrow', condition: 'memoryFull', start: '50', die: 'slow' } as const;
+  expect((await testGuarantee('quorum', 18, plan)).violations).toEqual([]);
+});
+
 it.each(['direct', 'database'] as const)('repeats a seed exactly with %s links', async (links) => {
   const run = () => testGuarantee('one', 1, { ...PLAIN, fault: 'pause', during: 'deploy', links });
   const storyOf = async () => (await run()).story.filter((line) => line.includes(' call '));

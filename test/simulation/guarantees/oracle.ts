@@ -78,7 +78,11 @@ class ListHistory {
       announced: isMissing && this.announced.has(id),
       doubled: final.indexOf(id) !== final.lastIndexOf(id),
       refused: call.isRefused && (isPresent || this.seen.has(id)),
-      applied: call.isInterrupted && (isPresent || this.seen.has(id) || this.announced.has(id)),
+      // A global timer is a side effect of its handler, which that error doesn't rule out.
+      applied:
+        call.isInterrupted &&
+        pattern !== 'timer' &&
+        (isPresent || this.seen.has(id) || this.announced.has(id)),
       // An order belongs to its clerk, which may deliver it to the ledger's successor.
       returned: isPresent && pattern !== 'order' && this.isDeleted(call),
       missing: call.isNotFound && this.existedDuring(call),

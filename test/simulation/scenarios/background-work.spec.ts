@@ -1,4 +1,5 @@
 // What a move does to the work that a worker runs outside its messages.
+import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { ignore, resume, type WorkerContext } from '../../../lib/index.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
@@ -212,10 +213,36 @@ it.each(['save', 'remind'] as const)(
   },
 );
 
+it.each(['stop', 'fail', 'leave', 'unregister'] as const)(
+  "ignores %s() from the old instance's cleanup",
+  async (method) => {
+    let cleanups = 0;
+    const { swarm, host, third, call } = await startNotebook({
+      start(_, worker) {
+        const cleanUp = AsyncResource.bind(() => {
+          cleanups++;
+          if (method === 'unregister') void host.kernel.unregister(NAME);
+          else if (method === 'leave') void worker.leave('readers');
+          else worker[method](new Error('the socket has closed'));
+        });
+        worker.signal.addEventListener('abort', cleanUp);
+      },
+    });
+    await swarm.settle(third.kernel.joinGroup('readers', NAME));
+    expect(await swarm.settle(swarm.stop(host))).toMatchObject({ moved: 1 });
+    expect([cleanups > 0, await call('read'), third.kernel.lookup(NAME)?.groups]).toEqual([
+      true,
+      ['first'],
+      ['readers'],
+    ]);
+    expect(swarm.story.filter((line) => line.includes('socket has closed'))).toEqual([]);
+  },
+);
+
 it('continues in a new instance if a worker stays awake after its signal was aborted', async () => {
-  const { swarm, instances, until, call } = await start({ isStored: true, idleMs: 1_000 });
+  const { swarm, host, instances, until, call } = await start({ isStored: true, idleMs: 1_000 });
   const { signal } = instances[0]!.worker;
-  signal.addEventListener('abort', () => void instances[0]!.worker.join('awake'));
+  signal.addEventListener('abort', () => void host.kernel.joinGroup('awake', NAME));
   await until(() => instances.length === 2);
   await swarm.advance(5_000);
   expect([await call('read'), instances[1]!.worker.signal.aborted]).toEqual([['first', 'aborted'], false]);

@@ -39,6 +39,19 @@ it.each(['pause', 'partition'])(
   },
 );
 
+it('repeats a change that a partition has kept from the successor of a quorum worker', async () => {
+  const { swarm, host, successor, third, until } = await startNotebook({
+    strategy: staticQuorumRing({ size: 2 }),
+  });
+  for (const { key } of [successor, third]) swarm.network.cut(host.key, key);
+  const joined = host.kernel.joinGroup('g', NAME);
+  await until(() => partsOf(successor).rows.get(NAME)?.isRunning === true);
+  swarm.network.heal();
+  await swarm.settle(joined);
+  await swarm.advance(20_000);
+  expect(swarm.visibleRow(third, NAME)!.groups).toEqual(['g']);
+});
+
 it('repeats a change that a pause has kept from the successor', async () => {
   const { swarm, host, third, call } = await startNotebook({});
   const joined = host.kernel.joinGroup('g', NAME);

@@ -30,7 +30,7 @@ export abstract class WorkerContext<W = unknown> {
   /**
    * A signal that is aborted when this instance stops for any reason, including a restart. A move aborts it before it
    * takes the state, so every change that you make until then is kept. If the move then fails, the worker continues in a
-   * new instance.
+   * new instance. Once it's aborted, `stop()`, `fail()`, `join()`, and `leave()` do nothing.
    */
   abstract readonly signal: AbortSignal;
   /**
