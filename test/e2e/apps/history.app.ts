@@ -119,7 +119,7 @@ async function start(address: Address): Promise<void> {
   const links = process.env['HAS_LINKS'] === 'true' ? portlessOptions() : {};
   const choice = counterStore ? { store: counterStore } : { strategy: ring() };
   @Module({
-    imports: [SwarmModule.forRoot({ ...swarmOptions(), node, discovery: [discovery], ...choice, ...links })],
+    imports: [SwarmModule.forRoot({ ...choice, ...swarmOptions(), node, discovery: [discovery], ...links })],
     providers: [List, SleepyList, ...(hasEndings ? [EndingList, SleepyEndingList] : [])],
   })
   class AppModule {}
