@@ -161,14 +161,14 @@ const rebuilt = (items: Array<FeedItem<string, string[]>>) =>
     [],
   );
 
-async function start(caller = 0, options = {}) {
-  const test = await startCluster(3, [Room], options);
-  return { ...test, ref: test.registry(caller).ref(test.nameOn(1), Room) };
+async function start(caller = 0, options = {}, cls = Room) {
+  const test = await startCluster(3, [cls], options);
+  return { ...test, ref: test.registry(caller).ref(test.nameOn(1), cls) };
 }
 
 /** Starts a cluster, and subscribes to a room's feed and to its size. */
-async function subscribed(caller = 0) {
-  const test = await start(caller);
+async function subscribed(caller = 0, cls = Room) {
+  const test = await start(caller, {}, cls);
   const feed = watch(test.ref.feed('lines', { snapshot: 'recent' }));
   const live = watch(test.ref.live('size'));
   await eventually(() => expect([feed.items, live.items]).toEqual([[snapshot([])], [0]]));
@@ -241,7 +241,9 @@ describe('a subscription', () => {
   });
 
   it('survives a restart, and fails when the worker exceeds maxRestarts', async () => {
-    const { ref, feed, live } = await subscribed();
+    @SwarmWorker({ type: 'Room', maxRestarts: 1, durability: 'moves' })
+    class UnsavedRoom extends Room {}
+    const { ref, feed, live } = await subscribed(0, UnsavedRoom);
     ref.cast('crash');
     await eventually(() => expect(feed.items).toHaveLength(2));
     ref.cast('crash');

@@ -20,9 +20,6 @@ class Stored {
   }
 }
 
-@SwarmWorker({ durability: 'backup' })
-class Replicated extends Stored {}
-
 /** Gets no notifications, like a client of a transaction pooler. */
 class PooledClient extends Client {
   override emit(event: string, ...args: unknown[]): boolean {
@@ -48,17 +45,13 @@ const SETUPS = {
       store: storeOfTest(),
     }),
   ],
-  providers: [Stored, Replicated],
+  providers: [Stored],
 })
 class LinksModule {}
 
 const app = await NestFactory.createApplicationContext(LinksModule, { abortOnError: false });
 const cluster = app.enableShutdownHooks().get(SwarmCluster);
-const add = (name: string, amount: number) =>
-  app
-    .get(SwarmRegistry)
-    .ref(name, name.startsWith('stored') ? Stored : Replicated)
-    .call('add', amount);
+const add = (name: string, amount: number) => app.get(SwarmRegistry).ref(name, Stored).call('add', amount);
 
 serve(
   {

@@ -9,7 +9,7 @@ import { currentDatabaseKinds, databaseKinds, startDatabase, startServer } from 
 import { PATIENCE_MS, PATIENT } from '../support/patience.js';
 
 const OPTIONS = JSON.stringify({ ...PATIENT, heartbeatMs: 250, joinTimeoutMs: 1_000 });
-const NAMES = Array.from({ length: 16 }, (_, index) => `${index % 2 ? 'stored' : 'replicated'}-${index}`);
+const NAMES = Array.from({ length: 16 }, (_, index) => `counter-${index}`);
 
 function swarmOn(DATABASE: string, KIND: string): AppSwarm {
   const swarm = new AppSwarm({
@@ -58,7 +58,7 @@ describe.runIf(databaseKinds.includes('postgres'))('postgresLinks()', () => {
     }
   });
 
-  it('keeps replicated state through foreign notifications and a database restart', async () => {
+  it('keeps its state through foreign notifications and a database restart', async () => {
     const server = await startServer('postgres');
     const swarm = swarmOn(`postgres:${server.port}`, 'links');
     const [a] = await Promise.all([swarm.add(), swarm.add()]);
@@ -75,7 +75,7 @@ describe.runIf(databaseKinds.includes('postgres'))('postgresLinks()', () => {
     await a.ask('add', NAMES, 1);
     await other.query(`unlisten ${channel}`);
     expect(overheard.length).toBeGreaterThan(0);
-    expect(overheard.map((payload) => atob(payload)).join()).not.toContain('replicated-');
+    expect(overheard.map((payload) => atob(payload)).join()).not.toContain('counter-');
     const payloads = ['', '?', 'AQ==', 'é'.repeat(3_000), ...overheard];
     await other.query('select pg_notify($1, payload) from unnest($2::text[]) payload', [channel, payloads]);
     await other.end();
@@ -89,43 +89,6 @@ describe.runIf(databaseKinds.includes('postgres'))('postgresLinks()', () => {
     await swarm.all('ready', 3);
     expect(await late.ask('add', NAMES, 1)).toEqual(NAMES.map(() => 3));
     expect(swarm.apps.map(({ output }) => output).join()).toContain('Ignored a notification');
-  });
-
-  it('keeps replicated state if two nodes run in turns', async () => {
-    const swarm = swarmOn(await startDatabase('postgres'), 'links');
-    const hasty = { OPTIONS: JSON.stringify({ ...PATIENT, heartbeatMs: 250, suspectAfterMs: 3_000 }) };
-    const [a, b] = await Promise.all([swarm.add(hasty), swarm.add(hasty)]);
-    await swarm.all('ready', 2);
-    await a.ask('add', NAMES, 1);
-    b.signal('SIGSTOP');
-    // The health check already leaves out a suspected node, which still gets calls.
-    await vi.waitFor(async () => expect(await a.ask('nodes')).toBe(1), PATIENCE_MS);
-    await a.ask('add', NAMES, 1);
-    a.signal('SIGSTOP');
-    b.signal('SIGCONT');
-    await untilHealth(b, 'down', 'which may have newer replicated state');
-    a.signal('SIGCONT');
-    await vi.waitFor(
-      async () => expect(await b.ask('add', NAMES, 0)).toEqual(NAMES.map(() => 2)),
-      PATIENCE_MS,
-    );
-  });
-
-  it('keeps the replicated state of nodes that return after they were declared down', async () => {
-    const swarm = swarmOn(await startDatabase('postgres'), 'links');
-    const hasty = JSON.stringify({ ...PATIENT, heartbeatMs: 250, suspectAfterMs: 3_000 });
-    const [a, ...late] = await Promise.all([1, 2, 3].map(() => swarm.add({ OPTIONS: hasty })));
-    await swarm.all('ready', 3);
-    const names = Array.from({ length: 64 }, (_, index) => `replicated-${index}`);
-    await a!.ask('add', names, 1);
-    for (const app of late) app.signal('SIGSTOP');
-    await vi.waitFor(() => expect(a!.output).toContain('for the nodes that have its state'), PATIENCE_MS);
-    const added = Promise.allSettled(names.map((name) => a!.ask('add', [name], 1)));
-    for (const app of late) app.signal('SIGCONT');
-    const expected = (await added).map(({ status }) =>
-      status === 'fulfilled' ? 2 : expect.toBeOneOf([1, 2]),
-    );
-    await vi.waitFor(async () => expect(await a!.ask('add', names, 0)).toEqual(expected), PATIENCE_MS);
   });
 
   it("fails to boot if notifications don't arrive", async () => {

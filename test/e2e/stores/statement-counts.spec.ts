@@ -113,7 +113,7 @@ describe.skipIf(whyNoServer('postgres') !== undefined)('a worker with keys', () 
     ['a call that drops a key', 1, 1, fill, deposit],
     ['its creation', 3, 1, undefined, deposit],
     ['a wake', 2, 1, makeSleepers, deposit],
-    ['a task of three steps', 5, 1, runTask, runTask],
+    ['a task of three steps, and a read', 6, 1, runTask, runTask],
     ['its deletion', 3, 1, deposit, unregister],
     // A slow machine splits batches, but each worker must not need a statement of its own.
     ['64 creations', 32, 64, undefined, deposit],

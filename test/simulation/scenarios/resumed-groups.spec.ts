@@ -156,20 +156,20 @@ it.each(SEEDS)(
     await swarm.advance(700_000);
     expect(NAMES.filter((name) => swarm.visibleRow(peer, name))).toEqual([]);
     // The peer sees the old rows, and its publish arrives before, while, and after the workers restart from the store.
-  const release = swarm.database.stall(paused.key);
-  swarm.resume(paused);
-  await swarm.advance(2_000);
-  const { groups } = partsOf(paused);
-  const onPublish = vi.spyOn(groups, 'onPublish');
-  peer.kernel.publish('left', 'left', 0);
-  await swarm.advance(100);
-  const [from, frame] = onPublish.mock.lastCall!;
-  release();
-  for (let ms = 0; ms < 6_000; ms += 100) {
-    groups.onPublish(from, { ...frame, id: undefined });
+    const release = swarm.database.stall(paused.key);
+    swarm.resume(paused);
+    await swarm.advance(2_000);
+    const { groups } = partsOf(paused);
+    const onPublish = vi.spyOn(groups, 'onPublish');
+    peer.kernel.publish('left', 'left', 0);
     await swarm.advance(100);
-  }
-  await swarm.advance(20_000);
+    const [from, frame] = onPublish.mock.lastCall!;
+    release();
+    for (let ms = 0; ms < 6_000; ms += 100) {
+      groups.onPublish(from, { ...frame, id: undefined });
+      await swarm.advance(100);
+    }
+    await swarm.advance(20_000);
     const counts = await forAll((name) => peer.kernel.call(name, callOf('last')));
     expect(counts).toEqual(NAMES.map(() => 2));
   },
