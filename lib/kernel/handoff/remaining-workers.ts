@@ -129,8 +129,8 @@ export class RemainingWorkers {
     const { runtime, idleWaiters } = this.parts;
     let pending = rows.length;
     let isOver = false;
-    const done = (): void => void (--pending === 0 && idleWaiters.recheck());
-    runSliced(runtime, rows, (row) => !isOver && void work(row).then(done));
+    const finished = (): void => void (--pending === 0 && idleWaiters.recheck());
+    runSliced(runtime, rows, (row) => !isOver && void work(row).then(finished));
     await idleWaiters.waitFor(until, () => pending === 0);
     isOver = true;
   }

@@ -2,7 +2,7 @@
 // including what timers have changed, and then asks the node to stop it.
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
-import { InstanceTimer } from './instance-timers.js';
+import { InstanceTimer } from './instance-timer.js';
 import { LastRound } from './last-round.js';
 
 /** Time limit for the `sleep` hook, during which messages wait. */
