@@ -47,6 +47,11 @@ export class ArgsCaptures {
   }
 }
 
+/** Returns a value for which `encodeArgs` returns these bytes. */
+export function argsOfBytes(bytes: Uint8Array): unknown {
+  return new CapturedArgs(bytes);
+}
+
 /** @throws UnserializableError or PayloadTooLargeError */
 export function encodeArgs(codec: PayloadCodec, args: unknown, maxBytes: number): Uint8Array | null {
   if (args instanceof CapturedArgs) return args.bytes;

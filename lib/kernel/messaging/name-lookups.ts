@@ -134,13 +134,15 @@ export class NameLookups {
       const askedAt = (waitingSince = runtime.now());
       const isEarlier = ({ since }: Message): boolean => since <= askedAt;
       const missing = this.names.get(name);
+      const oldest = missing && this.oldestCreator(name);
       try {
         await this.parts.awaitRow(name, callTimeoutMs, missing, () => this.hasCreator(name));
       } catch (error) {
         if (error instanceof WorkerNotFoundError) {
+          // A new worker may have taken some messages before it stopped. The others haven't had their turn then.
+          const isFruitless = !missing || oldest === this.oldestCreator(name);
           // If a row arrived after the other nodes replied, the messages wait for that worker to start.
-          if (!index.get(name))
-            this.queues.parked.refuse(name, isEarlier, (message) => this.absenceError(message));
+          if (isFruitless && !index.get(name)) this.refuseAbsent(name, isEarlier, missing !== undefined);
         } else if (error instanceof ShuttingDownError) break;
         else if (isStoreOutage(error))
           await this.waitOutOutage(name, isEarlier, error as SwarmError, outages++);
@@ -156,6 +158,27 @@ export class NameLookups {
     );
     this.names.delete(name);
     if (index.get(name)) this.queues.parked.retry(name);
+  }
+
+  /** Rejects the messages to a name that isn't registered. One that may create its worker returns to start it, which it can do only a few times. */
+  private refuseAbsent(name: string, isEarlier: (message: Message) => boolean, hasStarted: boolean): void {
+    const oldest = this.oldestCreator(name);
+    // A marker stays behind such a message, or its sender's next ones would overtake it.
+    const waits = ({ kind, mayCreate, serial }: Message): boolean =>
+      kind === 'marker' ? oldest < Infinity : mayCreate && serial > oldest && !hasStarted;
+    this.queues.parked.refuse(
+      name,
+      (message) => isEarlier(message) && !waits(message),
+      (message) => this.absenceError(message),
+    );
+  }
+
+  /** Returns the lowest `serial` among the parked messages that may create the worker. */
+  private oldestCreator(name: string): number {
+    let oldest = Infinity;
+    for (const { mayCreate, serial } of this.queues.parked.of(name))
+      if (mayCreate) oldest = Math.min(oldest, serial);
+    return oldest;
   }
 
   private hasCreator(name: string): boolean {

@@ -338,6 +338,13 @@ export class Registrar {
             )
           : await this.findOrWake(name, deadline);
       } catch (error) {
+        // Other nodes' messages can end the new worker before its owner's reply arrives.
+        if (
+          missing &&
+          error instanceof NodeUnavailableError &&
+          this.parts.tombstones.has(this.requested.get(name)!)
+        )
+          throw new WorkerNotFoundError(name);
         throw withWholeTimeout(error, timeoutMs);
       } finally {
         if (missing) this.requested.delete(name);

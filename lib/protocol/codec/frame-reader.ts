@@ -106,6 +106,21 @@ export class FrameReader {
     return this.bytes.toString('latin1', start, this.at);
   }
 
+  /** Skips the next bytes and returns true if they equal `expected`. */
+  skipIf(expected: Uint8Array): boolean {
+    const { bytes, at } = this;
+    if (expected.length > this.left) return false;
+    for (let index = 0; index < expected.length; index++)
+      if (bytes[at + index] !== expected[index]) return false;
+    this.at += expected.length;
+    return true;
+  }
+
+  /** Returns a copy of the last `count` bytes that were read. */
+  copyOfLast(count: number): Uint8Array {
+    return new Uint8Array(this.bytes.subarray(this.at - count, this.at));
+  }
+
   /** Returns a view of all remaining bytes. */
   remainder(): Buffer {
     const start = this.at;

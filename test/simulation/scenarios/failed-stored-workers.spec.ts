@@ -137,6 +137,14 @@ describe('the queued messages through ref()', () => {
     expect(await swarm.settle(replies)).toEqual(['first,a', 'first,a,b']);
   });
 
+  it("include another node's casts", async () => {
+    const { swarm, third, send, call } = await breaking();
+    void send('fail');
+    for (const data of ['a', 'b']) third.kernel.cast(NAME, { pattern: 'add', data, starter });
+    await swarm.advance(1_000);
+    expect(await call('read')).toBe('first,a,b');
+  });
+
   it('include the calls of the previous release', async () => {
     const { swarm, third, send, add } = await breaking({}, { isReleased: (index) => index === 2 });
     void send('fail');
