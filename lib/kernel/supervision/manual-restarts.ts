@@ -140,7 +140,8 @@ export class ManualRestarts {
         oldFence ??= firstStart;
       if (!row) {
         if (!(await this.wake(name, leftMs()))) return false;
-        oldFence = 0;
+        // The wake is a restart, unless it has found a crash record that has to be cleared first.
+        oldFence = index.get(name)?.crashes ? undefined : 0;
         // It could fall asleep again during the wait below.
         if (pauseMs && index.get(name)) continue;
       } else if (row.orphaned) {

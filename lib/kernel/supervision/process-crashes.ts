@@ -1,15 +1,19 @@
 // Delays the restart of a worker that crashed a process, so that it can't take down one node after another.
 // The delay is ten seconds after the first crash and an hour after the second. The crashing process records
-// the crash in the worker's row, where the next host finds it.
+// the crash in the worker's row, where the next host finds it. If it has no peer, it saves the record in the
+// store before it exits.
 import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
+import { withTimeout } from '../../common/runtime/with-timeout.js';
 import { describeCrashes } from '../registry/blocked-worker.js';
 import type { RegistryIndex } from '../registry/registry-index.js';
 import type { Row } from '../registry/row.js';
 import type { Crashes } from '../../protocol/row-content.js';
 import { NameTimers } from './name-timers.js';
+import type { StoredCrashes } from './stored-crashes.js';
+import type { Supervisor } from './supervisor.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
 
 /** The restart delay after the first crash. */
@@ -30,6 +34,8 @@ const SURVIVED_AFTER_MS = 10_000;
  * uncaught errors.
  */
 const REPORT_INTERVAL_MS = 1_000;
+/** How long a crashing process waits for the store. */
+const SAVED_WITHIN_MS = 2_000;
 /** The maximum length of the error message in a crash record, which is replicated with the row. */
 const MAX_REASON_CHARS = 300;
 /** The maximum number of entries in `startTimes`. */
@@ -45,7 +51,16 @@ interface UncaughtError {
 
 type CrashParts = Pick<
   RegistrationParts,
-  'runtime' | 'clock' | 'rows' | 'logPublisher' | 'emit' | 'logger' | 'history' | 'rowSettled'
+  | 'runtime'
+  | 'clock'
+  | 'rows'
+  | 'logPublisher'
+  | 'emit'
+  | 'logger'
+  | 'history'
+  | 'rowSettled'
+  | 'membership'
+  | 'isStored'
 >;
 
 export class ProcessCrashes {
@@ -61,7 +76,11 @@ export class ProcessCrashes {
   /** Timers that recheck each delayed worker. */
   private readonly timers: NameTimers;
 
-  constructor(private readonly parts: CrashParts) {
+  constructor(
+    private readonly parts: CrashParts,
+    private readonly stored: StoredCrashes | undefined,
+    private readonly supervisor: Pick<Supervisor, 'requestFailure'>,
+  ) {
     this.timers = new NameTimers(parts.runtime);
   }
 
@@ -79,14 +98,45 @@ export class ProcessCrashes {
     const now = runtime.now();
     if (known && now - known.reportedAt < REPORT_INTERVAL_MS) return;
     const previousCrashes = known ? known.previousCrashes : row.crashes;
-    const isRecent = previousCrashes !== undefined && -clock.aheadMs(previousCrashes.at) < FORGIVEN_AFTER_MS;
     known?.survivalTimer.cancel();
     const survivalTimer = runtime.after(SURVIVED_AFTER_MS, () => this.processSurvived(name, registration));
     this.uncaught.set(registration, { previousCrashes, reportedAt: now, survivalTimer });
     const reason = truncate(messageOf(error), MAX_REASON_CHARS);
-    const count = isRecent ? previousCrashes.count + 1 : 1;
+    const count = previousCrashes && this.isRecent(previousCrashes) ? previousCrashes.count + 1 : 1;
     rows.setCrashes(row, { count, at: clock.next(), reason, isBlocked: false });
     logPublisher.log.flush();
+  }
+
+  /**
+   * Saves the record of an error that ends the process, if the worker is stored and no peer has got it. Call it after
+   * `recordUncaughtError`. Returns `undefined` if there's nothing to wait for, and never rejects.
+   */
+  saveCrash(name: string): Promise<void> | undefined {
+    const { runtime, rows, membership, isStored, logger } = this.parts;
+    const { stored } = this;
+    const row = rows.get(name);
+    const [peer] = membership.members.linkedIds();
+    if (!stored || !row?.crashes || !isStored(row.type) || peer !== undefined) return undefined;
+    const { registration, fence, crashes } = row;
+    const saved = withTimeout(runtime, SAVED_WITHIN_MS, `no reply within ${SAVED_WITHIN_MS} ms`, () =>
+      stored.add(registration, crashes, (record) => this.isRecent(record)),
+    );
+    // The error may have interrupted a change, which must not be saved in the meantime.
+    this.supervisor.requestFailure(name, fence, new Error(crashes.reason));
+    return saved.catch((error: unknown) =>
+      logger.error(
+        `"${name}" is crashing this process, and that couldn't be saved: ${messageOf(error)}. It may crash the next one too`,
+      ),
+    );
+  }
+
+  /** Like `delaysStart`, for the record that an earlier process has left in the store. */
+  async delaysStoredStart(row: Row): Promise<boolean> {
+    const { rows } = this.parts;
+    const crashes = await this.stored?.find(row.registration);
+    if (!crashes || !rows.has(row)) return false;
+    if (crashes.at > (row.crashes?.at ?? 0)) rows.setCrashes(row, crashes);
+    return this.delaysStart(row);
   }
 
   /**
@@ -122,13 +172,19 @@ export class ProcessCrashes {
   forgive(row: Row): void {
     this.uncaught.get(row.registration)?.survivalTimer.cancel();
     this.uncaught.delete(row.registration);
-    if (row.crashes) this.parts.rows.setCrashes(row, undefined);
+    if (!row.crashes) return;
+    this.parts.rows.setCrashes(row, undefined);
+    if (this.parts.isStored(row.type)) this.stored?.remove(row.registration);
   }
 
   /** Returns true if the worker must not start on any node, because it could crash another process. */
   isBlockedElsewhere(row: Row): boolean {
     const { crashes } = row;
     return crashes !== undefined && isOverLimit(crashes) && this.remainingMs(row, crashes) > 0;
+  }
+
+  private isRecent({ at }: Crashes): boolean {
+    return -this.parts.clock.aheadMs(at) < FORGIVEN_AFTER_MS;
   }
 
   private remainingMs({ registration }: Row, { count, at }: Crashes): number {

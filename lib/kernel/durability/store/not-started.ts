@@ -19,6 +19,8 @@ export type NotStarted =
   | { readonly kind: 'unregistered' }
   /** An unlinked node has claimed the worker, so only a caller may start it here. */
   | { readonly kind: 'taken' }
+  /** The worker has crashed an earlier process, and has to wait. */
+  | { readonly kind: 'delayed' }
   /** `LoadSpec.staysAsleep` returned true. The name is claimed in the store. */
   | { readonly kind: 'stays-asleep' };
 
@@ -30,5 +32,6 @@ export function notStartedError(name: string, { kind }: NotStarted): WorkerStart
   if (kind === 'other-registration') return new StoredNameError(name, NAME_TAKEN);
   if (kind === 'unregistered') return new UnregisteredError(name, 'it was unregistered');
   if (kind === 'taken') return new WorkerStartError(name, 'it is running in a second cluster');
+  if (kind === 'delayed') return new WorkerStartError(name, 'it has crashed a process');
   return new WorkerStartError(name, 'its node is short of memory');
 }
