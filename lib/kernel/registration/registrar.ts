@@ -65,6 +65,7 @@ const PROMPT_REPLY_MS = 250;
 type StartRequest = Pick<StartSpec, 'name' | 'type' | 'args' | 'registration'> & {
   readonly isAsleep: boolean;
   readonly isDetour: boolean;
+  readonly isOnDemand: boolean;
 };
 
 type StartResult = Row | { readonly owner: NodeId | null } | 'unreachable';
@@ -123,7 +124,7 @@ export class Registrar {
   async register(name: string, type: string, args: unknown, timeoutMs: number): Promise<Row> {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const registration = this.newRegistration();
-    const request = this.requestFor(name, { type, args }, registration);
+    const request = this.requestFor(name, { type, args }, registration, false);
     const known = this.parts.index.get(name);
     if (known?.isRunning && known.node !== this.parts.self) await this.catchUpWith(known, deadline);
     return this.assertOwnRegistration(await this.startOnOwner(request, deadline, timeoutMs), registration);
@@ -135,10 +136,15 @@ export class Registrar {
     await sendRequest(this.parts, node, { kind: FrameKind.Locate, name }, until).catch(() => undefined);
   }
 
-  private requestFor(name: string, { type, args }: NewWorker, registration: string): StartRequest {
+  private requestFor(
+    name: string,
+    { type, args }: NewWorker,
+    registration: string,
+    isOnDemand: boolean,
+  ): StartRequest {
     const { codec, maxArgsBytes } = this.parts;
     const encoded = encodeArgs(codec, args, maxArgsBytes);
-    return { name, type, args: encoded, registration, isAsleep: false, isDetour: false };
+    return { name, type, args: encoded, registration, isAsleep: false, isDetour: false, isOnDemand };
   }
 
   /**
@@ -291,7 +297,7 @@ export class Registrar {
    *
    * @throws WorkerNotFoundError if the name isn't registered
    */
-  private async findOrWake(name: string, deadline: number): Promise<undefined> {
+  private async findOrWake(name: string, deadline: number, isOnDemand: boolean): Promise<undefined> {
     const { storedNames, runtime } = this.parts;
     // Query the store in parallel, because most names without a row belong to sleeping workers.
     const finding = storedNames?.find(name);
@@ -301,7 +307,7 @@ export class Registrar {
     // It may have been unregistered while the coordinator was replying.
     if (!asleep || this.parts.tombstones.has(asleep.registration)) throw new WorkerNotFoundError(name);
     const { type, args, registration } = asleep;
-    const request = { name, type, args, registration, isAsleep: true, isDetour: false };
+    const request = { name, type, args, registration, isAsleep: true, isDetour: false, isOnDemand };
     try {
       await this.startOnOwner(request, deadline, deadline - runtime.now());
     } catch (error) {
@@ -316,6 +322,7 @@ export class Registrar {
    *
    * @param missing the worker to register if the name is free
    * @param isWanted returns false once no message needs that worker. Another round could bring a deleted name back.
+   * @param isOnDemand false if the worker must keep running, like one from `register()`
    * @throws WorkerNotFoundError if the name isn't registered
    */
   async awaitRow(
@@ -323,6 +330,7 @@ export class Registrar {
     timeoutMs: number,
     missing?: NewWorker,
     isWanted?: () => boolean,
+    isOnDemand = true,
   ): Promise<void> {
     const { index, waiters, runtime } = this.parts;
     const deadline = runtime.now() + timeoutMs;
@@ -332,11 +340,11 @@ export class Registrar {
         if (missing) this.requested.set(name, this.newRegistration());
         found = missing
           ? await this.startOnOwner(
-              this.requestFor(name, missing, this.requested.get(name)!),
+              this.requestFor(name, missing, this.requested.get(name)!, isOnDemand),
               deadline,
               timeoutMs,
             )
-          : await this.findOrWake(name, deadline);
+          : await this.findOrWake(name, deadline, isOnDemand);
       } catch (error) {
         // Other nodes' messages can end the new worker before its owner's reply arrives.
         if (
@@ -374,7 +382,7 @@ export class Registrar {
 
   onRegister(
     from: NodeId,
-    { id, name, type, args, registration, isAsleep, isDetour, timeoutMs }: RegisterFrame,
+    { id, name, type, args, registration, isAsleep, isDetour, isOnDemand, timeoutMs }: RegisterFrame,
   ): void {
     const deadline = this.parts.runtime.now() + timeoutMs;
     const failed = (error: unknown): void => sendErrorResponse(this.parts, from, id, error);
@@ -389,7 +397,7 @@ export class Registrar {
         return sendResponse(this.parts, from, id, { outcome: 'ok', row });
       return sendResponse(this.parts, from, id, { outcome: 'taken', row });
     };
-    const request = { name, type, args, registration, isAsleep, isDetour };
+    const request = { name, type, args, registration, isAsleep, isDetour, isOnDemand };
     return this.startHere(request, deadline, from, started, failed);
   }
 

@@ -56,6 +56,45 @@ it("keeps the stored state if such a registration outlives the real one's node",
   expect(await call('read')).toEqual(['first']);
 });
 
+it("doesn't create a worker that was deleted while a partitioned node kept such a registration", async () => {
+  const { swarm, host, successor, third, call, until } = await startNotebook({
+    isStored: true,
+    idleMs: 1_500,
+  });
+  await until(() => !swarm.visibleRow(third, NAME));
+  const release = swarm.database.stall(host.key);
+  const woken = host.kernel.call(NAME, WAKE);
+  await until(() => swarm.visibleRow(third, NAME) !== undefined);
+
+  for (const { key } of [host, successor]) swarm.network.cut(third.key, key);
+  swarm.database.unreachable.add(third.key);
+  release();
+  expect(await swarm.settle(woken)).toEqual(['first']);
+  await swarm.advance(6_000);
+  expect(swarm.visibleRow(third, NAME)?.node).toBe(third.kernel.self.id);
+  expect(await swarm.settle(host.kernel.unregister(NAME))).toBe(true);
+
+  swarm.network.heal();
+  swarm.database.unreachable.clear();
+  await swarm.advance(60_000);
+  expect(swarm.database.table.has(NAME)).toBe(false);
+  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+});
+
+it.each([0, 1, 2, 3, 5, 8, 13])(
+  'creates a new worker for a call whose host crashed before the insert, with seed %i',
+  async (seed) => {
+    const { swarm, host, third, until } = await startNotebook({ isStored: true }, { seed });
+    await swarm.settle(third.kernel.unregister(NAME));
+    const release = swarm.database.stall(host.key);
+    const replied = third.kernel.call(NAME, { ...WAKE, pattern: 'add', data: 'a', timeoutMs: 15_000 });
+    await until(() => swarm.visibleRow(third, NAME)?.statusName === 'starting');
+    swarm.crash(host);
+    release();
+    expect(await swarm.settle(replied)).toEqual(['a']);
+  },
+);
+
 it('applies joinGroup() to the stored worker', async () => {
   const { swarm, third, call } = await crashDuringWake();
   await swarm.settle(third.kernel.joinGroup('new', NAME));

@@ -37,6 +37,8 @@ export const ORIGINS: Readonly<Record<StartOrigin, OriginRules>> = {
 /** Says where to look for a starting worker's state. */
 export interface LoadSpec {
   readonly origin: StartOrigin;
+  /** True if a message has created or woken the worker. See `RowFlag.onDemand`. */
+  readonly isOnDemand?: boolean | undefined;
   /** For `new`: returns true if the link to the requester was lost, so it may have asked another node. */
   readonly isAbandoned?: (() => boolean) | undefined;
   /** For `restart`: the worker's last row, which says where its replicas should be. */

@@ -374,6 +374,7 @@ describe('a start request that is waiting for its name', () => {
       args: null,
       isAsleep: false,
       isDetour: false,
+      isOnDemand: false,
     } as const;
     registrar.onRegister('a@h:1', { ...asked, registration: 'r1', timeoutMs: 1_000 });
     expect(begun.map((spec) => spec.isWanted())).toEqual([true]);

@@ -156,6 +156,7 @@ export function frames(random: Random): Frame[] {
       registration: random.name(),
       isAsleep: random.bool(),
       isDetour: random.bool(),
+      isOnDemand: random.bool(),
     },
     { kind: FrameKind.Claim, ...request(), registration: random.name(), countsUnreachable: random.bool() },
     {
