@@ -34,7 +34,7 @@ export class SleepQueue {
   /** Queues a worker that would move to the node `to`. Returns false if it has to move. */
   offer(row: Row, to: NodeId): boolean {
     const { members } = this.parts.membership;
-    if (!row.maySleepInstead(members.self.info.store?.sleeping) || this.attempted.has(row)) return false;
+    if (!row.maySleepInstead(members.self.info.store) || this.attempted.has(row)) return false;
     // If the target doesn't store the class, only a move can bring it the state.
     if (!members.get(to)?.info.store?.types.includes(row.type) || !this.canSleep(row)) return false;
     this.queue.set(row.name, row);

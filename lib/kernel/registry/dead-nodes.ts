@@ -3,7 +3,7 @@
 import { keepLatest } from '../../common/collections/keep-latest.js';
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { OrphansFrame } from '../../protocol/frame.js';
-import { incarnationKey, type NodeId } from '../../protocol/node-info.js';
+import { incarnationKey, type NodeId, type SleepingTypes } from '../../protocol/node-info.js';
 import type { RowContent } from '../../protocol/row-content.js';
 import { RowTable } from './row-table.js';
 import type { Row } from './row.js';
@@ -58,7 +58,7 @@ export class DeadNode {
   /** True once every row is marked as an orphan, which can take several time slices. */
   isMarked = true;
   /** The types whose idle workers sleep instead of restarting. */
-  sleepingTypes: readonly string[] | undefined;
+  sleepingTypes: SleepingTypes | undefined;
   /** True if this node keeps the rows of such workers, which other survivors may have dropped. */
   keepsSleepers = false;
   /** Orphans that won a conflict against a local activation. */

@@ -13,8 +13,11 @@ export interface OrphanParts {
   readonly index: RegistryIndex;
   readonly tombstones: Tombstones;
   readonly pollMs: number;
-  /** Returns true if every member, including this node, has a store. */
-  haveAllStores(): boolean;
+  /**
+   * Returns false if any member, including this node, would keep the rows of a dead node's sleepers. Without a store, it
+   * would end their subscriptions, and 0.7.0 can't tell which workers sleep by default.
+   */
+  canAllDropSleepers(): boolean;
   readonly membership: { readonly timeouts: Pick<ReplyTimeouts, 'start'> };
   linkedPeers(): Iterable<NodeId>;
   /**

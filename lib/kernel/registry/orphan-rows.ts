@@ -31,7 +31,7 @@ export class OrphanRows {
 
   /** Returns true if the worker should restart elsewhere when its node goes down. */
   survivesNode(row: Row, { sleepingTypes }: DeadNode): boolean {
-    if (sleepingTypes && row.maySleepInstead(sleepingTypes)) return false;
+    if (row.maySleepInstead(sleepingTypes)) return false;
     return row.outlivesNode && !this.parts.tombstones.has(row.registration);
   }
 

@@ -5,6 +5,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
 import type { Row } from '../registry/row.js';
 import type { RegistrationParts } from '../registration/registration-parts.js';
+import { idleMsOf } from '../workers/api/worker-definition.interface.js';
 
 const CONCURRENCY = 32;
 const FIRST_RETRY_MS = 1_000;
@@ -33,8 +34,8 @@ export class TakenWorkers {
 
   constructor(private readonly parts: TakenWorkersParts) {}
 
-  add({ name, type }: Row): void {
-    const maySleep = this.parts.host.definition(type)?.idleMs !== undefined;
+  add({ name, type, isOnDemand }: Row): void {
+    const maySleep = idleMsOf(this.parts.host.definition(type), isOnDemand) !== undefined;
     this.names.set(name, { maySleep, failures: 0, wakeAt: -Infinity });
   }
 

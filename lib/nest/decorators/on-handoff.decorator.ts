@@ -37,7 +37,7 @@ interface HandoffMethod {
  *   worker run on two nodes. It receives the state from the loser's `begin` hook, or the loser's state fields
  *   if the class has no such hook. Merge that state into your own. The loser stops regardless of the outcome.
  *   With replicated state fields and no `begin` hook, it runs only if both activations have changed the state.
- * - `'sleep'` runs when a worker with `idleMs` is about to sleep, or a stored worker stops with the last node,
+ * - `'sleep'` runs when an idle worker is about to sleep, or a stored worker stops with the last node,
  *   before its final save and `die('stopped')`. No handler is running, and new messages are queued. State changes and reminders made here are saved.
  * - `'die'` runs when the activation stops, after the current handler returns. It receives the reason, and
  *   `{ sleeping }`, which is true if the reason is `'stopped'` because the worker went to sleep.

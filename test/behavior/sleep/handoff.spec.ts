@@ -64,7 +64,7 @@ class Cart {
 }
 
 /** The carts run on node 2. Node 0 is a client, which doesn't know the classes. */
-async function boot(handoff: { sleep?: boolean } = { sleep: true }, hasClientStore = true) {
+async function boot(handoff: { sleep?: boolean } = {}, hasClientStore = true) {
   const store = memoryStore();
   let booted = 0;
   const cluster = await SwarmTestCluster.create({
@@ -130,15 +130,15 @@ describe.each(['stop', 'kill'] as const)('handoff.sleep with %s()', (end) => {
     expect((await swarm.list(Cart)).items).toEqual([]);
   });
 
-  it('is off by default', async () => {
-    const { cluster, carts, awake } = await boot({});
+  it('can be turned off', async () => {
+    const { cluster, carts, awake } = await boot({ sleep: false });
     await cluster[end](2);
     await expect.poll(awake).toEqual(carts.map(() => true));
   });
 });
 
 it("fails over beside a client that has no store, because that can't wake a worker", async () => {
-  const { cluster, carts, awake } = await boot({ sleep: true }, false);
+  const { cluster, carts, awake } = await boot({}, false);
   await cluster.kill(2);
   await expect.poll(awake).toEqual(carts.map(() => true));
 });

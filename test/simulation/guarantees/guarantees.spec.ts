@@ -22,6 +22,16 @@ it.each(['deploy', 'store'] as const)('keeps the guarantee "%s" for timers and g
   expect((await testGuarantee(guarantee, 1, plan)).violations).toEqual([]);
 });
 
+it.each([
+  ['store', 'current'],
+  ['deploy', 'current'],
+  ['store', 'upgrade'],
+  ['deploy', 'upgrade'],
+  ['deploy', 'rollback'],
+] as const)('keeps the guarantee "%s" for workers that sleep by default (%s)', async (guarantee, build) => {
+  expect((await testGuarantee(guarantee, 1, { ...PLAIN, build, orders: 'yes' })).violations).toEqual([]);
+});
+
 it('lets ending workers send their last messages although their moves fail', async () => {
   const plan = { ...PLAIN, books: 'escrow', condition: 'memoryFull', start: '50', die: 'slow' } as const;
   expect((await testGuarantee('quorum', 18, plan)).violations).toEqual([]);

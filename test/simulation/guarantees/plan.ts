@@ -64,10 +64,12 @@ const FEATURES = {
   mail: [0.15, 'none', 'bursts', 'poison'],
   /** Whether the workers of another class join a group when they start, or are added to it. See groups.ts. */
   groups: [0.3, 'none', 'join', 'added'],
-  /** Whether the nodes of this build have `handoff.sleep`. Stored classes then have `idleMs`, and a deploy has a store. */
-  sleep: [0.3, 'no', 'yes'],
+  /** Whether the nodes set `handoff.sleep`. With `yes`, stored classes have `idleMs`, and a deploy has a store. */
+  sleep: [0.4, 'default', 'yes', 'yes', 'no'],
   /** Whether the workers of another class have timers and `onWorkerCreate`, which 0.7.0 lacks. See meters.ts. */
   meters: [0.4, 'no', 'yes'],
+  /** Whether a cluster with a store also has workers that sleep by default. A deploy then has a store. See orders.ts. */
+  orders: [0.15, 'no', 'yes'],
 } as const;
 
 /** The reply, or the error message, with which a handler refuses a call. */

@@ -10,6 +10,7 @@ import { Groups } from './groups.js';
 import { classesOf, defaultsOf, type Outside } from './ledger.js';
 import { Mail, withSmallOutboxes } from './mail.js';
 import { Meters } from './meters.js';
+import { Orders } from './orders.js';
 import { type Checks, violationsOf } from './oracle.js';
 import { type Guarantee, PLAIN, type Plan, planOf, sizeOf, unusualIn, withSetupOf } from './plan.js';
 import { Sagas } from './sagas.js';
@@ -81,6 +82,7 @@ class GuaranteeRun {
   private readonly mail: Mail | undefined;
   private readonly groups: Groups | undefined;
   private readonly meters: Meters | undefined;
+  private readonly orders: Orders | undefined;
   private readonly random: () => number;
   private readonly finals = new Map<string, readonly number[] | undefined>();
   private sagaViolations: string[] = [];
@@ -88,6 +90,7 @@ class GuaranteeRun {
   private deviceViolations: string[] = [];
   private changeViolations: string[] = [];
   private meterViolations: string[] = [];
+  private orderViolations: string[] = [];
   private orphanViolations: string[] = [];
 
   constructor(
@@ -102,7 +105,7 @@ class GuaranteeRun {
       hasStore:
         guarantee === 'store' ||
         plan.links === 'database' ||
-        (guarantee === 'deploy' && plan.sleep === 'yes'),
+        (guarantee === 'deploy' && (plan.sleep === 'yes' || plan.orders === 'yes')),
       isTroubled: false,
       runs: 0,
       failedCalls: new Set(),
@@ -122,6 +125,7 @@ class GuaranteeRun {
       plan.groups === 'none' ? undefined : new Groups(plan, () => this.world.now, timeoutOf(guarantee, plan));
     const mayStart = (): boolean => !this.outside.isTroubled || plan.condition !== 'startsThrow';
     this.meters = plan.meters === 'yes' ? new Meters(plan, () => this.world.now, mayStart) : undefined;
+    this.orders = plan.orders === 'yes' && this.outside.hasStore ? new Orders() : undefined;
     // A node that has exited can't pass on a reply, so a deploy must leave as much time as its calls may take.
     const hasLongCalls = guarantee === 'deploy' && timeoutOf(guarantee, plan) !== undefined;
     this.world = new World({
@@ -132,7 +136,7 @@ class GuaranteeRun {
         plan.build === 'released' || plan.build === (index < size ? 'upgrade' : 'rollback'),
       moduleOptions: (node) => ({
         handoff: {
-          ...(plan.sleep === 'yes' && this.outside.hasStore && { sleep: true }),
+          ...(plan.sleep !== 'default' && this.outside.hasStore && { sleep: plan.sleep === 'yes' }),
           ...(hasLongCalls && { forwardMs: LONG_TIMEOUT_MS }),
         },
         ...(node.isReleased && { callTimeoutMs: 15_000 }),
@@ -145,6 +149,7 @@ class GuaranteeRun {
         classesOf(plan, node, this.outside).concat(
           this.mail?.classOf(node) ?? [],
           this.meters?.classOf(node) ?? [],
+          this.orders?.classOf(node) ?? [],
           this.groups?.providersFor(node, memberOptionsOf(plan, node, this.outside)) ?? [],
         ),
       booted: (node) => this.slowNode.offer('new', node),
@@ -183,6 +188,7 @@ class GuaranteeRun {
       ...(this.groups?.violations(this.guarantee === 'deploy') ?? []),
       ...this.changeViolations,
       ...this.meterViolations,
+      ...this.orderViolations,
       ...this.orphanViolations,
       ...alarms.map((name) => `alarm: state-lost for "${name}"`),
     ];
@@ -219,12 +225,14 @@ class GuaranteeRun {
     await this.forEachName((name) => callers.send(name, 'put'));
     await this.groups?.create(world.alive[0]!);
     await this.meters?.create(world.alive[0]!);
+    await this.orders?.create(world.alive[0]!);
     this.mail?.visitors.expect({
       noFailures: this.checks().noFailures,
       timeoutMs: timeoutOf(this.guarantee, plan),
     });
     const load = this.load();
     if (this.groups) void this.loadGroup(this.groups);
+    if (this.orders) void this.loadOrders(this.orders);
     this.devices?.start(() => this.outside.isTroubled);
     await world.sleep(1_000 + 1_000 * random());
     await this.beginCondition();
@@ -251,6 +259,7 @@ class GuaranteeRun {
     if (this.outside.sagas) this.sagaViolations = await this.outside.sagas.violations(world, callers.calls);
     while (plan.mail === 'poison' && world.alive.length < sizeOf(this.guarantee, plan)) await world.boot();
     await this.mail?.check(plan.mail === 'poison');
+    if (this.orders) this.orderViolations = await this.orders.violations(world.alive[0]!, isStored);
   }
 
   private async load(): Promise<void> {
@@ -281,6 +290,15 @@ class GuaranteeRun {
         groups.changeMemberships(node, random, witnesses);
         await world.sleep(20 * random());
       }
+    }
+  }
+
+  private async loadOrders(orders: Orders): Promise<void> {
+    const { world, callers, random } = this;
+    for (await world.sleep(2_000); callers.isLoaded; await world.sleep(1_000 * random())) {
+      const node = callers.anyReadyNode();
+      if (node)
+        orders.useNext(node).catch((error: unknown) => world.log(`an order failed: ${String(error)}`));
     }
   }
 

@@ -33,6 +33,8 @@ export interface ActivationSpec {
   readonly isFresh?: boolean | undefined;
   /** True if the worker is being woken, so a message is probably on its way. */
   readonly wasAsleep?: boolean;
+  /** See `RowFlag.onDemand`. */
+  readonly isOnDemand?: boolean;
   /**
    * True if the worker is moving here and the source node hasn't released it yet. The worker handles no
    * messages until `WorkerHost.resume` is called.

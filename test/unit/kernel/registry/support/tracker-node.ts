@@ -118,7 +118,7 @@ export class TrackerNode {
       mayBeStored: () => false,
       isMember: (node, of) => this.members.get(node) === of,
       orphansKnown: undefined,
-      haveAllStores: () => false,
+      canAllDropSleepers: () => false,
       orphansSettled: () => this.settled++,
     });
   }
