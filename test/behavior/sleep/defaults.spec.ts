@@ -13,7 +13,7 @@ import {
   SwarmState,
   SwarmWorker,
 } from '../../../lib/index.js';
-import { memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
+import { createTestWorker, memoryStore, SwarmTestCluster } from '../../../lib/testing/index.js';
 
 const MINUTE = 60_000;
 
@@ -52,6 +52,12 @@ class WithBegin extends Order {
 class WithEnd extends Order {
   @OnHandoff('end')
   end(): void {}
+}
+
+@SwarmWorker()
+class WithStay extends Order {
+  @OnHandoff('stay')
+  stay(): void {}
 }
 
 @SwarmWorker({ idleMs: Infinity })
@@ -131,7 +137,7 @@ describe('without idleMs', () => {
     },
   );
 
-  it.each([WithStart, WithBegin, WithEnd, Sleepless, Unstored, Stateless])(
+  it.each([WithStart, WithBegin, WithEnd, WithStay, Sleepless, Unstored, Stateless])(
     'keeps $name running',
     async (worker) => {
       const { name, add, runningAfter } = await boot(worker);
@@ -170,6 +176,23 @@ describe('without idleMs', () => {
     await expect(swarm.ref(name, Order).call('fail')).rejects.toThrow('(failed)');
     await add();
     expect(await runningAfter(16 * MINUTE)).toEqual([]);
+  });
+});
+
+describe('idleMs: Infinity', () => {
+  it('needs no store', async () => {
+    @SwarmWorker({ idleMs: Infinity, durability: 'moves' })
+    class Resident extends Order {}
+
+    const { add } = await boot(Resident);
+    expect(await add()).toBe(1);
+  });
+
+  it("can't be combined with expireAfterMs", async () => {
+    @SwarmWorker({ idleMs: Infinity, expireAfterMs: MINUTE })
+    class Immortal extends Order {}
+
+    await expect(createTestWorker(Immortal)).rejects.toThrow('expireAfterMs needs idleMs');
   });
 });
 

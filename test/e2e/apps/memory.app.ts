@@ -10,7 +10,7 @@ import { swarmOptions } from './support/swarm-options.js';
 /** Returns 2 MB of heap. */
 const allocate = (): number[] => Array.from<number>({ length: 250_000 }).fill(0.5);
 
-@SwarmWorker()
+@SwarmWorker({ idleMs: Infinity })
 class Document {
   @SwarmState() private edits = 0;
   readonly index = allocate();
