@@ -120,7 +120,8 @@ describe('expireAfterMs', () => {
     await before.cart.call('show');
     await Promise.all([before.cluster.kill(0), before.cluster.kill(1)]);
     const { cluster, names } = await boot(before.store);
-    await cluster.advance(DAY - MINUTE);
+    // The count starts `idleMs` later, because a crash can leave a worker asleep that was just in use.
+    await cluster.advance(DAY);
     expect(await names()).toEqual(['cart']);
     await cluster.advance(MINUTE);
     expect(await names()).toEqual([]);
