@@ -85,6 +85,7 @@ class Target {
         workerRuns: ignore,
         claimOf: ignore,
         newestRowOf: ignore,
+        storesEvery: () => false,
         replicaFieldsAfter: () => ({ replicaNodes: [], lacksReplicas: false }),
       },
       sender: {
