@@ -159,9 +159,8 @@ function checkedBigint(digits: string): string {
   return digits;
 }
 
-/** Rejects the keys that could pollute a prototype, as messages between nodes do. */
+/** Rejects the key whose assignment would set a prototype, as messages between nodes do. */
 function checkedKey(key: string): string {
-  if (key === '__proto__' || key === 'constructor' || key === 'prototype')
-    throw new TypeError(`the key "${key}" cannot be serialized`);
+  if (key === '__proto__') throw new TypeError(`the key "${key}" cannot be serialized`);
   return key;
 }

@@ -11,7 +11,7 @@ export function reuse(old: unknown, fresh: unknown): unknown {
   if (Array.isArray(fresh)) reuseItems(old as unknown[], fresh);
   else if (fresh instanceof Map)
     for (const [key, value] of fresh) fresh.set(key, reuse((old as typeof fresh).get(key), value));
-  else if (fresh.constructor === Object)
+  else if (isPlain(fresh))
     for (const key of Object.keys(fresh)) fresh[key] = reuse((old as Fields)[key], fresh[key]);
   return fresh;
 }
@@ -48,13 +48,17 @@ function areAlike(old: unknown, fresh: unknown): fresh is Fields {
   );
 }
 
+function isPlain(value: object): boolean {
+  return Object.getPrototypeOf(value) === Object.prototype;
+}
+
 function areEqual(old: unknown, fresh: unknown): boolean {
   if (!areAlike(old, fresh)) return Object.is(old, fresh);
   if (Array.isArray(fresh)) {
     const items = old as unknown[];
     return items.length === fresh.length && fresh.every((item, at) => areEqual(items[at], item));
   }
-  if (fresh.constructor === Object) {
+  if (isPlain(fresh)) {
     const [oldKeys, keys] = [Object.keys(old as Fields), Object.keys(fresh)];
     return (
       oldKeys.length === keys.length &&

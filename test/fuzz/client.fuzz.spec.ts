@@ -23,7 +23,7 @@ const WORDS = [
   'NaN',
   '',
 ];
-const KEYS = ['a', 'b', '0', 'toJSON', 'then', 'length', '__proto__', 'constructor', 'prototype'];
+const KEYS = ['a', 'b', '0', 'toJSON', 'then', 'length', 'constructor', 'prototype', '__proto__'];
 const KINDS = [...REQUEST_KINDS, 'ping', 'open', 'renew', 'close', 'cancel', 'more', 'update', 'toString'];
 
 /** Returns a value that the codec preserves exactly. */
@@ -42,7 +42,7 @@ function valueOf(random: Random, depth = 3): unknown {
     () => random.list(3, inner),
     () => new Set(random.list(3, inner)),
     () => new Map(random.list(3, () => [inner(), inner()] as const)),
-    () => Object.fromEntries(random.list(3, () => [random.pick(KEYS.slice(0, -3)), inner()] as const)),
+    () => Object.fromEntries(random.list(3, () => [random.pick(KEYS.slice(0, -1)), inner()] as const)),
   ];
   return random.pick<() => unknown>(depth > 0 && random.bool() ? containers : leaves)();
 }

@@ -9,6 +9,9 @@ export const COLLECTIONS = '@swarm.collections';
 /** The key of a state's version. A state of version 0 doesn't have it. */
 export const VERSION = '@swarm.version';
 
+/** The key of the `Sharing` among a state's fields. A state without shared objects doesn't have it. */
+export const SHARED = '@swarm.shared';
+
 /** The key that holds the call records in an encoded state. Its value is a `Buffer`. */
 export const RECORDS = '@swarm.calls';
 

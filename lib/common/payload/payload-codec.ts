@@ -1,5 +1,6 @@
 import { PayloadTooLargeError, UnserializableError } from '../errors/index.js';
-import type { StateBytes } from './state-bytes.js';
+import { bytesOf, type StateBytes } from './state-bytes.js';
+import { findSharing, type Sharing } from './state-sharing.js';
 import type { PayloadCodec, PayloadRules, RefFactory } from './payload.interface.js';
 import { bodyPool } from './body-pool.js';
 import { PayloadCopier } from './payload-copier.js';
@@ -71,6 +72,19 @@ class TaggedPayloadCodec implements PayloadCodec {
   decode(bytes: Uint8Array, isExclusive = false): unknown {
     if (bytes.length === 0) return undefined;
     return new PayloadDecoder(bytes, this.refs, this.strings, isExclusive).decode();
+  }
+
+  decodeState(state: StateBytes): unknown {
+    if (state.length === 0) return undefined;
+    return new PayloadDecoder(bytesOf(state), this.refs, this.strings, false, true).decode();
+  }
+
+  sharingIn(value: object, rules: PayloadRules): Sharing | undefined {
+    try {
+      return findSharing(value, this.refs, rules.maxBytes);
+    } catch (error) {
+      throw explainPayloadProblem(value, { ...rules, isKept: true }, this.refs, this.hidden, error);
+    }
   }
 
   copy(value: unknown, rules: PayloadRules): unknown {

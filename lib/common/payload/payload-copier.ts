@@ -5,8 +5,9 @@ import { errorContentOf, rebuildError } from './payload-error.js';
 import { PayloadProblem } from './payload-problem.js';
 import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
-import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
+import { MAX_DEPTH, PROTO } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
+import { savedRefs } from './saved-refs.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
 import { lockedKeys } from './hidden/watched-fields.js';
 
@@ -63,7 +64,7 @@ export class PayloadCopier {
     this.countBytes(keys.length);
     const copied: Record<string, unknown> = {};
     for (const key of keys) {
-      if (isForbiddenKey(key)) throw new PayloadProblem();
+      if (key === PROTO) throw new PayloadProblem();
       const item = value[key];
       copied[key] = typeof item === 'number' ? item : this.copy(item, depth);
     }
@@ -110,7 +111,9 @@ export class PayloadCopier {
       case 'ref': {
         const ref = this.refs.describe(value);
         if (ref === undefined) throw new PayloadProblem();
-        return this.refs.make(ref.name, ref.type, ref.registration);
+        const copied = this.refs.make(ref.name, ref.type, ref.registration);
+        if (this.rules.instances === 'refuse' && savedRefs.has(value)) savedRefs.add(copied);
+        return copied;
       }
       case 'refused':
         throw new PayloadProblem();

@@ -2,8 +2,9 @@ import { Buffer } from 'node:buffer';
 import { UnserializableError } from '../errors/index.js';
 import type { RefFactory } from './payload.interface.js';
 import { rebuildError } from './payload-error.js';
-import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
+import { MAX_DEPTH, PayloadTag, PROTO } from './payload-tag.js';
 import { arrayBufferFrom, typedArrayFrom } from './payload-typed-array.js';
+import { savedRefs } from './saved-refs.js';
 import type { StringCache } from './string-cache.js';
 
 /** The longest string that is built in a JavaScript loop. For longer strings, a native call is faster. */
@@ -38,6 +39,7 @@ export class PayloadDecoder {
     private readonly strings: StringCache,
     /** True if the decoder owns the input, meaning that no other code reads or reuses it. */
     private readonly isExclusive = false,
+    private readonly isState = false,
   ) {
     this.bytes = Buffer.isBuffer(bytes)
       ? bytes
@@ -130,7 +132,7 @@ export class PayloadDecoder {
     const made: Record<string, unknown> = {};
     for (let index = 0; index < count; index += 1) {
       const key = this.string();
-      if (isForbiddenKey(key)) throw malformed(`has the forbidden key "${key}"`);
+      if (key === PROTO) throw malformed(`has the forbidden key "${key}"`);
       made[key] = this.value(depth + 1);
     }
     return made;
@@ -166,7 +168,7 @@ export class PayloadDecoder {
     this.checkContainer(depth, count * 2);
     const made = new Map<unknown, unknown>();
     for (let index = 0; index < count; index += 1) {
-      const key = this.value(depth + 1);
+      const key = this.key(depth + 1);
       made.set(key, this.value(depth + 1));
     }
     return made;
@@ -176,8 +178,15 @@ export class PayloadDecoder {
     const count = this.uint();
     this.checkContainer(depth, count);
     const made = new Set<unknown>();
-    for (let index = 0; index < count; index += 1) made.add(this.value(depth + 1));
+    for (let index = 0; index < count; index += 1) made.add(this.key(depth + 1));
     return made;
+  }
+
+  private key(depth: number): unknown {
+    const isRef = this.bytes[this.at] === PayloadTag.Ref;
+    const key = this.value(depth);
+    if (isRef && this.isState) savedRefs.add(key as object);
+    return key;
   }
 
   private error(depth: number): Error {
@@ -188,7 +197,7 @@ export class PayloadDecoder {
     const fields: Array<readonly [string, unknown]> = [];
     for (let index = 0; index < count; index += 1) {
       const key = this.string();
-      if (isForbiddenKey(key)) throw malformed(`has the forbidden key "${key}"`);
+      if (key === PROTO) throw malformed(`has the forbidden key "${key}"`);
       fields.push([key, this.value(depth + 1)]);
     }
     return rebuildError(name, message, fields);

@@ -8,7 +8,7 @@ import { errorContentOf } from './payload-error.js';
 import { PayloadProblem } from './payload-problem.js';
 import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
-import { isForbiddenKey, MAX_DEPTH, PayloadTag } from './payload-tag.js';
+import { MAX_DEPTH, PayloadTag, PROTO } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
 import { hasToJson } from './hidden/replace-objects.js';
@@ -176,7 +176,7 @@ export class PayloadEncoder {
     if (this.out.length > this.checkAboveBytes) this.limitReached(this.out.length);
     this.count(keys.length, PayloadTag.ShortObject, PayloadTag.Object);
     for (const key of keys) {
-      if (isForbiddenKey(key)) throw new PayloadProblem();
+      if (key === PROTO) throw new PayloadProblem();
       this.string(key);
       this.value((value as Record<string, unknown>)[key], depth);
     }

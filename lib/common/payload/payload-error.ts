@@ -1,5 +1,5 @@
 import { withoutStack } from '../errors/without-stack.js';
-import { isForbiddenKey } from './payload-tag.js';
+import { PROTO } from './payload-tag.js';
 
 /**
  * The serialized form of an error. The stack is omitted, because it would expose another node's source paths.
@@ -11,14 +11,14 @@ export interface ErrorContent {
   readonly fields: ReadonlyArray<readonly [key: string, value: unknown]>;
 }
 
-const STANDARD_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'code']);
+const STANDARD_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'code', 'constructor']);
 
 export function errorContentOf(error: Error): ErrorContent {
   const fields: Array<readonly [string, unknown]> = [];
   const { code } = error as { code?: unknown };
   if (typeof code === 'string' || typeof code === 'number') fields.push(['code', code]);
   for (const key of Object.keys(error)) {
-    if (STANDARD_FIELDS.has(key) || isForbiddenKey(key)) continue;
+    if (STANDARD_FIELDS.has(key) || key === PROTO) continue;
     const value = (error as unknown as Record<string, unknown>)[key];
     if (isPrimitive(value)) fields.push([key, value]);
   }

@@ -2,19 +2,29 @@ import { UnserializableError } from '../errors/index.js';
 import { messageOf } from '../errors/thrown.js';
 import type { PayloadRules, RefFactory } from './payload.interface.js';
 import { kindOf, losesItsClass, whyUnserializable } from './payload-kind.js';
-import { isForbiddenKey, MAX_DEPTH } from './payload-tag.js';
+import { MAX_DEPTH, PROTO } from './payload-tag.js';
 import type { HiddenFields } from './hidden/hidden-fields.js';
 import { isPrimitive } from './payload-error.js';
+import { isUnmatchableRef } from './saved-refs.js';
 
 /**
  * Aborts the fast pass when a value can't be serialized. `explainPayloadProblem` then finds the path and the reason.
  */
 export class PayloadProblem extends Error {}
 
+interface FinderRules extends PayloadRules {
+  /** True to find the problems of `findSharing`, too. */
+  readonly isKept?: boolean;
+}
+
+const UNMATCHABLE_REF =
+  "is a ref, which has() and delete() wouldn't find once it's copied: use the worker's name as the key";
+const KEPT_GETTER = "is a getter, which would be saved as a fixed value: move it to the worker's class";
+
 /** Returns the error for a value that failed to serialize, with the path of the first offending part. */
 export function explainPayloadProblem(
   value: unknown,
-  rules: PayloadRules,
+  rules: FinderRules,
   refs: RefFactory,
   hidden: HiddenFields,
   thrown: unknown,
@@ -39,7 +49,7 @@ class Finder {
   private readonly good = new Set<object>();
 
   constructor(
-    private readonly rules: PayloadRules,
+    private readonly rules: FinderRules,
     private readonly refs: RefFactory,
     private readonly hidden: HiddenFields,
   ) {}
@@ -65,7 +75,8 @@ class Finder {
     if (kind === 'refused')
       return new UnserializableError(path, whyUnserializable(value) ?? 'cannot be serialized');
     if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) {
-      const type = (value.constructor as { name?: unknown } | undefined)?.name;
+      const type = (Object.getPrototypeOf(value) as { constructor?: { name?: unknown } } | null)?.constructor
+        ?.name;
       return new UnserializableError(
         path,
         `is an instance of ${typeof type === 'string' && type !== '' ? type : 'a class'} and would lose its methods: use a plain object`,
@@ -80,7 +91,7 @@ class Finder {
         return this.inMap(value as Map<unknown, unknown>, path);
       case 'set':
         return first([...(value as Set<unknown>)].entries(), ([index, item]) =>
-          this.find(item, `${path}.values()[${index}]`),
+          this.inKey(item, `${path}.values()[${index}]`),
         );
       case 'plain':
       case 'instance':
@@ -94,8 +105,13 @@ class Finder {
     return first([...map].entries(), ([index, [key, item]]) => {
       const shown =
         typeof key === 'string' ? JSON.stringify(key) : isPrimitive(key) ? String(key) : `key ${index}`;
-      return this.find(key, `${path}.keys()[${index}]`) ?? this.find(item, `${path}(${shown})`);
+      return this.inKey(key, `${path}.keys()[${index}]`) ?? this.find(item, `${path}(${shown})`);
     });
+  }
+
+  private inKey(key: unknown, path: string): UnserializableError | undefined {
+    const isRefused = this.rules.isKept && isUnmatchableRef(key, this.refs);
+    return isRefused ? new UnserializableError(path, UNMATCHABLE_REF) : this.find(key, path);
   }
 
   private inField(
@@ -106,8 +122,9 @@ class Finder {
     const below = /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u.test(key)
       ? `${path}.${key}`
       : `${path}[${JSON.stringify(key)}]`;
-    if (isForbiddenKey(key))
-      return new UnserializableError(below, 'a field with this name cannot be serialized');
+    if (key === PROTO) return new UnserializableError(below, 'a field with this name cannot be serialized');
+    if (this.rules.isKept && Object.getOwnPropertyDescriptor(value, key)?.writable === undefined)
+      return new UnserializableError(below, KEPT_GETTER);
     let item: unknown;
     try {
       item = value[key];

@@ -38,9 +38,5 @@ export const PayloadTag = {
 /** The maximum nesting depth, which protects the stack from cyclic or malicious values. */
 export const MAX_DEPTH = 200;
 
-/** True for keys that could enable prototype pollution, which payloads must not contain. */
-export function isForbiddenKey(key: string): boolean {
-  const { length } = key;
-  if (length !== 9 && length !== 11) return false;
-  return key === '__proto__' || key === 'prototype' || key === 'constructor';
-}
+/** The one key that payloads can't have, because assigning it would set an object's prototype. */
+export const PROTO = '__proto__';

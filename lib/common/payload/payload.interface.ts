@@ -1,4 +1,5 @@
 import type { StateBytes } from './state-bytes.js';
+import type { Sharing } from './state-sharing.js';
 
 /** The validation rules for serializing a value. */
 export interface PayloadRules {
@@ -40,6 +41,14 @@ export interface PayloadCodec {
    * @throws UnserializableError if the bytes aren't a valid payload
    */
   decode(bytes: Uint8Array, isExclusive?: boolean): unknown;
+  /** Like `decode`, for a saved state or entry. `sharingIn` accepts the refs that it has as keys. */
+  decodeState(state: StateBytes): unknown;
+  /**
+   * Checks a value that a worker keeps, and returns the places of the objects that it has more than once.
+   *
+   * @throws UnserializableError for a getter, or for a ref as the item of a Set or the key of a Map
+   */
+  sharingIn(value: object, rules: PayloadRules): Sharing | undefined;
   /**
    * Returns a deep copy that equals `decode(encode(value))`, without encoding it.
    *

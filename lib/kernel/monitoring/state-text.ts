@@ -13,6 +13,7 @@ import {
   KEYS,
   OUTBOX,
   RECORDS,
+  SHARED,
   summaryOf,
   VERSION,
 } from '../../common/entries/index.js';
@@ -28,7 +29,7 @@ const FORMAT = { depth: 12, maxArrayLength: 100, maxStringLength: 2_000, breakLe
 const SHOWN_ENTRIES = { list: 20, map: 100 };
 /** Limits the entries of one collection, so that the newest ones aren't truncated. */
 const SHOWN_BYTES = 32 * 1024;
-const OMITTED = new Set([REMINDERS, RECORDS, KEYS, CLIENT_KEYS, COLLECTIONS, JOURNALS, VERSION]);
+const OMITTED = new Set([REMINDERS, RECORDS, KEYS, CLIENT_KEYS, COLLECTIONS, JOURNALS, SHARED, VERSION]);
 
 /** An entry with either its value or its bytes. */
 export type ShownEntry = Partial<Pick<Slot, 'value' | 'bytes' | 'size'>> & { readonly key: unknown };

@@ -1,7 +1,6 @@
 // Finds a worker class's state fields in its decorator metadata. Inspecting an instance wouldn't work,
 // because some compiler settings omit fields that have no initializer.
 import type { Type } from '@nestjs/common';
-import { isForbiddenKey } from '../../common/payload/payload-tag.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import type { StateField } from '../../kernel/workers/api/worker-definition.interface.js';
 import { MEMBERS } from '../../kernel/workers/collections/saved-members.js';
@@ -129,7 +128,10 @@ function optionProblem({ key, options }: DecoratedField): string | undefined {
   const { name, pack, unpack } = options as Readonly<Record<string, unknown>>;
   if (name === undefined && typeof key === 'symbol')
     return "is keyed by a symbol, so it needs a name, such as @SwarmState({ name: 'total' })";
-  if (name !== undefined && (typeof name !== 'string' || name === '' || isForbiddenKey(name)))
+  if (
+    name !== undefined &&
+    (typeof name !== 'string' || name === '' || ['__proto__', 'constructor'].includes(name))
+  )
     return `has an invalid @SwarmState name ${JSON.stringify(name)}; choose a different one`;
   if ([pack, unpack].some((conversion) => conversion !== undefined && typeof conversion !== 'function'))
     return 'has invalid @SwarmState options; pack and unpack must be functions';

@@ -27,7 +27,7 @@ it('sends no more of another object than JSON would', () => {
 it("rejects what it can't send", () => {
   const circular: unknown[] = [];
   circular.push(circular);
-  for (const value of [circular, () => {}, Symbol(), { prototype: 1 }, 10n ** 1_024n])
+  for (const value of [circular, () => {}, Symbol(), JSON.parse('{"__proto__":1}'), 10n ** 1_024n])
     expect(() => encode(value, 8)).toThrow(TypeError);
 });
 

@@ -7,6 +7,8 @@ import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { type CollectionsSummary, markHead } from '../../../common/entries/index.js';
+import { isObject } from '../../../common/collections/type-guards.js';
+import { addSharing, keepsSharing } from './field-sharing.js';
 
 /** State as plain data, keyed by each field's saved name. */
 export type StateValues = Readonly<Record<string, unknown>>;
@@ -39,19 +41,21 @@ export function encodeFields(
   for (const field of fields)
     values[field.name] =
       kept && !field.isHidden ? kept[field.name] : packed(type, field, (instance as Instance)[field.key]);
-  if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
-  markHead(values, version, summary);
-  const rules = { instances: 'refuse', maxBytes: maxBytes + headroom } as const;
+  const rules = { root: `the state of ${type}`, instances: 'refuse', maxBytes: maxBytes + headroom } as const;
   try {
-    return codec.encodeState(values, { root: `the state of ${type}`, ...rules });
+    addSharing(codec, values, fields, rules);
+    if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
+    markHead(values, version, summary);
+    return codec.encodeState(values, rules);
   } catch (error) {
     if (error instanceof PayloadTooLargeError)
       throw new PayloadTooLargeError(error.what, error.bytes, maxBytes);
     if (!(error instanceof UnserializableError)) throw error;
     // Serialize each field separately, so that the error's path starts with the field's name in the class.
     for (const field of fields) {
+      const [value, fieldRules] = [values[field.name], { ...rules, root: placeOf(type, field) }];
       try {
-        codec.encode(values[field.name], { root: placeOf(type, field), ...rules });
+        codec.encode(value, fieldRules);
       } catch (fieldError) {
         if (!(fieldError instanceof UnserializableError) || field.pack) throw fieldError;
         // The error for a misplaced collection has its own advice.
@@ -61,6 +65,7 @@ export function encodeFields(
           `${fieldError.reason}; use the pack and unpack options of @SwarmState() to convert it`,
         );
       }
+      if (isObject(value) && keepsSharing(field)) codec.sharingIn(value, fieldRules);
     }
     throw error;
   }

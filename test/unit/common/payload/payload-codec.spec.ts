@@ -435,11 +435,9 @@ describe('payload codec', () => {
 
   it.each([
     ['the key __proto__', [0xa1, 0x89, ...Buffer.from('__proto__'), 0xa0]],
-    ['the key prototype', [0xa1, 0x89, ...Buffer.from('prototype'), 0xa0]],
-    ['the key constructor', [0xb1, 0xa1, 0x8b, ...Buffer.from('constructor'), 0xa0]],
-    ['the key constructor in the long string format', [0xa1, 0xc8, 11, ...Buffer.from('constructor'), 0xa0]],
+    ['the key __proto__ in the long string format', [0xa1, 0xc8, 9, ...Buffer.from('__proto__'), 0xa0]],
     ['the key __proto__ in UTF-16', [0xca, 1, 0xc9, 18, ...Buffer.from('__proto__', 'utf16le'), 0xa0]],
-    ['an error with the key constructor', [0xd5, 0x80, 0x80, 1, 0x8b, ...Buffer.from('constructor'), 0xa0]],
+    ['an error with the key __proto__', [0xd5, 0x80, 0x80, 1, 0x89, ...Buffer.from('__proto__'), 0xa0]],
     ['trailing bytes', [1, 1]],
     ['a count without items', [0xcb, 0xff, 0xff, 0xff, 0x7f]],
     ['an unterminated varint', [0xcb, ...Array.from({ length: 20 }, () => 0xff)]],

@@ -59,32 +59,19 @@ describe('a stored value', () => {
   });
 
   it('is replaced by a copy if freezing would leave a way to change it', () => {
-    let count = 1;
     const target = { count: 1 };
     const date = Object.freeze(new Date(1));
     const error = Object.assign(new Error('failed'), { cause: { count: 1 } });
     const list = new SwarmList<unknown>([
-      {
-        get count() {
-          return count;
-        },
-      },
       new Proxy(target, {}),
       date,
       Object.assign([1], { extra: 1 }),
       { [Symbol('hidden')]: 1 },
       error,
     ]);
-    count = target.count = 2;
+    target.count = 2;
     date.setTime(2);
-    expect(list.slice()).toStrictEqual([
-      { count: 1 },
-      { count: 1 },
-      new Date(1),
-      [1],
-      {},
-      new Error('failed'),
-    ]);
+    expect(list.slice()).toStrictEqual([{ count: 1 }, new Date(1), [1], {}, new Error('failed')]);
   });
 
   it('leaves an error usable for the loggers that mark it', () => {

@@ -113,35 +113,3 @@ describe('a worker with concurrency 1', () => {
     expect(worker.revisions()).toMatchObject([{ savings: 1, '@reminders': [{}, {}] }]);
   });
 });
-
-describe('the check for state fields that share an object', () => {
-  const shared: AccountHandlers = {
-    share(account, make: () => unknown) {
-      const value = make();
-      account.log = [{ value }];
-      account.notes = new Map([['key', value]]);
-    },
-  };
-  const warningsFor = async (make: () => unknown, debug: boolean): Promise<string[]> => {
-    worker = await durableAccount(shared, {}, { debug });
-    for (let count = 0; count < 2; count++) {
-      worker.send('share', { body: { value: make } });
-      await worker.advance(10);
-    }
-    return worker.logger.lines;
-  };
-
-  it('warns once per class in debug mode, and names both fields', async () => {
-    expect(await warningsFor(() => ({ id: 1 }), true)).toEqual([
-      expect.stringMatching(/WARN Device\.log and Device\.notes refer to the same object/),
-    ]);
-  });
-
-  it('is off by default', async () => {
-    expect(await warningsFor(() => ({ id: 1 }), false)).toEqual([]);
-  });
-
-  it.each([() => new Date(0), () => Object.freeze({ id: 1 }), () => 'text'])('ignores %s', async (make) => {
-    expect(await warningsFor(make, true)).toEqual([]);
-  });
-});

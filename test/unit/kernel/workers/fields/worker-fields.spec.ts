@@ -135,9 +135,8 @@ describe('a state serialization error', () => {
     ],
     ['a cycle', cyclic, /^Device\.price\.self: is a circular reference; use the pack and unpack options/],
   ])('names the field that contains %s', async (_, price, message) => {
-    const { start, packed } = lamps({ fields: [TOTAL, field], create: () => ({ total: 1, price }) });
-    await start();
-    expect(packed).toThrow(message);
+    const { start } = lamps({ fields: [TOTAL, field], create: () => ({ total: 1, price }) });
+    await expect(start()).rejects.toThrow(message);
   });
 
   it.each([
