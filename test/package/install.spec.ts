@@ -16,8 +16,9 @@ import { Exclude } from 'class-transformer';
 import { SwarmModule, SwarmRegistry, SwarmWorker } from 'nestjs-swarm';
 import { postgresStore } from 'nestjs-swarm/postgres';
 
-class User { name = 'Ada'; hash = 'secret'; pin = 1234; }
-fork.Exclude()(User.prototype, 'pin');
+class Card { pin = 1234; }
+fork.Exclude()(Card.prototype, 'pin');
+class User { name = 'Ada'; hash = 'secret'; card = new Card(); }
 Exclude()(User.prototype, 'hash');
 class Account { owner() { return new User(); } }
 Reflect.decorate([MessagePattern('owner')], Account.prototype, 'owner', Object.getOwnPropertyDescriptor(Account.prototype, 'owner'));
@@ -55,7 +56,7 @@ beforeAll(async () => {
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
 it("runs after the quick start's commands", async () => {
-  expect(await run(process.execPath, ['main.mjs'], app)).toBe('{"name":"Ada"}\n');
+  expect(await run(process.execPath, ['main.mjs'], app)).toBe('{"name":"Ada","card":{}}\n');
 });
 
 it("hides fields in a bundle that has class-transformer's ES modules, as webpack's does", async () => {
@@ -66,17 +67,19 @@ it("hides fields in a bundle that has class-transformer's ES modules, as webpack
     resolve: { mainFields: ['module', 'main'] },
     output: { file: join(app, 'bundle.mjs'), codeSplitting: false, keepNames: true },
   });
-  expect(await run(process.execPath, ['bundle.mjs'], app)).toBe('{"name":"Ada"}\n');
+  expect(await run(process.execPath, ['bundle.mjs'], app)).toBe('{"name":"Ada","card":{}}\n');
 });
 
-it('warns if a missing chunk keeps it from reading the decorators', async () => {
+it('fails to boot if a missing chunk keeps it from reading the decorators', async () => {
   for (const name of await readdir(join(app, CHUNKS))) {
     const chunk = join(app, CHUNKS, name);
     const source = await readFile(chunk, 'utf8');
     onTestFinished(() => writeFile(chunk, source));
     await writeFile(chunk, source.replace('import("class-transformer")', 'import("./689.js")'));
   }
-  expect(await run(process.execPath, ['main.mjs'], app)).toContain('[hidden-fields:class-transformer]');
+  await expect(run(process.execPath, ['main.mjs'], app)).rejects.toThrow(
+    "the decorators of class-transformer can't be read",
+  );
 });
 
 it("says how to install a store's missing driver", async () => {

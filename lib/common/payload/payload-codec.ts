@@ -8,8 +8,8 @@ import { PayloadDecoder } from './payload-decoder.js';
 import { PayloadEncoder } from './payload-encoder.js';
 import { explainPayloadProblem } from './payload-problem.js';
 import { StringCache } from './string-cache.js';
-import { HiddenFields, type HiddenFieldsSource } from './hidden/hidden-fields.js';
-import { restoreFields } from './hidden/watched-fields.js';
+import type { ClassSerializer } from './class-serializer.interface.js';
+import { InstanceForms } from './instance-forms.js';
 
 /** The encoding of `undefined`, the most common reply. */
 const NOTHING = new Uint8Array(0);
@@ -24,12 +24,12 @@ const NOTHING = new Uint8Array(0);
  */
 export function createPayloadCodec({
   refs,
-  classes,
+  serializer,
 }: {
   readonly refs: RefFactory;
-  readonly classes?: HiddenFieldsSource | undefined;
+  readonly serializer?: ClassSerializer | undefined;
 }): PayloadCodec {
-  return new TaggedPayloadCodec(refs, new HiddenFields(refs, classes));
+  return new TaggedPayloadCodec(refs, new InstanceForms(refs, serializer));
 }
 
 class TaggedPayloadCodec implements PayloadCodec {
@@ -41,7 +41,7 @@ class TaggedPayloadCodec implements PayloadCodec {
 
   constructor(
     private readonly refs: RefFactory,
-    private readonly hidden: HiddenFields,
+    private readonly forms: InstanceForms,
   ) {}
 
   encode(value: unknown, rules: PayloadRules, isSentOnce = false): Uint8Array {
@@ -56,14 +56,14 @@ class TaggedPayloadCodec implements PayloadCodec {
   }
 
   private encoded<T>(value: unknown, rules: PayloadRules, encode: (encoder: PayloadEncoder) => T): T {
-    const encoder = this.encoder ?? new PayloadEncoder(this.refs, this.hidden);
+    const encoder = this.encoder ?? new PayloadEncoder(this.refs, this.forms);
     this.encoder = undefined;
     try {
       return encode(encoder);
     } catch (error) {
       throw this.toPayloadError(error, value, rules);
     } finally {
-      if (rules.instances === 'public') restoreFields(this.hidden.reportLocked);
+      if (rules.instances === 'public') this.forms.forgetValue();
       encoder.forgetValue();
       this.encoder = encoder;
     }
@@ -83,7 +83,7 @@ class TaggedPayloadCodec implements PayloadCodec {
     try {
       return findSharing(value, this.refs, rules.maxBytes);
     } catch (error) {
-      throw explainPayloadProblem(value, { ...rules, isKept: true }, this.refs, this.hidden, error);
+      throw explainPayloadProblem(value, { ...rules, isKept: true }, this.refs, this.forms, error);
     }
   }
 
@@ -97,7 +97,7 @@ class TaggedPayloadCodec implements PayloadCodec {
     }
     if (rules.instances === 'public') return this.decode(this.encode(value, rules));
     try {
-      return new PayloadCopier(this.refs, this.hidden, rules, value).copy(value, 0);
+      return new PayloadCopier(this.refs, this.forms, rules, value).copy(value, 0);
     } catch (error) {
       throw this.toPayloadError(error, value, rules);
     }
@@ -105,6 +105,6 @@ class TaggedPayloadCodec implements PayloadCodec {
 
   private toPayloadError(error: unknown, value: unknown, rules: PayloadRules): Error {
     if (error instanceof PayloadTooLargeError || error instanceof UnserializableError) return error;
-    return explainPayloadProblem(value, rules, this.refs, this.hidden, error);
+    return explainPayloadProblem(value, rules, this.refs, this.forms, error);
   }
 }

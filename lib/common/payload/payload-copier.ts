@@ -8,8 +8,7 @@ import { minPayloadBytes } from './payload-meter.js';
 import { MAX_DEPTH, PROTO } from './payload-tag.js';
 import { arrayBufferFrom, bytesOf, typedArrayFrom, typedArrayKind } from './payload-typed-array.js';
 import { savedRefs } from './saved-refs.js';
-import type { HiddenFields } from './hidden/hidden-fields.js';
-import { lockedKeys } from './hidden/watched-fields.js';
+import type { InstanceForms } from './instance-forms.js';
 
 /** The number of bytes copied that triggers an estimate of the value's total size. Most values never get that far. */
 const MEASURE_FROM_BYTES = 512 * 1024;
@@ -29,7 +28,7 @@ export class PayloadCopier {
   /** @param root the top-level value, used to estimate the total size */
   constructor(
     private readonly refs: RefFactory,
-    private readonly hidden: HiddenFields,
+    private readonly forms: InstanceForms,
     private readonly rules: PayloadRules,
     private readonly root: unknown,
   ) {
@@ -60,7 +59,8 @@ export class PayloadCopier {
     return this.otherObject(value, depth + 1);
   }
 
-  private fields(value: Record<string, unknown>, depth: number, keys = Object.keys(value)): object {
+  private fields(value: Record<string, unknown>, depth: number): object {
+    const keys = Object.keys(value);
     this.countBytes(keys.length);
     const copied: Record<string, unknown> = {};
     for (const key of keys) {
@@ -81,11 +81,12 @@ export class PayloadCopier {
   private otherObject(value: object, depth: number): unknown {
     const kind = kindOf(value, this.refs);
     if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) throw new PayloadProblem();
-    if (kind === 'instance') this.hidden.flattened(value);
+    const form = this.forms.formOf(value, kind, this.rules.instances);
+    if (form !== value) return this.copy(form, depth);
     switch (kind) {
       case 'plain':
       case 'instance':
-        return this.fields(value as Record<string, unknown>, depth, lockedKeys.get(value));
+        return this.fields(value as Record<string, unknown>, depth);
       case 'array':
         return this.array(value as readonly unknown[], depth);
       case 'date':

@@ -10,9 +10,7 @@ import { kindOf, losesItsClass } from './payload-kind.js';
 import { minPayloadBytes } from './payload-meter.js';
 import { MAX_DEPTH, PayloadTag, PROTO } from './payload-tag.js';
 import { bytesOf, typedArrayKind } from './payload-typed-array.js';
-import type { HiddenFields } from './hidden/hidden-fields.js';
-import { hasToJson } from './hidden/replace-objects.js';
-import { lockedKeys } from './hidden/watched-fields.js';
+import { hasToJson, type InstanceForms } from './instance-forms.js';
 import { isPlainObject } from '../collections/type-guards.js';
 
 /** The longest string whose length fits in its tag. */
@@ -55,7 +53,7 @@ export class PayloadEncoder {
 
   constructor(
     private readonly refs: RefFactory,
-    private readonly hidden: HiddenFields,
+    private readonly forms: InstanceForms,
   ) {}
 
   /** @throws PayloadProblem, PayloadTooLargeError, or any error thrown by one of the value's getters */
@@ -219,14 +217,12 @@ export class PayloadEncoder {
     const { out } = this;
     const kind = kindOf(value, this.refs);
     if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) throw new PayloadProblem();
-    if (this.rules.instances === 'public') {
-      const form = this.hidden.publicFormOf(value, kind);
-      if (form !== value) return isPlainObject(form) ? this.fields(form, depth) : this.value(form, depth);
-    } else if (kind === 'instance') this.hidden.flattened(value);
+    const form = this.forms.formOf(value, kind, this.rules.instances);
+    if (form !== value) return isPlainObject(form) ? this.fields(form, depth) : this.value(form, depth);
     switch (kind) {
       case 'plain':
       case 'instance':
-        return this.fields(value, depth, lockedKeys.get(value));
+        return this.fields(value, depth);
       case 'array':
         return this.array(value as readonly unknown[], depth);
       case 'date':

@@ -95,6 +95,16 @@ function builtInNameOf(prototype: object): string {
   return name;
 }
 
+/** Returns an object's class. Its own field `constructor` is only data. */
+export function classOf(value: object): Function | undefined {
+  const cls: unknown = prototypeOf(value)?.constructor;
+  return typeof cls === 'function' ? cls : undefined;
+}
+
+export function classNameOf(value: object): string {
+  return classOf(value)?.name || 'a class';
+}
+
 function prototypeOf(value: object): object | null {
   return Object.getPrototypeOf(value) as object | null;
 }

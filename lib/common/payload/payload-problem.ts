@@ -1,9 +1,9 @@
 import { UnserializableError } from '../errors/index.js';
 import { messageOf } from '../errors/thrown.js';
 import type { PayloadRules, RefFactory } from './payload.interface.js';
-import { kindOf, losesItsClass, whyUnserializable } from './payload-kind.js';
+import { classNameOf, kindOf, losesItsClass, whyUnserializable } from './payload-kind.js';
 import { MAX_DEPTH, PROTO } from './payload-tag.js';
-import type { HiddenFields } from './hidden/hidden-fields.js';
+import type { InstanceForms } from './instance-forms.js';
 import { isPrimitive } from './payload-error.js';
 import { isUnmatchableRef } from './saved-refs.js';
 
@@ -26,11 +26,11 @@ export function explainPayloadProblem(
   value: unknown,
   rules: FinderRules,
   refs: RefFactory,
-  hidden: HiddenFields,
+  forms: InstanceForms,
   thrown: unknown,
 ): UnserializableError {
   try {
-    const problem = new Finder(rules, refs, hidden).find(value, rules.root);
+    const problem = new Finder(rules, refs, forms).find(value, rules.root);
     if (problem !== undefined) return problem;
   } catch {
     // A proxy or getter threw again. `thrown` has the original error.
@@ -51,7 +51,7 @@ class Finder {
   constructor(
     private readonly rules: FinderRules,
     private readonly refs: RefFactory,
-    private readonly hidden: HiddenFields,
+    private readonly forms: InstanceForms,
   ) {}
 
   find(value: unknown, path: string): UnserializableError | undefined {
@@ -70,18 +70,20 @@ class Finder {
 
   private inside(value: object, path: string): UnserializableError | undefined {
     const kind = kindOf(value, this.refs);
-    const form = this.rules.instances === 'public' ? this.hidden.publicFormOf(value, kind) : value;
+    let form: unknown;
+    try {
+      form = this.forms.formOf(value, kind, this.rules.instances);
+    } catch (error) {
+      return new UnserializableError(path, messageOf(error));
+    }
     if (form !== value) return this.find(form, path);
     if (kind === 'refused')
       return new UnserializableError(path, whyUnserializable(value) ?? 'cannot be serialized');
-    if (this.rules.instances === 'refuse' && losesItsClass(value, kind)) {
-      const type = (Object.getPrototypeOf(value) as { constructor?: { name?: unknown } } | null)?.constructor
-        ?.name;
+    if (this.rules.instances === 'refuse' && losesItsClass(value, kind))
       return new UnserializableError(
         path,
-        `is an instance of ${typeof type === 'string' && type !== '' ? type : 'a class'} and would lose its methods: use a plain object`,
+        `is an instance of ${classNameOf(value)} and would lose its methods: use a plain object`,
       );
-    }
     switch (kind) {
       case 'array':
         return first((value as unknown[]).keys(), (index) =>

@@ -6,10 +6,14 @@ export interface PayloadRules {
   /** The value's name in error paths, such as `data` in `data.items[3].done`. */
   readonly root: string;
   /**
-   * How to treat class instances: `flatten` converts them to plain objects, `public` does so without the fields that
-   * they hide from users, and `refuse` throws.
+   * How to treat class instances (see `InstanceForms`):
+   *
+   * - `flatten` copies their fields, unless they hide one.
+   * - `reply` also refuses those that could transform one.
+   * - `public` converts them for a user.
+   * - `refuse` always throws.
    */
-  readonly instances: 'flatten' | 'public' | 'refuse';
+  readonly instances: 'flatten' | 'reply' | 'public' | 'refuse';
   /** The maximum encoded size, in bytes. */
   readonly maxBytes: number;
 }

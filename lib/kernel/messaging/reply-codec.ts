@@ -17,7 +17,7 @@ export class ReplyCodec {
     private readonly codec: PayloadCodec,
     maxPayloadBytes: number,
   ) {
-    this.rules = { root: 'answer', instances: 'flatten', maxBytes: maxPayloadBytes };
+    this.rules = { root: 'answer', instances: 'reply', maxBytes: maxPayloadBytes };
   }
 
   /**

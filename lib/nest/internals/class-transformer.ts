@@ -1,130 +1,131 @@
-// Reads which fields class-transformer hides. It has no public API for that, and `instanceToPlain` would also convert
-// Maps and Sets, and rename fields. Nest's mapped types read the same storage.
+// Has class-transformer convert one decorated instance at a time. It has no public way to stop at the next object, or to tell
+// whether a class has decorators. So this extends its executor, and reads the storage that Nest's mapped types read.
 import type { MetadataStorage } from 'class-transformer/types/MetadataStorage.js';
-import {
-  type ClassRules,
-  decorated,
-  type FieldRule,
-  NO_RULES,
-  recordOf,
-} from '../../common/payload/hidden/class-rules.js';
-import type { HiddenFieldsSource } from '../../common/payload/hidden/hidden-fields.js';
-import { readers } from '../../common/payload/hidden/watched-fields.js';
+import type { TransformOperationExecutor } from 'class-transformer/types/TransformOperationExecutor.js';
+import { isObject } from '../../common/collections/type-guards.js';
+import { attempt } from '../../common/errors/attempt.js';
+import { type ClassSerializer, Effect } from '../../common/payload/class-serializer.interface.js';
+import { hasToJson } from '../../common/payload/instance-forms.js';
+import { classNameOf, classOf } from '../../common/payload/payload-kind.js';
+import { loadPackages, Probe, type TransformerPackage } from './class-transformer-packages.js';
+
+type TransformArguments = Parameters<TransformOperationExecutor['transform']>;
+type EffectOfClass = (cls: Function | undefined) => Effect;
 
 /** `TransformationType.CLASS_TO_PLAIN` */
 const TO_PLAIN = 1;
-/** The options that mark the transform that `observe` appends. */
-const OBSERVER = {};
-const storages: MetadataStorage[] = [];
-let known = new WeakMap<object, ClassRules>();
+/** The types to which `@Type()` converts a value. */
+const CONVERTED: readonly unknown[] = [String, Number, Boolean, Date, Buffer];
+/** What class-transformer reads of a `Probe`. */
+const PROBE_READS: readonly unknown[] = ['shown', 'constructor', 'then'];
 
-/** Returns the application's rules for hidden fields. Without class-transformer, only `toJSON()` hides any. */
-export async function loadClassRules(logger: HiddenFieldsSource['logger']): Promise<HiddenFieldsSource> {
-  for (const name of ['class-transformer', '@nestjs/class-transformer']) await addStorageOf(name, logger);
-  return { logger, rulesOf: storages[0] && ((one) => rulesOf(Object.getPrototypeOf(one)?.constructor)) };
-}
-
-/** Collects the decorated keys, and tells each running trace what class-transformer masks, so that it happens only once. */
-function observe(storage: MetadataStorage): void {
-  for (const kind of ['Exclude', 'Expose', 'Transform'] as const) {
-    const [add, table] = [storage[`add${kind}Metadata`] as Function, `_${kind.toLowerCase()}Metadatas`];
-    for (const [, fields] of Reflect.get(storage, table)) for (const [key] of fields) decorated.add(key);
-    storage[`add${kind}Metadata`] = (one) => {
-      decorated.add(one.propertyName);
-      known = new WeakMap();
-      add.call(storage, one);
-    };
-  }
-  const find = storage.findTransformMetadatas.bind(storage);
-  storage.findTransformMetadatas = (target, key, type) => {
-    const masks = find(target, key, type);
-    if (readers.length === 0 || !decorated.has(key)) return masks;
-    const name = storage.findExposeMetadata(target, key)?.options?.name ?? key;
-    const transformFn = ({ value, obj }: { value: unknown; obj: {} }): unknown => {
-      for (const reader of readers) reader.transformed(obj, name, value, name !== key);
-      return value;
-    };
-    return name !== key || masks[0] ? [...masks, { ...masks[0]!, options: OBSERVER, transformFn }] : masks;
+/**
+ * Resolves to `undefined` if the application has no class-transformer.
+ *
+ * @throws SwarmConfigurationError if its decorators can't be read
+ */
+export async function loadClassSerializer(): Promise<ClassSerializer | undefined> {
+  const packages = await loadPackages();
+  if (packages.length === 0) return undefined;
+  const effects = packages.map(({ storage }) => memoized((cls) => effectIn(storage, cls), Effect.None));
+  const effectOf = memoized((cls) => Math.max(...effects.map((of) => of(cls))) as Effect, Effect.None);
+  const executors = packages.map((one) => shallowExecutor(one, effectOf));
+  const executorOf = (value: object): TransformOperationExecutor => {
+    const [Executor, other] = executors.filter((_, at) => effects[at]!(classOf(value)));
+    if (other)
+      throw new Error(`${classNameOf(value)} has decorators of both class-transformer and its fork: use one`);
+    return new Executor!(TO_PLAIN, { exposeUnsetFields: true });
+  };
+  return {
+    effectOf: (value) => effectOf(classOf(value)),
+    isUsedBy: memoized(onlyCallsSerializer, false),
+    toPlain: (value) =>
+      executorOf(value).transform(undefined!, value, undefined!, undefined!, false) as object,
+    omitsFieldOf(value) {
+      const shown = executorOf(value)['getKeys'](classOf(value), value, false) as string[];
+      return Object.entries(value).some(([key, item]) => item !== undefined && !shown.includes(key));
+    },
   };
 }
 
-function rulesOf(cls: unknown): ClassRules {
-  if (typeof cls !== 'function' || cls === Object || !cls.prototype?.constructor) return NO_RULES;
-  if (known.has(cls)) return known.get(cls)!;
-  const others = storages.some((storage) => storage.getStrategy(cls) === 'excludeAll') ? 'hidden' : undefined;
-  const byKey = new Map<string, FieldRule>();
-  const ruleOf = (key: string): FieldRule => {
-    if (!decorated.has(key)) return others;
-    if (!byKey.has(key)) byKey.set(key, isHidden(cls, key, others) ? 'hidden' : maskOf(cls, key));
-    return byKey.get(key);
-  };
-  const typeOf: ClassRules['typeOf'] = (property, object, item) => {
-    const field = storages.map((storage) => storage.findTypeMetadata(cls, property)).find(Boolean);
-    if (!field) return ['dataValues', '_doc'].includes(property) ? rulesOf(cls) : undefined; // An ORM's columns
-    const { subTypes = [], property: tag = '' } = field.options?.discriminator ?? {};
-    const named = field.typeFunction?.({ newObject: {}, object, property }) ?? field.reflectedType;
-    const rules = rulesOf(subTypes.find(({ name }) => name === item[tag])?.value ?? named);
-    // A field that is declared as a Map may hold a plain object, whose values have the type.
-    const isRecord = field.reflectedType === Map && !(object[property] instanceof Map);
-    return isRecord ? recordOf(rules) : rules;
-  };
-  const keysOf = (one: object | null): string[] =>
-    one ? [...Object.getOwnPropertyNames(one), ...keysOf(Object.getPrototypeOf(one))] : [];
-  return known.set(cls, { getters: keysOf(cls.prototype).filter(ruleOf), ruleOf, typeOf }).get(cls)!;
-}
-
-function isHidden(cls: Function, key: string, others: FieldRule): boolean {
-  if (storages.some((one) => one.getExcludedProperties(cls, TO_PLAIN).includes(key))) return true;
-  if (storages.some((one) => one.findExposeMetadata(cls, key)?.options?.groups?.length)) return true;
-  return (
-    others === 'hidden' && !storages.some((one) => one.getExposedProperties(cls, TO_PLAIN).includes(key))
-  );
-}
-
-function maskOf(cls: Function, key: string): FieldRule {
-  const masks = storages
-    .flatMap((storage) => storage.findTransformMetadatas(cls, key, TO_PLAIN))
-    .filter(({ options }) => options !== OBSERVER && !options?.groups?.length);
-  if (masks.length === 0) return undefined;
-  return (obj, value) => {
-    for (const mask of masks) value = mask.transformFn({ key, type: TO_PLAIN, options: {}, obj, value });
-    for (const reader of readers) reader.transformed(obj, key, value, false);
-    return value;
-  };
-}
-
-/** A package has a storage for each module format. The one in use is the one that sees a decorator of ours. */
-async function addStorageOf(name: string, logger: HiddenFieldsSource['logger']): Promise<void> {
-  const transformer = await load(name);
-  if (!transformer) return;
-  transformer.Exclude?.()(class Probe {}.prototype, name);
-  for (const format of ['cjs', 'esm5']) {
-    const storage = (await load(name, format))?.defaultMetadataStorage as MetadataStorage | undefined;
-    if (storage && !storages.includes(storage) && storages.push(storage)) observe(storage);
-    if (decorated.has(name)) return;
-  }
-  const problem = `The decorators of ${name} can't be read in this build, so @Exclude() hides nothing in workers' replies`;
-  const remedy = `Deploy all of the bundle's files, or leave ${name} out of it`;
-  logger.advise?.({ id: 'hidden-fields', subject: name, problem, remedy });
-}
-
-/** Loads a package or its storage. Resolves to `undefined` if it isn't installed, and to `{}` if a bundle's chunk is missing. */
-async function load(name: string, format?: string, isFork = name !== 'class-transformer') {
-  // Bundlers accept a missing package only if a literal import is directly inside `try`. Jest may support only `require`.
-  try {
-    if (isFork && format === 'cjs') return await import('@nestjs/class-transformer/cjs/storage.js' as string);
-    if (isFork && format) return await import('@nestjs/class-transformer/esm5/storage.js' as string);
-    if (isFork) return await import('@nestjs/class-transformer' as string);
-    if (format === 'cjs') return await import('class-transformer/cjs/storage.js' as string);
-    if (format) return await import('class-transformer/esm5/storage.js' as string);
-    return await import('class-transformer' as string);
-  } catch (error) {
-    try {
-      if (!format) return isFork ? require('@nestjs/class-transformer') : require('class-transformer');
-      if (isFork) return require('@nestjs/class-transformer/cjs/storage.js');
-      return require('class-transformer/cjs/storage.js');
-    } catch {
-      return /Cannot find module '[^']+\.[cm]?js'/.test(String(error)) ? {} : undefined;
+/** Returns an executor that leaves an instance's values to the encoder, unless `@Type()` gives them rules. */
+function shallowExecutor(
+  { storage, Executor }: TransformerPackage,
+  effectOf: EffectOfClass,
+): typeof TransformOperationExecutor {
+  return class extends Executor {
+    override transform(...args: TransformArguments): unknown {
+      const [, value, type, , , level = 0] = args as [
+        unknown,
+        unknown,
+        Function | undefined,
+        unknown,
+        unknown,
+        number?,
+      ];
+      if (level === 0) return super.transform(...args);
+      if (!type) return value;
+      const typed = (item: unknown): unknown =>
+        this.transform(undefined!, item, type, undefined!, false, level + 1);
+      if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, typed(item)]));
+      if (value instanceof Set) return new Set([...value].map(typed));
+      if (!isObject(value) || Array.isArray(value) || CONVERTED.includes(type))
+        return super.transform(...args);
+      // The declared class and the object's own can both have rules.
+      const [own, declared] = [classOf(value), effectOf(type)];
+      if (declared && own !== type && !hasToJson(value) && effectOf(own) !== Effect.Hides)
+        return super.transform(...args);
+      // A subclass doesn't inherit `@Exclude()` on a class.
+      const hasRules = own === type || (value instanceof type && storage.getStrategy(type) !== 'excludeAll');
+      if (declared !== Effect.Hides || hasRules || (hasToJson(value) && !isObject(value.toJSON())))
+        return value;
+      throw new Error(
+        `a field with @Type(() => ${type.name}) holds an instance of ${classNameOf(value)}, which has rules of its own: convert it with plainToInstance()`,
+      );
     }
-  }
+  };
+}
+
+/** Runs a `toJSON()` on a probe, and checks that it reads no more than class-transformer does. */
+function onlyCallsSerializer(toJSON: Function): boolean {
+  let readsMore = false;
+  const get = (probe: Probe, key: keyof Probe): unknown => {
+    if (PROBE_READS.includes(key)) return probe[key];
+    readsMore = true;
+    return null;
+  };
+  const json = attempt(() => JSON.stringify(toJSON.call(new Proxy(new Probe(), { get })))) ?? '';
+  return !readsMore && json.includes('"shown"') && !json.includes('"hidden"');
+}
+
+/** Includes the effects of the classes that `@Type()` names, because they apply to plain objects too. */
+function effectIn(storage: MetadataStorage, cls: Function, seen = new Set<Function>()): Effect {
+  if (typeof cls !== 'function' || !cls.prototype?.constructor || seen.has(cls)) return Effect.None;
+  seen.add(cls);
+  const exposed = storage.getExposedMetadatas(cls);
+  const transformed = [...(storage['_transformMetadatas'] as Map<Function, Map<string, unknown>>).values()];
+  if (
+    exposed.some(({ options }) => options?.groups?.length) ||
+    storage.getStrategy(cls) === 'excludeAll' ||
+    storage.getExcludedProperties(cls, TO_PLAIN).length > 0 ||
+    transformed.some((fields) =>
+      [...fields.keys()].some((key) => storage.findTransformMetadatas(cls, key, TO_PLAIN)[0]),
+    )
+  )
+    return Effect.Hides;
+  const types = storage['getMetadata'](storage['_typeMetadatas'], cls) as Array<
+    ReturnType<MetadataStorage['findTypeMetadata']>
+  >;
+  const named = types.flatMap(({ typeFunction, reflectedType, options }): Function[] => [
+    // A function that chooses by the object may return any class.
+    typeFunction?.length ? Probe : (typeFunction?.() ?? reflectedType),
+    ...(options?.discriminator?.subTypes.map(({ value }) => value) ?? []),
+  ]);
+  const own = exposed.length + types.length > 0 ? Effect.Reshapes : Effect.None;
+  return Math.max(own, ...named.map((type) => effectIn(storage, type, seen))) as Effect;
+}
+
+function memoized<T>(compute: (key: Function) => T, otherwise: NoInfer<T>): (key: Function | undefined) => T {
+  const known = new WeakMap<Function, T>();
+  return (key) => (key ? (known.get(key) ?? known.set(key, compute(key)).get(key)!) : otherwise);
 }

@@ -96,8 +96,14 @@ class Show {
 
   @MessagePattern('ask')
   async ask(@Ctx() { caller }: SwarmContext): Promise<unknown> {
-    const { hash } = await this.swarm.ref('other', Show).call('last');
-    return { caller, tenant: tenants.getStore(), hasHash: hash !== undefined };
+    const isRefused = await this.swarm
+      .ref('other', Show)
+      .call('last')
+      .then(
+        () => false,
+        () => true,
+      );
+    return { caller, tenant: tenants.getStore(), isRefused };
   }
 
   @MessagePattern('write')
@@ -150,7 +156,7 @@ function follow(ref: WorkerRef<Show>) {
 
 describe.each([false, true])('with the worker on another node: %s', (isRemote) => {
   it('hides fields in replies, repeats, items, and exceptions', async () => {
-    const { registry, show, visit, warnings } = await start(isRemote);
+    const { registry, show, visit } = await start(isRemote);
     const ada = show.as({ id: 'ada' });
     const page = visit({ call: ['buy', 'last'], stream: ['all'] });
     for (const _ of ['first', 'repeat'])
@@ -162,21 +168,31 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
       expect(await collect(items)).toEqual([{ n: 2 }]);
     await expect(ada.call('fail', 'exact')).rejects.toHaveProperty('response', { holder: { n: 0 } });
     expect(await ada.call('audit')).toEqual({ n: 0, email: 'secret@example.com' });
-    expect(warnings()).toEqual([]);
-    expect(await show.call('last')).toEqual(new Person(2));
-    expect(warnings()).toEqual(['hidden-fields:Person']);
   });
 
-  it("doesn't share subscriptions between users and plain refs", async () => {
+  it('refuses an entity in a plain reply, a payload, or a caller, and undoes the message', async () => {
+    const { show } = await start(isRemote);
+    const refusal = 'a copy of Person would lose its class-transformer decorators';
+    await expect(show.call('buy')).rejects.toThrow(refusal);
+    await expect(show.call('buy', undefined, { idempotencyKey: 'a' })).rejects.toThrow(refusal);
+    await expect(collect(show.stream('all'))).rejects.toThrow(refusal);
+    await expect(show.call('echo', { buyer: new Person(1) })).rejects.toThrow(`data.buyer: ${refusal}`);
+    expect(() => show.as(Object.assign(new Person(1), { id: 1 }))).toThrow(`caller: ${refusal}`);
+    // Nobody gets a cast's result.
+    await show.cast('buy');
+    expect(await show.as({ id: 1 }).call('last')).toEqual({ n: 1 });
+  });
+
+  it("fails only a plain ref's subscription to an entity", async () => {
     const { show, visit } = await start(isRemote);
     const page = visit({ live: ['last'], feed: { buyers: 'last' } });
-    const plain = follow(show);
+    const plain = collect(show.feed('buyers')).catch(String);
     const users = [
       follow(show.as({ id: 'ada' })),
       { results: watch(page.live('last')).items, events: watch(page.feed('buyers')).items },
     ];
-    await eventually(() => expect([plain, ...users].flatMap(Object.values).flat()).toHaveLength(6));
-    await show.call('buy');
+    await eventually(() => expect(users.flatMap(Object.values).flat()).toHaveLength(4));
+    await show.as({ id: 1 }).call('buy');
     const seen = (first: object, second: object) => ({
       results: [first, second],
       events: [
@@ -185,7 +201,8 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
       ],
     });
     for (const user of users) await eventually(() => expect(user).toEqual(seen({ n: 0 }, { n: 1 })));
-    await eventually(() => expect(plain).toEqual(seen(new Person(0), new Person(1))));
+    expect(await plain).toContain('a copy of Person');
+    await expect(firstValueFrom(show.live('last'))).rejects.toThrow('a copy of Person');
   });
 
   it("runs global pipes only for browsers' payloads", async () => {
@@ -267,10 +284,10 @@ it('warns once about a granted payload that global pipes skip', async () => {
 });
 
 describe('ref.as()', () => {
-  it("sends the caller and the current context, and doesn't convert nested replies", async () => {
+  it("sends the caller and the current context, but a handler's own calls stay plain", async () => {
     const { show, visit } = await start();
     const ref = show.as({ id: 7 });
-    const reply = { caller: { id: '7' }, hasHash: true };
+    const reply = { caller: { id: '7' }, isRefused: true };
     expect(await tenants.run('acme', () => ref.call('ask'))).toEqual({ ...reply, tenant: 'acme' });
     expect(await visit({ call: ['ask'] }).call('ask')).toEqual(reply);
     for (const id of ['', NaN, 2 ** 53, undefined]) expect(() => show.as({ id } as never)).toThrow(TypeError);
@@ -279,9 +296,10 @@ describe('ref.as()', () => {
   it("keeps users' keys apart", async () => {
     const { show } = await start();
     const numbers = [];
-    for (const ref of [show, show.as({ id: 7 }), show.as({ id: 8 }), show.as({ id: '7' })])
+    for (const ref of [show.as({ id: 6 }), show.as({ id: 7 }), show.as({ id: 8 }), show.as({ id: '7' })])
       numbers.push((await ref.call('buy', undefined, { idempotencyKey: 'a' })).n);
     expect(numbers).toEqual([1, 2, 3, 2]);
+    expect(await show.call('ask', undefined, { idempotencyKey: 'a' })).toEqual({ isRefused: true });
   });
 });
 
@@ -330,7 +348,7 @@ describe('with DTOs and the serializer', () => {
       beforeListen: (app) => app.useGlobalPipes({ transform: (value) => value }),
     });
     const grant = {
-      caller: new Account(),
+      caller: { id: 1 },
       create: true,
       call: ['typed', 'raw', 'owner', 'fail'],
       presence: 'Ada',

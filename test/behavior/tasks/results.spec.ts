@@ -111,3 +111,27 @@ it('rejects invalid arguments', async () => {
   // @ts-expect-error the property isn't a task
   await expect(order.ref.result('place', 'k')).rejects.toThrow(UnknownPatternError);
 });
+
+it("is stuck, without a retry, if a step's result hides a field", async () => {
+  let runs = 0;
+
+  @SwarmWorker()
+  class Till {
+    @SwarmTask() readonly pay = new DurableTask<void>(async (task) => {
+      await task.step('charge', () => new Receipt(++runs));
+    });
+
+    @MessagePattern('pay')
+    start() {
+      this.pay.start();
+    }
+  }
+  const till = await createTestWorker(Till);
+  onTestFinished(() => till.close());
+  await till.ref.call('pay');
+  await till.advance(DAY);
+  expect(till.instance?.pay.pending()).toMatchObject([
+    { status: 'stuck', reason: expect.stringContaining('a copy of Receipt') },
+  ]);
+  expect(runs).toBe(1);
+});

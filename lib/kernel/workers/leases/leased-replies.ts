@@ -66,7 +66,7 @@ export class LeasedReplies {
   ): void {
     const { gate, parts } = this;
     const { openUntil } = gate;
-    const rules = { root: 'answer', instances: 'flatten', maxBytes: parts.maxPayloadBytes } as const;
+    const rules = { root: 'answer', instances: 'reply', maxBytes: parts.maxPayloadBytes } as const;
     let copy = answer;
     try {
       if (answer && 'value' in answer) copy = { value: parts.codec.copy(answer.value, rules) };

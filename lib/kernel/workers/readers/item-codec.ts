@@ -14,5 +14,5 @@ export function encodeItem(
   root: string,
   audience?: Audience,
 ): Uint8Array {
-  return codec.encode(value, { root, instances: audience ? 'public' : 'flatten', maxBytes: maxPayloadBytes });
+  return codec.encode(value, { root, instances: audience ? 'public' : 'reply', maxBytes: maxPayloadBytes });
 }

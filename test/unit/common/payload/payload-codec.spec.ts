@@ -165,7 +165,7 @@ describe('payload codec', () => {
     ['a stream', { body: Readable.from([]) }, 'data.body'],
     ['a WeakMap', { w: new WeakMap() }, 'data.w'],
     ['a RegExp', { r: /x/ }, 'data.r'],
-    ['a URL', { u: new URL('http://x') }, 'data.u'],
+    ['URLSearchParams', { u: new URLSearchParams('a=1') }, 'data.u'],
     ['a boxed string', { s: Object('x') as unknown }, 'data.s'],
     ['a generator', { g: [1].values() }, 'data.g'],
     ['a DataView', new DataView(new ArrayBuffer(1)), 'data'],

@@ -1,13 +1,9 @@
-// Compares what users see of random classes with Nest's serializer. Keys and values are few, so that they often coincide.
+// Compares what users see of random classes with Nest's serializer, and with their JSON.
 import { inspect } from 'node:util';
 import * as fc from 'fast-check';
-import { beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from '../../../support/class-transformer.js';
-import { createPublicCodec, forgetClassStrategies } from './public-codec.js';
-
-beforeEach(forgetClassStrategies);
-
-const { copy } = await createPublicCodec();
+import { copy } from './public-codec.js';
 
 const KEYS = ['a', 'b', 'child'];
 const DECORATORS = {
@@ -76,76 +72,53 @@ function define([own, ...below]: Level[]): { cls?: unknown; make(): unknown } {
   return { cls: Entity, make: () => (own.rows.length > 1 ? own.rows.map(one) : one(own.rows[0]!)) };
 }
 
-it("shows the same fields and values as Nest's serializer", () => {
-  const property = fc.property(fc.array(level, { minLength: 1, maxLength: 4 }), (levels) => {
-    forgetClassStrategies();
-    const value = define(levels).make();
-    const before = inspect(value, { depth: null });
-    expect(copy(value)).toEqual(instanceToPlain(value));
-    expect(inspect(value, { depth: null })).toBe(before);
-  });
-  fc.assert(property, { seed: 1, numRuns: 500 });
-});
+const levels = (changes: Partial<Level>) =>
+  fc.array(
+    level.map((one): Level => ({ ...one, ...changes })),
+    { minLength: 1, maxLength: 4 },
+  );
 
-it('gives each moved field the rules of its own object, although others have the same value', () => {
-  const decorators = { ...DECORATORS, scale: Transform(({ value, obj }) => value * Number(obj['id'])) };
-  const rows = fc.array(fc.record({ cls: fc.nat(2), a: fc.nat(1) }), { maxLength: 6 });
-  const rules = fc.tuple(keyOf(decorators), keyOf(decorators), keyOf(decorators));
-  const pickers = fc.constantFrom(TO_JSON.spread, ({ a, id }: { a: number; id: number }) => ({ a, id }));
-  const property = fc.property(rules, rows, pickers, (names, values, pick) => {
-    const types = names.map((name) => {
-      class Row {}
-      decorators[name](Row.prototype, 'a');
-      return Row;
-    });
-    class Page {
-      rows = values.map(({ cls, a }, id) => Object.assign(new types[cls]!(), { id, a }));
-      toJSON() {
-        return { items: this.rows.map(pick).toReversed() };
-      }
-    }
-    expect(copy(new Page())).toEqual({ items: instanceToPlain(new Page().rows.toReversed()) });
+/** Returns what a user gets, and checks that the original is unchanged. */
+function shown(value: unknown): unknown {
+  const before = inspect(value, { depth: null });
+  try {
+    return copy(value);
+  } finally {
+    expect(inspect(value, { depth: null })).toBe(before);
+  }
+}
+
+it.each(['none', 'serializer'] as const)("equals Nest's serializer if each toJSON() is %s", (toJson) => {
+  const property = fc.property(levels({ toJson, usesPrivate: false }), (some) => {
+    const value = define(some).make();
+    expect(shown(value)).toEqual(instanceToPlain(value));
   });
   fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
-it('does work in proportion to the result, although all rows have the same masked value', () => {
-  const readsFor = (length: number) => {
-    let reads = 0;
-    class Line {
-      @Transform(({ value }) => value / 100) price = 500;
-      constructor(id: number) {
-        Object.defineProperty(this, 'id', { enumerable: true, configurable: true, get: () => ++reads && id });
-      }
-    }
-    class Order {
-      lines = Array.from({ length }, (_, id) => new Line(id));
-      toJSON() {
-        return { items: this.lines.map(TO_JSON.spread) };
-      }
-    }
-    copy(new Order());
-    return reads;
-  };
-  expect(readsFor(200)).toBe(100 * readsFor(2));
+it('equals the JSON if no decorator hides anything', () => {
+  const all = levels({ a: 'none', b: 'none', hidesOthers: false });
+  const property = fc.property(all, (some) => {
+    const value = define(some).make();
+    expect(shown(value)).toEqual(JSON.parse(JSON.stringify(value)));
+  });
+  fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
-it('does work in proportion to the result, although each row can reach all others', () => {
-  const readsFor = (length: number) => {
-    let reads = 0;
-    class Row {
-      @Exclude() hash = 'secret';
-      constructor(readonly table: { name: string; rows: Row[] }) {
-        Object.defineProperty(this, 'id', { enumerable: true, get: () => ++reads });
-      }
-      toJSON() {
-        return { ...this, table: this.table.name };
-      }
+it("is refused, or equals Nest's serializer, if both are mixed", () => {
+  const outcomes = { refused: 0, right: 0 };
+  const property = fc.property(levels({}), (some) => {
+    const value = define(some).make();
+    let result: unknown;
+    try {
+      result = shown(value);
+    } catch (error) {
+      expect(String(error)).toMatch(/UnserializableError: answer.*(would bypass|has rules of its own)/);
+      return void outcomes.refused++;
     }
-    const table = { name: 'rows', rows: [] as Row[] };
-    table.rows = Array.from({ length }, () => new Row(table));
-    copy(table.rows);
-    return reads;
-  };
-  expect(readsFor(100)).toBe(100 * readsFor(1));
+    expect(result).toEqual(instanceToPlain(value));
+    return void outcomes.right++;
+  });
+  fc.assert(property, { seed: 1, numRuns: 1_500 });
+  expect(Math.min(outcomes.refused, outcomes.right)).toBeGreaterThan(300);
 });
