@@ -186,3 +186,25 @@ it.each(deploysSince('0.7.0'))(
     expect([keys.charged.length, keys.refunded]).toEqual([1, keys.charged]);
   },
 );
+
+it.each(deploysSince('0.7.0'))('fails and interrupts steps on %s that %s repeats', async (writer, reader) => {
+  const shop = new Shop();
+  const started: string[] = [];
+  const restart = await shop.open({
+    failed: (task) => task.step('call', () => shop.request('failed call')),
+    interrupted: (task) =>
+      task.step(
+        'call',
+        ({ idempotencyKey }) => (started.push(idempotencyKey) > 1 ? 'done' : new Promise(() => undefined)),
+        { interruptible: true },
+      ),
+  });
+  const before = await restart(writer);
+  for (const key of ['failed', 'interrupted']) await before.order.call('start', { key });
+  await expect.poll(() => [before.statuses()['failed'], started.length]).toEqual(['retrying', 1]);
+
+  const { order, retry } = await restart(reader, () => (shop.isDown = false));
+  await retry('failed');
+  await expect.poll(() => order.call('results')).toEqual({ failed: 'done', interrupted: 'done' });
+  expect(started).toEqual([started[0], started[0]]);
+});

@@ -539,6 +539,11 @@ export class WorkerHost {
     for (const { name } of this.taskRuns.keys()) this.activations.get(name)?.fields?.tasks?.interrupt();
   }
 
+  /** Records the names of a worker's running steps, which its move is about to interrupt. The next run must start them too. */
+  announceSteps(name: string): void {
+    this.activations.get(name)?.fields?.tasks?.announceSteps();
+  }
+
   /**
    * Keeps a worker from starting steps, until it has moved or `releaseSteps` is called. Returns true if the move should
    * wait. `mayMove` is then called once the running steps have finished, or another step has waited for `graceMs`.

@@ -110,14 +110,6 @@ describe('retries', () => {
     expect(signals.map(({ reason }) => reason?.cause)).toEqual(['interrupted']);
   });
 
-  it('forgets the failure of a step that new code no longer starts', async () => {
-    const worker = await clerkWith((task) => task.step('old', failing()));
-    await worker.begin();
-    worker.code.job = (task) => task.step('new', () => 0).then(() => task.step('long', never));
-    await worker.advance(MINUTE);
-    expect(worker.tasks()).toMatchObject([{ status: 'running', step: 'long', attempts: 0 }]);
-  });
-
   it('applies attempts whatever retry returns', async () => {
     const effect = vi.fn(failing());
     const worker = await clerkWith((task) => task.step('pay', effect, { retry: () => 0, attempts: 3 }));
