@@ -12,6 +12,12 @@ export const VERSION = '@swarm.version';
 /** The key of the `Sharing` among a state's fields. A state without shared objects doesn't have it. */
 export const SHARED = '@swarm.shared';
 
+/**
+ * The key that marks a state whose renamed fields are refused. 0.7.0 and earlier don't write it, and their states may
+ * have any leftovers. They preserve it, like any unknown field.
+ */
+export const STRICT = '@swarm.strict';
+
 /** The key that holds the call records in an encoded state. Its value is a `Buffer`. */
 export const RECORDS = '@swarm.calls';
 

@@ -9,7 +9,7 @@ export class UnknownWorkerTypeError extends SwarmError {
 
   constructor(readonly workerType: string) {
     super(
-      `no running node provides the worker type "${workerType}": add the class to a module's providers, and if it requires labels, set them in node.labels`,
+      `no running node provides the worker type "${workerType}": add the class to a module's providers, and if it requires labels, set them in node.labels. If you renamed the class, keep the old type with @SwarmWorker({ type: '${workerType}' })`,
       503,
     );
   }

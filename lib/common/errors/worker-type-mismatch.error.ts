@@ -9,6 +9,9 @@ export class WorkerTypeMismatchError extends SwarmError {
     readonly expected: string,
     readonly actual: string,
   ) {
-    super(`"${workerName}" is a ${actual}, not a ${expected}`, 409);
+    super(
+      `"${workerName}" is a ${actual}, not a ${expected}. If you renamed its class, keep the old type with @SwarmWorker({ type: '${actual}' })`,
+      409,
+    );
   }
 }

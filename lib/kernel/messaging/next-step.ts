@@ -67,7 +67,7 @@ export function whyNeverRunning(
   if (row.isBlocked) return blockedError(row);
   if (!row.isSuspended || isPlaceable(row)) return undefined;
   return new NoNodeAvailableError(
-    `No node can host "${row.name}" right now. Call SwarmCluster.explain() to find out why`,
+    `No node can host "${row.name}" right now. Call SwarmCluster.explain() to find out why. If you renamed its class, keep the old type with @SwarmWorker({ type: '${row.type}' })`,
   );
 }
 

@@ -245,7 +245,7 @@ export class DueReminders {
     } else if (!this.missingTypes.has(error.workerType)) {
       this.missingTypes.add(error.workerType);
       this.parts.logger.warn(
-        `stored workers of type ${error.workerType}, such as "${name}", have due reminders or are in a group, but no node provides that type: restore the class, or unregister its workers, which deletes their state`,
+        `stored workers of type ${error.workerType}, such as "${name}", have due reminders or are in a group, but no node provides that type: restore the class, give a renamed one @SwarmWorker({ type: '${error.workerType}' }), or unregister its workers, which deletes their state`,
       );
     }
   }

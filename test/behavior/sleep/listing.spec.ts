@@ -161,7 +161,11 @@ describe('sleeping workers', () => {
       hasMore: false,
       isPartial: false,
     });
-    expect(await stored.read('cart-1')).toMatchObject({ type: 'Cart', state: '{"total":1}', reminders: [] });
+    expect(await stored.read('cart-1')).toMatchObject({
+      type: 'Cart',
+      state: '{"@swarm.strict":true,"total":1}',
+      reminders: [],
+    });
     expect(await stored.read('unknown')).toBeUndefined();
     expect([swarm.count(), other.count()]).toEqual([1, 1]);
   });

@@ -92,6 +92,18 @@ async function addWith(worker: Type, store: StateStore, points: number): Promise
     .finally(() => cluster.close());
 }
 
+/** Adds 1 and 10 on the two sides of a partition, and returns the total once that has healed. */
+async function totalAfterConflict(classes: readonly Type[]): Promise<unknown> {
+  const { cluster, ref } = await deploy(classes);
+  cluster.cut(0, 1);
+  await cluster.settled();
+  await ref('board', 0).call('add', 1);
+  await ref('board', 1).call('add', 10);
+  cluster.heal();
+  await cluster.settled();
+  return ref('board').call('add', 0);
+}
+
 describe('migrations', () => {
   it('converts a state up, and down again after a rollback', async () => {
     const store = memoryStore();
@@ -301,14 +313,7 @@ describe('migrations', () => {
   });
 
   it('migrates the state that a conflict hook receives', async () => {
-    const { cluster, ref } = await deploy([mapBoard(), plainBoard()]);
-    cluster.cut(0, 1);
-    await cluster.settled();
-    await ref('board', 0).call('add', 1);
-    await ref('board', 1).call('add', 10);
-    cluster.heal();
-    await cluster.settled();
-    expect(await ref('board').call('add', 0)).toBe(11);
+    expect(await totalAfterConflict([mapBoard(), plainBoard()])).toBe(11);
   });
 
   it.each<[object, string]>([
@@ -339,35 +344,110 @@ describe('changes without a migration', () => {
     expect(warnings).toContainEqual(expect.stringContaining('Board.scores starts as a plain object'));
   });
 
-  it.each([
-    ['field', () => ({})],
-    ['collection', () => new SwarmMap()],
-  ])('warns once about a renamed %s', async (_, initial) => {
-    const release = (name: string, removedFields?: string[]) => {
-      @SwarmWorker({ type: 'Board', removedFields })
-      class Board {
-        @SwarmState({ name }) readonly points = initial();
+  /** Returns a class that has these fields beside its total. */
+  function boardWith(initial: Record<string, () => unknown>, options: SwarmWorkerOptions = {}) {
+    @SwarmWorker({ type: 'Board', ...options })
+    class Board {
+      @SwarmState() private total = 0;
 
-        @MessagePattern('touch')
-        touch(): void {}
+      constructor() {
+        for (const [name, create] of Object.entries(initial)) Reflect.set(this, name, create());
       }
-      return Board;
-    };
+
+      @MessagePattern('add')
+      add(@Payload() points: number): number {
+        return (this.total += points);
+      }
+
+      @OnHandoff('conflict')
+      merge(other: { total: number }): void {
+        this.total += other.total;
+      }
+    }
+    for (const name of Object.keys(initial)) SwarmState()(Board.prototype, name);
+    return Board;
+  }
+  const zero = () => 0;
+
+  it.each([
+    ['field', zero],
+    ['collection', () => new SwarmMap()],
+  ])('refuses a renamed %s, and names the remedies', async (_, initial) => {
     const store = memoryStore();
-    const warningsOf = async (worker: Type, names: string[]): Promise<string[]> => {
+    await addWith(boardWith({ scores: initial }), store, 10);
+    await expect(addWith(boardWith({ points: initial }), store, 1)).rejects.toThrow(
+      /has saved "scores", which Board doesn't declare, and nothing for Board.points.*name: 'scores'.*migrations.*removedFields/,
+    );
+    expect(await addWith(boardWith({ scores: initial }), store, 0)).toBe(10);
+  });
+
+  it.each<[string, SwarmWorkerOptions]>([
+    ['removedFields', { removedFields: ['scores'] }],
+    ['a migration', { migrations: [{ up: (state) => void (state['points'] = state['scores']) }] }],
+  ])('opens a state with a replaced field, given %s', async (_, options) => {
+    const store = memoryStore();
+    await addWith(boardWith({ scores: zero }), store, 10);
+    expect(await addWith(boardWith({ points: zero }, options), store, 1)).toBe(11);
+  });
+
+  it('refuses a state whose migration has missed a renamed field', async () => {
+    const store = memoryStore();
+    await addWith(boardWith({ scores: zero }), store, 10);
+    const renamed = boardWith({ points: zero }, { migrations: [{ up() {} }] });
+    await expect(addWith(renamed, store, 1)).rejects.toThrow('nothing for Board.points');
+  });
+
+  it('opens a state after a field was added, and after that was rolled back', async () => {
+    const store = memoryStore();
+    const [before, after] = [boardWith({}), boardWith({ points: zero, log: () => new SwarmList() })];
+    const totals = [];
+    for (const worker of [before, after, before, after]) totals.push(await addWith(worker, store, 1));
+    expect(totals).toEqual([1, 2, 3, 4]);
+  });
+
+  it('only warns, and only once, if the missing field is optional', async () => {
+    const store = memoryStore();
+    const warningsOf = async (worker: Type): Promise<string[]> => {
       const { cluster, ref, warnings } = await deploy([worker], store);
-      for (const name of names) await ref(name).call('touch');
+      for (const name of ['a', 'b']) await ref(name).call('add', 1);
       await cluster.close();
       return warnings.filter((text) => text.includes('renamed'));
     };
-    expect(await warningsOf(release('scores'), ['a', 'b', 'c'])).toEqual([]);
-    expect(await warningsOf(release('scores'), ['a'])).toEqual([]);
-    expect(await warningsOf(release('points'), ['a', 'b'])).toEqual([
+    expect(await warningsOf(boardWith({ scores: zero }))).toEqual([]);
+    expect(await warningsOf(boardWith({ points: () => undefined }))).toEqual([
       expect.stringContaining(
         `"a" has saved "scores", which Board doesn't declare, and nothing for Board.points`,
       ),
     ]);
-    expect(await warningsOf(release('points', ['scores']), ['c'])).toEqual([]);
+  });
+
+  it('runs a worker on the node that has its saved names', async () => {
+    const store = memoryStore();
+    const names = Array.from({ length: 8 }, (_, index) => `board-${index}`);
+    const first = await deploy([boardWith({ scores: zero })], store);
+    for (const name of names) await first.ref(name).call('add', 7);
+    await first.cluster.close();
+    const { cluster, ref } = await deploy([boardWith({ scores: zero }), boardWith({ points: zero })], store);
+    expect(await Promise.all(names.map((name) => ref(name, 1).call('add', 1)))).toEqual(names.map(() => 8));
+    const hosts = names.map((name) => cluster.app(0).get(SwarmRegistry).whereis(name)!.node);
+    expect(new Set(hosts).size).toBe(1);
+  });
+
+  it('gives no conflict hook a state with a renamed field', async () => {
+    expect(await totalAfterConflict([boardWith({ scores: zero }), boardWith({ points: zero })])).toBeOneOf([
+      1, 10,
+    ]);
+  });
+
+  it('names the option type if a class was renamed', async () => {
+    const store = memoryStore();
+    await addWith(boardWith({}), store, 10);
+    const { cluster } = await deploy([boardWith({}, { type: 'Scores' })], store);
+    const swarm = cluster.app(0).get(SwarmRegistry);
+    for (const type of ['Scores', 'Board'])
+      await expect(swarm.ref('board', type).call('add', 1)).rejects.toThrow(
+        "@SwarmWorker({ type: 'Board' })",
+      );
   });
 
   it("doesn't advise a saved name for a renamed output", async () => {

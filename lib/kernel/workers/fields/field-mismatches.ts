@@ -1,5 +1,5 @@
 // Detects the changes to a class that would otherwise lose saved data without any error.
-import { type CollectionKind, isInternalKey } from '../../../common/entries/index.js';
+import { type CollectionKind, isInternalKey, STRICT } from '../../../common/entries/index.js';
 import { describeValue } from '../../../common/errors/describe-value.js';
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
@@ -8,6 +8,9 @@ import { UnreadableStateError } from './unreadable-state.error.js';
 import { isPlainObject } from '../../../common/collections/type-guards.js';
 
 type Instance = Readonly<Record<PropertyKey, unknown>>;
+
+/** Most workers share this object. */
+const ONLY_STRICT: StateValues = Object.freeze({ [STRICT]: true });
 
 /**
  * Checks that a plain field can take the `Map` or array of a saved collection. Code that expects another object would
@@ -30,47 +33,81 @@ export function assertTakesCollection(
 }
 
 /**
- * Warns, once per class, if a field seems to have been renamed, or to have become a `Map`. Call it before the fields
- * are restored.
+ * Checks the saved values against the class. Call it before the fields are restored.
  *
  * @param saved the saved values, without the class's collections
  * @param newCollections the collections that have no saved value
+ * @throws UnreadableStateError if a field seems to have been renamed
  */
-export function warnAboutMismatches(
-  { name, hosted }: OwningActivation,
+export function checkSavedFields(
+  owner: OwningActivation,
   instance: object,
   plainFields: readonly StateField[],
   saved: StateValues,
   newCollections: readonly StateField[],
 ): void {
-  const { type } = hosted.definition;
-  const { warnOnce } = hosted.parts;
-  const unsaved = [...newCollections];
-  for (const field of plainFields) {
-    if (field.isHidden) continue;
-    if (!Object.hasOwn(saved, field.name)) unsaved.push(field);
+  const { definition, parts } = owner.hosted;
+  const { type } = definition;
+  const initialOf = ({ key }: StateField): unknown => (instance as Instance)[key];
+  checkNames(owner, saved, [...newCollections, ...plainFields], (field) => initialOf(field) === undefined);
+  for (const field of plainFields)
     // Some forms of a state don't say whether this was a collection, and a field may hold any type.
-    else if (
+    if (
+      !field.isHidden &&
       saved[field.name] instanceof Map &&
       !field.unpack &&
-      isPlainObject((instance as Instance)[field.key])
+      isPlainObject(initialOf(field))
     )
-      warnOnce(
+      parts.warnOnce(
         `${placeOf(type, field)} was a Map`,
-        `${placeOf(type, field)} starts as a plain object, but "${name}" has saved a Map in it, whose properties are never saved. Change a field's type with a migration`,
+        `${placeOf(type, field)} starts as a plain object, but "${owner.name}" has saved a Map in it, whose properties are never saved. Change a field's type with a migration`,
       );
-  }
+}
+
+/**
+ * Looks for a renamed field: a state that lacks one of the class's fields, and has one that the class doesn't know. Either
+ * alone is an added or a removed field. It only warns if the state isn't `STRICT`, or if the field is optional.
+ *
+ * @param expected the fields that `saved` should have
+ * @throws UnreadableStateError
+ */
+export function checkNames(
+  { name, hosted }: OwningActivation,
+  saved: StateValues,
+  expected: readonly StateField[],
+  isOptional: (field: StateField) => boolean,
+): void {
+  const unsaved = expected.filter(
+    (field) => !field.isHidden && !isInternalKey(field.name) && !Object.hasOwn(saved, field.name),
+  );
   if (unsaved.length === 0) return;
+  const { type, fields = [], removedFields = [] } = hosted.definition;
   const unknown = Object.keys(saved).filter(
-    (key) => !isInternalKey(key) && !plainFields.some((field) => field.name === key),
+    (key) =>
+      !isInternalKey(key) && !removedFields.includes(key) && !fields.some((field) => field.name === key),
   );
   if (unknown.length === 0) return;
-  const ifRenamed = unsaved.every(({ isOutput }) => isOutput)
-    ? 'If you renamed an output, restore its name to keep its items'
-    : `If you renamed a field, keep its saved name with @SwarmState({ name: '${unknown[0]}' })`;
-  warnOnce(
-    `${type} was renamed`,
-    `"${name}" has saved ${unknown.map((key) => `"${key}"`).join(' and ')}, which ${type} doesn't declare, and nothing for ${unsaved.map((field) => placeOf(type, field)).join(' and ')}. ` +
-      `${ifRenamed}. If you removed it, list it in removedFields`,
-  );
+  const describe = (missing: readonly StateField[]): string => {
+    const ifRenamed = missing.every(({ isOutput }) => isOutput)
+      ? 'If you renamed an output, restore its name to keep its items'
+      : `If you renamed a field, keep its saved name with @SwarmState({ name: '${unknown[0]}' }), or convert it in migrations`;
+    return (
+      `has saved ${unknown.map((key) => `"${key}"`).join(' and ')}, which ${type} doesn't declare, and nothing for ${missing.map((field) => placeOf(type, field)).join(' and ')}. ` +
+      `${ifRenamed}. If you removed it, list it in removedFields`
+    );
+  };
+  const required = unsaved.filter((field) => !isOptional(field));
+  if (saved[STRICT] && required.length > 0) throw new UnreadableStateError(`it ${describe(required)}`);
+  hosted.parts.warnOnce(`${type} was renamed`, `"${name}" ${describe(unsaved)}`);
+}
+
+/** Adds `STRICT` to the values that a class saves beside its fields. A class without fields has nothing to rename. */
+export function withStrict(
+  fields: readonly StateField[] | undefined,
+  others?: StateValues,
+): StateValues | undefined {
+  if (!fields?.some(({ name }) => !isInternalKey(name))) return others;
+  return others && Object.keys(others).some((key) => key !== STRICT)
+    ? { ...others, ...ONLY_STRICT }
+    : ONLY_STRICT;
 }

@@ -308,7 +308,10 @@ describe('binary data', () => {
     const outcomes = [made.send('modify'), made.send('other')];
     await made.scheduler.advance(1);
     expect(outcomes).toEqual([FAILED, { value: 1 }]);
-    expect(made.codec.decode(made.host.packFields('lamp')!.fields)).toEqual({ list: [Buffer.of(1)] });
+    expect(made.codec.decode(made.host.packFields('lamp')!.fields)).toEqual({
+      list: [Buffer.of(1)],
+      '@swarm.strict': true,
+    });
   });
 });
 
@@ -417,7 +420,11 @@ describe('loading', () => {
 
   it('converts a Map and an array, and saves the result', async () => {
     const { room, state, plain } = await startFrom({ fields: encode(PLAIN) });
-    expect([[...room.map], room.list.slice(), plain()]).toEqual([[...PLAIN.map], PLAIN.list, PLAIN]);
+    expect([[...room.map], room.list.slice(), plain()]).toEqual([
+      [...PLAIN.map],
+      PLAIN.list,
+      { ...PLAIN, '@swarm.strict': true },
+    ]);
     expect([state?.revision, state?.foundPosition]).toEqual([8, undefined]);
   });
 
@@ -435,11 +442,11 @@ describe('loading', () => {
     const more = { fields: ROOM_FIELDS.slice(1), create: () => ({ list: new SwarmList() }) };
     const kept = await startFrom(specOf(await savedRow()), more);
     expect([kept.plain(), runAtOnce(changesOf(kept.state!.entries!.records)).entries.length]).toEqual([
-      PLAIN,
+      { ...PLAIN, '@swarm.strict': true },
       2,
     ]);
     const removed = await startFrom(specOf(await savedRow()), { ...more, removedFields: ['map'] });
-    expect(removed.plain()).toEqual({ list: PLAIN.list, changes: 3 });
+    expect(removed.plain()).toEqual({ list: PLAIN.list, changes: 3, '@swarm.strict': true });
   });
 
   it.each<[object, RegExp]>([

@@ -181,7 +181,10 @@ it("saves an earlier handler's change, although the failed handler's instance ca
   await worker.advance(10);
   const [earlier] = [worker.send('spend'), worker.send('spend')];
   await worker.advance(10);
-  expect([worker.revisions(), earlier]).toEqual([[{ checking: 99 }, { checking: 98 }], { value: undefined }]);
+  expect([worker.revisions(), earlier]).toEqual([
+    [99, 98].map((checking) => ({ checking, '@swarm.strict': true })),
+    { value: undefined },
+  ]);
 });
 
 describe("a timer's unserializable change during a handler", () => {

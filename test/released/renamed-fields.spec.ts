@@ -1,0 +1,45 @@
+// A renamed field is refused only in a state that this build has saved. Those of earlier releases may have any leftovers.
+import { MessagePattern } from '@nestjs/microservices';
+import { expect, it } from 'vitest';
+import { ALL_RELEASES, LATEST_RELEASE } from './released-build.js';
+import { restartsOf } from './support/restarts.js';
+import type { Build } from './support/stores.js';
+
+/** Returns a function that deploys a build whose class saves its balance under a name, and deposits one cent. */
+async function deposits() {
+  let name: string;
+  const { restart } = await restartsOf(({ SwarmState, SwarmWorker }) => {
+    @SwarmWorker({ type: 'Account' })
+    class Account {
+      @SwarmState({ name }) private cents = 0;
+
+      @MessagePattern('deposit')
+      deposit(): number {
+        return ++this.cents;
+      }
+    }
+    return [Account];
+  });
+  return async (build: Build, savedName: string): Promise<unknown> => {
+    name = savedName;
+    return (await restart(build)).ref('account', 'Account').call('deposit');
+  };
+}
+
+it.each(ALL_RELEASES)(
+  'opens a state of %s with a renamed field, and keeps its old value',
+  async (release) => {
+    const deposit = await deposits();
+    await deposit(release, 'balance');
+    expect([await deposit('current', 'cents'), await deposit('current', 'balance')]).toEqual([1, 2]);
+    await expect(deposit('current', 'total')).rejects.toThrow('nothing for Account.cents');
+  },
+);
+
+it('keeps a state whole through a rollback and the next upgrade', async () => {
+  const deposit = await deposits();
+  const balances = [];
+  for (const build of ['current', LATEST_RELEASE, 'current'] as const)
+    balances.push(await deposit(build, 'balance'));
+  expect(balances).toEqual([1, 2, 3]);
+});
