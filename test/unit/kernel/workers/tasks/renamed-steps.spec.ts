@@ -16,7 +16,7 @@ const SHAPES: Record<string, Shape> = {
 };
 
 async function move(worker: Worker): Promise<void> {
-  worker.host.pause('lamp', 1_000);
+  await worker.host.pause('lamp', 1_000);
   worker.host.announceSteps('lamp');
   const packed = worker.host.packFields('lamp');
   worker.host.stop('lamp', 'moved');
