@@ -153,6 +153,17 @@ it('passes start arguments, and runs the hooks of a move', async () => {
   await expect.poll(() => log).toEqual(expect.arrayContaining([{ model: 'L1' }, 'packed', 'closed']));
 });
 
+it('keeps the default value of a second parameter', async () => {
+  @SwarmWorker()
+  class Account {
+    @MessagePattern() withdraw(cents: number, fee = 0) {
+      return cents + fee;
+    }
+  }
+  const { call } = await startWorker(Account);
+  expect(await call('withdraw', 5)).toBe(5);
+});
+
 it('applies a call once per idempotency key', async () => {
   const { room } = await startRoom();
   const tick = (idempotencyKey: string) => room.call('tick', undefined, { idempotencyKey });

@@ -1,11 +1,8 @@
 import type { ArgumentMetadata, PipeTransform, Type } from '@nestjs/common';
-import {
-  type DecoratedParameter,
-  decoratedParameters,
-  parameterTypes,
-} from '../internals/handler-metadata.js';
+import { type DecoratedParameter, parameterTypes } from '../internals/handler-metadata.js';
 import type { ParameterPipes } from '../internals/nest-enhancers.js';
 import { MessageExecutionContext } from './message-execution-context.js';
+import { parameterRolesOf } from './parameter-roles.js';
 import type { SwarmContext } from '../../kernel/workers/api/swarm-context.js';
 
 interface Parameter {
@@ -34,9 +31,8 @@ export type CompiledParameters =
   | { argumentsOf(payload: unknown, context: SwarmContext): Promise<unknown[]> };
 
 /**
- * Compiles a handler's parameter decorators: `@Payload`, `@Payload('field')`, `@Ctx`, and custom ones. A
- * handler without any receives the payload and the context, in that order. Pipes work as in a controller,
- * except that `@Ctx` runs only its own pipes.
+ * Compiles a handler's parameters: those with `@Payload`, `@Payload('field')`, `@Ctx`, or a custom decorator, and those
+ * that `parameterRolesOf` adds. Pipes work as in a controller, except that `@Ctx` runs only its own pipes.
  */
 export function compileParameters(
   cls: Type<object>,
@@ -45,17 +41,9 @@ export function compileParameters(
   contextType: string,
 ): CompiledParameters {
   const types = parameterTypes(cls, method);
-  let decorated = decoratedParameters(cls, method);
-  if (decorated.length === 0) {
-    if (pipes.shared.length === 0) return { readers: [(payload) => payload, (_payload, context) => context] };
-    decorated = [
-      { index: 0, kind: 'payload' },
-      { index: 1, kind: 'context' },
-    ];
-  }
   const hostOf: HostFactory = (payload, context) =>
     new MessageExecutionContext(contextType, cls, method, payload, context);
-  const parameters = decorated.map((parameter) =>
+  const parameters = parameterRolesOf(cls, method).parameters.map((parameter) =>
     compileParameter(parameter, types[parameter.index], pipes, hostOf),
   );
   const length = Math.max(...parameters.map(({ index }) => index)) + 1;

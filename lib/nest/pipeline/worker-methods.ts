@@ -3,6 +3,7 @@ import { MetadataScanner } from '@nestjs/core';
 import { handlerPatterns } from '../internals/handler-metadata.js';
 import type { HandlerEntry } from '../../kernel/workers/api/worker-definition.interface.js';
 import { unsupportedDecoratorsOfClass, unsupportedDecoratorsOfMethod } from './unsupported-features.js';
+import { parameterRolesOf } from './parameter-roles.js';
 import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { HANDOFF_METADATA, READ_ONLY_METADATA } from '../decorators/worker-metadata.js';
 
@@ -50,6 +51,8 @@ export function workerMethodsOf(cls: Type<object>): WorkerMethods {
     );
     const handler = readHandler(cls.name, name, method, problems);
     if (handler) handlers.push(handler);
+    const problem = handler && parameterRolesOf(cls, name).problem;
+    if (problem) problems.push(problem);
     const phases = (Reflect.getMetadata(HANDOFF_METADATA, method) ?? []) as readonly unknown[];
     for (const phase of phases) byPhase.set(phase, [...(byPhase.get(phase) ?? []), name]);
     if (handler && phases.length > 0) {
