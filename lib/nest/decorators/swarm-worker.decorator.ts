@@ -4,7 +4,8 @@ import { WORKER_OPTIONS_METADATA } from './worker-metadata.js';
 
 /**
  * Marks a class as a worker: an actor with one instance per registered name. List the class in the
- * `providers` of the module whose services it injects.
+ * `providers` of the module whose services it injects. Don't add `@Injectable()`, and reach its workers through
+ * `SwarmRegistry.ref`, because injecting the class fails at bootstrap.
  *
  * Handle calls, casts, publishes, and reminders with Nest's `@MessagePattern`. Mark
  * fields with `@SwarmState()` to preserve them across moves and restarts. Unmarked fields are reset to their

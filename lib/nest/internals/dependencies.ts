@@ -60,6 +60,16 @@ export function injectsTransients(provider: Provider): boolean {
   return dependenciesOf(provider).some(({ isTransient }) => isTransient);
 }
 
+/** Returns those of `wanted` that a provider injects directly. */
+export function injectedAmong(provider: Provider, wanted: ReadonlySet<Provider>): Provider[] {
+  return [...new Set(dependenciesOf(provider))].filter((dependency) => wanted.has(dependency));
+}
+
+/** Returns the providers, along with the guards, pipes, interceptors, and filters that Nest instantiates for them. */
+export function withEnhancers(providers: readonly Provider[]): ReadonlySet<Provider> {
+  return new Set(providers.flatMap((provider) => [provider, ...(provider.getEnhancersMetadata() ?? [])]));
+}
+
 /**
  * Returns a provider's direct dependencies. Skips missing ones, because they're either optional or reported
  * by Nest.

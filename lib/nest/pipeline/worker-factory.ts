@@ -1,3 +1,4 @@
+// Creates the instances of a worker class. Each call of a factory returns a new one, so two names never share an instance.
 import type { Type } from '@nestjs/common';
 import type { ModuleRef } from '@nestjs/core';
 import { injectsTransients, type Provider } from '../internals/dependencies.js';
@@ -30,6 +31,14 @@ export async function workerFactory(
     for (const [key, value] of properties) instance[key] = value;
     return instance;
   };
+}
+
+/** Returns an error message if Nest has to create the class's instances, but would create only one. */
+export function sharedInstanceProblems(cls: Type<object>, provider: Provider): string[] {
+  if (provider.isTransient || !injectsTransients(provider)) return [];
+  return [
+    `${cls.name} injects a transient provider, but isn't transient itself, so all its names would share one instance; remove its @Injectable(), which overrides @SwarmWorker(), or give it { scope: Scope.TRANSIENT }`,
+  ];
 }
 
 async function probe(cls: Type<object>, moduleRef: ModuleRef): Promise<Injection> {

@@ -3,7 +3,7 @@ import { DiscoveryService } from '@nestjs/core';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { applicationClasses, generatedNames, generatedNamesWarning } from './generated-names.js';
 import { lostHookWarnings, workerMethodsOf } from './worker-methods.js';
-import type { Provider } from '../internals/dependencies.js';
+import { injectedAmong, type Provider, withEnhancers } from '../internals/dependencies.js';
 import type { NestEnhancers } from '../internals/nest-enhancers.js';
 import { lifecycleHooksWarning } from './unsupported-features.js';
 import { type ProvidedWorker, WorkerCompiler } from './worker-compiler.js';
@@ -43,7 +43,11 @@ export class WorkerExplorer {
   /** Compiles every `@SwarmWorker` class that is listed in a module's `providers`. */
   async explore(): Promise<ExploredWorkers> {
     const { workers, problems } = this.findProvidedWorkers();
-    problems.push(...this.enhancers.problems(), ...this.controllerProblems());
+    problems.push(
+      ...this.enhancers.problems(),
+      ...this.controllerProblems(),
+      ...this.injectionProblems(workers),
+    );
     const definitions = new Map<string, WorkerDefinition>();
     const classes = new Map<string, Type<object>>();
     const advice: Advice[] = [];
@@ -152,6 +156,18 @@ export class WorkerExplorer {
     }
     const workers = [...byClass.values()].map(([worker]) => worker!);
     return { workers: [...workers, ...replacedWorkers(workers)], problems };
+  }
+
+  /** Nest would inject an instance of its own, whose state belongs to no name and is never saved. */
+  private injectionProblems(workers: readonly ProvidedWorker[]): string[] {
+    const provided = new Set(workers.map(({ provider }) => provider));
+    const all = [...this.discovery.getProviders(), ...this.discovery.getControllers()] as Provider[];
+    return [...withEnhancers(all)].flatMap((consumer) =>
+      injectedAmong(consumer, provided).map((provider) => {
+        const { name } = workers.findLast((worker) => worker.provider === provider)!.declared;
+        return `${String(consumer.name)} injects the worker ${name}, so it would get an instance that has no name and is never saved; inject SwarmRegistry, and use swarm.ref(name, ${name})`;
+      }),
+    );
   }
 
   private controllerProblems(): string[] {

@@ -1,9 +1,18 @@
-import { forwardRef, Inject, Injectable, Module, Optional, Scope } from '@nestjs/common';
+import {
+  Controller,
+  forwardRef,
+  Inject,
+  Injectable,
+  Module,
+  Optional,
+  Scope,
+  UseGuards,
+} from '@nestjs/common';
 import { INQUIRER } from '@nestjs/core';
 import { MessagePattern } from '@nestjs/microservices';
 import { describe, expect, it } from 'vitest';
 import { SwarmWorker } from '../../../../lib/nest/pipeline/index.js';
-import { define, explore } from './explore.js';
+import { define, explore, problemsOf } from './explore.js';
 
 @Injectable()
 class Readings {}
@@ -102,6 +111,39 @@ describe('workerFactory', () => {
     expect(((await definitions.get('Device')!.create()) as Device).readings).toBeInstanceOf(Readings);
   });
 
+  it('creates separate instances in either order of @Injectable() and @SwarmWorker()', async () => {
+    @Injectable()
+    @SwarmWorker()
+    class Above extends Base {}
+    @SwarmWorker()
+    @Injectable()
+    class Below extends Base {
+      @Inject(Buffered) readonly buffer!: Buffered;
+    }
+    for (const worker of [Above, Below]) {
+      const { create } = await define(worker, { providers: [Readings, Buffered] });
+      expect(await create()).not.toBe(await create());
+    }
+  });
+
+  it('rejects a class with a transient dependency if Nest would create it only once', async () => {
+    @Injectable()
+    @SwarmWorker()
+    class Above {
+      constructor(readonly buffer: Buffered) {}
+    }
+    @SwarmWorker()
+    class Replaced {}
+    class Fake {
+      @Inject(Buffered) readonly buffer!: Buffered;
+    }
+    const providers = [Above, Buffered, { provide: Replaced, useClass: Fake }];
+    expect(await problemsOf({ providers })).toEqual([
+      expect.stringMatching(/^Above .* would share one instance; remove its @Injectable\(\)/),
+      expect.stringMatching(/^Fake .* would share one instance/),
+    ]);
+  });
+
   it('propagates constructor errors', async () => {
     @SwarmWorker()
     class Broken {
@@ -112,4 +154,41 @@ describe('workerFactory', () => {
     const definition = await define(Broken);
     expect(() => definition.create()).toThrow('cannot be');
   });
+});
+
+it("rejects every injection of a worker's class, and points to ref()", async () => {
+  @SwarmWorker()
+  class Cart {}
+  @Module({ providers: [Cart], exports: [Cart] })
+  class CartsModule {}
+  @Injectable()
+  class Checkout {
+    constructor(readonly cart: Cart) {}
+  }
+  @SwarmWorker()
+  class Order {
+    @Inject(forwardRef(() => Cart)) readonly cart!: Cart;
+  }
+  @Injectable()
+  class OwnerGuard extends Checkout {
+    canActivate = () => true;
+  }
+  @Controller()
+  @UseGuards(OwnerGuard)
+  class Carts extends Checkout {}
+  const factory = { provide: 'factory', useFactory: (cart: Cart) => cart, inject: [Cart] };
+  const problems = await problemsOf({
+    imports: [CartsModule],
+    providers: [Checkout, Order, factory],
+    controllers: [Carts],
+  });
+  expect(problems.map((problem) => problem.split(' ')[0])).toEqual([
+    'Checkout',
+    'Order',
+    'factory',
+    'Carts',
+    'OwnerGuard',
+  ]);
+  for (const problem of problems)
+    expect(problem).toMatch(/injects the worker Cart, .* swarm\.ref\(name, Cart\)$/);
 });
