@@ -11,6 +11,14 @@ export function checkHello(own: Hello, peer: Hello): 'self' | Refusal | undefine
       message: `${own.node.id} belongs to the cluster "${own.cluster}", not "${peer.cluster}"`,
     };
   }
+  if (peer.node.isTest !== undefined && own.node.isTest === !peer.node.isTest) {
+    const [test, other] = own.node.isTest ? [own, peer] : [peer, own];
+    // With this code, each node continues as if the other didn't exist.
+    return {
+      code: 'cluster',
+      message: `${test.node.id} runs in a test, but ${other.node.id} doesn't, so the test's calls could miss its mocks and change real state; import SwarmTestingModule in the test, or set NODE_ENV=test for both`,
+    };
+  }
   if (peer.protocol.min > own.protocol.max || peer.protocol.max < own.protocol.min) {
     const [ours, theirs] = [own, peer].map(({ protocol }) => `${protocol.min} to ${protocol.max}`);
     return {

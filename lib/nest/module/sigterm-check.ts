@@ -2,6 +2,7 @@ import { isMainThread } from 'node:worker_threads';
 import { Inject, Injectable, Logger, type OnModuleDestroy } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { KernelHolder } from '../services/kernel-holder.js';
+import { isTestProcess } from '../options/is-test-process.js';
 import { testPartsOf } from './test-parts.js';
 import { SWARM_MODULE_OPTIONS } from './module-definition.js';
 import { SwarmNodeLifecycle } from './node-lifecycle.js';
@@ -31,7 +32,7 @@ export class SigtermCheck implements OnModuleDestroy {
   start(): void {
     // Tests and scripts close their applications explicitly. Worker threads don't receive signals, but the main thread
     // may forward them.
-    const isTest = process.env['NODE_ENV'] === 'test' || testPartsOf(this.options).transport !== undefined;
+    const isTest = isTestProcess() || testPartsOf(this.options).transport !== undefined;
     if (!isTest && !this.lifecycle.override && isMainThread) this.checkLater(MAX_HTTP_START_MS);
   }
 

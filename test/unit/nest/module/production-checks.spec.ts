@@ -7,7 +7,6 @@ import {
   OnHandoff,
   resume,
   ring,
-  staticPeers,
   SwarmScriptModule,
   SwarmState,
   SwarmWorker,
@@ -16,7 +15,6 @@ import { ProductionChecks } from '../../../../lib/nest/module/production-checks.
 import { NodeLogger } from '../../../../lib/nest/monitoring/node-logger.js';
 import { memoryStore } from '../../../../lib/testing/index.js';
 import { Authority } from '../../../support/certificates.js';
-import { eventually } from '../../../support/eventually.js';
 import { QuietLogger } from '../../../support/quiet.logger.js';
 import { boot } from './boot.js';
 
@@ -103,16 +101,6 @@ it.each([
   await expect(boot(options as never, { providers })).rejects.toMatchObject({
     faults: [expect.stringContaining(Object.keys(options)[0]!)],
   });
-});
-
-it('warns both sides if a test joins a server', async () => {
-  const server = await boot({ cluster: 'mixed' });
-  vi.stubEnv('NODE_ENV', 'test');
-  const test = await boot({
-    cluster: 'mixed',
-    discovery: [staticPeers([`127.0.0.1:${server.cluster.self.port}`])],
-  });
-  for (const { labels } of [server, test]) await eventually(() => expect(labels()).toEqual(['mixed-env']));
 });
 
 it('checks the certificate daily, and warns 14 days before it expires', () => {
