@@ -13,7 +13,8 @@ import { RpcParamtype } from '@nestjs/microservices/enums/rpc-paramtype.enum.js'
 
 /** The metadata from a method's `@MessagePattern` or `@EventPattern` decorator. */
 export interface HandlerPatterns {
-  readonly patterns: readonly unknown[];
+  /** `undefined` if the decorator has no argument. */
+  readonly patterns: readonly unknown[] | undefined;
   readonly accepts: 'message' | 'event';
 }
 
@@ -22,7 +23,8 @@ export function handlerPatterns(method: object): HandlerPatterns | undefined {
   const patterns = Reflect.getMetadata(PATTERN_METADATA, method) as unknown[] | undefined;
   if (patterns === undefined) return undefined;
   const isEvent = Reflect.getMetadata(PATTERN_HANDLER_METADATA, method) === PatternHandler.EVENT;
-  return { patterns, accepts: isEvent ? 'event' : 'message' };
+  const isOmitted = patterns.length === 1 && patterns[0] === undefined;
+  return { patterns: isOmitted ? undefined : patterns, accepts: isEvent ? 'event' : 'message' };
 }
 
 /** Returns true if a class has a method with `@MessagePattern` or `@EventPattern`. */

@@ -12,7 +12,7 @@ export interface HandlerMethod {
   readonly name: string;
   readonly accepts: HandlerEntry['accepts'];
   readonly isReadOnly: boolean;
-  /** The patterns declared in the handler's decorator. */
+  /** The patterns declared in the handler's decorator, or its method name if that has no argument. */
   readonly patterns: readonly string[];
   /** Every name that a message can use to reach the handler: its patterns and its method name. */
   readonly messageNames: readonly string[];
@@ -141,15 +141,14 @@ function readHandler(
   const decorated = handlerPatterns(method);
   const isReadOnly = Reflect.hasMetadata(READ_ONLY_METADATA, method);
   if (isReadOnly && !decorated)
-    problems.push(
-      `${className}.${name} has @ReadOnly(), but isn't a handler; add @MessagePattern('${name}')`,
-    );
+    problems.push(`${className}.${name} has @ReadOnly(), but isn't a handler; add @MessagePattern()`);
   if (!decorated) return undefined;
   const sound: string[] = [];
-  for (const pattern of decorated.patterns) {
+  for (const pattern of decorated.patterns ?? [name]) {
     const problem = nameProblem(pattern);
     if (problem === undefined) sound.push(pattern as string);
-    else problems.push(`${className}.${name}: its pattern ${problem}; try @MessagePattern('${name}')`);
+    else
+      problems.push(`${className}.${name}: its pattern ${problem}; leave it out, and use the method's name`);
   }
   return {
     name,

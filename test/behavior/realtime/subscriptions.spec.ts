@@ -504,7 +504,7 @@ it('reports misplaced decorators at bootstrap', async () => {
   }
   const error = await createTestWorker(Wrong).catch((thrown: SwarmConfigurationError) => thrown);
   expect((error as SwarmConfigurationError).faults).toEqual([
-    "Wrong.helper has @ReadOnly(), but isn't a handler; add @MessagePattern('helper')",
+    "Wrong.helper has @ReadOnly(), but isn't a handler; add @MessagePattern()",
     'Wrong.all: @SwarmFeed() can only be used on an instance field',
     'Wrong.typo: @SwarmFeed() has only one option, { immediate: true }',
     "Wrong.saved: a feed can't be saved; remove @SwarmState()",

@@ -326,6 +326,23 @@ describe('worker validation', () => {
     ]);
   });
 
+  it("uses the method's name if a decorator has no argument", async () => {
+    @SwarmWorker()
+    class Lamp {
+      @MessagePattern()
+      dim(level: number): number {
+        return level;
+      }
+      @EventPattern()
+      off(): void {}
+    }
+    const definition = await define(Lamp);
+    expect(await send(definition, new Lamp(), 'dim', 3)).toBe(3);
+    // Idempotency keys are saved under the first name, so removing an equal argument keeps them.
+    expect(definition.handler('dim')).toMatchObject({ names: ['dim'], accepts: 'message' });
+    expect(definition.handler('off')).toMatchObject({ names: ['off'], accepts: 'event' });
+  });
+
   it('rejects empty and non-string patterns', async () => {
     @SwarmWorker()
     class Lamp {
@@ -335,8 +352,8 @@ describe('worker validation', () => {
       off(): void {}
     }
     expect(await problemsOf({ providers: [Lamp] })).toEqual([
-      "Lamp.on: its pattern must be a string, not object; try @MessagePattern('on')",
-      "Lamp.off: its pattern must not be empty; try @MessagePattern('off')",
+      "Lamp.on: its pattern must be a string, not object; leave it out, and use the method's name",
+      "Lamp.off: its pattern must not be empty; leave it out, and use the method's name",
     ]);
   });
 
