@@ -1,5 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { IsUnknown } from '../../kernel/workers/api/handler-types.js';
+import type { Received } from './received.js';
 
 export type { HandlerOf, IsAny, IsUnknown, MessageArgs } from '../../kernel/workers/api/handler-types.js';
 
@@ -31,13 +32,16 @@ export interface MessageOptions extends CallOptions {
 
 type Unwrap<T> = T extends Observable<infer U> ? U : T;
 
-/** The reply type of handler `K` of worker class `W`, with promises and Observables unwrapped. */
+/**
+ * The reply type of handler `K` of worker class `W`, with promises and Observables unwrapped. It's the type that arrives, so an
+ * instance has no methods, or is the string or number that its `toJSON()` returns.
+ */
 export type Answer<W, K> =
   IsUnknown<W> extends true
     ? unknown
     : K extends keyof W
       ? W[K] extends (...args: never[]) => infer R
-        ? Unwrap<Awaited<R>>
+        ? Received<Unwrap<Awaited<R>>>
         : never
       : never;
 

@@ -55,7 +55,7 @@ async function placed() {
 it('awaits a result through a crash, and keeps it without hidden fields until it expires', async () => {
   const { order, result } = await placed();
   const waiting = order.ref.result('checkout', 'k');
-  expectTypeOf(waiting).toEqualTypeOf<Promise<Receipt>>();
+  expectTypeOf(waiting).toEqualTypeOf<Promise<{ readonly marginCents: 5; readonly at: number }>>();
   await order.advance(DAY);
   await order.restart();
   await order.ref.call('decide', true);
