@@ -62,10 +62,12 @@ type HookArgs<W, K extends string> = W extends Record<K, (ctx: never, ...rest: i
  * require any, and the call options.
  */
 export type RegisterArgs<W> =
-  undefined extends StartArgs<W>
-    ? [args?: StartArgs<W>, options?: CallOptions]
-    : [StartArgs<W>] extends [void]
-      ? [args?: undefined, options?: CallOptions]
-      : IsUnknown<StartArgs<W>> extends true
-        ? [args?: unknown, options?: CallOptions]
-        : [args: StartArgs<W>, options?: CallOptions];
+  IsUnknown<W> extends true
+    ? [args?: unknown, options?: CallOptions]
+    : undefined extends StartArgs<W>
+      ? [args?: StartArgs<W>, options?: CallOptions]
+      : [StartArgs<W>] extends [void]
+        ? [args?: undefined, options?: CallOptions]
+        : IsUnknown<StartArgs<W>> extends true
+          ? [args?: unknown, options?: CallOptions]
+          : [args: StartArgs<W>, options?: CallOptions];

@@ -19,6 +19,7 @@ import type {
   Answer,
   CallOptions,
   HandlerOf,
+  IsUnknown,
   MessageArgs,
   MessageOptions,
   RegisterArgs,
@@ -53,6 +54,9 @@ import type { SkippedMessage } from '../../kernel/workers/api/relay-definitions.
  */
 @Injectable()
 export class SwarmRegistry {
+  // The methods with start arguments have one signature each. With an overload for type names, the compiler would
+  // report missing arguments as a class that isn't a string.
+
   constructor(
     private readonly holder: KernelHolder,
     private readonly refs: WorkerRefs,
@@ -79,8 +83,11 @@ export class SwarmRegistry {
    * @throws NodeUnavailableError if the reply was lost on a broken link, and since then the worker has been
    * unregistered or its node has been fenced
    */
-  register<W>(name: string, worker: Type<W>, ...args: RegisterArgs<W>): Promise<WorkerRef<W>>;
-  register(name: string, workerType: string, args?: unknown, options?: CallOptions): Promise<WorkerRef>;
+  register<W = unknown>(
+    name: string,
+    worker: Type<W> | string,
+    ...args: RegisterArgs<W>
+  ): Promise<WorkerRef<W>>;
   register(
     name: string,
     worker: Type<unknown> | string,
@@ -107,8 +114,11 @@ export class SwarmRegistry {
    * @throws WorkerTypeMismatchError if the name belongs to a worker of another type
    * @throws any error from `register` except AlreadyRegisteredError
    */
-  registerOrGet<W>(name: string, worker: Type<W>, ...args: RegisterArgs<W>): Promise<WorkerRef<W>>;
-  registerOrGet(name: string, workerType: string, args?: unknown, options?: CallOptions): Promise<WorkerRef>;
+  registerOrGet<W = unknown>(
+    name: string,
+    worker: Type<W> | string,
+    ...args: RegisterArgs<W>
+  ): Promise<WorkerRef<W>>;
   registerOrGet(
     name: string,
     worker: Type<unknown> | string,
@@ -154,12 +164,15 @@ export class SwarmRegistry {
    * @throws InvalidNameError if the name or type is invalid
    * @throws SwarmConfigurationError if the class isn't a worker
    */
-  ref<W>(
+  ref<W = unknown>(
     name: string,
-    worker: Type<W>,
-    ...args: undefined extends StartArgs<W> ? [args?: StartArgs<W>] : [args: StartArgs<W>]
+    worker: Type<W> | string,
+    ...args: IsUnknown<W> extends true
+      ? [args?: unknown]
+      : undefined extends StartArgs<W>
+        ? [args?: StartArgs<W>]
+        : [args: StartArgs<W>]
   ): WorkerRef<W>;
-  ref(name: string, workerType: string, args?: unknown): WorkerRef;
   ref(name: string, worker: Type<unknown> | string, args?: unknown): WorkerRef {
     assertName('the name', name);
     const type = typeNameOf(worker);
