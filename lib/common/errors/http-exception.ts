@@ -105,6 +105,11 @@ export function becomeClientError(
   Object.setPrototypeOf(error, httpPrototypeOf(Object.getPrototypeOf(error) as object, httpException));
 }
 
+/** Makes the copy of an error count as the result of `becomeClientError` if the original does. */
+export function copyHttpRole(original: Error, copy: Error): void {
+  if (CLIENT_ERRORS.has(original)) CLIENT_ERRORS.add(copy);
+}
+
 /** Like `value instanceof cls`, but also works for errors converted by `becomeHttpException`. */
 export function isInstanceOf(cls: { readonly prototype: object }, value: unknown): boolean {
   if (isOrdinaryInstance.call(cls as never, value)) return true;

@@ -1,5 +1,6 @@
 // Reads a stream or subscription with `for await`. The kernel limits how many items can be queued here, and learns
 // through `taken` when there is room for more.
+import { rejectWithCallerStack } from '../../common/errors/caller-stack.js';
 import type { StreamHandle, StreamObserver } from '../../kernel/streams/stream-observer.interface.js';
 
 interface PendingRead<T> {
@@ -93,7 +94,7 @@ export class StreamIterator<T> implements AsyncIterableIterator<T> {
     for (const read of this.reads.splice(0)) {
       const { failure } = this;
       this.failure = undefined;
-      if (failure) read.reject(failure.error);
+      if (failure) rejectWithCallerStack(failure.error, read.resolve, read.reject);
       else read.resolve(DONE);
     }
   }
