@@ -62,7 +62,7 @@ export function httpFieldsOf(
 }
 
 /**
- * Thrown to the caller when a worker's handler throws. `remote` describes the original error.
+ * Thrown to the caller when a worker's handler throws. `remote` and `fields` describe the original error.
  *
  * The HTTP status depends on what the handler threw:
  *
@@ -81,8 +81,18 @@ export class RemoteError extends SwarmError {
   readonly code = 'ERR_SWARM_REMOTE';
   override readonly expose: boolean;
 
-  constructor(readonly remote: RemoteFailure) {
+  /**
+   * The original error's own primitive fields, such as `{ balance: 5 }`: up to 32, without strings of more than 4,000
+   * characters. They aren't part of this error's JSON, so they don't reach HTTP clients or browsers unless you send them.
+   */
+  declare readonly fields: Readonly<Record<string, unknown>>;
+
+  constructor(
+    readonly remote: RemoteFailure,
+    fields: RemoteError['fields'] = {},
+  ) {
     super(remote.message, remote.statusCode ?? TRANSIENT_STATUSES.get(remote.code) ?? 500);
+    Object.defineProperty(this, 'fields', { value: fields });
     // A swarm error's message may contain a node ID, so only an `HttpException` is exposed.
     this.expose = remote.statusCode !== undefined && isExposed(remote.statusCode);
     const answer = httpResponseOfFailure(remote);

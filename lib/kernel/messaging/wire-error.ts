@@ -59,7 +59,7 @@ const FACTORIES: Readonly<
   ERR_SWARM_CALL_TIMEOUT: (d) => new CallTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
   ERR_SWARM_CALL_INTERRUPTED: (d) =>
     new CallInterruptedError(text(d['workerName']), text(d['pattern']), text(d['reason'])),
-  ERR_SWARM_REMOTE: (d) => new RemoteError(failure(d['remote'])),
+  ERR_SWARM_REMOTE: (d) => new RemoteError(failure(d['remote']), { ...(d['fields'] as Details | undefined) }),
   ERR_SWARM_NODE_UNAVAILABLE(d, { isNotHandled }) {
     const Unknown = d['isConflict'] === true ? ConflictLostError : NodeUnavailableError;
     return new (isNotHandled ? NotHandledError : Unknown)(text(d['node']));
@@ -97,6 +97,7 @@ export function toWireError(error: SwarmError): WireError {
     const { name, type } = error.ref as { name: string; type?: string };
     Object.assign(details, { name, type: type ?? '' });
   }
+  if (error instanceof RemoteError) details['fields'] = error.fields;
   if (error instanceof WorkerStartError) details['cause'] = failureOf(error.cause);
   if (isStoreOutage(error)) details['isStoreOutage'] = true;
   if (error instanceof ConflictLostError) details['isConflict'] = true;

@@ -15,7 +15,17 @@ import {
   WorkerNotFoundError,
   WorkerStartError,
 } from '../../../lib/index.js';
+import { encodeFailure } from '../../../lib/gateway/failures.js';
 import { SwarmTestCluster } from '../../../lib/testing/index.js';
+
+const FIELDS = {
+  balance: 5n,
+  account: 'DE-1234',
+  isFrozen: false,
+  limit: null,
+  statusCode: 418,
+  expose: true,
+};
 
 @SwarmWorker()
 class Account {
@@ -25,7 +35,7 @@ class Account {
 
   @MessagePattern()
   withdraw() {
-    throw new RangeError('not enough');
+    throw Object.assign(new RangeError('not enough'), FIELDS, { request: {}, page: 'x'.repeat(4_001) });
   }
 
   @MessagePattern()
@@ -130,6 +140,25 @@ describe.each([
       expect.stringContaining('firstCaller'),
       expect.stringContaining('secondCaller'),
     ]);
+  });
+
+  it("keeps the primitive fields of a handler's error, also through another worker and for a repeated key", async () => {
+    const other = swarm.ref(nameOn(1 - node, 'other'), Account);
+    await other.call('slow');
+    const keyed = () => account().call('withdraw', 1, { idempotencyKey: 'b' });
+    for (const call of [
+      () => account().call('withdraw'),
+      () => account().call('forward', other.name),
+      keyed,
+      keyed,
+    ])
+      expect((await failureOf<RemoteError>(call)).fields).toEqual(FIELDS);
+  });
+
+  it('keeps those fields from HTTP clients and browsers', async () => {
+    const error = await failureOf(() => account().call('withdraw'));
+    expect(error).toMatchObject({ statusCode: 500, expose: false });
+    expect(JSON.stringify(error) + encodeFailure(error)).not.toContain(FIELDS.account);
   });
 
   it("doesn't pass a nested call's 404 on as the handler's own", async () => {

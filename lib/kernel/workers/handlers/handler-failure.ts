@@ -1,7 +1,7 @@
 import { attempt } from '../../../common/errors/attempt.js';
 import { PayloadTooLargeError, RemoteError, type RemoteFailure } from '../../../common/errors/index.js';
 import type { ActivationParts } from './hosted-type.js';
-import { toRemoteFailure } from './remote-failure.js';
+import { primitiveFieldsOf, toRemoteFailure } from './remote-failure.js';
 import type { Audience } from '../../../protocol/audience.js';
 
 /**
@@ -24,7 +24,10 @@ export function handlerFailure(thrown: unknown, parts: ActivationParts, audience
   const isDeliberate = failure.statusCode !== undefined || failure.payload !== undefined;
   return {
     isDeliberate,
-    error: new RemoteError(encodable(audience ? forUser(failure, parts) : failure, parts)),
+    error: new RemoteError(
+      encodable(audience ? forUser(failure, parts) : failure, parts),
+      primitiveFieldsOf(thrown),
+    ),
   };
 }
 

@@ -1,7 +1,13 @@
+import { attempt } from '../../../common/errors/attempt.js';
 import { RemoteError, type RemoteFailure } from '../../../common/errors/index.js';
 import { httpFieldsOf } from '../../../common/errors/remote.error.js';
 import { isRpcException, RPC_EXCEPTION } from '../../../common/errors/rpc-exception.js';
 import { isErrorLike, messageOf, errorNameOf } from '../../../common/errors/thrown.js';
+import { errorContentOf } from '../../../common/payload/payload-error.js';
+
+/** These limits keep an error's details, along with its payload, below what a link accepts. */
+const MAX_FIELDS = 32;
+const MAX_FIELD_CHARS = 4_000;
 
 /**
  * Converts any value thrown by a handler into a description that can be sent to the caller. Never throws.
@@ -17,6 +23,18 @@ export function toRemoteFailure(error: unknown, withStack: boolean): RemoteFailu
   } catch {
     return { name: 'Error', message: 'the handler threw something that cannot be described' };
   }
+}
+
+/** Returns `RemoteError.fields` for any value thrown by a handler, or `undefined` if it has none. Never throws. */
+export function primitiveFieldsOf(thrown: unknown): RemoteError['fields'] | undefined {
+  return attempt(() => {
+    if (thrown instanceof RemoteError) return thrown.fields;
+    if (!isErrorLike(thrown)) return undefined;
+    const fields = errorContentOf(thrown as Error).fields.filter(
+      ([, value]) => typeof value !== 'string' || value.length <= MAX_FIELD_CHARS,
+    );
+    return Object.fromEntries(fields.slice(0, MAX_FIELDS));
+  });
 }
 
 function describe(error: unknown, withStack: boolean): RemoteFailure {

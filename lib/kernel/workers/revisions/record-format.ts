@@ -39,7 +39,11 @@ export interface CallOutcome {
 
 /** The errors that a call can have after its handler ran. */
 type SavedError =
-  | { readonly remote: RemoteFailure; readonly repeated?: readonly [workerName: string, key: string] }
+  | {
+      readonly remote: RemoteFailure;
+      readonly fields?: RemoteError['fields'];
+      readonly repeated?: readonly [workerName: string, key: string];
+    }
   | { readonly what: string; readonly bytes: number; readonly maxBytes: number }
   | { readonly path: string; readonly reason: string };
 
@@ -125,15 +129,18 @@ export function decodeOutcome(codec: PayloadCodec, outcome: string): CallOutcome
   if (outcome.startsWith(REPLY)) return { answer: { bytes } };
   const saved = codec.decode(bytes) as SavedError;
   if ('remote' in saved) {
-    const { remote, repeated } = saved;
-    return { error: repeated ? new IdempotencyError(...repeated, remote.message) : new RemoteError(remote) };
+    const { remote, fields, repeated } = saved;
+    return {
+      error: repeated ? new IdempotencyError(...repeated, remote.message) : new RemoteError(remote, fields),
+    };
   }
   if ('path' in saved) return { error: new UnserializableError(saved.path, saved.reason) };
   return { error: new PayloadTooLargeError(saved.what, saved.bytes, saved.maxBytes) };
 }
 
 function savedErrorOf(error: SwarmError): SavedError {
-  if (error instanceof RemoteError) return { remote: error.remote };
+  if (error instanceof RemoteError)
+    return { remote: error.remote, ...(Object.keys(error.fields).length > 0 && { fields: error.fields }) };
   if (error instanceof UnserializableError) return { path: error.path, reason: error.reason };
   if (error instanceof PayloadTooLargeError)
     return { what: error.what, bytes: error.bytes, maxBytes: error.maxBytes };
