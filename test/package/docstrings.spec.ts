@@ -72,7 +72,7 @@ it('reads renamed and packed state fields', async () => {
   const state = { total: 1, items: ['tea'], price: 450 };
   const { worker, call } = await startWorker(program.Cart, { state });
   await worker.restart();
-  expect(await call('total')).toBe(1);
+  expect(await call('getTotal')).toBe(1);
   expect(worker.instance).toMatchObject({ lines: ['tea'], price: new program.Money(450) });
 });
 

@@ -119,7 +119,7 @@ describe('timers', () => {
     const cluster = await startCluster([await documented('meters/meter.worker', 'Meter')]);
     const meter = await cluster.app(0).get(SwarmRegistry).register('meter', 'Meter');
     await cluster.advance(60_000);
-    expect(await meter.call('polls')).toBeGreaterThanOrEqual(60);
+    expect(await meter.call('count')).toBeGreaterThanOrEqual(60);
   });
 
   it("adds a listener's trades, and removes the listener", async () => {

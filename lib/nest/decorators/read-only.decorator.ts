@@ -10,7 +10,7 @@ import { READ_ONLY_METADATA } from './worker-metadata.js';
  * @example
  * ```ts
  * @ReadOnly()
- * @MessagePattern('total')
+ * @MessagePattern()
  * getTotal() {
  *   return this.total;
  * }

@@ -41,7 +41,7 @@ export class DocumentWorker implements OnWorkerStart {
     this.load();
   }
 
-  @MessagePattern('edit')
+  @MessagePattern()
   edit(@Payload() update: Uint8Array): void {
     if (!(update instanceof Uint8Array)) throw new BadRequestException('An update is a Uint8Array');
     try {
@@ -58,13 +58,13 @@ export class DocumentWorker implements OnWorkerStart {
 
   /** The snapshot of `edits`: the whole document as one update. */
   @ReadOnly()
-  @MessagePattern('content')
+  @MessagePattern()
   content(): Uint8Array {
     return Y.encodeStateAsUpdate(this.doc);
   }
 
   @ReadOnly()
-  @MessagePattern('status')
+  @MessagePattern()
   status(@Ctx() ctx: SwarmContext): DocumentStatus {
     return { node: ctx.worker.node, updates: this.updates.length };
   }

@@ -10,7 +10,7 @@ const WORKER = `@SwarmWorker()
 export class Counter {
   @SwarmState() private total = 0;
 
-  @MessagePattern('add')
+  @MessagePattern()
   add(@Payload() value: number) {
     return (this.total += value);
   }

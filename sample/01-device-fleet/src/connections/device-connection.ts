@@ -12,14 +12,14 @@ export class DeviceConnection {
 
   constructor(private readonly socket: WebSocket) {}
 
-  @EventPattern('command')
+  @EventPattern()
   command(@Payload() action: string): void {
     this.socket.send(JSON.stringify({ event: 'command', data: action }));
     this.commands += 1;
   }
 
   /** Returns the number of commands that were sent over this socket. */
-  @MessagePattern('sent')
+  @MessagePattern()
   sent(): number {
     return this.commands;
   }

@@ -47,7 +47,7 @@ export class DeviceWorker implements OnWorkerStart<DeviceArgs> {
    * Adds a reading and returns the new total. The reply is sent once another node has the change. A worker
    * handles one message at a time, so it needs no lock.
    */
-  @MessagePattern('record')
+  @MessagePattern()
   record(@Payload() value: number): number {
     this.store.save(this.id, value);
     this.readings += 1;
@@ -55,7 +55,7 @@ export class DeviceWorker implements OnWorkerStart<DeviceArgs> {
   }
 
   @ReadOnly()
-  @MessagePattern('state')
+  @MessagePattern()
   state(@Ctx() ctx: SwarmContext): DeviceState {
     const { id, model, total, readings } = this;
     return { id, model, total, readings, node: ctx.worker.node, fence: ctx.worker.fence };

@@ -16,14 +16,14 @@ export class CounterWorker {
   @SwarmState() private additions = 0;
 
   /** Returns the new total. A worker handles one message at a time, so it needs no lock. */
-  @MessagePattern('add')
+  @MessagePattern()
   add(@Payload() value: number): number {
     this.additions += 1;
     return (this.total += value);
   }
 
-  @MessagePattern('state')
-  tell(): CounterState {
+  @MessagePattern()
+  state(): CounterState {
     const { total, additions } = this;
     return { total, additions };
   }

@@ -28,19 +28,19 @@ export class CartWorker {
 
   constructor(private readonly swarm: SwarmRegistry) {}
 
-  @MessagePattern('add')
+  @MessagePattern()
   add(@Payload() item: Item): CartContent {
     this.items.push(item);
     return this.content();
   }
 
-  @MessagePattern('content')
+  @MessagePattern()
   content(): CartContent {
     return { items: this.items, cents: this.items.reduce((sum, { cents }) => sum + cents, 0) };
   }
 
   /** Stops the worker. Its row is deleted from the database once the order has been placed. */
-  @MessagePattern('check-out')
+  @MessagePattern()
   checkOut(@Ctx() ctx: SwarmContext): CartContent {
     const order = this.swarm.ref(`order:${ctx.messageId}`, OrderWorker);
     this.outbox.send(order, 'place', { customer: ctx.worker.name, cents: this.content().cents });

@@ -22,6 +22,6 @@ export class CartsController {
 
   @Post(':customer/check-out')
   checkOut(@Param('customer') customer: string): Promise<CartContent> {
-    return this.swarm.call<CartContent>(customer, 'check-out');
+    return this.swarm.call<CartContent>(customer, 'checkOut');
   }
 }

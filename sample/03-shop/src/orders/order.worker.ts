@@ -14,12 +14,12 @@ export class OrderWorker {
 
   constructor(private readonly table: OrderTable) {}
 
-  @MessagePattern('place')
+  @MessagePattern()
   place(@Payload() { customer, cents }: Omit<Order, 'status'>): void {
     this.order = { customer, cents, status: 'placed' };
   }
 
-  @MessagePattern('ship')
+  @MessagePattern()
   ship(): Order | undefined {
     return (this.order &&= { ...this.order, status: 'shipped' });
   }

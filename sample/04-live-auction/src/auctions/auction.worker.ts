@@ -62,7 +62,7 @@ export class AuctionWorker implements OnWorkerStart<Lot> {
   }
 
   /** Browsers call this directly, so the pipe checks what they send. */
-  @MessagePattern('bid')
+  @MessagePattern()
   bid(@Payload(bidPipe) bid: Bid, @Ctx() ctx: SwarmContext): Bid {
     // A reminder can be overdue, for example during a failover, so check the time too.
     const isLate = this.isClosed || ctx.worker.now() >= this.lot.closesAt.getTime();
@@ -73,21 +73,21 @@ export class AuctionWorker implements OnWorkerStart<Lot> {
     return bid;
   }
 
-  @MessagePattern('close')
+  @MessagePattern()
   close(): void {
     this.isClosed = true;
   }
 
   /** The feed's snapshot. */
   @ReadOnly()
-  @MessagePattern('history')
+  @MessagePattern()
   history(): Bid[] {
     return this.bids;
   }
 
   /** The live query. The swarm runs it again after each change, so `close` needn't notify anyone. */
   @ReadOnly()
-  @MessagePattern('status')
+  @MessagePattern()
   status(@Ctx() ctx: SwarmContext): AuctionStatus {
     const { lot, isClosed, minimumBid } = this;
     return { ...lot, isClosed, minimumBid, highestBid: this.bids.at(-1), node: ctx.worker.node };

@@ -23,14 +23,14 @@ export class ConversationListWorker {
   @SwarmState() private readonly summaries = new SwarmMap<string, Summary>();
 
   /** Questions can arrive twice or out of order, so the newest one wins. */
-  @MessagePattern('put')
+  @MessagePattern()
   put(@Payload() { id, text, askedAt }: Question): void {
     const known = this.summaries.get(id);
     if (!known || known.askedAt < askedAt) this.summaries.set(id, { id, title: text.slice(0, 80), askedAt });
   }
 
   @ReadOnly()
-  @MessagePattern('newest')
+  @MessagePattern()
   newest(): Summary[] {
     return [...this.summaries.values()].sort((a, b) => b.askedAt - a.askedAt).slice(0, 50);
   }

@@ -53,7 +53,7 @@ export class ConversationWorker {
     private readonly agent: Agent,
   ) {}
 
-  @MessagePattern('ask')
+  @MessagePattern()
   async ask(@Payload() question: Question) {
     if (this.turn.has()) throw new ConflictException('Wait for the answer, or stop it');
     this.messages.push(...(await messagesOf(this.answer.read())), userMessage(question.text));
@@ -62,27 +62,27 @@ export class ConversationWorker {
     this.updateList.start(question);
   }
 
-  @MessagePattern('decide')
+  @MessagePattern()
   decide(@Payload() { approvalId, isApproved }: Decision) {
     // A task keeps notifications that arrive early, so check that it has asked for this one.
     const isTaken = hasAsked(this.answer.read(), approvalId) && this.turn.notify(approvalId, isApproved);
     if (!isTaken) throw new ConflictException("This call isn't waiting for a decision");
   }
 
-  @MessagePattern('finish')
+  @MessagePattern()
   finish(@Payload() ending: Ending) {
     if (this.turn.cancel()) this.answer.close(chunks.finish(ending));
   }
 
   /** What the page and the model get. The count is odd, so that the first message is a question. */
   @ReadOnly()
-  @MessagePattern('history')
+  @MessagePattern()
   history() {
     return this.messages.slice(-51) as Message[];
   }
 
   @ReadOnly()
-  @MessagePattern('host')
+  @MessagePattern()
   host(@Ctx() ctx: SwarmContext) {
     return { node: ctx.worker.node };
   }
