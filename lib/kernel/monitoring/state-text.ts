@@ -30,7 +30,17 @@ const FORMAT = { depth: 12, maxArrayLength: 100, maxStringLength: 2_000, breakLe
 const SHOWN_ENTRIES = { list: 20, map: 100 };
 /** Limits the entries of one collection, so that the newest ones aren't truncated. */
 const SHOWN_BYTES = 32 * 1024;
-const OMITTED = new Set([REMINDERS, RECORDS, KEYS, CLIENT_KEYS, COLLECTIONS, JOURNALS, SHARED, STRICT, VERSION]);
+const OMITTED = new Set([
+  REMINDERS,
+  RECORDS,
+  KEYS,
+  CLIENT_KEYS,
+  COLLECTIONS,
+  JOURNALS,
+  SHARED,
+  STRICT,
+  VERSION,
+]);
 
 /** An entry with either its value or its bytes. */
 export type ShownEntry = Partial<Pick<Slot, 'value' | 'bytes' | 'size'>> & { readonly key: unknown };

@@ -15,9 +15,9 @@ type EffectOfClass = (cls: Function | undefined) => Effect;
 /** `TransformationType.CLASS_TO_PLAIN` */
 const TO_PLAIN = 1;
 /** The types to which `@Type()` converts a value. */
-const CONVERTED: readonly unknown[] = [String, Number, Boolean, Date, Buffer];
+const CONVERTED: ReadonlySet<unknown> = new Set([String, Number, Boolean, Date, Buffer]);
 /** What class-transformer reads of a `Probe`. */
-const PROBE_READS: readonly unknown[] = ['shown', 'constructor', 'then'];
+const PROBE_READS: ReadonlySet<unknown> = new Set(['shown', 'constructor', 'then']);
 
 /**
  * Resolves to `undefined` if the application has no class-transformer.
@@ -69,8 +69,7 @@ function shallowExecutor(
         this.transform(undefined!, item, type, undefined!, false, level + 1);
       if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, typed(item)]));
       if (value instanceof Set) return new Set([...value].map(typed));
-      if (!isObject(value) || Array.isArray(value) || CONVERTED.includes(type))
-        return super.transform(...args);
+      if (!isObject(value) || Array.isArray(value) || CONVERTED.has(type)) return super.transform(...args);
       // The declared class and the object's own can both have rules.
       const [own, declared] = [classOf(value), effectOf(type)];
       if (declared && own !== type && !hasToJson(value) && effectOf(own) !== Effect.Hides)
@@ -90,7 +89,7 @@ function shallowExecutor(
 function onlyCallsSerializer(toJSON: Function): boolean {
   let readsMore = false;
   const get = (probe: Probe, key: keyof Probe): unknown => {
-    if (PROBE_READS.includes(key)) return probe[key];
+    if (PROBE_READS.has(key)) return probe[key];
     readsMore = true;
     return null;
   };

@@ -6,7 +6,15 @@ import type { StateField } from '../../kernel/workers/api/worker-definition.inte
 import { MEMBERS } from '../../kernel/workers/collections/saved-members.js';
 import { LINEAGE, RECORDS, REMINDERS } from '../../stores/index.js';
 import { STATE_METADATA, type DecoratedField, decoratedOn } from '../decorators/worker-metadata.js';
-import { CLIENT_KEYS, COLLECTIONS, JOURNALS, KEYS, STRICT, VERSION } from '../../common/entries/index.js';
+import {
+  CLIENT_KEYS,
+  COLLECTIONS,
+  JOURNALS,
+  KEYS,
+  SHARED,
+  STRICT,
+  VERSION,
+} from '../../common/entries/index.js';
 
 const OPTION_NAMES: readonly string[] = ['name', 'pack', 'unpack'];
 /** The keys that the swarm itself uses in a saved state. A field with such a name is saved with a prefix. */
@@ -14,6 +22,7 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set([
   REMINDERS,
   RECORDS,
   LINEAGE,
+  SHARED,
   COLLECTIONS,
   KEYS,
   CLIENT_KEYS,

@@ -121,14 +121,14 @@ it("is stuck, without a retry, if a step's result hides a field", async () => {
       await task.step('charge', () => new Receipt(++runs));
     });
 
-    @MessagePattern('pay')
+    @MessagePattern()
     start() {
       this.pay.start();
     }
   }
   const till = await createTestWorker(Till);
   onTestFinished(() => till.close());
-  await till.ref.call('pay');
+  await till.ref.call('start');
   await till.advance(DAY);
   expect(till.instance?.pay.pending()).toMatchObject([
     { status: 'stuck', reason: expect.stringContaining('a copy of Receipt') },

@@ -1,6 +1,6 @@
 // Builds random states with shared objects, and checks that each is rejected, or is the same graph after a restart.
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SwarmMap, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import * as stores from '../../support/all-stores.js';

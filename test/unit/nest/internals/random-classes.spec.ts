@@ -74,7 +74,7 @@ function define([own, ...below]: Level[]): { cls?: unknown; make(): unknown } {
 
 const levels = (changes: Partial<Level>) =>
   fc.array(
-    level.map((one): Level => ({ ...one, ...changes })),
+    level.map((one): Level => Object.assign(one, changes)),
     { minLength: 1, maxLength: 4 },
   );
 
