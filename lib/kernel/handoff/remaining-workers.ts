@@ -14,6 +14,8 @@ import { delay } from '../../common/runtime/backoff.js';
  * starts, mailboxes, and saves, so no single event signals that it's done.
  */
 const CHECK_MS = 5;
+/** Each round carries the messages of `sleep` hooks one worker further. Hooks that send in a circle would never finish. */
+const MAX_HOOK_ROUNDS = 10;
 
 /**
  * What happens to the state of a worker that wasn't handed off:
@@ -75,8 +77,8 @@ export class RemainingWorkers {
 
   /**
    * Keeps serving callers while new requests are expected, lets the running requests and steps finish, and then waits until every
-   * accepted message has been handled. During that wait, which uses at most half of the remaining time, only workers can send
-   * messages.
+   * accepted message has been handled, and runs the `sleep` hooks. Meanwhile, only workers can send messages. Each wait uses at
+   * most half of the remaining time.
    *
    * @param isNeeded returns false once a node has joined that can take the workers
    */
@@ -86,7 +88,7 @@ export class RemainingWorkers {
     deadline: number,
     isNeeded: () => boolean,
   ): Promise<void> {
-    const { runtime, idleWaiters, host, hasQueuedWork } = this.parts;
+    const { runtime, idleWaiters, host } = this.parts;
     await idleWaiters.waitFor(deadline, () => !callers.areExpected || !isNeeded());
     if (isNeeded()) callers.close();
     // A long poll must not use up the time for the saves.
@@ -94,43 +96,58 @@ export class RemainingWorkers {
     steps.close();
     await idleWaiters.waitFor(deadline, () => !steps.areRunning || !isNeeded());
     const until = (runtime.now() + deadline) / 2;
-    // Tasks keep sending messages, so the node would never become idle.
+    // Tasks, timers, and reminders keep sending messages, so the node would never become idle.
     if (isNeeded()) host.interruptTasks();
+    await this.whenQuiet(until, isNeeded);
+    await this.runSleepHooks((runtime.now() + deadline) / 2, isNeeded);
+  }
+
+  private async whenQuiet(until: number, isNeeded: () => boolean): Promise<void> {
+    const { runtime, host, hasQueuedWork } = this.parts;
     const isBusy = (): boolean =>
       hasQueuedWork() || host.inspect().waiting > 0 || host.busyWorker() !== undefined;
     while ((this.isFinishing = isNeeded()) && isBusy() && runtime.now() < until)
       await delay(runtime, CHECK_MS);
   }
 
+  /** A hook may send messages, so all workers keep running, and one that has got a message runs its hook again. */
+  private async runSleepHooks(until: number, isNeeded: () => boolean): Promise<void> {
+    const { runtime, host } = this.parts;
+    for (let round = 0; round < MAX_HOOK_ROUNDS && isNeeded() && runtime.now() < until; round++) {
+      const names = host.unflushedWorkers();
+      if (names.length === 0) return;
+      await this.forEach(names, until, (name) => host.runSleepHook(name));
+      await this.whenQuiet(until, isNeeded);
+    }
+  }
+
   /**
-   * Pauses each worker, waits for its running handlers, runs a stored worker's `sleep` hook, and saves its state fields,
-   * including changes made by timers.
+   * Pauses each worker, waits for its running handlers, and saves its state fields, including changes made by timers.
    *
    * @param deadline the end of the wait for handlers
    * @param until when to give up, because stopping the workers takes time too
    */
   async save(rows: readonly Row[], deadline: number, until: number): Promise<void> {
-    const { runtime, host, isStored } = this.parts;
+    const { runtime, host } = this.parts;
     host.interruptTasks();
-    // A hook may call other workers, so those are paused afterward.
-    const hooked = rows.filter(({ type }) => isStored(type) && host.definition(type)?.sleep);
-    if (hooked.length > 0)
-      await this.forEach(hooked, (runtime.now() + until) / 2, async ({ name, isRunning }) => {
-        if (isRunning && (await this.whenIdle(name, deadline))) await host.runSleepHook(name);
-      });
+    // Only some classes lack another host, so `finishMessages` hasn't run.
+    if (!this.isFinishing)
+      await this.forEach(host.unflushedWorkers(), (runtime.now() + until) / 2, (name) =>
+        host.runSleepHook(name),
+      );
     await this.forEach(rows, until, (row) => this.saveOne(row, deadline));
   }
 
-  private async forEach(
-    rows: readonly Row[],
+  private async forEach<T>(
+    items: readonly T[],
     until: number,
-    work: (row: Row) => Promise<void>,
+    work: (item: T) => Promise<void>,
   ): Promise<void> {
     const { runtime, idleWaiters } = this.parts;
-    let pending = rows.length;
+    let pending = items.length;
     let isOver = false;
     const finished = (): void => void (--pending === 0 && idleWaiters.recheck());
-    runSliced(runtime, rows, (row) => !isOver && void work(row).then(finished));
+    runSliced(runtime, items, (item) => !isOver && void work(item).then(finished));
     await idleWaiters.waitFor(until, () => pending === 0);
     isOver = true;
   }

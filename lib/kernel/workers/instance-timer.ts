@@ -60,8 +60,9 @@ export class InstanceTimer implements Turn, Timer {
   private schedule(): void {
     if (!this.isSet) return;
     const { name, mailbox, hosted } = this.owner;
-    const { runtime, services } = hosted.parts;
+    const { runtime, services, mayRunTasks } = hosted.parts;
     this.timer = runtime.calendar.after(this.ms, () => {
+      if (!mayRunTasks()) return;
       // The node's mailboxes can be out of memory.
       if (!mailbox.push(Message.placeholder(name, services.node, this))) this.schedule();
     });

@@ -117,7 +117,7 @@ export class Sleep {
     const { durable, hosted } = owner;
     this.isFallingAsleep = true;
     if (!isEarly && owner.fields?.relays) this.lastRound = new LastRound(owner);
-    if (hosted.definition.sleep) await runSleepHook(owner, false);
+    if (hosted.definition.sleep) await runSleepHook(owner);
     if (owner.isEnded) return;
     owner.fields?.records?.dropExpired();
     this.capture();
@@ -172,16 +172,22 @@ export class Sleep {
   }
 }
 
-/** Runs the `sleep` hook while no other method is running, and logs its failure. A paused worker must already be idle. */
-export async function runSleepHook(owner: ActivationInternals, isPaused: boolean): Promise<void> {
+/** Runs the `sleep` hook while no other method is running, and logs its failure. */
+export async function runSleepHook(owner: ActivationInternals): Promise<void> {
   const hook = async (): Promise<void> => {
     const instance = owner.liveInstance;
     if (instance) await owner.runHook('sleep', () => owner.hosted.definition.sleep?.(instance));
   };
   const pause = owner.ensurePause();
-  const run = async (leftMs: number): Promise<void> => pause.runMethod('sleep', leftMs, hook);
+  const run = async (leftMs: number): Promise<void> => {
+    // The waiting messages are handled after the hook.
+    if (!owner.hosted.parts.mayRunTasks()) owner.isFlushed = owner.mailbox.size === 0;
+    await pause.runMethod('sleep', leftMs, hook);
+  };
   try {
-    await (isPaused ? run(HOOK_TIMEOUT_MS) : pause.runExclusively(HOOK_TIMEOUT_MS, run));
+    // A move that has failed during a drain leaves its worker paused.
+    if (!pause.isPaused) await pause.runExclusively(HOOK_TIMEOUT_MS, run);
+    else if (await pause.whenIdle(HOOK_TIMEOUT_MS)) await run(HOOK_TIMEOUT_MS);
   } catch (error) {
     if (!owner.isEnded) owner.lateFailure('sleep', error);
   }

@@ -345,10 +345,20 @@ export class WorkerHost {
     }
   }
 
-  /** Runs a paused worker's `sleep` hook, and logs its failure. */
+  /** Returns the stored workers whose `sleep` hook hasn't run since their last message. */
+  unflushedWorkers(): string[] {
+    return [...this.activations.values()]
+      .filter(
+        ({ hosted, hasStarted, isFlushed }) =>
+          hosted.isStored && hosted.definition.sleep && hasStarted && !isFlushed,
+      )
+      .map(({ name }) => name);
+  }
+
+  /** Runs a worker's `sleep` hook, and logs its failure. */
   async runSleepHook(name: string): Promise<void> {
     const activation = this.activations.get(name);
-    if (activation) await runSleepHook(activation, true);
+    if (activation) await runSleepHook(activation);
   }
 
   /**

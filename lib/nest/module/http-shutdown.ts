@@ -4,14 +4,21 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
+import { delay } from '../../common/runtime/backoff.js';
 import type { Runtime, Timer } from '../../common/runtime/runtime.interface.js';
 
 /** How often to look for streamed responses after the deadline, because a slow route can still start one. */
 const RECHECK_MS = 250;
+/** How long a route may still be running after its client has left. A long poll never ends its response then. */
+const ABANDONED_MS = 5_000;
+/** A response without a connection emits no event when it's ended. */
+const POLL_MS = 10;
 
 export class HttpShutdown {
   /** The open connections, each with its latest response. */
   private readonly connections = new Map<Socket, ServerResponse | undefined>();
+  /** The responses whose clients have left before they began, oldest first, each with the end of the wait for it. */
+  private readonly abandoned = new Map<ServerResponse, number>();
   private isClosing = false;
   private timer: Timer | undefined;
   /** The server's own `close()`. */
@@ -55,19 +62,36 @@ export class HttpShutdown {
   }
 
   /**
-   * Stops accepting requests, and resolves once the running ones have their responses. Those that are already streaming
-   * continue until the server's next `close()`. Call it after `expectClose`.
+   * Stops accepting requests, and resolves once the running ones have their responses. That includes those whose clients
+   * have left. Those that are already streaming continue until the server's next `close()`. Call it after `expectClose`.
    */
   async finishRequests(): Promise<void> {
     if (this.server.listening) this.close?.call(this.server);
     this.closeConnections();
     const running = [...this.connections.values()].filter((one) => one?.headersSent === false);
     await Promise.all(running.map((response) => new Promise((resolve) => response!.once('close', resolve))));
+    while (this.pruneAbandoned() > 0) await delay(this.runtime, POLL_MS);
+  }
+
+  /** Forgets the oldest abandoned responses that are over, and returns how many are left. */
+  private pruneAbandoned(): number {
+    for (const [response, until] of this.abandoned) {
+      if (!response.writableEnded && this.runtime.now() < until) break;
+      this.abandoned.delete(response);
+    }
+    return this.abandoned.size;
   }
 
   private track(socket: Socket, response: ServerResponse | undefined): void {
-    if (!this.connections.has(socket)) socket.once('close', () => this.connections.delete(socket));
+    if (!this.connections.has(socket)) socket.prependOnceListener('close', () => this.untrack(socket));
     this.connections.set(socket, response);
+  }
+
+  private untrack(socket: Socket): void {
+    const response = this.connections.get(socket);
+    this.connections.delete(socket);
+    this.pruneAbandoned();
+    if (response?.headersSent === false) this.abandoned.set(response, this.runtime.now() + ABANDONED_MS);
   }
 
   private closeConnections(): void {

@@ -346,6 +346,7 @@ export class Reminders implements Turn {
   requestTurn(): void {
     const { owner } = this;
     if (this.placeholder || this.hasExclusiveTurn || owner.isEnded || !this.peek()) return;
+    if (!owner.hosted.parts.mayRunTasks()) return;
     this.placeholder = Message.placeholder(owner.name, owner.hosted.parts.services.node, this);
     owner.mailbox.push(this.placeholder);
   }

@@ -66,6 +66,22 @@ it('stops listening, and waits only for the responses that are being computed', 
   expect(calls).toEqual(['closing']);
 });
 
+it.each(['before', 'during'])('waits for a route whose client has left %s the shutdown', async (when) => {
+  const { shutdown, request, timers } = await start();
+  const { response, received } = await request();
+  const leave = async () => {
+    response.socket!.destroy();
+    await Promise.all([once(response, 'close'), expect(received).rejects.toThrow('socket hang up')]);
+  };
+  if (when === 'before') await leave();
+  const finished = shutdown.finishRequests();
+  if (when === 'during') await leave();
+  expect(await isPending(finished)).toBe(true);
+  response.end('done');
+  timers.pop()!.task();
+  await finished;
+});
+
 it('closes a keep-alive connection after sending all of its streamed response', async () => {
   const { request, close } = await start();
   const { response, received } = await request();
