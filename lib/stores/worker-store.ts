@@ -4,7 +4,7 @@ import type { Runtime } from '../common/runtime/runtime.interface.js';
 import { withProperties } from '../common/collections/with-properties.js';
 import { isPromise } from '../common/runtime/thenables.js';
 import { fromReadable, toReadable } from './json/readable-payload.js';
-import { columnsOfState, OUTBOX_TASK, remindersOfColumn, stateOfColumns } from './json/state-columns.js';
+import { OUTBOX_TASK, remindersOfColumn, stateOfColumns } from './json/state-columns.js';
 import { type BatchedRequest, batchesOf, extraMsFor, MAX_BATCH_NAMES } from './request-batches.js';
 import { asleepSinceOf, withSleepMark } from './json/sleep-mark.js';
 import { StatementRunner, type StatementWrapper } from './statement-runner.js';
@@ -31,7 +31,7 @@ import {
   type ScanRequest,
 } from './backend/store-backend.js';
 import { StoreError, type StoreFailure, type StoreOperation } from './backend/store.error.js';
-import { type ColumnDigests, digestsOf, STATE_COLUMNS, unchangedColumns } from './json/unchanged-columns.js';
+import { changedColumnsOf, type ColumnDigests, digestsOf, STATE_COLUMNS } from './json/unchanged-columns.js';
 
 /** The registration data of a stored worker. Only `groups` can change while the worker is registered. */
 export interface StoredRegistration {
@@ -445,9 +445,9 @@ function rowClaimOf({ insert, ...request }: ClaimRequest): RowClaim {
 
 function rowSaveOf(request: SaveRequest): RowSave & Pick<RowVersion, 'digests'> {
   const { name, fence, node, revision, base, entries, ifEntry, keeps } = request;
-  const columns = columnsOfState(keeps ? stateOfColumns('{}', keeps.reminders, null) : request.state);
-  const digests = digestsOf(columns);
-  const unchanged = keeps ? STATE_COLUMNS : unchangedColumns(base?.digests, digests);
+  const state = keeps ? stateOfColumns('{}', keeps.reminders, null) : request.state;
+  const { columns, digests, unchanged: equal } = changedColumnsOf(state, base?.digests);
+  const unchanged = keeps ? STATE_COLUMNS : equal;
   const ifRevision = entries || unchanged.length > 0 || !request.groups ? base?.revision : undefined;
   const groups = request.groups && JSON.stringify(request.groups);
   const row = {

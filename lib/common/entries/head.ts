@@ -97,8 +97,9 @@ export function markHead(
   head: Record<string, unknown>,
   classVersion: number,
   summary: CollectionsSummary | undefined,
+  ending = endingOf(head),
 ): void {
-  const version = head[ENDING] ? classVersion + ENDING_GUARD : classVersion;
+  const version = ending ? classVersion + ENDING_GUARD : classVersion;
   if (version > 0) head[VERSION] = version;
   if (version > 0 || summary) head[COLLECTIONS] = version > 0 ? { versioned: summary ?? null } : summary;
 }

@@ -1,7 +1,7 @@
 import { PayloadTooLargeError, UnserializableError } from '../errors/index.js';
 import { bytesOf, type StateBytes } from './state-bytes.js';
 import { findSharing, type Sharing } from './state-sharing.js';
-import type { PayloadCodec, PayloadRules, RefFactory } from './payload.interface.js';
+import type { ImageThreshold, PayloadCodec, PayloadRules, RefFactory } from './payload.interface.js';
 import { bodyPool } from './body-pool.js';
 import { PayloadCopier } from './payload-copier.js';
 import { PayloadDecoder } from './payload-decoder.js';
@@ -13,6 +13,8 @@ import { InstanceForms } from './instance-forms.js';
 
 /** The encoding of `undefined`, the most common reply. */
 const NOTHING = new Uint8Array(0);
+/** Images take memory. They don't help a small state, and most workers get only a few messages before they sleep. */
+const IMAGE_THRESHOLD = { encodings: 16, bytes: 512 };
 
 /**
  * Creates the codec for user payloads. It uses a custom format (see `PayloadTag`), because no library
@@ -25,11 +27,13 @@ const NOTHING = new Uint8Array(0);
 export function createPayloadCodec({
   refs,
   serializer,
+  imageThreshold = IMAGE_THRESHOLD,
 }: {
   readonly refs: RefFactory;
   readonly serializer?: ClassSerializer | undefined;
+  readonly imageThreshold?: ImageThreshold;
 }): PayloadCodec {
-  return new TaggedPayloadCodec(refs, new InstanceForms(refs, serializer));
+  return new TaggedPayloadCodec(refs, new InstanceForms(refs, serializer), imageThreshold);
 }
 
 class TaggedPayloadCodec implements PayloadCodec {
@@ -40,8 +44,9 @@ class TaggedPayloadCodec implements PayloadCodec {
   private encoder: PayloadEncoder | undefined;
 
   constructor(
-    private readonly refs: RefFactory,
+    readonly refs: RefFactory,
     private readonly forms: InstanceForms,
+    readonly imageThreshold: ImageThreshold,
   ) {}
 
   encode(value: unknown, rules: PayloadRules, isSentOnce = false): Uint8Array {

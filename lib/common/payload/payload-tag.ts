@@ -40,3 +40,12 @@ export const MAX_DEPTH = 200;
 
 /** The one key that payloads can't have, because assigning it would set an object's prototype. */
 export const PROTO = '__proto__';
+
+/** Returns the bytes that start an encoded object with this many fields. */
+export function objectHeadOf(count: number): Uint8Array {
+  if (count <= 0x0f) return Uint8Array.of(PayloadTag.ShortObject | count);
+  const head: number[] = [PayloadTag.Object];
+  let rest = count;
+  for (; rest > 0x7f; rest >>>= 7) head.push((rest & 0x7f) | 0x80);
+  return Uint8Array.of(...head, rest);
+}

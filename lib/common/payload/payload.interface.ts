@@ -18,11 +18,19 @@ export interface PayloadRules {
   readonly maxBytes: number;
 }
 
+/** A worker starts to keep `StateImages` once it has had this many encodings of at least this size. */
+export interface ImageThreshold {
+  readonly encodings: number;
+  readonly bytes: number;
+}
+
 /**
  * Serializes user values. Supports JSON types, `undefined`, `Date`, `Map`, `Set`, `Buffer`, typed arrays,
  * `bigint`, `Error`, and worker refs. Unsupported values are rejected with an error that includes their path.
  */
 export interface PayloadCodec {
+  readonly refs: RefFactory;
+  readonly imageThreshold: ImageThreshold;
   /**
    * Encodes a value.
    *

@@ -23,6 +23,7 @@ export function bytesOf(state: StateBytes): Uint8Array {
 }
 
 export function areSameBytes(one: StateBytes, other: StateBytes): boolean {
-  if (typeof one === 'string' || typeof other === 'string') return one === other;
+  if (one === other) return true;
+  if (typeof one === 'string' || typeof other === 'string') return false;
   return Buffer.compare(one, other) === 0;
 }

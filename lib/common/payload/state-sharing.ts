@@ -1,5 +1,6 @@
 // An encoded value is a tree, so an object that is in several places of a state would come back as several copies. The
 // paths of those places are therefore saved beside the fields, which keeps the row readable for SQL and older releases.
+// So are the paths of objects without a prototype, which would otherwise inherit keys such as `constructor`.
 //
 // Restoring only ever replaces a value by an equal one. So paths that are out of date can't change a state's content,
 // or create a cycle.
@@ -14,8 +15,8 @@ import { areSameBytes, type StateBytes } from './state-bytes.js';
 /** Keys of objects, and positions in arrays and Sets. A Map counts as a list of alternating keys and values. */
 type Path = ReadonlyArray<string | number>;
 
-/** The places of each object that has more than one. */
-export type Sharing = ReadonlyArray<readonly Path[]>;
+/** The places of each object that has more than one. A list that starts with `null` has the objects without a prototype. */
+export type Sharing = ReadonlyArray<ReadonlyArray<Path | null>>;
 
 type Container = Record<string | number, unknown>;
 
@@ -29,15 +30,16 @@ const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as co
 export function findSharing(value: object, refs: RefFactory, maxBytes: number): Sharing | undefined {
   const first = new StateWalk(refs, maxBytes);
   first.visit(value);
-  if (!first.repeated) return undefined;
-  const second = new StateWalk(refs, maxBytes, first.repeated);
-  second.visit(value);
-  return [...first.repeated.values()];
+  const { repeated, bare } = first;
+  if (repeated) new StateWalk(refs, maxBytes, repeated).visit(value);
+  if (!repeated && !bare) return undefined;
+  return [...(repeated?.values() ?? []), ...(bare ? [[null, ...bare]] : [])];
 }
 
 /** Visits each object once. Few states repeat one, so only a second walk notes the paths. */
 class StateWalk {
   repeated: Map<object, Path[]> | undefined;
+  bare: Path[] | undefined;
   private readonly seen = new Set<object>();
   private readonly path: Array<string | number> = [];
 
@@ -59,6 +61,7 @@ class StateWalk {
   private visitContent(value: object): void {
     const kind = kindOf(value, this.refs);
     if (kind === 'plain') {
+      if (Object.getPrototypeOf(value) === null) (this.bare ??= []).push([...this.path]);
       for (const key of Object.keys(value)) {
         const property = Object.getOwnPropertyDescriptor(value, key)!;
         if (property.writable === undefined) throw new PayloadProblem();
@@ -93,17 +96,20 @@ class StateWalk {
  */
 export function restoreSharing(state: object, sharing: unknown, codec: PayloadCodec): void {
   const places = new Places(state);
-  for (const paths of listOf(sharing)) {
+  const bare: object[] = [];
+  for (const paths of listOf(sharing).map(listOf)) {
     let first: { readonly value: object; readonly bytes: StateBytes } | undefined;
-    for (const path of listOf(paths)) {
+    for (const path of paths) {
       const place = places.find(listOf(path));
-      if (!place) continue;
+      if (place && paths[0] === null) bare.push(place.value);
+      if (!place || paths[0] === null) continue;
       const bytes = codec.encodeState(place.value, DECODED);
       if (!first) first = { value: place.value, bytes };
       else if (areSameBytes(first.bytes, bytes)) place.container[place.step] = first.value;
     }
   }
   places.refillCollections();
+  for (const object of bare) if (isPlainObject(object)) Object.setPrototypeOf(object, null);
 }
 
 function listOf(saved: unknown): readonly unknown[] {

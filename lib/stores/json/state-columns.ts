@@ -5,7 +5,7 @@ import { attempt } from '../../common/errors/attempt.js';
 import { OUTBOX, RECORDS, VERSION } from '../../common/entries/index.js';
 import { describeValue } from '../../common/errors/describe-value.js';
 import { PayloadCursor } from '../../common/payload/payload-cursor.js';
-import { PayloadTag } from '../../common/payload/payload-tag.js';
+import { objectHeadOf } from '../../common/payload/payload-tag.js';
 import {
   decodeStored,
   encodeStored,
@@ -72,22 +72,40 @@ export function asStateObject(state: unknown): Fields {
   );
 }
 
-export function columnsOfState(bytes: Uint8Array): StateColumns {
+/** The columns that a state's reminders decide. */
+export interface ReminderColumns {
+  /** `undefined` if the stored column is still right. */
+  readonly reminders: string | null | undefined;
+  readonly dueAt: Date | null;
+}
+
+const NO_REMINDERS = { reminders: null, dueAt: null };
+
+export function columnsOfState(
+  bytes: Uint8Array,
+  convert: (reminders: Uint8Array) => ReminderColumns = columnsOfReminders,
+): Omit<StateColumns, 'reminders'> & ReminderColumns {
   const parts = partsOf(bytes);
   if (!parts) return { state: toReadable(bytes), reminders: null, dueAt: null, answers: null };
-  const { fields, reminders, records, isVersioned } = parts;
+  const { fields, records, isVersioned } = parts;
+  const { reminders, dueAt } = parts.reminders ? convert(parts.reminders) : NO_REMINDERS;
   return {
     state: isVersioned ? withGuard(toReadable(fields)) : toReadable(fields),
-    reminders: reminders?.value ? toReadable(reminders.bytes) : null,
-    dueAt: reminders?.value ? earliestDueOf(reminders.value) : null,
+    reminders,
+    dueAt,
     answers: Buffer.isBuffer(records) ? `{"records":"${records.toString('base64')}"}` : null,
   };
+}
+
+export function columnsOfReminders(bytes: Uint8Array): ReminderColumns {
+  const reminders = decodeStored(bytes) as readonly SavedReminder[] | undefined;
+  return reminders ? { reminders: toReadable(bytes), dueAt: earliestDueOf(reminders) } : NO_REMINDERS;
 }
 
 interface StateParts {
   /** The encoded state without its reminders and records. */
   fields: Uint8Array;
-  reminders?: { readonly bytes: Uint8Array; readonly value: readonly SavedReminder[] | undefined };
+  reminders?: Uint8Array;
   records?: unknown;
   isVersioned?: boolean;
 }
@@ -106,8 +124,7 @@ function partsOf(state: Uint8Array): StateParts | undefined {
       const value = nextValue(cursor);
       if (key === VERSION) parts.isVersioned = true;
       if (key === RECORDS) parts.records = decodeStored(value);
-      else if (key === REMINDERS)
-        parts.reminders = { bytes: value, value: decodeStored(value) as SavedReminder[] };
+      else if (key === REMINDERS) parts.reminders = value;
       else others.push(bytes.subarray(start, cursor.at));
     }
     cursor.assertDone();
@@ -116,14 +133,6 @@ function partsOf(state: Uint8Array): StateParts | undefined {
   }
   parts.fields = Buffer.concat([objectHeadOf(others.length), ...others]);
   return parts;
-}
-
-function objectHeadOf(count: number): Uint8Array {
-  if (count <= 0x0f) return Uint8Array.of(PayloadTag.ShortObject | count);
-  const head: number[] = [PayloadTag.Object];
-  let rest = count;
-  for (; rest > 0x7f; rest >>>= 7) head.push((rest & 0x7f) | 0x80);
-  return Uint8Array.of(...head, rest);
 }
 
 function nextValue(cursor: PayloadCursor): Uint8Array {

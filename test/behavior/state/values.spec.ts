@@ -134,6 +134,22 @@ describe('an object in several places', () => {
   });
 });
 
+it('keeps an object without a prototype, in which any word can be counted', async () => {
+  @SwarmWorker()
+  class Words {
+    @SwarmState() counts = { all: Object.create(null) as Record<string, number> };
+
+    @MessagePattern()
+    count(word: string) {
+      return (this.counts.all[word] = (this.counts.all[word] ?? 0) + 1);
+    }
+  }
+  const words = await start(Words);
+  expect(await words.ref.call('count', 'constructor')).toBe(1);
+  await words.restart();
+  expect(await words.ref.call('count', 'toString')).toBe(1);
+});
+
 describe('a handler', () => {
   @SwarmWorker()
   class Topic {

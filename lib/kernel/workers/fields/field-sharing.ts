@@ -1,7 +1,7 @@
 // Saves and restores which objects a worker's plain fields share. See `state-sharing.ts` for the format.
 import { isInternalKey, SHARED } from '../../../common/entries/index.js';
 import type { PayloadCodec, PayloadRules } from '../../../common/payload/payload.interface.js';
-import { restoreSharing } from '../../../common/payload/state-sharing.js';
+import { restoreSharing, type Sharing } from '../../../common/payload/state-sharing.js';
 import type { StateField } from '../api/worker-definition.interface.js';
 
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
@@ -17,7 +17,7 @@ export function keepsSharing({ pack, isHidden }: StateField): boolean {
  * @throws UnserializableError for a getter, or for a ref as a key
  */
 export function addSharing(
-  codec: PayloadCodec,
+  finder: { sharingIn(values: Record<string, unknown>, rules: PayloadRules): Sharing | undefined },
   values: Record<string, unknown>,
   fields: readonly StateField[],
   rules: PayloadRules,
@@ -28,7 +28,7 @@ export function addSharing(
     if (typeof value === 'object' && value !== null && keepsSharing(field))
       (objects ??= {})[field.name] = value;
   }
-  const sharing = objects && codec.sharingIn(objects, rules);
+  const sharing = objects && finder.sharingIn(objects, rules);
   if (sharing) values[SHARED] = sharing;
 }
 

@@ -1,14 +1,7 @@
 // Reads a worker's `@SwarmState()` fields from its instance, and restores them into the next instance.
-import { PayloadTooLargeError, UnserializableError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
-import type { StateBytes } from '../../../common/payload/state-bytes.js';
-import type { PayloadCodec } from '../../../common/payload/payload.interface.js';
-import { REMINDERS, type SavedReminder } from '../../../stores/index.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
-import { type CollectionsSummary, markHead } from '../../../common/entries/index.js';
-import { isObject } from '../../../common/collections/type-guards.js';
-import { addSharing, keepsSharing } from './field-sharing.js';
 
 /** State as plain data, keyed by each field's saved name. */
 export type StateValues = Readonly<Record<string, unknown>>;
@@ -16,59 +9,24 @@ export type StateValues = Readonly<Record<string, unknown>>;
 type Instance = Record<PropertyKey, unknown>;
 
 /**
- * Serializes an instance's state fields together with its reminders.
+ * Returns the saved form of an instance's state fields.
  *
  * @param kept the saved values that stand in for those of a discarded instance
  * @param unknown saved values of fields that this version of the class doesn't declare, which are preserved
- * @param summary describes the collections, which aren't among `fields`
- * @param headroom by how much the result may exceed `maxBytes`
- * @throws UnserializableError with the field's path, PayloadTooLargeError, or an error from a `pack` function
+ * @throws any error from a `pack` function
  */
-export function encodeFields(
+export function packedFields(
   type: string,
   instance: object,
   fields: readonly StateField[],
   kept: StateValues | undefined,
   unknown: StateValues | undefined,
-  reminders: readonly SavedReminder[] | undefined,
-  summary: CollectionsSummary | undefined,
-  version: number,
-  codec: PayloadCodec,
-  maxBytes: number,
-  headroom: number,
-): StateBytes {
+): Record<string, unknown> {
   const values: Record<string, unknown> = { ...unknown };
   for (const field of fields)
     values[field.name] =
       kept && !field.isHidden ? kept[field.name] : packed(type, field, (instance as Instance)[field.key]);
-  const rules = { root: `the state of ${type}`, instances: 'refuse', maxBytes: maxBytes + headroom } as const;
-  try {
-    addSharing(codec, values, fields, rules);
-    if (reminders && reminders.length > 0) values[REMINDERS] = reminders;
-    markHead(values, version, summary);
-    return codec.encodeState(values, rules);
-  } catch (error) {
-    if (error instanceof PayloadTooLargeError)
-      throw new PayloadTooLargeError(error.what, error.bytes, maxBytes);
-    if (!(error instanceof UnserializableError)) throw error;
-    // Serialize each field separately, so that the error's path starts with the field's name in the class.
-    for (const field of fields) {
-      const [value, fieldRules] = [values[field.name], { ...rules, root: placeOf(type, field) }];
-      try {
-        codec.encode(value, fieldRules);
-      } catch (fieldError) {
-        if (!(fieldError instanceof UnserializableError) || field.pack) throw fieldError;
-        // The error for a misplaced collection has its own advice.
-        if (fieldError.reason.includes('@SwarmState()')) throw fieldError;
-        throw new UnserializableError(
-          fieldError.path,
-          `${fieldError.reason}; use the pack and unpack options of @SwarmState() to convert it`,
-        );
-      }
-      if (isObject(value) && keepsSharing(field)) codec.sharingIn(value, fieldRules);
-    }
-    throw error;
-  }
+  return values;
 }
 
 /**
