@@ -22,7 +22,7 @@ class Shop {
   /** Set by `open`. See `restartsOf`. */
   backUp!: (name: string) => () => void;
 
-  step<R>(task: Task, name: string, result: R, options?: StepOptions<R>): Promise<R> {
+  step<R>(task: Task, name: string, result: R, options?: StepOptions<unknown>) {
     return task.step(name, () => (this.effects.push(`${task.key} ${name}`), result), options);
   }
 

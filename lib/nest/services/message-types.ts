@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { IsUnknown } from '../../kernel/workers/api/handler-types.js';
-import type { Received } from './received.js';
+import type { Received } from '../../kernel/workers/api/received.js';
 
 export type { HandlerOf, IsAny, IsUnknown, MessageArgs } from '../../kernel/workers/api/handler-types.js';
 

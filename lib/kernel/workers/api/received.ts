@@ -1,5 +1,5 @@
 // Describes in types what the payload codec does to a value that a worker sends: a class instance arrives as its data.
-import type { IsUnknown } from '../../kernel/workers/api/handler-types.js';
+import type { IsUnknown } from './handler-types.js';
 
 type AnyFn = (...args: never[]) => unknown;
 
