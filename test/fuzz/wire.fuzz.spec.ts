@@ -9,7 +9,7 @@ import type { Hello } from '../../lib/protocol/node-info.js';
 import { PROTOCOL } from '../../lib/protocol/versions.js';
 import { AcceptedConnection } from '../../lib/transport/tcp/accepted-connection.js';
 import { BatchSplitter, ForgedBatchError } from '../../lib/transport/tcp/batch-splitter.js';
-import { BatchTags } from '../../lib/transport/tcp/batch-tags.js';
+import { BatchOpener, BatchSealer } from '../../lib/transport/tcp/batch-cipher.js';
 import { encodeHandshake } from '../../lib/transport/tcp/handshake-message.js';
 import type { LinkBroker } from '../../lib/transport/tcp/link-broker.js';
 import { SecretKeys } from '../../lib/transport/tcp/secret-proof.js';
@@ -66,7 +66,7 @@ describe('fuzzing a link', () => {
   );
 });
 
-describe('fuzzing a link with authenticated writes', () => {
+describe('fuzzing a link with encrypted writes', () => {
   /**
    * Writes random units in authenticated batches, and returns the bytes along with the units that they
    * contain.
@@ -76,7 +76,7 @@ describe('fuzzing a link with authenticated writes', () => {
     random: Random,
     key: Buffer,
   ): { bytes: Buffer; expected: Buffer[] } {
-    const out = new UnitBuffer(PROTOCOL.max, new BatchTags(key));
+    const out = new UnitBuffer(PROTOCOL.max, new BatchSealer(key, PROTOCOL.max));
     const [batches, expected]: [Buffer[], Buffer[]] = [[], []];
     for (let writes = 1 + random.below(4); writes > 0; writes--) {
       for (let count = 1 + random.below(3); count > 0; count--) {
@@ -102,7 +102,7 @@ describe('fuzzing a link with authenticated writes', () => {
         const faults: unknown[] = [];
         const splitter: BatchSplitter = new BatchSplitter(
           new UnitSplitter(MAX_UNIT_BYTES, () => undefined),
-          new BatchTags(key),
+          new BatchOpener(key, PROTOCOL.max),
           (kind, chunk, start, end) => {
             const unit = expected[handled++];
             if (

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import type { BatchTags } from './batch-tags.js';
+import type { BatchOpener } from './batch-cipher.js';
 import { UnitSplitter, type UnitListener } from './unit-splitter.js';
 import { MAX_BATCH_BYTES, MAX_UNIT_BYTES, UnitKind } from './wire.js';
 
@@ -15,7 +15,7 @@ export class ForgedBatchError extends Error {
 }
 
 /**
- * Splits a link's byte stream into batches, verifies each one, and splits it into units. It has the same
+ * Splits a link's byte stream into batches, opens each one, and splits it into units. It has the same
  * interface as `UnitSplitter`.
  */
 export class BatchSplitter {
@@ -24,14 +24,14 @@ export class BatchSplitter {
   /** @param batches the connection's splitter, which may be in the middle of a `push` call */
   constructor(
     private readonly batches: UnitSplitter,
-    tags: BatchTags,
+    opener: BatchOpener,
     onUnit: UnitListener,
     onReadError: (error: unknown) => void,
   ) {
     this.units = new UnitSplitter(MAX_UNIT_BYTES, onUnit);
     batches.maxBytes = MAX_BATCH_BYTES;
     batches.onUnit = (kind, bytes, start, end) => {
-      const units = kind === UnitKind.Batch ? tags.read(bytes, start, end) : undefined;
+      const units = kind === UnitKind.Batch ? opener.open(bytes, start, end) : undefined;
       if (units === undefined) throw new ForgedBatchError(FORGED);
       this.units.push(units);
     };

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import type { EncodedFrame, FrameEncoder } from '../../protocol/codec/frame-codec.js';
 import type { SentPatterns } from '../../protocol/codec/pattern-table.js';
 import type { Frame } from '../../protocol/frame.js';
-import type { BatchTags } from './batch-tags.js';
+import type { BatchSealer } from './batch-cipher.js';
 import { isReply, Lane, laneOf, type Account, type LaneName, type QueuedFrame } from './lane.js';
 import { COPIED_BYTES, UnitBuffer } from './unit-buffer.js';
 import {
@@ -66,14 +66,14 @@ export class OutgoingQueue {
 
   /**
    * @param protocol the link's protocol version
-   * @param tags authenticates each write. Only used if the link has a secret and isn't using TLS 1.3.
+   * @param sealer seals each write. Only used if the link has a secret and isn't using TLS 1.3.
    */
   constructor(
     protocol: number,
     private readonly output: UnitOutput,
-    tags?: BatchTags,
+    sealer?: BatchSealer,
   ) {
-    this.units = new UnitBuffer(protocol, tags);
+    this.units = new UnitBuffer(protocol, sealer);
   }
 
   get bytes(): number {

@@ -8,8 +8,8 @@
 // the previous HMAC, and the body, which includes the sender's ID. This prevents both replay and reflection
 // attacks.
 import { Buffer } from 'node:buffer';
-import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { BatchTags, type LinkTags } from './batch-tags.js';
+import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto';
+import { KEY_BYTES, type LinkKeys } from './batch-cipher.js';
 import { UnitKind } from './wire.js';
 
 /**
@@ -152,14 +152,14 @@ export class SecretProof {
     return body;
   }
 
-  /** Derives the tags that authenticate the link's writes. Call this after the last handshake message. */
-  tags(): LinkTags {
+  /** Derives the keys for the link's batches. Call this after the last handshake message. */
+  linkKeys(): LinkKeys {
     if (this.peerKey === undefined)
       throw new Error('cannot derive link keys before the peer has authenticated');
-    // The last MAC covers the whole handshake, including both nonces.
+    // The last MAC covers the whole handshake, including both nonces, so a peer can't make this node reuse a key.
     const salt = this.previousProof;
-    const of = ({ batches }: SecretKey, role: HandshakeRole): BatchTags =>
-      BatchTags.derived(batches, salt, `nestjs-swarm batches of the ${role} 1`);
+    const of = ({ batches }: SecretKey, role: HandshakeRole): Buffer =>
+      Buffer.from(hkdfSync('sha256', batches, salt, `nestjs-swarm batches of the ${role} 1`, KEY_BYTES));
     return { own: of(this.key, this.role), peer: of(this.peerKey, this.peerRole) };
   }
 

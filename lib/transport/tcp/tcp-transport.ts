@@ -46,7 +46,7 @@ export interface TcpTransportOptions {
   readonly logger: KernelLogger;
   readonly runtime: Runtime;
   readonly limits?: Partial<TcpLimits>;
-  /** The TLS settings. If omitted, connections aren't encrypted. */
+  /** The TLS settings. If omitted, only `secrets` protects the connections. */
   readonly tls?: SwarmTlsOptions;
   /**
    * The shared secrets. The first is used for signing, and all are accepted. Without a secret, any host that

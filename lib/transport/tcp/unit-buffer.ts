@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { bodyPool } from '../../common/payload/body-pool.js';
 import { FrameWriter } from '../../protocol/codec/frame-writer.js';
-import type { BatchTags } from './batch-tags.js';
+import type { BatchSealer } from './batch-cipher.js';
 import { BATCH_BYTES, BATCH_HEADER_BYTES, UNIT_HEADER_BYTES } from './wire.js';
 
 /** The largest chunk that is kept for reuse. One tick's writes rarely exceed it. */
@@ -49,14 +49,14 @@ export class UnitBuffer extends FrameWriter {
 
   /**
    * @param protocol the link's protocol version
-   * @param tags authenticates each write. Only used if the link has a secret and isn't using TLS 1.3.
+   * @param sealer seals each write. Only used if the link has a secret and isn't using TLS 1.3.
    */
   constructor(
     protocol: number,
-    private readonly tags?: BatchTags,
+    private readonly sealer?: BatchSealer,
   ) {
     super(protocol);
-    this.batchHeaderRoom = tags ? BATCH_HEADER_BYTES : 0;
+    this.batchHeaderRoom = sealer ? BATCH_HEADER_BYTES : 0;
   }
 
   /** Appends a unit whose body is the concatenation of `parts`. Parts larger than 16 KiB aren't copied. */
@@ -163,7 +163,7 @@ export class UnitBuffer extends FrameWriter {
     bytes.writeUInt32LE(1 + length, at);
     bytes[at + 4] = kind;
     this.gathered += batchHeaderRoom + UNIT_HEADER_BYTES + length;
-    if (this.tags) this.batchBytes += UNIT_HEADER_BYTES + length;
+    if (this.sealer) this.batchBytes += UNIT_HEADER_BYTES + length;
     this.batchHeaderRoom = 0;
   }
 
@@ -174,9 +174,9 @@ export class UnitBuffer extends FrameWriter {
 
   /** Closes the current batch. */
   private endBatch(): void {
-    if (!this.tags || this.batchBytes === 0) return;
+    if (!this.sealer || this.batchBytes === 0) return;
     this.cutPiece();
-    this.tags.write(this.pieces, this.firstBatchPiece);
+    this.sealer.seal(this.pieces, this.firstBatchPiece);
     this.firstBatchPiece = this.pieces.length;
     this.batchBytes = 0;
     this.batchHeaderRoom = BATCH_HEADER_BYTES;

@@ -39,8 +39,8 @@ export const UnitKind = {
    */
   Proof: 212,
   /**
-   * A 16-byte tag followed by the units that it authenticates. On a link with authenticated writes, every
-   * other unit is wrapped in a batch.
+   * A 16-byte tag followed by the units that it authenticates, which are encrypted since protocol 11. On a
+   * link with a secret and without TLS 1.3, every other unit is wrapped in a batch.
    */
   Batch: 213,
 } as const;
@@ -71,7 +71,7 @@ export const WHOLE_FRAME_BYTES = FRAGMENT_BYTES + 4096;
 /** The maximum size of a unit on an open link. */
 export const MAX_UNIT_BYTES = 1 + WHOLE_FRAME_BYTES;
 
-/** Length of the AES-GMAC tag that authenticates a batch. */
+/** Length of the AES-GCM tag that authenticates a batch. */
 export const TAG_BYTES = 16;
 
 /** The size of a batch's unit header plus its tag. */

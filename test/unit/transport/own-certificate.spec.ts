@@ -9,13 +9,7 @@ const [ours, brief] = [new Authority('ours'), new Authority('brief', 1)];
 const valid = { ...ours.issue('IP:127.0.0.1'), ca: ours.cert };
 const serverOnly = ours.issueFor('IP:127.0.0.1', 'serverAuth');
 const otherKey = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
-const warningsOf = (change: object) =>
-  securityWarnings({
-    kernel: { node: { host: '::1' } } as never,
-    listen: '::1',
-    secrets: [],
-    tls: { ...valid, ...change },
-  });
+const warningsOf = (change: object) => securityWarnings({ secrets: [], tls: { ...valid, ...change } });
 
 afterAll(() => {
   ours.remove();
