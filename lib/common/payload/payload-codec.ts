@@ -1,7 +1,7 @@
 import { PayloadTooLargeError, UnserializableError } from '../errors/index.js';
 import { bytesOf, type StateBytes } from './state-bytes.js';
-import { findSharing, type Sharing } from './state-sharing.js';
-import type { ImageThreshold, PayloadCodec, PayloadRules, RefFactory } from './payload.interface.js';
+import { findSharing } from './state-sharing.js';
+import type { ImageThreshold, PayloadCodec, PayloadRules, RefFactory, Sharing } from './payload.interface.js';
 import { bodyPool } from './body-pool.js';
 import { PayloadCopier } from './payload-copier.js';
 import { PayloadDecoder } from './payload-decoder.js';

@@ -1,5 +1,4 @@
 import type { StateBytes } from './state-bytes.js';
-import type { Sharing } from './state-sharing.js';
 
 /** The validation rules for serializing a value. */
 export interface PayloadRules {
@@ -17,6 +16,12 @@ export interface PayloadRules {
   /** The maximum encoded size, in bytes. */
   readonly maxBytes: number;
 }
+
+/** Keys of objects, and positions in arrays and Sets. A Map counts as a list of alternating keys and values. */
+export type Path = ReadonlyArray<string | number>;
+
+/** The places of each object that has more than one. A list that starts with `null` has the objects without a prototype. */
+export type Sharing = ReadonlyArray<ReadonlyArray<Path | null>>;
 
 /** A worker starts to keep `StateImages` once it has had this many encodings of at least this size. */
 export interface ImageThreshold {

@@ -2,9 +2,8 @@
 // changed. The result is byte for byte that of `encodeState`.
 import { Buffer } from 'node:buffer';
 import { objectHeadOf } from './payload-tag.js';
-import type { PayloadCodec, PayloadRules } from './payload.interface.js';
+import type { PayloadCodec, PayloadRules, Sharing } from './payload.interface.js';
 import { bytesOf, MAX_STRING_BYTES, type StateBytes, toStateBytes } from './state-bytes.js';
-import type { Sharing } from './state-sharing.js';
 import { ImageWalk, type Slots, valueOfSlots } from './value-image.js';
 
 type Values = Readonly<Record<string, unknown>>;

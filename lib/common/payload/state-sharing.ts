@@ -8,17 +8,11 @@ import { isObject, isPlainObject } from '../collections/type-guards.js';
 import { kindOf } from './payload-kind.js';
 import { PayloadProblem } from './payload-problem.js';
 import { MAX_DEPTH } from './payload-tag.js';
-import type { PayloadCodec, RefFactory } from './payload.interface.js';
+import type { Path, PayloadCodec, RefFactory, Sharing } from './payload.interface.js';
 import { isUnmatchableRef } from './saved-refs.js';
 import { areSameBytes, type StateBytes } from './state-bytes.js';
 
-/** Keys of objects, and positions in arrays and Sets. A Map counts as a list of alternating keys and values. */
-type Path = ReadonlyArray<string | number>;
-
-/** The places of each object that has more than one. A list that starts with `null` has the objects without a prototype. */
-export type Sharing = ReadonlyArray<ReadonlyArray<Path | null>>;
-
-type Container = Record<string | number, unknown>;
+type Holder = Record<string | number, unknown>;
 
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;
 
@@ -105,7 +99,7 @@ export function restoreSharing(state: object, sharing: unknown, codec: PayloadCo
       if (!place || paths[0] === null) continue;
       const bytes = codec.encodeState(place.value, DECODED);
       if (!first) first = { value: place.value, bytes };
-      else if (areSameBytes(first.bytes, bytes)) place.container[place.step] = first.value;
+      else if (areSameBytes(first.bytes, bytes)) place.holder[place.step] = first.value;
     }
   }
   places.refillCollections();
@@ -123,13 +117,13 @@ class Places {
   constructor(private readonly state: object) {}
 
   /** Returns `undefined` unless the path leads to an object. */
-  find(path: readonly unknown[]): { container: Container; step: string | number; value: object } | undefined {
+  find(path: readonly unknown[]): { holder: Holder; step: string | number; value: object } | undefined {
     let place;
     for (const step of path as Path) {
-      const container = this.containerOf(place?.value ?? this.state);
-      const value: unknown = container && Object.hasOwn(container, step) ? container[step] : undefined;
+      const holder = this.holderOf(place?.value ?? this.state);
+      const value: unknown = holder && Object.hasOwn(holder, step) ? holder[step] : undefined;
       if (!isObject(value)) return undefined;
-      place = { container: container!, step, value };
+      place = { holder: holder!, step, value };
     }
     return place;
   }
@@ -142,10 +136,10 @@ class Places {
     }
   }
 
-  private containerOf(value: object): Container | undefined {
-    if (Array.isArray(value) || isPlainObject(value)) return value as Container;
+  private holderOf(value: object): Holder | undefined {
+    if (Array.isArray(value) || isPlainObject(value)) return value as Holder;
     if (!(value instanceof Map || value instanceof Set)) return undefined;
     if (!this.lists.has(value)) this.lists.set(value, value instanceof Map ? [...value].flat() : [...value]);
-    return this.lists.get(value) as unknown as Container;
+    return this.lists.get(value) as unknown as Holder;
   }
 }

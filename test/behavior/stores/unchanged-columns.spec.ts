@@ -26,6 +26,11 @@ class Page {
   remind(@Ctx() { worker }: SwarmContext): void {
     worker.remind('read', { inMs: 10 * MINUTE });
   }
+
+  @MessagePattern()
+  remindMany(minutes: number, @Ctx() { worker }: SwarmContext): void {
+    for (let at = 0; at < 50; at++) worker.remind('write', { inMs: minutes * MINUTE, key: `${at}` }, 'due');
+  }
 }
 
 async function boot() {
@@ -88,4 +93,17 @@ it('rewrites every column after a backup was restored', async () => {
   restore();
   await page.call('remind');
   expect(await readAfterSleep()).toBe(SECOND);
+});
+
+it('keeps many reminders and their due time through writes, until they change', async () => {
+  const { store, cluster, page, readAfterSleep } = await boot();
+  await page.call('remindMany', 30);
+  const { dueAt } = store.saves.at(-1)!;
+  for (const text of ['a', 'b']) await page.call('write', text);
+  expect(store.saves.at(-1)).toMatchObject({ reminders: undefined, dueAt });
+  await page.call('remindMany', 10);
+  await page.call('write', 'c');
+  expect(await readAfterSleep()).toBe('c');
+  await cluster.advance(10 * MINUTE);
+  expect(await page.call('read')).toBe('due');
 });

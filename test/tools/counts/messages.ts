@@ -16,7 +16,7 @@ import { memoryStore } from '../../../lib/stores/memory-store.js';
 import { PATIENT } from '../../e2e/support/patience.js';
 import { withTimeStopped } from '../../support/stopped-time.js';
 import { count, type Counts, medianOf } from './meter.js';
-import { Account, Catalog, finished, Plain, Stateful } from './workers.js';
+import { Account, Catalog, finished, Plain, Room, Stateful } from './workers.js';
 
 const SAMPLES = 5;
 /** Something is allocated once in 32 messages, so smaller samples would differ by their phase. */
@@ -37,7 +37,7 @@ export async function countMessages(): Promise<Record<string, Counts>> {
 async function withStore(): Promise<Record<string, Counts>> {
   const [host, caller] = await startCluster(
     [true, false],
-    [Plain, Stateful, Catalog, Account],
+    [Plain, Stateful, Room, Catalog, Account],
     memoryStore(),
   );
   const [local, remote, groups] = [
@@ -58,6 +58,8 @@ async function withStore(): Promise<Record<string, Counts>> {
     'remote call': () => remote.ref('plain', Plain).call('echo', PAYLOAD),
     'stored call': () => remote.ref('stored', Stateful).call('add'),
     'read-only call': () => remote.ref('stored', Stateful).call('read'),
+    'read beside 250 objects': () => remote.ref('room', Room).call('size'),
+    'write to one of 250 objects': () => remote.ref('room', Room).call('score'),
     'keyed call': () => keyed('keyed'),
     'keyed call that creates its worker': () => keyed(newName()),
     'change of one stored entry in 2,000': () => remote.ref('catalog', Catalog).call('raise'),

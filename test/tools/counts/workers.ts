@@ -52,6 +52,25 @@ export class Stateful {
 }
 
 @SwarmWorker()
+export class Room {
+  @SwarmState() private readonly players = Array.from({ length: 250 }, (_, at) => ({
+    id: `player-${at}`,
+    x: at,
+    score: 0,
+  }));
+
+  @MessagePattern()
+  score(): number {
+    return ++this.players[7]!.score;
+  }
+
+  @MessagePattern()
+  size(): number {
+    return this.players.length;
+  }
+}
+
+@SwarmWorker()
 export class Catalog {
   @SwarmState() private readonly prices = new SwarmMap<number, number>();
 

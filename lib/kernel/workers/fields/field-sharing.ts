@@ -1,7 +1,7 @@
 // Saves and restores which objects a worker's plain fields share. See `state-sharing.ts` for the format.
 import { isInternalKey, SHARED } from '../../../common/entries/index.js';
-import type { PayloadCodec, PayloadRules } from '../../../common/payload/payload.interface.js';
-import { restoreSharing, type Sharing } from '../../../common/payload/state-sharing.js';
+import type { PayloadCodec, PayloadRules, Sharing } from '../../../common/payload/payload.interface.js';
+import { restoreSharing } from '../../../common/payload/state-sharing.js';
 import type { StateField } from '../api/worker-definition.interface.js';
 
 const DECODED = { root: 'state', instances: 'refuse', maxBytes: Infinity } as const;

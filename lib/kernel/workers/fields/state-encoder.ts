@@ -6,6 +6,7 @@ import { PayloadTooLargeError, UnserializableError } from '../../../common/error
 import type { PayloadCodec, PayloadRules } from '../../../common/payload/payload.interface.js';
 import { areSameBytes, type StateBytes } from '../../../common/payload/state-bytes.js';
 import { StateImage, StateImages } from '../../../common/payload/state-images.js';
+import { REMINDERS } from '../../../stores/index.js';
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { addSharing, keepsSharing } from './field-sharing.js';
 
@@ -56,6 +57,8 @@ export function encodeState(codec: PayloadCodec, state: StateToEncode): StateByt
 export class LargeStateEncoder {
   private encodings = 0;
   private images: StateImages | undefined;
+  /** The reminders that `images` has seen last. */
+  private reminders: readonly unknown[] | undefined;
 
   constructor(private readonly codec: PayloadCodec) {}
 
@@ -71,7 +74,7 @@ export class LargeStateEncoder {
       const result = this.fromImages((this.images ??= new StateImages(codec)), state, isLazy);
       if (result !== undefined) return result;
       // The state may be too large for images, so don't try again each time.
-      this.images = undefined;
+      this.images = this.reminders = undefined;
       this.encodings = 0;
     }
     const bytes = encodeState(codec, state);
@@ -87,7 +90,7 @@ export class LargeStateEncoder {
       images.update(values, Object.keys(values));
       addSharing(images, values, fields, rules);
       if (SHARED in values) images.update(values, [SHARED]);
-      if (head) images.update(Object.assign(values, head), Object.keys(head));
+      if (head) images.update(Object.assign(values, head), this.namesToCompare(head));
     } catch {
       return undefined;
     }
@@ -95,6 +98,15 @@ export class LargeStateEncoder {
     if (image && image.length <= rules.maxBytes) return image;
     const bytes = images.encode(values);
     return bytes.length <= rules.maxBytes ? bytes : undefined;
+  }
+
+  /** Reminders are immutable, so the same objects have the same bytes. */
+  private namesToCompare(head: Readonly<Record<string, unknown>>): string[] {
+    const [before, reminders] = [this.reminders, head[REMINDERS] as readonly unknown[] | undefined];
+    this.reminders = reminders;
+    const areSame =
+      reminders?.length === before?.length && reminders?.every((one, at) => one === before![at]);
+    return Object.keys(head).filter((name) => name !== REMINDERS || !areSame);
   }
 }
 
