@@ -104,6 +104,14 @@ groups:
           summary: '{{ $value }} workers of type {{ $labels.type }} are waiting to start'
           description: Run nestjs-swarm status
 
+      - alert: SwarmWorkersCannotWake
+        expr: sum by (job) (nestjs_swarm_unwakeable_workers) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} sleeping workers have work to do, but fail to start'
+          description: Run nestjs-swarm status
+
       - alert: SwarmStateUnsaved
         expr: sum by (job) (nestjs_swarm_unsaved_states) > 0
         for: 2m
@@ -212,6 +220,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A task failed
+          description: Run nestjs-swarm tasks, and then nestjs-swarm why NAME
+
+      - alert: SwarmTaskStuck
+        expr: sum by (job) (max_over_time(nestjs_swarm_tasks_stuck[3m])) > 0 # the range bridges a deploy
+        labels: { severity: critical }
+        annotations:
+          summary: A task is stuck or quarantined
           description: Run nestjs-swarm tasks, and then nestjs-swarm why NAME
 
       - alert: SwarmOutboxBehind

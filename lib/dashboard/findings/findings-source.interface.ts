@@ -3,14 +3,15 @@ import type { EventFeed } from '../event-feed.js';
 import type { SwarmPicture } from '../swarm-picture.js';
 import type { FailingTasksView, JobView } from '../swarm-view.interface.js';
 
-/** The data in which findings are looked for. */
+/** The result of a search for failing tasks. `fault` says why it has failed. */
+export type CheckedTasks = FailingTasksView & { readonly fault?: string };
+
+/** The data in which findings are looked for. It has no ordinary events, because a problem can outlast them. */
 export interface FindingsSource {
   readonly picture: SwarmPicture;
-  readonly feed: Pick<EventFeed, 'since'>;
+  /** See `isIncident`. */
+  readonly incidents: Pick<EventFeed, 'since'>;
   readonly reports: ReadonlyMap<string, NodeReport>;
   readonly jobs: readonly JobView[];
-  /** `undefined` if no task has failed lately. */
-  readonly tasks: FailingTasksView | undefined;
-  /** True if the worker is registered but not running. */
-  isSuspended(name: string): boolean;
+  readonly tasks: CheckedTasks;
 }

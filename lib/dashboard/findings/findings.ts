@@ -3,6 +3,7 @@
 import { groupBy } from '../../common/collections/group-by.js';
 import { REMEDIES } from '../../common/events/index.js';
 import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
+import { INCIDENT_MS } from '../../nest/monitoring/index.js';
 import {
   evictedKeys,
   failingCalls,
@@ -13,17 +14,16 @@ import {
 } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
 import { refusedCalls } from './overload-findings.js';
-import { failedWakes, failingTasks } from './task-findings.js';
-import { listed, node, remedyFor, sentenceOf, withNodes, worker } from '../sentences.js';
+import { failedWakes, failingTasks, uncheckedTasks } from './task-findings.js';
+import { listed, node, remedyFor, sentenceOf, withNodes } from '../sentences.js';
 import type { SwarmPicture } from '../swarm-picture.js';
 import type { Finding, FindingLevel, NodeView, Sentence } from '../swarm-view.interface.js';
 import { counted, span } from '../text/quantities.js';
 import { loggedWarnings } from './warning-findings.js';
+import { blockedWorkers, failingWorkers, hostlessWorkers } from './worker-findings.js';
 import { backlogs } from './backlog-findings.js';
 
-/** The maximum age of an event that can produce a finding. */
-const RECENT_MS = 600_000;
-/** How many times a node must be suspected within `RECENT_MS` to be reported. */
+/** How many times a node must be suspected within `INCIDENT_MS` to be reported. */
 const OFTEN = 3;
 
 /** Returns all current findings, most severe first. */
@@ -52,12 +52,15 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...uncertainNodes(source),
     ...splitBrain(source),
     ...failingWorkers(source),
+    ...hostlessWorkers(source),
     ...silentNodes(source),
     ...stallingNodes(source),
     ...versions(source),
     ...lostStates(source),
     ...loggedWarnings(source),
   ];
+  // Any other problem is the likely cause.
+  if (found.every(({ level }) => level === 'note')) found.push(...uncheckedTasks(source));
   const ranks: readonly FindingLevel[] = ['act', 'watch', 'note'];
   return ranks.flatMap((rank) => found.filter(({ level }) => level === rank));
 }
@@ -149,17 +152,6 @@ function lostLeases({ picture }: FindingsSource): Finding[] {
       `. The ${types} workers there are paused and keep their state.`,
     ],
     remedy: [...remedyFor(REMEDIES['lease-lost']), '.'],
-  }));
-}
-
-function blockedWorkers({ feed, picture, isSuspended }: FindingsSource): Finding[] {
-  const events = feed.since('worker-blocked', picture.now - 3_600_000);
-  const blocked = events.filter(({ event }) => isSuspended(event.name));
-  return blocked.slice(0, 5).map(({ event }) => ({
-    level: 'act',
-    title: `A worker of type ${event.workerType} is blocked after crashing two processes`,
-    text: [worker(event.name), `: ${sentenceOf(event.reason)} Calls to it fail.`],
-    remedy: [...remedyFor(REMEDIES['worker-blocked']), '.'],
   }));
 }
 
@@ -284,50 +276,24 @@ function splitBrain({ picture }: FindingsSource): Finding[] {
   ];
 }
 
-/** Reports failed workers that are waiting to restart. */
-function failingWorkers({ picture, feed }: FindingsSource): Finding[] {
-  const recent = feed.since('worker-failed', picture.now - RECENT_MS);
-  return picture.types.flatMap(({ type, halted }): Finding | [] => {
-    if (halted !== undefined) return [];
-    const suspended = picture.vitals.rows
-      .filter(
-        (rows) => rows.type === type && rows.isMember && picture.whyPaused(rows.node, type) === undefined,
-      )
-      .reduce((sum, rows) => sum + rows.suspended, 0);
-    const last = recent.find(({ event }) => event.workerType === type);
-    if (suspended === 0 || !last) return [];
-    return {
-      level: 'watch',
-      title: `${counted(suspended, `${type} worker`)} failed and ${areOrIs(suspended)} waiting to restart`,
-      text: [
-        worker(last.event.name),
-        ' on ',
-        ...listed(last.nodes.map(node)),
-        `: ${sentenceOf(last.event.reason)}`,
-      ],
-      remedy: [
-        'Fix the cause of the error, such as an unavailable database. Restarts are retried automatically.',
-      ],
-    };
-  });
-}
-
-/** Reports cluster members that don't respond to the dashboard's queries. */
+/** Reports cluster members that are suspected, or don't respond to the dashboard's queries. */
 function silentNodes({ picture }: FindingsSource): Finding[] {
-  const silent = picture.nodes.filter(
-    ({ id, status }) => status === 'up' && picture.whySilent(id) !== undefined,
-  );
+  const silent = picture.vitals.nodes.flatMap(({ id, name, status, canBeAsked }) => {
+    if (status !== 'up' && status !== 'suspect') return [];
+    const cause = status === 'suspect' ? 'its heartbeats have stopped' : !canBeAsked && "it isn't connected";
+    const why = picture.whySilent(id) ?? cause;
+    return why ? { id, name, why } : [];
+  });
   const [first] = silent;
   if (!first) return [];
-  const isOne = silent.length === 1;
   return [
     {
       level: 'watch',
-      title: `${names(silent)} ${isOne ? 'is' : 'are'} not responding`,
+      title: `${names(silent)} ${areOrIs(silent.length)} not responding`,
       text: [
         ...links(silent),
-        ` ${isOne ? 'is' : 'are'} in the cluster but did not respond to a status query. Calls may be slow too. `,
-        ...withNodes(sentenceOf(picture.whySilent(first.id) ?? ''), [first.id]),
+        ` ${areOrIs(silent.length)} in the cluster but did not respond. Calls may be slow too. `,
+        ...withNodes(sentenceOf(first.why), [first.id]),
       ],
       remedy: [...remedyFor(REMEDIES['node-suspected'], { node: first.id }), '.'],
     },
@@ -335,9 +301,9 @@ function silentNodes({ picture }: FindingsSource): Finding[] {
 }
 
 /** Reports nodes that are repeatedly suspected. */
-function stallingNodes({ picture, feed, reports }: FindingsSource): Finding[] {
+function stallingNodes({ picture, incidents, reports }: FindingsSource): Finding[] {
   const counts = new Map<string, number>();
-  for (const { event } of feed.since('node-suspected', picture.now - RECENT_MS))
+  for (const { event } of incidents.since('node-suspected', picture.now - INCIDENT_MS))
     counts.set(event.node, (counts.get(event.node) ?? 0) + 1);
   return picture.nodes.flatMap(({ id, name, status, workers }): Finding | [] => {
     const count = counts.get(id) ?? 0;
@@ -358,7 +324,7 @@ function stallingNodes({ picture, feed, reports }: FindingsSource): Finding[] {
   });
 }
 
-function versions({ reports, feed, picture }: FindingsSource): Finding[] {
+function versions({ reports, incidents, picture }: FindingsSource): Finding[] {
   const counts = new Map<string, number>();
   for (const { version } of reports.values())
     if (version !== null) counts.set(version, (counts.get(version) ?? 0) + 1);
@@ -366,7 +332,9 @@ function versions({ reports, feed, picture }: FindingsSource): Finding[] {
   const [[newest, count] = ['', 0], ...others] = [...counts].sort(([a], [b]) =>
     b.localeCompare(a, 'en', { numeric: true }),
   );
-  const lost = feed.since('state-lost', picture.now - RECENT_MS).reduce((sum, one) => sum + one.count, 0);
+  const lost = incidents
+    .since('state-lost', picture.now - INCIDENT_MS)
+    .reduce((sum, one) => sum + one.count, 0);
   return [
     {
       level: 'note',
@@ -381,9 +349,9 @@ function versions({ reports, feed, picture }: FindingsSource): Finding[] {
   ];
 }
 
-function lostStates({ feed, picture }: FindingsSource): Finding[] {
+function lostStates({ incidents, picture }: FindingsSource): Finding[] {
   const [certain, possible] = [new Map<string, number>(), new Map<string, number>()];
-  for (const { event, count } of feed.since('state-lost', picture.now - RECENT_MS)) {
+  for (const { event, count } of incidents.since('state-lost', picture.now - INCIDENT_MS)) {
     const counts = event.certain ? certain : possible;
     counts.set(event.workerType, (counts.get(event.workerType) ?? 0) + count);
   }

@@ -11,7 +11,6 @@ import { nounOf } from '../text/task-progress.js';
 const OFTEN = 3;
 
 export function failingTasks({ tasks: found }: FindingsSource): Finding[] {
-  if (!found) return [];
   const blocked = found.tasks.filter(isBlocked);
   // A failing outbox or projection has a finding of its own.
   const retried = found.tasks.filter(
@@ -27,6 +26,32 @@ export function failingTasks({ tasks: found }: FindingsSource): Finding[] {
       level: 'watch',
       remedy: [`Fix the cause. The tasks are retried automatically.${all}`],
     }),
+  ];
+}
+
+/** Says so if the search for failing tasks may have missed some. */
+export function uncheckedTasks({ tasks: { isComplete, fault } }: FindingsSource): Finding[] {
+  if (fault !== undefined)
+    return [
+      {
+        level: 'watch',
+        title: 'The tasks cannot be checked',
+        text: [`A task may be stuck, but the search for failing tasks failed: ${sentenceOf(fault)}`],
+        remedy: [
+          'Check the database’s load and the store’s permissions. The search is retried automatically.',
+        ],
+      },
+    ];
+  if (isComplete) return [];
+  return [
+    {
+      level: 'note',
+      title: 'Not all tasks were checked',
+      text: [
+        'The search for failing tasks reached its limit, a node didn’t reply, or a worker is restarting.',
+      ],
+      remedy: ['If this lasts, watch the task-failed event or the SwarmTaskFailed alert for the others.'],
+    },
   ];
 }
 

@@ -60,6 +60,11 @@ export class RestartBackoff {
 
   constructor(private readonly runtime: Runtime) {}
 
+  /** The number of workers whose failures are remembered. */
+  get size(): number {
+    return this.failures.size;
+  }
+
   /**
    * Records the failure of a running worker. `reason` is remembered until the worker restarts.
    *

@@ -80,6 +80,11 @@ export class Supervisor {
     return this.pendingRestarts.size;
   }
 
+  /** False if no worker has a `lastFailureOf`. */
+  get hasFailures(): boolean {
+    return this.backoff.size > 0;
+  }
+
   /** Handles a `ctx.fail(error)` call from the activation with this fencing token. */
   requestFailure(name: string, fence: number, error: Error): void {
     this.applyWhenRunning(name, fence, { error });
@@ -112,6 +117,11 @@ export class Supervisor {
     if (roster?.standsByFor(type)) return roster.standby;
     const isStarting = status === RowStatus.starting ? this.starts.whyStarting(name) : undefined;
     return this.backoff.whyNotRunning(registration) ?? isStarting;
+  }
+
+  /** See `RestartBackoff.whyNotRunning`. */
+  lastFailureOf({ registration }: Row): string | undefined {
+    return this.backoff.whyNotRunning(registration);
   }
 
   /** See `RestartBackoff.failedStartsOf`. */

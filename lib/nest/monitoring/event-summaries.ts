@@ -33,6 +33,17 @@ interface Entry extends EventSummary {
   change: number;
 }
 
+/** How long an incident is reported. */
+export const INCIDENT_MS = 600_000;
+
+/**
+ * True for an _incident_: an event that leaves nothing in the current state, but is worth a finding. Incidents have their own
+ * buffers, so that other events can't evict them.
+ */
+export function isIncident({ type }: SwarmEventContent): boolean {
+  return type === 'state-lost' || type === 'node-suspected';
+}
+
 export class EventSummaries {
   private readonly entries: Entry[] = [];
   private lastId = 0;

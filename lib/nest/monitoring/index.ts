@@ -3,7 +3,7 @@ export { meanMs, mergedLatency, quantileMs } from './histogram.js';
 export { healthOf, type NodeHealth } from './health.js';
 export { LIBRARY_VERSION } from './library-version.js';
 export { NodeMonitor } from './node-monitor.js';
-export type { EventSummary } from './event-summaries.js';
+export { type EventSummary, INCIDENT_MS } from './event-summaries.js';
 export {
   type NodeReport,
   type ReportQuery,

@@ -1,6 +1,7 @@
 // The queries that the dashboard's node sends to its peers, and their replies. Nodes of different versions
 // exchange these, so only add fields, and don't assume that a peer sends every field.
 import type { StateLocation, UnfitVitals, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
+import type { FailedWorkers } from '../../kernel/monitoring/failed-workers.js';
 import type { FailedWake } from '../../kernel/sleep/due-reminders.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
@@ -65,6 +66,10 @@ export interface NodeReport {
   readonly memoryPercent?: number;
   /** The number of due workers that the node has failed to wake, and the first few. Absent if there are none. */
   readonly failedWakes?: { readonly count: number; readonly first: readonly FailedWake[] };
+  /** The workers that are waiting to restart after a failure. Absent if there are none. */
+  readonly failedWorkers?: readonly FailedWorkers[];
+  /** The recent events for which `isIncident` is true. Absent if there are none. */
+  readonly incidents?: readonly EventSummary[];
   /** What outboxes and projections have yet to send. Absent if there is nothing. */
   readonly backlogs?: readonly RelayBacklog[];
   /** Absent if the node is fit. */

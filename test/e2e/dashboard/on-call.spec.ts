@@ -4,15 +4,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import { SwarmRegistry } from '../../../lib/index.js';
-import { memoryStore } from '../../../lib/testing/index.js';
 import { waitUntil } from '../../support/wait-until.js';
 import { Browser, hasBrowser, type Page } from './support/browser.js';
+import { type Setup, SETUPS } from './support/setups.js';
 import { Cart, gates, Order, Reports, type Shop, startShop } from './support/shop.app.js';
 
 const ORDINARY = Array.from({ length: 30 }, (_, index) => `order-${index}`);
 
-describe.skipIf(!hasBrowser())('the dashboard of a cluster in trouble', () => {
+describe.skipIf(!hasBrowser()).each(SETUPS)('the dashboard of a cluster in trouble, on %s', (_, open) => {
   const over = new AbortController();
+  let setup: Setup;
   let shops: Shop[] = [];
   let traffic: Promise<void>;
   let browser: Browser;
@@ -44,13 +45,17 @@ describe.skipIf(!hasBrowser())('the dashboard of a cluster in trouble', () => {
   }
 
   beforeAll(async () => {
-    const store = memoryStore();
+    setup = await open();
     const first = await startShop(
-      { store, node: { name: 'shop-1', zone: 'north' } },
+      { store: setup.store(), node: { name: 'shop-1', zone: 'north' } },
       { actions: true, showState: true },
+      undefined,
+      setup,
     );
     shops = [first];
-    shops.push(await startShop({ store, node: { name: 'shop-2', zone: 'south' } }, {}, first));
+    shops.push(
+      await startShop({ store: setup.store(), node: { name: 'shop-2', zone: 'south' } }, {}, first, setup),
+    );
     const registry = shops[1]!.app.get(SwarmRegistry);
     for (const name of [...ORDINARY, 'order-hot', 'order-slow', 'order-broken', 'order-stuck'])
       await registry.register(name, Order);
@@ -68,6 +73,7 @@ describe.skipIf(!hasBrowser())('the dashboard of a cluster in trouble', () => {
     await browser?.close();
     await traffic;
     for (const { app } of shops) await app.close();
+    await setup.close();
   });
 
   it.each([

@@ -11,8 +11,8 @@ import { idOf, NOW, pictureOf, reportOf } from './support.js';
 const NAMES = ['a', 'b', 'c'];
 
 function found(more: Partial<FindingsSource>) {
-  const source = { picture: pictureOf(NAMES), feed: new EventFeed(), reports: new Map(), jobs: [] };
-  return findingsOf({ ...source, tasks: undefined, isSuspended: () => true, ...more });
+  const source = { picture: pictureOf(NAMES), incidents: new EventFeed(), reports: new Map(), jobs: [] };
+  return findingsOf({ ...source, tasks: { tasks: [], isComplete: true }, ...more });
 }
 
 function feedOf(...events: Array<readonly [agoMs: number, event: SwarmEventContent]>): EventFeed {
@@ -92,25 +92,33 @@ it.each([
 it('reports a node that was suspected three times in ten minutes', () => {
   const suspected = { type: 'node-suspected', node: idOf('b'), reason: 'it was silent' } as const;
   const often = [1, 2, 3].map((minute) => [minute * 60_000, suspected] as const);
-  expect(found({ feed: feedOf(...often.slice(1)) })).toEqual([]);
-  expect(found({ feed: feedOf(...often) })).toMatchObject([{ level: 'watch', title: 'b keeps stalling' }]);
-  expect(found({ feed: feedOf(...often.map(([ago, event]) => [ago + 600_000, event] as const)) })).toEqual(
-    [],
-  );
+  expect(found({ incidents: feedOf(...often.slice(1)) })).toEqual([]);
+  expect(found({ incidents: feedOf(...often) })).toMatchObject([
+    { level: 'watch', title: 'b keeps stalling' },
+  ]);
+  expect(
+    found({ incidents: feedOf(...often.map(([ago, event]) => [ago + 600_000, event] as const)) }),
+  ).toEqual([]);
 });
 
-it('reports a blocked worker and its remedy while it is suspended', () => {
-  const feed = feedOf([
-    5_000,
-    { type: 'worker-blocked', name: 'x', workerType: 'Lamp', reason: 'it ended two' },
-  ]);
-  expect(found({ feed })).toMatchObject([
+it('reports a blocked worker and its remedy', () => {
+  const failedWorkers = [{ type: 'Lamp', isBlocked: true, count: 1, names: ['x'], reason: 'it ended two' }];
+  expect(found({ reports: new Map([[idOf('b'), reportOf({ failedWorkers })]]) })).toMatchObject([
     {
       level: 'act',
+      text: expect.arrayContaining([{ name: 'x' }, ': It ended two.']),
       remedy: ['Fix the uncaught error, and then restart the worker, which keeps its state', '.'],
     },
   ]);
-  expect(found({ feed, isSuspended: () => false })).toEqual([]);
+});
+
+it('says that tasks are unchecked, unless another finding explains it', () => {
+  const tasks = { tasks: [], isComplete: false };
+  expect(found({ tasks })).toMatchObject([{ level: 'note', title: 'Not all tasks were checked' }]);
+  const failed = { ...tasks, fault: 'permission denied' };
+  expect(found({ tasks: failed })).toMatchObject([{ level: 'watch', title: 'The tasks cannot be checked' }]);
+  const picture = pictureOf(NAMES, { standby: 'a is standing by' });
+  expect(found({ tasks: failed, picture })).toMatchObject([{ title: 'This node is standing by' }]);
 });
 
 it('reports surplus quorum nodes as critical, except during a deploy', () => {
@@ -125,8 +133,8 @@ it('sorts findings by severity', () => {
   const lost = ['x', 'y'].map((name, index) => {
     return { id: idOf(name), name, reason: 'it was silent for 3000 ms', wasSilent: true, at: NOW - index };
   });
-  const feed = feedOf([5, { type: 'state-lost', name: 'n', workerType: 'Lamp' }]);
-  const findings = found({ picture: pictureOf(NAMES, { lost }), feed });
+  const incidents = feedOf([5, { type: 'state-lost', name: 'n', workerType: 'Lamp' }]);
+  const findings = found({ picture: pictureOf(NAMES, { lost }), incidents });
   expect(findings.map(({ level, title }) => [level, title])).toEqual([
     ['act', '2 nodes are unreachable: x, y'],
     ['watch', 'Workers may be running on both sides of a partition'],
@@ -137,8 +145,8 @@ it('sorts findings by severity', () => {
 it('calls for action only if a loss of state is certain', () => {
   const loss = { type: 'state-lost', name: 'n', workerType: 'Lamp' } as const;
   // The last event is from a node that doesn't send the field.
-  const feed = feedOf([5, { ...loss, certain: false }], [5, { ...loss, certain: true }], [5, loss]);
-  expect(found({ feed }).map(({ level, title }) => [level, title])).toEqual([
+  const incidents = feedOf([5, { ...loss, certain: false }], [5, { ...loss, certain: true }], [5, loss]);
+  expect(found({ incidents }).map(({ level, title }) => [level, title])).toEqual([
     ['act', '1 Lamp worker lost acknowledged changes'],
     ['note', '2 Lamp workers may have lost state'],
   ]);

@@ -89,6 +89,9 @@ const SITUATIONS: ReadonlyArray<readonly [name: string, nodes: readonly Node[], 
       withProblem({ 'events_total{event="worker-failed"}': '0+2x10' }),
       ['SwarmWorkersFailing'],
     ],
+    ['a stuck task without new failures', withProblem({ tasks_stuck: '1x10' }), ['SwarmTaskStuck']],
+    ['one failed wake', withProblem({ unwakeable_workers: '0 1 0x8' }), []],
+    ['lasting failed wakes', withProblem({ unwakeable_workers: '1x10' }), ['SwarmWorkersCannotWake']],
     ['a crash', withProblem({ lost_nodes: '0 1x9' }), ['SwarmNodeDied']],
   ];
 

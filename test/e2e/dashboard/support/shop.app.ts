@@ -1,6 +1,7 @@
 // A node of a small shop whose workers can be made hot, slow, or broken. It serves the real dashboard.
 import { type INestApplication, Injectable, NotFoundException } from '@nestjs/common';
 import { MessagePattern } from '@nestjs/microservices';
+import { ExpressAdapter } from '@nestjs/platform-express';
 import { Test } from '@nestjs/testing';
 import { SwarmDashboardModule, type SwarmDashboardOptions } from '../../../../lib/dashboard/index.js';
 import {
@@ -12,6 +13,7 @@ import {
   SwarmWorker,
   staticPeers,
 } from '../../../../lib/index.js';
+import type { Setup } from './setups.js';
 import { everybody } from './dashboard.app.js';
 
 /** What `Order.wait` waits for, by the name that its caller passes. */
@@ -75,6 +77,7 @@ export async function startShop(
   options: SwarmModuleOptions,
   dashboard: Partial<SwarmDashboardOptions> = {},
   peer?: Shop,
+  setup?: Setup,
 ): Promise<Shop> {
   const other = peer?.app.get(SwarmCluster).self;
   const discovery = other ? [staticPeers([`${other.host}:${other.port}`])] : [];
@@ -91,10 +94,12 @@ export async function startShop(
     ],
     providers: [Order, Cart, Reports],
   }).compile();
-  const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
+  const adapter = setup?.adapter() ?? new ExpressAdapter();
+  const app = module.createNestApplication(adapter, { logger: false, forceCloseConnections: true });
   await app.listen(0, '127.0.0.1');
   await app.get(SwarmCluster).ready({ nodes: peer ? 2 : 1 });
-  const url = `${await app.getUrl()}/swarm`;
+  const own = `${await app.getUrl()}/swarm`;
+  const url = (await setup?.publish(own)) ?? own;
   return {
     app,
     url,

@@ -91,6 +91,8 @@ describe('SwarmCluster.metrics()', () => {
       vitals,
       meters,
       loopDelayMs: 0.5,
+      blockedTasks: 1,
+      failedWakes: 1,
       mailboxAges: new Map([['Connection', 1_500]]),
       backlogs: (['outbox', 'projection'] as const).map((kind) => ({
         kind,
