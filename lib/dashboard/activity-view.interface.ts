@@ -15,7 +15,7 @@ export interface HandlerView extends CallsView {
   readonly pattern: string;
 }
 
-/** The failed calls to one worker that have the same pattern and code. */
+/** The failed calls to one worker that have the same pattern, code, and message. */
 export interface CallErrorView {
   /** When the latest of these calls failed, in milliseconds since the Unix epoch. */
   readonly at: number;

@@ -32,7 +32,7 @@ export class Activity {
   errors(matches: (error: CallErrorView) => boolean): CallErrorView[] {
     return this.groups(
       ({ errors }) => errors.filter(matches),
-      ({ name, pattern, code }) => [name, pattern, code],
+      ({ name, pattern, code, message }) => [name, pattern, code, message],
     )
       .map((group) => {
         const { at, name, type, pattern, code, message } = group.reduce((a, b) => (b.at > a.at ? b : a));
@@ -62,7 +62,7 @@ export class Activity {
         .sort((a, b) => b.failures - a.failures || b.calls - a.calls)
         .slice(0, HANDLERS_SHOWN),
       errors: this.errors(matches),
-      busiest: top(workers('busiest'), ({ messages }) => messages),
+      busiest: top(workers('busiest'), ({ perSecond }) => perSecond),
       slowest: top(workers('slowest'), ({ meanMs }) => meanMs),
       failing: top(workers('failing'), ({ failures }) => failures),
       mailboxes: top(

@@ -1,6 +1,9 @@
 // Builds sentences that contain links to nodes and workers. Links are separate parts rather than markup, so
 // user-supplied text is never parsed as HTML.
+import { truncate } from '../common/errors/truncate.js';
 import type { Sentence } from './swarm-view.interface.js';
+
+const BRIEF_CHARS = 300;
 
 type Part = Sentence[number];
 
@@ -20,6 +23,11 @@ export function listed(parts: readonly Part[], shown = 4): Sentence {
 /** Capitalizes the text and adds a period if it has no closing punctuation. */
 export function sentenceOf(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?…]$/.test(text) ? '' : '.'}`;
+}
+
+/** Like `sentenceOf`, for an error on the overview. Its worker's page has the full text. */
+export function briefly(error: string): string {
+  return sentenceOf(truncate(error, BRIEF_CHARS));
 }
 
 /** Converts occurrences of the given node IDs in `text` into links. */

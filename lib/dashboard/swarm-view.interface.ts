@@ -272,6 +272,8 @@ export interface NameView extends NameHit {
   readonly moreNodes: number;
   /** Why a sleeping worker has failed to wake for a reminder or task, if it has. */
   readonly wakeFailure?: string;
+  /** The error after which a registered worker is waiting to restart, if there was one. */
+  readonly failure?: string;
   /** Set if the worker handles no messages, because it's being deleted or an operator has paused it. */
   readonly hold?: 'ending' | 'paused';
   /** The reason why the worker can't currently be unregistered, if any. */
@@ -283,6 +285,8 @@ export interface UnknownNameView {
   readonly name: string;
   readonly status: 'unknown';
   readonly similar: readonly NameHit[];
+  /** See `NameView.errors`. A worker whose first start fails stays unregistered. */
+  readonly errors?: readonly CallErrorView[] | undefined;
 }
 
 export interface NodeDetailsView extends NodeView {

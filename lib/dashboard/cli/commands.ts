@@ -4,13 +4,13 @@ import { counted } from '../text/quantities.js';
 import { isUp } from '../text/node-problem.js';
 import { visibleText, joined, visiblePartsWithin } from '../text/unseen.js';
 import { worstOf } from '../text/words.js';
-import { placementLevelOf, troubleOf } from '../text/worker-trouble.js';
+import { failedStartOf, placementLevelOf, troubleOf } from '../text/worker-trouble.js';
 import type { CommandLine, CommandName } from './command-line.js';
 import type { DashboardClient } from './dashboard-client.js';
 import { CommandError, EXIT, type ExitCode } from './exit-code.js';
 import { statusLines } from './swarm-report.js';
 import { actOnTask, failingTasks, taskLines } from './task-commands.js';
-import { json } from './terminal-text.js';
+import { finding, json } from './terminal-text.js';
 import type { Terminal } from './terminal.interface.js';
 import { top } from './top.js';
 import { whyLines } from './worker-report.js';
@@ -58,7 +58,7 @@ async function why(client: DashboardClient, line: CommandLine, terminal: Termina
   const found = await find(client, line, terminal);
   if (found === undefined) return EXIT.unknown;
   if (!line.isJson) terminal.print(text(whyLines(found, Date.now())));
-  return troubleOf(found).length > 0 ? EXIT.unhealthy : codeOf(found);
+  return troubleOf(found, Date.now()).length > 0 ? EXIT.unhealthy : codeOf(found);
 }
 
 async function tasks(client: DashboardClient, line: CommandLine, terminal: Terminal): Promise<ExitCode> {
@@ -88,7 +88,9 @@ async function find(
   if (found.status !== 'unknown') return found;
   const similar = found.similar.map(({ name }) => `  ${visibleText(name)}`);
   const hint = similar.length > 0 ? ['Similar names:', ...similar] : [];
-  if (!isJson) terminal.complain(text([`No worker is registered as "${visibleText(subject)}".`, ...hint]));
+  const why = failedStartOf(found, Date.now()).flatMap(finding);
+  if (!isJson)
+    terminal.complain(text([`No worker is registered as "${visibleText(subject)}".`, ...why, ...hint]));
   return undefined;
 }
 

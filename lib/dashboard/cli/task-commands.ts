@@ -2,6 +2,7 @@
 import { OUTBOX, taskLabelOf } from '../../common/entries/relay-names.js';
 import type { FailingTasksView, NameView, TaskView, UnknownNameView } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
+import { flagsText } from '../text/shell-command.js';
 import { ageOf, causeOf, finishedOf, statusOf, stepOf } from '../text/task-progress.js';
 import { joined, visiblePartsWithin, visibleText } from '../text/unseen.js';
 import type { CommandLine } from './command-line.js';
@@ -110,7 +111,7 @@ async function addressOf(
     found.waitingMessages === null ||
     (failing.length === found.tasks.length && found.taskCount > failing.length);
   if (matches.length > 1 || mayHaveMore) {
-    const choices = matches.map((one) => `\n  --task ${one.task} --key ${one.key}`);
+    const choices = matches.map((one) => `\n  ${flagsText({ task: one.task, key: one.key })}`);
     throw new CommandError(EXIT.wrongUsage, `Choose a task with --task and --key.${choices.join('')}`);
   }
   if (!matches[0]) throw new CommandError(EXIT.unknown, RETRY.refused);

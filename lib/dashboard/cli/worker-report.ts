@@ -12,7 +12,7 @@ export function whyLines(found: NameView, now: number): string[] {
   const mayRun = placementLevelOf(found) === undefined;
   const paragraphs = [
     mayRun ? [] : placement,
-    troubleOf(found).flatMap(finding),
+    troubleOf(found, now).flatMap(finding),
     part('Tasks', taskCount > 0 ? taskLines(found, now) : []),
     part(
       'Latest errors',

@@ -1,8 +1,10 @@
 // Findings about outboxes and projections that have fallen behind.
+import { OUTBOX } from '../../common/entries/index.js';
 import { totalOf } from '../../kernel/workers/outbox/backlogs.js';
 import { sentenceOf, worker } from '../sentences.js';
 import type { Finding } from '../swarm-view.interface.js';
 import { counted, MINUTE, SECOND, span } from '../text/quantities.js';
+import { skipCommand } from '../text/worker-trouble.js';
 import type { FindingsSource } from './findings-source.interface.js';
 
 /** A failover can cause a shorter lag. */
@@ -13,8 +15,7 @@ const TEXTS = {
   outbox: {
     title: (count: number) => `${counted(count, 'outbox message is', 'outbox messages are')} waiting`,
     slow: 'Its receiver is slower than its senders.',
-    remedy:
-      'Fix or speed up the receiver. Messages are retried automatically. To give one up, run nestjs-swarm skip SENDER --to RECEIVER.',
+    remedy: 'Fix or speed up the receiver. Messages are retried automatically.',
   },
   projection: {
     title: (count: number) => `${counted(count, 'projection is', 'projections are')} behind`,
@@ -24,12 +25,14 @@ const TEXTS = {
   },
 };
 
-export function backlogs({ reports }: FindingsSource): Finding[] {
+export function backlogs({ reports, tasks: { tasks } }: FindingsSource): Finding[] {
   const all = [...reports.values()].flatMap((report) => report.backlogs ?? []);
   return Object.entries(TEXTS).flatMap(([kind, { title, slow, remedy }]): Finding | [] => {
     const total = totalOf(all.filter((one) => one.kind === kind));
     if (!total?.name || total.lagMs < WATCH_FROM_MS) return [];
     const { count, name, lagMs, reason } = total;
+    // Only a failing message can be skipped.
+    const failing = tasks.find((one) => kind === 'outbox' && one.name === name && one.task === OUTBOX);
     return {
       level: lagMs < ACT_FROM_MS ? 'watch' : 'act',
       title: title(count),
@@ -38,7 +41,7 @@ export function backlogs({ reports }: FindingsSource): Finding[] {
         worker(name),
         ` is ${span(lagMs)} behind. ${reason === undefined ? slow : sentenceOf(reason)}`,
       ],
-      remedy: [remedy],
+      remedy: [failing ? `${remedy} To give one up, run ${skipCommand(failing)}` : remedy],
     };
   });
 }

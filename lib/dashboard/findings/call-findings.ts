@@ -3,7 +3,7 @@ import { UNREACHABLE_REMEDY } from '../../kernel/cluster/unreachable-remedy.js';
 import { OTHER } from '../../nest/monitoring/index.js';
 import { Activity } from '../activity.js';
 import type { FindingsSource } from './findings-source.interface.js';
-import { listed, node, sentenceOf, worker } from '../sentences.js';
+import { briefly, listed, node, worker } from '../sentences.js';
 import { sumOf } from '../swarm-picture.js';
 import type { Finding, Sentence } from '../swarm-view.interface.js';
 import { count, counted, percent } from '../text/quantities.js';
@@ -104,7 +104,7 @@ export function failingCalls({ reports }: FindingsSource): Finding[] {
     .map(({ type, calls, failures }) => {
       const [last] = activity.errors((error) => error.type === type);
       const example: Sentence = last
-        ? [' The latest was to ', worker(last.name), ` (${last.pattern}): ${sentenceOf(last.message)}`]
+        ? [' The latest was to ', worker(last.name), ` (${last.pattern}): ${briefly(last.message)}`]
         : [];
       return {
         level: 'act',

@@ -1,6 +1,6 @@
 // Findings about tasks that keep failing, or whose workers can't wake.
 import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
-import { listed, sentenceOf, worker } from '../sentences.js';
+import { briefly, listed, sentenceOf, worker } from '../sentences.js';
 import type { FailingTasksView, Finding } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
 import type { FindingsSource } from './findings-source.interface.js';
@@ -66,7 +66,7 @@ export function failedWakes({ reports }: FindingsSource): Finding[] {
       title: `${counted(found.count, 'sleeping worker')} cannot start`,
       text: [
         worker(first.name),
-        ` has an overdue reminder or task, or is in a group: ${sentenceOf(first.reason)}`,
+        ` has an overdue reminder or task, or is in a group: ${briefly(first.reason)}`,
         ...more,
       ],
       remedy: [
@@ -85,7 +85,7 @@ function findingOf(
   if (!first) return [];
   const others = [...new Set(tasks.map(({ name }) => name))].slice(1);
   const title = `${isComplete ? '' : 'At least '}${counted(tasks.length, 'task')} ${tasks.length === 1 ? 'is' : 'are'} ${condition}`;
-  const text = [`The ${nounOf(first)} of `, worker(first.name), `: ${sentenceOf(first.reason ?? '')}`];
+  const text = [`The ${nounOf(first)} of `, worker(first.name), `: ${briefly(first.reason ?? '')}`];
   const more = others.length > 0 ? [' See also ', ...listed(others.map(worker)), '.'] : [];
   return [{ ...advice, title, text: [...text, ...more] }];
 }

@@ -1,7 +1,7 @@
 // Findings about registered workers that aren't running.
 import { groupBy } from '../../common/collections/group-by.js';
 import { REMEDIES } from '../../common/events/index.js';
-import { listed, node, remedyFor, sentenceOf, worker } from '../sentences.js';
+import { briefly, listed, node, remedyFor, worker } from '../sentences.js';
 import { sumOf } from '../swarm-picture.js';
 import type { Finding, Sentence } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
@@ -58,7 +58,7 @@ function failedByType(
       const [{ id, reason }] = group;
       const [first, ...others] = group.flatMap(({ names }) => names).map(worker);
       const more = others.length > 0 ? [' See also ', ...listed(others.slice(0, 4)), '.'] : [];
-      const text = [first!, ' on ', node(id), `: ${sentenceOf(reason)}`, ...more];
+      const text = [first!, ' on ', node(id), `: ${briefly(reason)}`, ...more];
       return { type, count: sumOf(group.map(({ count }) => count)), text };
     },
   );

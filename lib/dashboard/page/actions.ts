@@ -56,7 +56,7 @@ export function action(label: string, { isLost }: Situation, ask: () => Question
   const reason = isLost ? 'Not available while disconnected.' : why;
   const press = () => (reason === undefined ? question(ask()) : tell(reason));
   const attributes = { class: 'do danger', type: 'button', 'aria-disabled': reason !== undefined && 'true' };
-  return h('button', { ...attributes, title: reason, onclick: press }, label);
+  return h('button', { ...attributes, 'data-key': label, title: reason, onclick: press }, label);
 }
 
 function question(asked: Question): void {

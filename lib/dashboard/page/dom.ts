@@ -50,6 +50,7 @@ export function byId<T extends HTMLElement = HTMLElement>(id: string): T {
 /**
  * Patches an element's children to match `content`. Matching nodes are reused, which preserves focus,
  * selection, and typed input. Elements marked `data-calm` aren't updated while the user interacts with them.
+ * An element with a `data-key` is reused only for the same key, so that the focus never passes to another item's button.
  */
 export function update(parent: Element, content: Content): void {
   const fresh = h('div', {}, content);
@@ -58,19 +59,35 @@ export function update(parent: Element, content: Content): void {
 }
 
 function updateChildren(parent: Element, fresh: Element): void {
+  const nodes = Array.from(fresh.childNodes);
+  const keys = new Set(nodes.map(keyOf));
+  const keyed = new Map<string | undefined, Element>();
+  for (const old of Array.from(parent.children)) {
+    const key = keyOf(old);
+    if (key === undefined) continue;
+    if (keys.has(key)) keyed.set(key, old);
+    else old.remove();
+  }
   let old = parent.firstChild;
-  for (const node of Array.from(fresh.childNodes)) {
-    const next: ChildNode | null = old?.nextSibling ?? null;
-    if (old === null) parent.append(node);
-    else if (isAlike(old, node)) updateNode(old, node);
-    else old.replaceWith(node);
-    old = next;
+  for (const node of nodes) {
+    const key = keyOf(node);
+    const unkeyed = key === undefined && old !== null && keyOf(old) === undefined ? old : undefined;
+    const match = keyed.get(key) ?? unkeyed;
+    keyed.delete(key);
+    if (match === old) old = match.nextSibling;
+    else parent.insertBefore(match ?? node, old);
+    if (match && isAlike(match, node)) updateNode(match, node);
+    else match?.replaceWith(node);
   }
   while (old !== null) {
     const next: ChildNode | null = old.nextSibling;
     old.remove();
     old = next;
   }
+}
+
+function keyOf(node: Node): string | undefined {
+  return node instanceof HTMLElement ? node.dataset['key'] : undefined;
 }
 
 function isAlike(old: Node, fresh: Node): boolean {

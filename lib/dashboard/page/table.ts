@@ -91,7 +91,7 @@ function line(row: Row, columns: readonly Column[]): Content {
     const look = [isNumber && 'num', isTight && 'tight', !cell && 'blank'].filter(Boolean).join(' ');
     return h('td', { role: 'cell', 'data-label': title, class: look || null }, cell);
   });
-  return h('tr', { role: 'row', class: row.class }, cells);
+  return h('tr', { role: 'row', class: row.class, 'data-key': row.key }, cells);
 }
 
 function inOrder(id: string, rows: readonly Row[], order: Order | undefined): readonly Row[] {

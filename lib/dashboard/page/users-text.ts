@@ -2,7 +2,7 @@
 // visible.
 import type { Sentence } from '../swarm-view.interface.js';
 import { count } from '../text/quantities.js';
-import { type TextPart, visibleParts, visiblePartsWithin } from '../text/unseen.js';
+import { visibleParts, visiblePartsWithin } from '../text/unseen.js';
 import { nodeName } from '../text/words.js';
 import { type Content, h } from './dom.js';
 
@@ -21,6 +21,9 @@ export function seen(text: string): Content {
     part.isDescription ? h('span', { class: 'odd' }, part.text) : part.text,
   );
 }
+
+/** Like `own`, but never truncates the text. */
+export const inFull = (text: string): Content => h('bdi', { class: 'split' }, seen(text));
 
 /**
  * Renders user-supplied text other than a name, such as an error message. Long text is truncated at the end.
@@ -62,21 +65,20 @@ export function typeLink(type: string): Content {
 /** Joins numbers to their units with a non-breaking space. */
 const tied = (text: string): string => text.replace(/(\d) (?=(?:ms|s|min|h|d|KiB|MiB)\b)/g, '$1\u00A0');
 
-/** Renders a sentence with links. Its text is sanitized too, because it may quote a user's error message. */
-export function say(sentence: Sentence): Content {
+/**
+ * Renders a sentence with links. Its text is sanitized too, because it may quote a user's error message.
+ *
+ * @param render renders the text between the links. Pass `unbroken` if it may contain a command to copy
+ */
+export function say(sentence: Sentence, render = (text: string) => unbroken(text, tied)): Content {
   return sentence.map((part) => {
-    if (typeof part !== 'string') return 'node' in part ? nodeLink(part.node) : nameLink(part.name, 48);
-    const letters = [...part];
-    const text = letters.length > LONGEST_TEXT ? `${letters.slice(0, LONGEST_TEXT).join('')}…` : part;
-    return visiblePartsWithin(text).map(shown);
+    if (typeof part === 'string') return render(part);
+    return 'node' in part ? nodeLink(part.node) : nameLink(part.name, 48);
   });
 }
 
-const shown = ({ text, isDescription }: TextPart): Content =>
-  isDescription ? h('span', { class: 'odd' }, text) : tied(text);
-
 /** Renders a line of preformatted text in full. */
-export const unbroken = (line: string): Content =>
+export const unbroken = (line: string, format = (text: string) => text): Content =>
   visiblePartsWithin(line).map(({ text, isDescription }) =>
-    isDescription ? h('span', { class: 'odd' }, text) : text,
+    isDescription ? h('span', { class: 'odd' }, text) : format(text),
   );

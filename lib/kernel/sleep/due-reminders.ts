@@ -7,7 +7,6 @@
 import type { Members } from '../cluster/members.js';
 import type { StoreConnection } from '../durability/connection/store-connection.js';
 import { UnknownWorkerTypeError, WorkerNotFoundError } from '../../common/errors/index.js';
-import { truncate } from '../../common/errors/truncate.js';
 import { messageOf } from '../../common/errors/thrown.js';
 import { LimitedLogger } from '../../common/runtime/limited-logger.js';
 import { backoffMs } from '../../common/runtime/backoff.js';
@@ -39,7 +38,6 @@ const RETRY_MAX_MS = 60_000;
  * must not exhaust the node's overall log rate limit.
  */
 const WARNINGS_PER_MINUTE = 5;
-const MAX_REASON_CHARS = 500;
 
 export interface DueRemindersParts {
   readonly runtime: Runtime;
@@ -219,7 +217,7 @@ export class DueReminders {
     } catch (error) {
       if (memberType && error instanceof WorkerNotFoundError) return void this.failures.delete(name);
       const { count } = this.failures.get(name) ?? { count: 0 };
-      const reason = truncate(messageOf(error), MAX_REASON_CHARS);
+      const reason = messageOf(error);
       const pauseMs = backoffMs(RETRY_MS, count, RETRY_MAX_MS);
       this.failures.set(name, {
         reason,

@@ -12,6 +12,7 @@ import {
   type DieReason,
   type Supervision,
 } from '../workers/api/worker-definition.interface.js';
+import { reasonOf } from '../workers/tasks/task-errors.js';
 import type { NodeId } from '../../protocol/node-info.js';
 import type { CapableHosts } from '../registration/capable-hosts.js';
 import type { WorkerStops } from '../registration/worker-stops.js';
@@ -136,7 +137,7 @@ export class Supervisor {
     if (!rows.can(row, 'suspend')) return;
     if (typeof request === 'string' && !this.stops.hasDeferredEnding(row)) return this.apply(row, request);
     const reason = messageOf(error);
-    const why = `"${row.name}" failed: ${reason}`;
+    const why = `"${row.name}" failed: ${reasonOf(error)}`;
     const policy = { ...this.policyOf(row.type) };
     if (this.hasReplicatedState(row)) policy.restart = 'permanent';
     const pauseMs = this.isNeverRestarted(row)

@@ -27,7 +27,7 @@ export interface HandlerReport {
   readonly latency: Latency;
 }
 
-/** The failed calls to one worker that have the same pattern and code. */
+/** The failed calls to one worker that have the same pattern, code, and message. */
 export interface ErrorReport {
   /** When the latest of these calls failed, in milliseconds since the Unix epoch. */
   readonly at: number;

@@ -12,8 +12,8 @@ import { truncate } from '../../common/errors/truncate.js';
 import type { ErrorReport } from './activity-report.js';
 
 const CODE_CHARS = 64;
-const MESSAGE_CHARS = 300;
 const MAX_ERRORS = 20;
+const MAX_ERRORS_PER_WORKER = 5;
 
 /**
  * True unless the error is a client error, which is a correct reply to a wrong request. A swarm error's HTTP
@@ -37,7 +37,7 @@ export function codeOf(error: Error): string {
   return statusCode === undefined ? truncate(String(code || name), CODE_CHARS) : `HTTP_${statusCode}`;
 }
 
-/** The latest failures. Repeats are merged, so that one failing worker doesn't evict the others. */
+/** The latest failures. Repeats are merged, and each worker has a limit, so that one failing worker doesn't evict the others. */
 export class LatestErrors {
   /** Newest first. */
   private readonly errors: ErrorReport[] = [];
@@ -45,11 +45,13 @@ export class LatestErrors {
   add(failure: Omit<ErrorReport, 'count' | 'message'>, error: Error): void {
     const { errors } = this;
     const { name, pattern, code } = failure;
-    const index = errors.findIndex(
-      (one) => one.name === name && one.pattern === pattern && one.code === code,
+    const message = messageOf(error);
+    const own = errors.filter((one) => one.name === name);
+    const earlier = own.find(
+      (one) => one.pattern === pattern && one.code === code && one.message === message,
     );
-    const [earlier] = index < 0 ? [] : errors.splice(index, 1);
-    const message = truncate(messageOf(error), MESSAGE_CHARS);
+    const replaced = earlier ?? own[MAX_ERRORS_PER_WORKER - 1];
+    if (replaced) errors.splice(errors.indexOf(replaced), 1);
     if (errors.unshift({ ...failure, count: (earlier?.count ?? 0) + 1, message }) > MAX_ERRORS) errors.pop();
   }
 

@@ -22,6 +22,8 @@ export const Topic = {
   tasks: 'tasks',
   /** Requests a sleeping worker's `FailedWake`, if it has one. The payload is the worker's name. */
   failedWake: 'failedWake',
+  /** Requests the error that keeps a registered worker from running, if any. The payload is the worker's name. */
+  failure: 'failure',
   /** Drains the node, which replies as soon as the drain has started. */
   drain: 'drain',
 } as const;

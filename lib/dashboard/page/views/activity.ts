@@ -6,7 +6,7 @@ import { sign } from '../levels.js';
 import { none, section, title } from '../parts.js';
 import type { Situation } from '../situation.interface.js';
 import { type Row, table } from '../table.js';
-import { nameLink, nodeLink, own, typeLink } from '../users-text.js';
+import { inFull, nameLink, nodeLink, own, typeLink } from '../users-text.js';
 import type { View } from './view.interface.js';
 
 const NODES_NAMED = 4;
@@ -111,6 +111,7 @@ export function handlersTable(handlers: readonly HandlerView[], hasType: boolean
   return table('handlers', 'Handlers', columns, rows, 'figures');
 }
 
+/** @param hasName false on a worker's own page, which shows long errors in full */
 export function errorsTable(
   errors: readonly CallErrorView[],
   { head }: Situation,
@@ -124,10 +125,15 @@ export function errorsTable(
     { title: 'Last seen', isNumber: true },
   ];
   const rows = errors.map(({ at, count: times, name, pattern, code, message }) => ({
-    key: `${name} ${pattern} ${code}`,
+    key: `${name} ${pattern} ${code} ${message}`,
     cells: [
       h('div', {}, hasName && [nameLink(name, 40), ' '], h('code', {}, own(pattern))),
-      h('div', {}, own(message), h('div', { class: 'dim' }, h('code', {}, own(code)))),
+      h(
+        'div',
+        {},
+        hasName ? own(message) : inFull(message),
+        h('div', { class: 'dim' }, h('code', {}, own(code))),
+      ),
       count(times),
       moment(at, head.at),
     ],

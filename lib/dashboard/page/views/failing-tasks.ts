@@ -86,7 +86,7 @@ function groupPart(id: string, tasks: readonly Task[], index: number, situation:
   });
   return h(
     'section',
-    {},
+    { 'data-key': id },
     h('h2', {}, sign(levelOf(first)), h('bdi', {}, seen(headingOf(first))), ` (${count(tasks.length)})`),
     h('p', { class: 'cause' }, own(causeOf(first))),
     table(`failing-${index}`, headingOf(first), COLUMNS, rows, 'figures even'),

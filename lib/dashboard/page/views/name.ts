@@ -4,7 +4,7 @@ import type { StateText } from '../../../kernel/monitoring/state-text.interface.
 import type { NameHit, NameView, UnknownNameView } from '../../swarm-view.interface.js';
 import { clock, count, counted, moment, size, span } from '../../text/quantities.js';
 import { DURABILITY_LABELS } from '../../text/words.js';
-import { outlineOf, placementLevelOf, troubleOf } from '../../text/worker-trouble.js';
+import { failedStartOf, outlineOf, placementLevelOf, troubleOf } from '../../text/worker-trouble.js';
 import { action, type Question, tell } from '../actions.js';
 import { type Content, h } from '../dom.js';
 import { sign } from '../levels.js';
@@ -28,7 +28,7 @@ export const nameView: View<NameView | UnknownNameView> = {
   request: (name) => ({ of: 'name', query: { name } }),
   show: (answer, situation, name) => [
     heading(name),
-    answer.status === 'unknown' ? unknown(answer) : known(answer, situation),
+    answer.status === 'unknown' ? unknown(answer, situation) : known(answer, situation),
   ],
 };
 
@@ -51,12 +51,14 @@ function heading(name: string): Content {
   ];
 }
 
-function unknown({ similar }: UnknownNameView): Content {
+function unknown(one: UnknownNameView, { head }: Situation): Content {
+  const { similar } = one;
   const text =
     'No reachable node has a worker with this name. It may have been unregistered. Names are case-sensitive.';
   return [
     h('p', { class: 'answer' }, 'Worker not found'),
     h('p', {}, text),
+    findingList('Problems', failedStartOf(one, head.at)),
     similar.length > 0 && alike(similar),
   ];
 }
@@ -85,7 +87,7 @@ function known(one: NameView, situation: Situation): Content {
   return [
     h('p', { class: 'under' }, seen(outlineOf(one, situation.head.at))),
     level && placement,
-    findingList('Problems', troubleOf(one)),
+    findingList('Problems', troubleOf(one, situation.head.at)),
     h(
       'div',
       { class: 'acts' },
@@ -178,6 +180,8 @@ function facts(one: NameView, { head, isLost }: Situation): Content {
   const { runsSince, waitingMessages, state, fence, groups } = one;
   const collections = state.collections?.filter(({ field }) => !isRelayName(field)) ?? [];
   const durability = DURABILITY_LABELS[state.keptIn];
+  // Replicas don't record when they were saved.
+  const notSaved = state.keptIn === 'copies' && state.bytes !== null ? 'not since it started here' : '–';
   const since = (at: number) => `${moment(at, head.at)}${isLost ? '' : `, ${span(head.at - at)}`}`;
   return pairs([
     ['Type', typeLink(one.type)],
@@ -197,7 +201,7 @@ function facts(one: NameView, { head, isLost }: Situation): Content {
     ['State', state.bytes === null ? durability : `${size(state.bytes)}, ${durability}`],
     ...(state.version === undefined ? [] : [['State version', String(state.version)] as const]),
     ...(collections.length > 0 ? [['Collections', collectionSizes(collections)] as const] : []),
-    ['Last saved', state.savedAt === null ? '–' : moment(state.savedAt, head.at)],
+    ['Last saved', state.savedAt === null ? notSaved : moment(state.savedAt, head.at)],
     ['Fencing token', fence === null ? '–' : String(fence)],
     ['Groups', groups.length === 0 ? 'none' : groups.map((group, index) => [index > 0 && ', ', own(group)])],
   ]);

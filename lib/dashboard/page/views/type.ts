@@ -60,6 +60,8 @@ export const typeView: View<TypeDetails> = {
             h('label', { for: 'begins' }, 'Filter by name prefix'),
             h('input', {
               id: 'begins',
+              // The filter outlasts a visit to another view, which replaces this element.
+              value: search.prefix,
               autocomplete: 'off',
               autocapitalize: 'off',
               spellcheck: 'false',

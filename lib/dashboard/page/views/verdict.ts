@@ -6,7 +6,7 @@ import { type Content, h } from '../dom.js';
 import { marked } from '../levels.js';
 import { title } from '../parts.js';
 import type { Situation } from '../situation.interface.js';
-import { own, say } from '../users-text.js';
+import { own, say, unbroken } from '../users-text.js';
 import { isNew } from './first-steps.js';
 
 export function verdictPart(overview: OverviewView, { isLost }: Situation): Content {
@@ -64,4 +64,5 @@ function well(overview: OverviewView, isLost: boolean): Content {
 }
 
 const remedy = (finding: Finding): Content =>
-  finding.remedy.length > 0 && h('p', { class: 'todo' }, h('b', {}, 'What to do: '), say(finding.remedy));
+  finding.remedy.length > 0 &&
+  h('p', { class: 'todo' }, h('b', {}, 'What to do: '), say(finding.remedy, unbroken));

@@ -1,6 +1,6 @@
 // A cluster whose orders fail in the ways that a test chooses. Each node serves the real dashboard.
 import type { INestApplication, NestApplicationOptions } from '@nestjs/common';
-import { MessagePattern } from '@nestjs/microservices';
+import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { onTestFinished } from 'vitest';
 import { run } from '../../../../lib/dashboard/cli/run.js';
 import { SwarmDashboardModule } from '../../../../lib/dashboard/index.js';
@@ -8,6 +8,7 @@ import {
   DurableTask,
   staticPeers,
   SwarmCluster,
+  type SwarmContext,
   SwarmModule,
   SwarmRegistry,
   SwarmState,
@@ -79,6 +80,15 @@ export async function startOrders(
   @SwarmWorker({ idleMs: Infinity, idempotency: { maxKeys: 10 } })
   class Wallet {
     @SwarmState() private total = 0;
+
+    onWorkerStart(): void {
+      if (faults.startError) throw faults.startError;
+    }
+
+    @MessagePattern('fail')
+    fail(@Ctx() { worker }: SwarmContext): void {
+      worker.fail(new Error('the ledger is gone'));
+    }
 
     @MessagePattern('add')
     add(): number {
