@@ -1,5 +1,6 @@
 // Describes where a worker runs and why, both as a short label for lists and as sentences for its detail
 // page.
+import { isRelayName } from '../common/entries/index.js';
 import type { PlacementExplanation } from '../kernel/monitoring/placement-explanation.interface.js';
 import type { RegistryRow } from '../kernel/assembly/registry-row.interface.js';
 import { node, sentenceOf, withNodes } from './sentences.js';
@@ -64,6 +65,7 @@ export function sleepingName(
     reminderCount: reminders.length,
     tasks: taskDetailsOf(tasks, saved),
     taskCount: tasks.length,
+    relayCount: tasks.filter(({ task }) => isRelayName(task)).length,
     mayRunOn: owner === undefined ? [] : [{ node: owner, what: 'owner' }],
     moreNodes: 0,
   };

@@ -236,6 +236,12 @@ export interface NamesView {
   readonly incomplete?: string | undefined;
 }
 
+/** A page of a type's workers, as from `SwarmRegistry.list`. */
+export interface ListView {
+  readonly items: ReadonlyArray<{ readonly name: string; readonly sleeping: boolean }>;
+  readonly cursor: string | undefined;
+}
+
 export interface NameView extends NameHit {
   /** A sentence that says where the worker runs. */
   readonly answer: Sentence;
@@ -265,6 +271,8 @@ export interface NameView extends NameHit {
   /** The worker's first tasks, without their data or results. */
   readonly tasks: readonly TaskView[];
   readonly taskCount: number;
+  /** See `WorkerVitals.relayCount`. */
+  readonly relayCount?: number | undefined;
   /** The number of outboxes that fail to deliver to this worker, and the task of one. Absent if there are none. */
   readonly incoming?: { readonly count: number; readonly first: FailingTasksView['tasks'][number] };
   /** The candidate nodes for this worker, starting with its owner. */
@@ -313,6 +321,11 @@ export interface SwarmView {
     readonly after?: string | undefined;
     readonly limit?: number | undefined;
   }): Promise<NamesView>;
+  /** See `SwarmRegistry.list`. Unlike `names`, it uses no cache and has no time limit, so it misses no worker. */
+  list(
+    type: string,
+    query: { readonly prefix?: string | undefined; readonly cursor?: string | undefined },
+  ): Promise<ListView>;
   /** @throws ServiceUnavailableException if only the store can tell whether the name exists, and it's down */
   name(name: string): Promise<NameView | UnknownNameView>;
   /** Returns a node's details, or `undefined` if the node is unknown. */
@@ -333,8 +346,11 @@ export interface SwarmView {
   drain(id: string): Promise<void>;
   /** Restarts a worker from its saved state. Resolves to false if the name isn't registered. */
   restart(name: string, pauseMs?: number): Promise<boolean>;
-  /** Unregisters a worker. Resolves to false if the name isn't registered. */
-  unregister(name: string): Promise<boolean>;
+  /**
+   * Unregisters a worker. Resolves to false if the name isn't registered, and to `ending` if the state is erased, but the
+   * worker is still waiting for its outbox or projections.
+   */
+  unregister(name: string): Promise<boolean | 'ending'>;
   /**
    * Starts a cron job now. Resolves to false if a run is already in progress.
    *

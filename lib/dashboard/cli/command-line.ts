@@ -19,6 +19,8 @@ const COMMANDS = {
   cancel: 'NAME',
   restart: 'NAME',
   skip: 'NAME',
+  list: undefined,
+  unregister: 'NAME',
 } as const;
 export type CommandName = keyof typeof COMMANDS;
 
@@ -36,11 +38,15 @@ export const HELP = `Inspects a running cluster through its SwarmDashboardModule
   nestjs-swarm cancel NAME   Delete a worker's task, and undo nothing. Needs --task and --key
   nestjs-swarm restart NAME  Restart a worker from its saved state
   nestjs-swarm skip NAME     Give up a failing message in a worker's outbox, and print it. Needs --to
+  nestjs-swarm list          List a class's running and sleeping workers. Needs --type
+  nestjs-swarm unregister    Delete those workers, with their state. Needs --type, or a NAME
 
   --url URL      The dashboard's URL. Default: $SWARM_URL or ${DEFAULT_URL}
   --token TOKEN  Sent to the guards as "Authorization: Bearer TOKEN". Default: $SWARM_TOKEN
   --json         Print the result as JSON
-  --yes          Drain without asking for confirmation
+  --yes          Drain or unregister without asking for confirmation
+  --type TYPE    The workers' type, which is their class's name by default
+  --prefix TEXT  Only the workers whose names start with this text
   --task TASK    The name of the task's field
   --key KEY      The task's key
   --repeat       Retry even a step that has run, but has no saved result
@@ -65,6 +71,8 @@ export interface CommandLine {
   readonly isJson: boolean;
   readonly isSure: boolean;
   readonly pauses?: true;
+  /** Set for `list`, and for `unregister` without a name. */
+  readonly selection?: { readonly type: string; readonly prefix: string };
   /** Set for `skip`. */
   readonly receiver?: string;
   readonly isForced?: true;
@@ -90,7 +98,18 @@ export function parseCommandLine(
     const what = command === '' ? 'Missing command' : `Unknown command "${command}"`;
     throw wrong(`${what}. Available commands: ${Object.keys(COMMANDS).join(', ')}`);
   }
-  const wanted = command === 'tasks' && subject !== undefined ? 'NAME' : COMMANDS[command];
+  const { type, prefix } = values;
+  const selects = command === 'list' || (command === 'unregister' && subject === undefined);
+  if (selects && !type) throw wrong(`${command} requires --type${command === 'list' ? '' : ', or a name'}`);
+  if (!selects && (type ?? prefix) !== undefined)
+    throw wrong('only list, and unregister without a name, take --type and --prefix');
+  // A script's unset variable must not select all workers.
+  if (prefix === '') throw wrong('--prefix must not be empty');
+  const wanted = selects
+    ? undefined
+    : command === 'tasks' && subject !== undefined
+      ? 'NAME'
+      : COMMANDS[command];
   if (wanted !== undefined && !subject) throw wrong(`${command} requires a ${wanted.toLowerCase()}`);
   if (more.length > 0 || (wanted === undefined && subject !== undefined))
     throw wrong(
@@ -108,6 +127,7 @@ export function parseCommandLine(
     throw wrong('skip requires --to, which no other command takes');
   return {
     command,
+    ...(type && { selection: { type, prefix: prefix ?? '' } }),
     ...(values.to && { receiver: values.to }),
     ...(values.force && { isForced: true }),
     ...(values.pause && { pauses: true }),
@@ -137,6 +157,8 @@ function parsed(args: readonly string[]) {
         token: { type: 'string' },
         json: { type: 'boolean' },
         yes: { type: 'boolean' },
+        type: { type: 'string' },
+        prefix: { type: 'string' },
         task: { type: 'string' },
         key: { type: 'string' },
         repeat: { type: 'boolean' },

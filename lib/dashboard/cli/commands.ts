@@ -13,6 +13,7 @@ import { actOnTask, failingTasks, taskLines } from './task-commands.js';
 import { finding, json } from './terminal-text.js';
 import type { Terminal } from './terminal.interface.js';
 import { top } from './top.js';
+import { list, unregister } from './worker-commands.js';
 import { whyLines } from './worker-report.js';
 
 export type Command = (client: DashboardClient, line: CommandLine, terminal: Terminal) => Promise<ExitCode>;
@@ -29,6 +30,8 @@ export const COMMANDS: Readonly<Record<CommandName, Command>> = {
   cancel: actOnTask,
   restart,
   skip,
+  list,
+  unregister,
 };
 
 async function status(

@@ -8,7 +8,7 @@ export const EXIT = {
   unknown: 3,
   /** The URL is unreachable or isn't a dashboard, or the dashboard can't answer right now. */
   noConnection: 4,
-  /** A guard rejected the request, actions are disabled, or the drain wasn't confirmed. */
+  /** A guard rejected the request, actions are disabled, or the action wasn't confirmed. */
   refused: 5,
 } as const;
 

@@ -9,6 +9,8 @@ const PARAMETERS = ['action', 'name', 'node', 'job', 'task', 'key', 'to', 'force
 /** The reply to an action. `message` is a skipped message, which is state, so it isn't logged. */
 export interface ActionResult {
   readonly done: boolean;
+  /** True if an unregistered worker is still waiting for its outbox or projections. */
+  readonly isEnding?: boolean;
   readonly message?: string | undefined;
 }
 
@@ -32,6 +34,6 @@ export async function withLog(
     log(`failed: ${messageOf(error)}`);
     throw error;
   });
-  log(result.done ? 'done' : 'nothing to do');
+  log(result.isEnding ? 'ending' : result.done ? 'done' : 'nothing to do');
   return result;
 }

@@ -43,6 +43,14 @@ export const ANSWERS: ReadonlyMap<string, Answer> = new Map<string, Answer>([
     },
   ],
   ['names', (view, query) => view.names(namesQuery(query))],
+  [
+    'list',
+    (view, query) =>
+      view.list(needed(query, 'type'), {
+        prefix: query.get('prefix') ?? undefined,
+        cursor: query.get('cursor') ?? undefined,
+      }),
+  ],
   ['name', (view, query) => view.name(needed(query, 'name'))],
   ['node', async (view, query) => (await view.node(needed(query, 'node'))) ?? null],
   ['jobs', (view) => view.jobs()],

@@ -27,6 +27,7 @@ import { ICON, pageDocument } from './page-document.js';
 import { SCRIPT, STYLE } from '../page-files.js';
 import type { SwarmView } from '../swarm-view.interface.js';
 import { SWARM_VIEW } from '../swarm-view.provider.js';
+import { ACTIONS_DISABLED } from '../text/words.js';
 
 /** How long an operator has to edit a paused worker's row. */
 const RESTART_PAUSE_MS = 60_000;
@@ -131,9 +132,10 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
 
     @Post('api/unregister')
     unregister(@Req() request: HttpRequest, @Res() response: HttpResponse): Promise<void> {
-      return this.act('unregister', request, response, async (query) => ({
-        done: await this.view.unregister(needed(query, 'name')),
-      }));
+      return this.act('unregister', request, response, async (query) => {
+        const result = await this.view.unregister(needed(query, 'name'));
+        return result === 'ending' ? { done: true, isEnding: true } : { done: result };
+      });
     }
 
     @Post('api/task')
@@ -226,10 +228,7 @@ export function dashboardController({ path, guards, actions }: Settings): Type<u
   }
 
   function actionQuery(request: HttpRequest): URLSearchParams {
-    if (!actions)
-      throw new ForbiddenException(
-        'Actions are disabled. Set `actions: true` in SwarmDashboardModule.forRoot().',
-      );
+    if (!actions) throw new ForbiddenException(ACTIONS_DISABLED);
     return queryOf(request);
   }
 

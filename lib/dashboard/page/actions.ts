@@ -22,13 +22,14 @@ export interface Question {
   readonly request: string | readonly string[];
   /**
    * The status messages for an action that is running, succeeded, or failed. The error is appended to
-   * `failed`. So is `refused`, if the application replies that there was nothing to do.
+   * `failed`. So is `refused`, if the application replies that there was nothing to do. `ending` replaces `done` if the reply has `isEnding`.
    */
   readonly said: {
     readonly begun: string;
     readonly done: string;
     readonly failed: string;
     readonly refused?: string;
+    readonly ending?: string;
   };
 }
 
@@ -90,32 +91,42 @@ async function act({ request, said }: Question): Promise<void> {
   const requests = [request].flat();
   const pending = requests.values();
   const faults: string[] = [];
+  let { done } = said;
   const send = async (): Promise<void> => {
     for (const one of pending) {
-      const fault = await errorTextOf(one, said.refused);
+      const { fault, isEnding } = await outcomeOf(one, said.refused);
+      if (isEnding) done = said.ending ?? done;
       if (fault !== undefined) faults.push(fault);
     }
   };
   await Promise.all(Array.from({ length: PARALLEL_REQUESTS }, send));
   const failed =
     requests.length > 1 ? `${faults.length} of ${requests.length} requests failed.` : said.failed;
-  tell(faults.length === 0 ? said.done : `${failed} ${faults[0]}`);
+  tell(faults.length === 0 ? done : `${failed} ${faults[0]}`);
   view.reload();
 }
 
-async function errorTextOf(request: string, refused = ''): Promise<string | undefined> {
+async function outcomeOf(
+  request: string,
+  refused = '',
+): Promise<{ readonly fault?: string; readonly isEnding?: boolean | undefined }> {
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const response = await fetch(`${base}api/${request}`, { method: 'POST', signal });
-    const answer = (await response.json().catch(() => ({}))) as { done?: boolean; message?: unknown };
-    if (response.ok) return answer.done === false ? refused : undefined;
-    return typeof answer.message === 'string'
-      ? answer.message
-      : `The request failed with status ${response.status}.`;
+    const { done, isEnding, message } = (await response.json().catch(() => ({}))) as {
+      done?: boolean;
+      isEnding?: boolean;
+      message?: unknown;
+    };
+    if (response.ok) return done === false ? { fault: refused } : { isEnding };
+    return {
+      fault: typeof message === 'string' ? message : `The request failed with status ${response.status}.`,
+    };
   } catch (error) {
     const isLate = error instanceof DOMException && error.name === 'TimeoutError';
-    return isLate
+    const fault = isLate
       ? 'The request timed out after a minute, but it may still take effect.'
       : 'The application is unreachable.';
+    return { fault };
   }
 }

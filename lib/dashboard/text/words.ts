@@ -8,6 +8,9 @@ export const LEVELS: Readonly<Record<FindingLevel, string>> = {
   note: 'Info',
 };
 
+export const ACTIONS_DISABLED =
+  'Actions are disabled. Set `actions: true` in SwarmDashboardModule.forRoot().';
+
 /** Labels for a worker type's durability. */
 export const DURABILITY_LABELS: Readonly<Record<TypeView['keptIn'], string>> = {
   store: 'persisted',

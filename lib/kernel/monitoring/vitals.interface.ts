@@ -130,4 +130,6 @@ export interface WorkerVitals {
   /** The first few tasks, starting with those that are failing. */
   readonly tasks: readonly TaskSummary[];
   readonly taskCount: number;
+  /** How many of those belong to its outbox, inbox, or projections. Unregistering doesn't cancel them. */
+  readonly relayCount: number;
 }

@@ -1,6 +1,7 @@
 // Shows a failing outbox and projection in the metrics and the CLI, and skips the message.
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { Logger } from '@nestjs/common';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SwarmDashboardModule } from '../../../lib/dashboard/index.js';
 import { SwarmCluster, SwarmModule, SwarmRegistry } from '../../../lib/index.js';
@@ -10,6 +11,7 @@ import { memoryStore } from '../../support/all-stores.js';
 import { bootServer } from '../../support/boot-app.js';
 import { eventually } from '../../support/eventually.js';
 import { PATIENT } from '../support/patience.js';
+import { Browser, hasBrowser } from './support/browser.js';
 import { run } from '../../../lib/dashboard/cli/run.js';
 import { LIBRARY_VERSION } from '../../../lib/nest/monitoring/index.js';
 
@@ -49,7 +51,9 @@ it('reports the lag with its cause and remedy, and skips a message', async () =>
     /outbox_messages\{type="Account"\} 2\n.*outbox_lag_seconds\{type="Account"\} 6\d\d.*projection_lag_seconds\{type="Account"\} 6\d\d/s,
   );
   const status = await cli('status');
-  expect(status).toMatch(/2 outbox messages are waiting.*10 min behind.*"b": declined.*nestjs-swarm skip/);
+  expect(status).toMatch(
+    /2 outbox messages are waiting.*10 min behind.*"b": declined.*nestjs-swarm skip a --to b /,
+  );
   expect(status).not.toContain('`');
   expect(status).toMatch(/2 projections are behind.*table is down/);
   expect(await cli('skip', 'a', '--to', 'b')).toBe("0 Skipped: { pattern: 'credit', data: 1 } ");
@@ -147,11 +151,28 @@ it("keeps an outbox's task in the JSON, and dates it while it's running", async 
   expect(tasks).not.toContainEqual(expect.objectContaining({ due: 0 }));
 });
 
-it('says that a worker is ending after its unregistration has timed out', async () => {
-  const { app, cli } = await startFailing(false, { registerTimeoutMs: 3_000 });
-  const response = await fetch(`${await app.getUrl()}/swarm/api/unregister?name=a`, { method: 'POST' });
-  expect.soft(`${response.status} ${await response.text()}`).toMatch(/^504 .*is ending.*erased.*outbox/);
+it('says that a worker is ending if its outbox outlasts the unregistration', async () => {
+  const { cli } = await startFailing(false, { registerTimeoutMs: 3_000 });
+  const warn = vi.spyOn(Logger.prototype, 'warn');
+  onTestFinished(() => warn.mockRestore());
+  expect(await cli('unregister', 'a', '--yes')).toMatch(/^1 a ending .*erased.*outbox/);
+  expect(warn).toHaveBeenCalledWith('An operator requested unregister name="a": ending');
   expect(await cli('why', 'a')).toMatch(/^1 Warning: It’s ending .*erased.*outbox.*showState option is off/);
+});
+
+it.skipIf(!hasBrowser())("tells the page's user that unregistering cancels no outbox message", async () => {
+  const { app } = await startFailing(false, { registerTimeoutMs: 3_000 });
+  const browser = await Browser.start();
+  onTestFinished(() => browser.close());
+  const page = await browser.open();
+  await page.show(`${await app.getUrl()}/swarm#/name/a`);
+  await page.click('Unregister…');
+  expect(await page.text('dialog')).toContain('outbox messages and projections aren’t canceled');
+  expect(await page.text('dialog')).not.toContain('will be canceled');
+  await page.click('Unregister');
+  await page.until(
+    "document.getElementById('said').innerText.startsWith('The worker is ending. Its state is erased')",
+  );
 });
 
 it("refuses to cancel an outbox's task, without blaming the worker", async () => {

@@ -4,7 +4,13 @@ import type { StateText } from '../../../kernel/monitoring/state-text.interface.
 import type { NameHit, NameView, UnknownNameView } from '../../swarm-view.interface.js';
 import { clock, count, counted, moment, size, span } from '../../text/quantities.js';
 import { DURABILITY_LABELS } from '../../text/words.js';
-import { failedStartOf, outlineOf, placementLevelOf, troubleOf } from '../../text/worker-trouble.js';
+import {
+  ENDING_TEXT,
+  failedStartOf,
+  outlineOf,
+  placementLevelOf,
+  troubleOf,
+} from '../../text/worker-trouble.js';
 import { action, type Question, tell } from '../actions.js';
 import { type Content, h } from '../dom.js';
 import { sign } from '../levels.js';
@@ -147,7 +153,7 @@ function restartButton({ name }: NameView, situation: Situation): Content {
 }
 
 function unregisterButton(one: NameView, situation: Situation): Content {
-  const { name, node, state, reminderCount, taskCount, cannotUnregister } = one;
+  const { name, node, state, reminderCount, taskCount, relayCount = 0, cannotUnregister } = one;
   const ask = (): Question => ({
     title: 'Unregister this worker?',
     lines: [
@@ -162,13 +168,16 @@ function unregisterButton(one: NameView, situation: Situation): Content {
         ),
       ],
       reminderCount > 0 && `${counted(reminderCount, 'reminder')} will be canceled.`,
-      taskCount > 0 && `${counted(taskCount, 'task')} will be canceled.`,
+      taskCount > relayCount && `${counted(taskCount - relayCount, 'task')} will be canceled.`,
+      relayCount > 0 &&
+        'Its outbox messages and projections aren’t canceled. The name stays registered until they’re delivered and written.',
     ],
     yes: 'Unregister',
     request: `unregister?${new URLSearchParams({ name })}`,
     said: {
       begun: 'Unregistering…',
       done: 'The worker was unregistered.',
+      ending: `The worker is ending. ${ENDING_TEXT}`,
       failed: 'Failed to unregister the worker.',
       refused: 'The name is no longer registered.',
     },

@@ -1,5 +1,5 @@
 // A cluster whose orders fail in the ways that a test chooses. Each node serves the real dashboard.
-import type { INestApplication, NestApplicationOptions } from '@nestjs/common';
+import type { INestApplication } from '@nestjs/common';
 import { Ctx, MessagePattern } from '@nestjs/microservices';
 import { onTestFinished } from 'vitest';
 import { run } from '../../../../lib/dashboard/cli/run.js';
@@ -22,15 +22,12 @@ import type { Setup } from './setups.js';
 
 const HOUR_MS = 3_600_000;
 
-export interface OrdersOptions extends Pick<NestApplicationOptions, 'logger'> {
+export interface OrdersOptions {
   readonly actions?: boolean;
 }
 
 /** Starts the first node of a cluster, which ends with the test. */
-export async function startOrders(
-  open: () => Promise<Setup>,
-  { actions = true, ...options }: OrdersOptions = {},
-) {
+export async function startOrders(open: () => Promise<Setup>, { actions = true }: OrdersOptions = {}) {
   const setup = await open();
   onTestFinished(() => setup.close());
   /** While `startError` is set, no worker can start. */
@@ -107,7 +104,7 @@ export async function startOrders(
         ],
         providers: [Order, Wallet],
       },
-      { ...options, adapter: setup.adapter() },
+      { adapter: setup.adapter() },
     );
     if (peer) await app.get(SwarmCluster).ready({ nodes: 2 });
     const url = await setup.publish(`${await app.getUrl()}/swarm`);

@@ -371,6 +371,11 @@ export class SampleView implements SwarmView {
     return { names, ...(hits.length > limit && { next: names.at(-1)?.name }) };
   }
 
+  async list(type: string, { prefix }: Parameters<SwarmView['list']>[1]) {
+    const { names } = await this.names({ type, prefix });
+    return { items: names.map(({ name }) => ({ name, sleeping: false })), cursor: undefined };
+  }
+
   async name(name: string): Promise<NameView | UnknownNameView> {
     if (!NAMES.includes(name) || this.scene === 'empty') {
       const { names } = await this.names({ prefix: name.slice(0, 3), limit: 4 });
