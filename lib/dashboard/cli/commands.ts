@@ -91,9 +91,9 @@ async function find(
   if (found.status !== 'unknown') return found;
   const similar = found.similar.map(({ name }) => `  ${visibleText(name)}`);
   const hint = similar.length > 0 ? ['Similar names:', ...similar] : [];
-  const why = failedStartOf(found, Date.now()).flatMap(finding);
+  const cause = failedStartOf(found, Date.now()).flatMap(finding);
   if (!isJson)
-    terminal.complain(text([`No worker is registered as "${visibleText(subject)}".`, ...why, ...hint]));
+    terminal.complain(text([`No worker is registered as "${visibleText(subject)}".`, ...cause, ...hint]));
   return undefined;
 }
 

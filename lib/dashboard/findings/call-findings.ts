@@ -1,4 +1,5 @@
 // Detects the problems that callers notice even though every node is up.
+import { groupBy } from '../../common/collections/group-by.js';
 import { UNREACHABLE_REMEDY } from '../../kernel/cluster/unreachable-remedy.js';
 import { OTHER } from '../../nest/monitoring/index.js';
 import { Activity } from '../activity.js';
@@ -11,6 +12,7 @@ import { count, counted, percent } from '../text/quantities.js';
 /** A worker type is failing if more than this share of at least `MIN_CALLS` calls failed in the last minute. */
 const MAX_FAILED_SHARE = 0.05;
 const MIN_CALLS = 10;
+const CAUSES_SHOWN = 5;
 
 /** Reports that this node is standing by. The nodes that it can reach are on the same side. */
 export function standby({ picture: { vitals } }: FindingsSource): Finding[] {
@@ -141,4 +143,47 @@ export function evictedKeys({ reports }: FindingsSource): Finding[] {
       remedy: ["Return smaller replies, or raise the class's idempotency.maxBytes."],
     };
   });
+}
+
+/** Reports worker types with workers that reject new idempotency keys, or soon will. */
+export function crowdedKeys({ reports }: FindingsSource): Finding[] {
+  const all = [...reports.values()].flatMap((report) => report.crowdedKeys ?? []);
+  all.sort((one, other) => other.share - one.share);
+  return Array.from(
+    groupBy(all, ({ type }) => type),
+    ([type, group]): Finding => {
+      const [{ name, share }] = group;
+      const workers = counted(sumOf(group.map((one) => one.count)), `${type} worker`);
+      return {
+        level: share >= 1 ? 'act' : 'watch',
+        title: `The idempotency keys of ${workers} are ${share >= 1 ? 'full or ' : ''}nearly full`,
+        text: [
+          worker(name),
+          ` has used ${percent(Math.min(share, 1))} of its room. A full worker rejects calls with a new key until older keys expire.`,
+        ],
+        remedy: [
+          "Raise the class's idempotency.maxKeys and idempotency.maxBytes, or lower its idempotency.ttlMs.",
+        ],
+      };
+    },
+  );
+}
+
+/** Reports the handlers whose failures have restarted their workers. That loses no saved state, so it's only a note. */
+export function restartsAfterErrors({ reports }: FindingsSource): Finding[] {
+  const all = [...reports.values()].flatMap(({ restarts = [] }) => restarts);
+  const groups = groupBy(all, ({ type, cause }) => `${type}\n${cause}`).values();
+  return Array.from(groups, (group) => ({ ...group[0], count: sumOf(group.map((one) => one.count)) }))
+    .sort((one, other) => other.count - one.count)
+    .slice(0, CAUSES_SHOWN)
+    .map(({ type, cause, name, count: times }) => ({
+      level: 'note',
+      title: `${counted(times, `${type} restart`)} in the last hour, because ${cause}`,
+      text: [
+        'A failure after a state change restarts the worker from its last good state. Messages wait for that, and unmarked fields are reset. One such worker is ',
+        worker(name),
+        '.',
+      ],
+      remedy: ['Check first, and change the state after the last step that can fail.'],
+    }));
 }

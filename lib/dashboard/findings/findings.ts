@@ -5,9 +5,11 @@ import { REMEDIES } from '../../common/events/index.js';
 import type { LostNode } from '../../kernel/monitoring/vitals.interface.js';
 import { INCIDENT_MS } from '../../nest/monitoring/index.js';
 import {
+  crowdedKeys,
   evictedKeys,
   failingCalls,
   missingLinks,
+  restartsAfterErrors,
   standby,
   unavailableStore,
   unfitNodes,
@@ -43,6 +45,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...refusedCalls(source),
     ...failingCalls(source),
     ...evictedKeys(source),
+    ...crowdedKeys(source),
     ...surplusNodes(source),
     ...hungJobs(source),
     ...failedJobs(source),
@@ -57,6 +60,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...stallingNodes(source),
     ...versions(source),
     ...lostStates(source),
+    ...restartsAfterErrors(source),
     ...loggedWarnings(source),
   ];
   // Any other problem is the likely cause.

@@ -54,6 +54,7 @@ import { type GatedStep, NodeSteps } from './handlers/step-gate.js';
 import { summariesOf, type TaskSummary } from './tasks/task-summary.js';
 import type { DeferredEnding } from './outbox/deferred-ending.js';
 import type { RelayBacklog } from './api/relay-definitions.interface.js';
+import { type CrowdedKeys, crowdedKeysOf } from './deduplication/crowded-keys.js';
 import { backlogsOf } from './outbox/backlogs.js';
 import { runSleepHook } from './sleep.js';
 import { hasStrandedMessages } from './stranded-messages.js';
@@ -475,6 +476,12 @@ export class WorkerHost {
   /** Returns the backlogs of the local workers, summed by type and kind. */
   relayBacklogs(): RelayBacklog[] {
     return [...this.hostedTypes.values()].flatMap(backlogsOf);
+  }
+
+  /** Returns the local workers whose idempotency keys are nearly full, by type. */
+  crowdedKeys(): CrowdedKeys[] {
+    const shareOf = (name: string): number => this.activations.get(name)?.fields?.records?.usedKeyShare ?? 0;
+    return [...this.hostedTypes.values()].flatMap((hosted) => crowdedKeysOf(hosted, shareOf));
   }
 
   /** Returns the ending of a running worker that has to send its last messages and deletions before it's deleted. */

@@ -23,6 +23,7 @@ import { Intervals } from './last-minute.js';
 import { MessageMeter } from './message-meter.js';
 import { NotableWorkers } from './notable-workers.js';
 import { RefusalCounts } from './refusal-counts.js';
+import { RestartCounts } from './restart-counts.js';
 
 /** The parts of a handled message that are metered. */
 type Handled = Pick<Message, 'kind' | 'name' | 'pattern' | 'since' | 'cancellation'>;
@@ -38,6 +39,7 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
     find: new Tally(),
   };
   readonly evictions = new EvictionCounts();
+  readonly restarts = new RestartCounts();
   readonly refusals = new RefusalCounts(this.intervals);
   private readonly workers = new NotableWorkers(this.intervals);
   private readonly errors = new LatestErrors();
@@ -99,6 +101,10 @@ export class Meters implements DispatchObserver, CallObserver, StoreObserver {
 
   keysEvicted(type: string, evictions: Evictions): void {
     this.evictions.add(type, evictions, this.runtime.now());
+  }
+
+  instanceDiscarded(type: string, name: string, cause: string): void {
+    if (!isHiddenType(type)) this.restarts.add(type, name, cause, this.runtime.now());
   }
 
   statementEnded(operation: StatementKind, durationMs: number, isFailed: boolean): void {

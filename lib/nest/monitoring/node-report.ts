@@ -5,6 +5,8 @@ import type { FailedWorkers } from '../../kernel/monitoring/failed-workers.js';
 import type { FailedWake } from '../../kernel/sleep/due-reminders.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
+import type { RestartReport } from './restart-counts.js';
+import type { CrowdedKeys } from '../../kernel/workers/deduplication/crowded-keys.js';
 import type { Advice } from '../../common/runtime/advice.js';
 import type { RelayBacklog } from '../../kernel/workers/api/relay-definitions.interface.js';
 
@@ -72,6 +74,10 @@ export interface NodeReport {
   readonly failedWorkers?: readonly FailedWorkers[];
   /** The recent events for which `isIncident` is true. Absent if there are none. */
   readonly incidents?: readonly EventSummary[];
+  /** The restarts after failed handlers in the last hour. Absent if there are none. */
+  readonly restarts?: readonly RestartReport[];
+  /** The workers whose idempotency keys are nearly full. Absent if there are none. */
+  readonly crowdedKeys?: readonly CrowdedKeys[];
   /** What outboxes and projections have yet to send. Absent if there is nothing. */
   readonly backlogs?: readonly RelayBacklog[];
   /** Absent if the node is fit. */

@@ -6,7 +6,7 @@ import { SETUPS } from './support/setups.js';
 const ANNS = ['--type', 'Order', '--prefix', 'ann & co/'];
 const ALL = '0 ann & co/1\tasleep\nann & co/2\tasleep\nbob/1\tasleep\n';
 
-describe.each(SETUPS)('on %s', (_, open) => {
+describe.each(SETUPS)('on %s', (_setup, open) => {
   async function startFilled(options?: OrdersOptions) {
     const orders = await startOrders(open, options);
     const { swarm } = orders;

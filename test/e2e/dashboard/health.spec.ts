@@ -47,6 +47,45 @@ describe.each(SETUPS)('a stuck task of a sleeping worker, on %s', (_, open) => {
   });
 });
 
+describe.each(SETUPS)('the status on %s', (_, open) => {
+  it('counts the restarts after failed handlers, by handler', async () => {
+    const { swarm, cli, boot, app } = await startOrders(open);
+    await boot(app);
+    for (const name of ['order-1', 'order-2', 'order-3']) {
+      await expect(swarm.ref(name, 'Order').call('refund')).rejects.toThrow('the bank is closed');
+      // It changes nothing, so its worker continues.
+      await expect(swarm.ref(name, 'Order').call('pay', 'declined')).rejects.toThrow('declined');
+    }
+    const status = await cli('status');
+    expect(status).toMatch(
+      /^0 .*\nInfo: 3 Order restarts in the last hour, because the handler "refund" failed\n.*order-\d.*\n.*Check first/,
+    );
+    expect(status).not.toContain('"pay"');
+  });
+
+  it("reports a worker's keys while they're nearly full, even after a move", async () => {
+    const { swarm, cli, boot, app } = await startOrders(open);
+    const add = (key: number) =>
+      swarm.ref('wallet', 'Wallet').call('add', undefined, { idempotencyKey: `key-${key}` });
+    for (let key = 0; key < 7; key++) await add(key);
+    expect(await cli('status')).toMatch(/^0 /);
+    await add(7);
+    await expect
+      .poll(() => cli('status'))
+      .toMatch(
+        /^1 Warning: The idempotency keys of 1 Wallet worker are nearly full\n +wallet has used 80 %.*\n.*maxKeys/,
+      );
+    for (const key of [8, 9]) await add(key);
+    await expect(add(10)).rejects.toThrow('idempotency keys');
+    await expect.poll(() => cli('status')).toMatch(/^1 [^]*Critical: The idempotency keys/);
+    const next = await boot(app);
+    await app.close();
+    await expect.poll(() => next.cli('status')).toMatch(/^1 [^]*Critical: The idempotency keys/);
+    await next.swarm.unregister('wallet');
+    await expect.poll(() => next.cli('status')).toMatch(/^0 /);
+  });
+});
+
 it.runIf(databaseKinds.includes('postgres'))(
   'checks a million sleeping workers without a table scan',
   async () => {

@@ -17,7 +17,7 @@ it('sorts the busiest workers by their rate, although a new node has counted for
 });
 
 it("adds up only equal errors from the nodes' reports", () => {
-  const reports = ['down', 'down', 'invalid'].map((message) => ({
+  const reports = Array.from(['down', 'down', 'invalid'], (message) => ({
     ...activity,
     errors: [{ ...FAILURE, count: 2, message }],
   }));

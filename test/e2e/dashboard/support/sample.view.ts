@@ -371,8 +371,8 @@ export class SampleView implements SwarmView {
     return { names, ...(hits.length > limit && { next: names.at(-1)?.name }) };
   }
 
-  async list(type: string, { prefix }: Parameters<SwarmView['list']>[1]) {
-    const { names } = await this.names({ type, prefix });
+  async list(wanted: string, { prefix }: Parameters<SwarmView['list']>[1]) {
+    const { names } = await this.names({ type: wanted, prefix });
     return { items: names.map(({ name }) => ({ name, sleeping: false })), cursor: undefined };
   }
 
