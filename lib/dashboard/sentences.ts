@@ -25,7 +25,7 @@ export function sentenceOf(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?…]$/.test(text) ? '' : '.'}`;
 }
 
-/** Like `sentenceOf`, for an error on the overview. Its worker's page has the full text. */
+/** Like `sentenceOf`, for an error in a list. Its worker's own finding has the full text. */
 export function briefly(error: string): string {
   return sentenceOf(truncate(error, BRIEF_CHARS));
 }

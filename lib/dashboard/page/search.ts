@@ -12,7 +12,6 @@ const LATELY = 'nestjs-swarm-lately';
 interface Found {
   readonly title: string;
   readonly hits: readonly NameHit[];
-  readonly hasMore?: boolean;
 }
 
 /** Adds a name to this tab's list of recently viewed workers. */
@@ -54,16 +53,10 @@ export function startSearch(base: string): void {
     });
   };
   const draw = () => {
-    const { title, hits, hasMore } = found;
+    const { title, hits } = found;
     update(box, [
       h('div', { class: 'group', role: 'presentation' }, title),
       hits.map((hit, index) => option(hit, index, index === picked, () => open(hit.name))),
-      hasMore &&
-        h(
-          'div',
-          { class: 'group', role: 'presentation' },
-          'More workers match. Keep typing to narrow the list.',
-        ),
     ]);
     box.hidden = false;
     input.setAttribute('aria-expanded', 'true');
@@ -166,5 +159,6 @@ async function find(base: string, text: string, signal: AbortSignal): Promise<Fo
 }
 
 function foundOf({ names: hits, next, incomplete }: NamesView, title: string, emptyTitle: string): Found {
-  return { title: incomplete ?? (hits.length > 0 ? title : emptyTitle), hits, hasMore: next !== undefined };
+  const heading = next === undefined ? title : `${title}: there are more, so keep typing`;
+  return { title: incomplete ?? (hits.length > 0 ? heading : emptyTitle), hits };
 }

@@ -47,8 +47,8 @@ describe.skipIf(!hasBrowser()).each(SETUPS)('on %s', (_, open) => {
       if (kind !== 'new') await order.call('add');
       if (kind === 'asleep') await expect.poll(() => [...swarm.registered()]).toEqual([]);
       faults.startError = LONG_ERROR;
-      if (kind === 'registered') order.cast('fail');
-      else await expect(order.call('add')).rejects.toThrow(IN_FULL);
+      if (kind === 'new') await expect(order.call('add')).rejects.toThrow(IN_FULL);
+      else order.cast(kind === 'asleep' ? 'add' : 'fail');
       const { says } = await openPage(`${url}#/name/one`);
       await says('.also', IN_FULL);
       const why = await cli('why', 'one');
@@ -97,9 +97,9 @@ describe.skipIf(!hasBrowser()).each(SETUPS)('on %s', (_, open) => {
 
     await page.press('/');
     await page.type('wallet-');
-    await says('#hits', 'More workers match');
+    await says('#hits', 'Matching workers: there are more');
     await page.type('1');
     await page.until("document.querySelectorAll('.hit').length === 3");
-    expect([await page.text('#hits'), page.complaints]).toEqual([expect.not.stringContaining('More'), []]);
+    expect([await page.text('#hits'), page.complaints]).toEqual([expect.not.stringContaining('more'), []]);
   });
 });
