@@ -90,15 +90,25 @@ it.runIf(databaseKinds.includes('postgres'))(
   'checks a million sleeping workers without a table scan',
   async () => {
     const { host, port } = await startServer('postgres');
-    const pool = new Pool({ host, port, user: 'postgres' });
     const admin = new Client({ host, port, user: 'postgres' });
     await admin.connect();
     onTestFinished(() => admin.end());
-    const { app, cli, swarm } = await startOrders(async () => ({
-      ...(await SETUPS[0]![1]()),
-      store: () => postgresStore(pool),
-    }));
-    await swarm.ref('creates-the-table', 'Order').call('add');
+    const others =
+      "select from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()";
+    /** A connection reports its statistics when it closes, so this waits for that. */
+    const withNode = async (use: (node: Awaited<ReturnType<typeof startOrders>>) => Promise<unknown>) => {
+      const pool = new Pool({ host, port, user: 'postgres' });
+      const node = await startOrders(async () => ({
+        ...(await SETUPS[0]![1]()),
+        store: () => postgresStore(pool),
+      }));
+      await use(node);
+      await node.app.close();
+      await pool.end();
+      await expect.poll(async () => (await admin.query(others)).rowCount).toBe(0);
+    };
+    // A node that ran during the insert would read its uncommitted index entries.
+    await withNode(({ swarm }) => swarm.ref('creates-the-table', 'Order').call('add'));
     // Every tenth worker has a reminder, which is due tomorrow.
     await admin.query(`
     insert into swarm.workers (cluster, name, type, groups, state, revision, fence, node, registration, format, due_at)
@@ -106,15 +116,10 @@ it.runIf(databaseKinds.includes('postgres'))(
       case when n % 10 = 0 then now() + interval '1 day' end
     from generate_series(1, 1000000) as n; analyze swarm.workers`);
 
-    const metrics = () => app.get(SwarmCluster).metrics();
-    await expect.poll(() => cli('status')).toMatch(/^0 The cluster is healthy\n\n/);
-    await expect.poll(metrics).toContain('nestjs_swarm_tasks_stuck 0');
-    // A connection reports its statistics when it closes.
-    await app.close();
-    await pool.end();
-    const others =
-      "select from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()";
-    await expect.poll(async () => (await admin.query(others)).rowCount).toBe(0);
+    await withNode(async ({ app, cli }) => {
+      await expect.poll(() => cli('status')).toMatch(/^0 The cluster is healthy\n\n/);
+      await expect.poll(() => app.get(SwarmCluster).metrics()).toContain('nestjs_swarm_tasks_stuck 0');
+    });
     const { rows } = await admin.query<{ read: string }>(`
     select seq_tup_read + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = tables.relid) as read
     from pg_stat_user_tables as tables where relid = 'swarm.workers'::regclass`);
