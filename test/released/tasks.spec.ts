@@ -1,6 +1,7 @@
 // Each release stores tasks in every condition that it knows, and this build finishes them after a full cluster restart.
 import { MessagePattern, Payload } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
+import type { Received } from '../../lib/kernel/workers/api/received.js';
 import type { StepFailedError, StepOptions, TaskContext, TaskStartOptions } from '../../lib/index.js';
 import { predates, releasesSince } from './released-build.js';
 import { restartsOf } from './support/restarts.js';
@@ -22,8 +23,8 @@ class Shop {
   /** Set by `open`. See `restartsOf`. */
   backUp!: (name: string) => () => void;
 
-  step<R>(task: Task, name: string, result: R, options?: StepOptions<unknown>) {
-    return task.step(name, () => (this.effects.push(`${task.key} ${name}`), result), options);
+  step<R>(task: Task, name: string, result: R, options?: StepOptions<Received<R>>) {
+    return task.step<R>(name, () => (this.effects.push(`${task.key} ${name}`), result), options as never);
   }
 
   /** Has its effect only once the shop has recovered. */
